@@ -146,7 +146,13 @@ impl System for Rafture {
             let info = info(&layout.nodes[leader]).await.ok_or("the leader does not answer")?;
             let voters = field(&info, "voters").unwrap_or_default();
             let is_member = |name: &str| voters.split(',').any(|voter| voter == name);
-            for node in (0..layout.nodes.len()).filter(|&node| !is_member(&layout.nodes[node].name)) {
+            let missing = (0..layout.nodes.len()).filter(|&node| !is_member(&layout.nodes[node].name));
+            let missing: Vec<usize> = missing.collect();
+            if !missing.is_empty() {
+                // A leader changes members only after the first entry of its term, and a planted bug leaves that to clients.
+                call(&layout.nodes[leader], &["DEL", "none"]).await.map_err(|error| error.to_string())?;
+            }
+            for node in missing {
                 self.administer(AdminCommand::Add, node, layout).await?;
             }
             Ok(())
@@ -189,8 +195,7 @@ impl System for Rafture {
                 _ => leader(self, layout, STATUS_TIMEOUT).await.ok_or("no node leads")?.0,
             };
             let asked = &layout.nodes[asked];
-            let call = async { Connection::open(asked.client).await?.call(&words).await };
-            let answer = match call.await.map_err(|error: io::Error| error.to_string())? {
+            let answer = match call(asked, &words).await.map_err(|error| error.to_string())? {
                 Reply::Error(text) => return Err(text),
                 Reply::Simple(text) => text,
                 other => format!("{other:?}"),
@@ -268,9 +273,13 @@ impl System for Rafture {
     }
 }
 
+async fn call(node: &NodeLayout, words: &[impl AsRef<[u8]>]) -> io::Result<Reply> {
+    Connection::open(node.client).await?.call(words).await
+}
+
 /// What a node reports about itself, in lines of `name:value`.
 async fn info(node: &NodeLayout) -> Option<String> {
-    match Connection::open(node.client).await.ok()?.call(&["RAFT.INFO"]).await {
+    match call(node, &["RAFT.INFO"]).await {
         Ok(Reply::Bulk(text)) => String::from_utf8(text.into()).ok(),
         _ => None,
     }
