@@ -6,8 +6,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The rules in force: all, or all but one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The rules in force: all, or all but one. The default is all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Rules {
     broken: Option<Rule>,
 }
@@ -85,11 +85,11 @@ rules! {
         "stale reads", "Pillai and others, OSDI 2018",
         "every node answers reads from its local state";
     /// A client gets the reply to a write after the entry is committed and applied (paper, 5.3).
-    AnswersWaitForCommit: 1, "ack-early", "replica/mod.rs", "kill",
+    AnswersWaitForCommit: 1, "ack-early", "replica/planted.rs", "kill",
         "lost writes", "MIT's Raft labs",
         "the leader acknowledges a write before it is committed";
     /// A write that a client repeats in its session is applied once (dissertation, 6.3).
-    RepeatsApplyOnce: 1, "no-dedup", "replica/mod.rs", "kill",
+    RepeatsApplyOnce: 1, "no-dedup", "replica/planted.rs", "kill",
         "writes that take effect twice", "dissertation, 6.3",
         "a write that a client repeats in its session is applied again";
     /// The log is written to disk (paper, Figure 2).
@@ -350,6 +350,67 @@ rules! {
     LeadersTryUntilTheyStepDown: "ok-refuse-reads", "raft/election.rs", "partition",
         "earlier refusals", "dissertation, 6.2",
         "a leader that has not heard from a majority for a while refuses requests before it steps down";
+    /// A request adds one entry to the log.
+    RequestsAddOneEntry: "ok-duplicate-entries", "replica/planted.rs", "none",
+        "nothing", "dissertation, 6.3",
+        "each write of a session is in the log twice, and is applied once";
+    /// A write is proposed when it arrives.
+    WritesAreProposedAtOnce: "ok-late-write", "replica/planted.rs", "none",
+        "unknown outcomes", "Herlihy and Wing, 1990",
+        "some writes have an unknown outcome, and take effect much later or never";
+    /// One write replaces all entries that differ from the leader's.
+    LogsAreCutAtOnce: "ok-cut-back-to-front", "raft/planted.rs", "partition",
+        "nothing", "paper, 5.3",
+        "a follower removes conflicting entries one by one, from the end of its log";
+}
+
+impl Defect {
+    /// Behaviour that looks wrong, but is correct. The node always has it, so each of these has all rules.
+    pub const BUILT_IN: &'static [Defect] = &[
+        Defect::built_in(
+            "ok-commit-before-own-fsync",
+            "raft/replication.rs",
+            "dissertation, 10.2.1",
+            "a leader commits an entry before its own disk has synced it, if a majority of others has",
+        ),
+        Defect::built_in(
+            "ok-outside-config",
+            "raft/election.rs",
+            "dissertation, 4.1",
+            "a node accepts entries from nodes that are not in its configuration, and votes for them",
+        ),
+        Defect::built_in(
+            "ok-commit-index-forgotten",
+            "raft/mod.rs",
+            "paper, Figure 2",
+            "after a restart, the commit index starts at the snapshot",
+        ),
+        Defect::built_in(
+            "ok-regrant",
+            "raft/election.rs",
+            "paper, Figure 2",
+            "a node grants the same vote again when the candidate asks again",
+        ),
+    ];
+
+    const fn built_in(
+        id: &'static str,
+        file: &'static str,
+        source: &'static str,
+        change: &'static str,
+    ) -> Defect {
+        Defect { id, tier: 0, change, symptom: "nothing", faults: "none", source, file, rules: Rules::ALL }
+    }
+
+    /// The planted bugs, and then all that are no bugs.
+    pub fn listed() -> impl Iterator<Item = &'static Defect> {
+        Defect::ALL.iter().chain(Defect::LEGAL).chain(Defect::BUILT_IN)
+    }
+
+    /// Whether the suite should report it.
+    pub fn is_bug(&self) -> bool {
+        self.tier > 0
+    }
 }
 
 impl Rules {
@@ -376,7 +437,7 @@ impl fmt::Display for Defect {
 impl FromStr for Defect {
     type Err = String;
     fn from_str(text: &str) -> Result<Defect, String> {
-        let found = Defect::ALL.iter().chain(Defect::LEGAL).find(|defect| defect.id == text);
+        let found = Defect::listed().find(|defect| defect.id == text);
         found.copied().ok_or_else(|| {
             let ids: Vec<&str> = Defect::ALL.iter().map(|defect| defect.id).collect();
             format!("unknown defect `{text}` (hint: one of {})", ids.join(", "))

@@ -79,6 +79,9 @@ impl Elections {
                 _ if is_recent && status.leader.is_some_and(|leader| leader != message.from) => {
                     Answer::No("although it hears from its leader")
                 }
+                _ if is_recent && settings.lease.is_some() => {
+                    Answer::No("although a leader may still have a lease")
+                }
                 // Also a node that does not know yet that it is a voter (dissertation, 4.1).
                 _ if is_free && next > status.term => Answer::Yes,
                 _ => Answer::Either,
@@ -108,7 +111,8 @@ impl Elections {
         };
         // The answer to the same request before may still be on its way.
         let question = Question { term, candidate: message.from, is_pre_vote };
-        let is_new = !is_pre_vote && !has_voted && !self.answers.contains_key(&question);
+        let is_new =
+            !is_pre_vote && message.term == term && !has_voted && !self.answers.contains_key(&question);
         self.new = is_new.then(|| question.clone());
         let known = self.answers.entry(question).or_insert(answer);
         if *known != answer {

@@ -91,6 +91,8 @@ impl Unsynced {
 #[derive(Debug, Default, Clone, Copy)]
 struct Follower {
     replied: Time,
+    /// Whether it has answered a message that was sent since it is a member.
+    has_answered: bool,
     sent: Time,
     /// The latest round that it has returned.
     round: u64,
@@ -111,8 +113,8 @@ enum Offered {
     Nothing,
     /// Entries up to here.
     Entries(Index),
-    /// A part of a snapshot that ends here. It is sent again until it arrives.
-    Snapshot(Index),
+    /// A part of a snapshot that ends here, and when. It is sent again until it arrives.
+    Snapshot(Index, Time),
 }
 
 impl Follower {
@@ -120,16 +122,16 @@ impl Follower {
     fn is_neglected(&self, last: Index) -> bool {
         let offered = match self.offered {
             Offered::Nothing => Index(0),
-            Offered::Entries(index) | Offered::Snapshot(index) => index,
+            Offered::Entries(index) | Offered::Snapshot(index, _) => index,
         };
-        self.replied > Time(0) && self.stored < last && offered <= self.stored
+        self.has_answered && self.stored < last && offered <= self.stored
     }
 
     /// It does not have the entry `previous`, so it has not stored what came after it either. A leader goes back after a refusal. So
     /// refusals of later entries are old.
     fn refuses(&mut self, previous: Index) {
         let is_news = previous > self.stored && previous <= self.previous;
-        if is_news && !matches!(self.offered, Offered::Snapshot(_)) {
+        if is_news && !matches!(self.offered, Offered::Snapshot(..)) {
             self.offered = Offered::Nothing;
         }
     }
@@ -162,6 +164,7 @@ impl Followers {
             // It may be from a time before the follower was removed and added again, and then the leader ignores it.
             return;
         }
+        follower.has_answered = true;
         match message.body {
             Body::AppendEntriesReply { result: AppendResult::Rejected { previous, .. }, .. } => {
                 follower.refuses(previous);
@@ -194,7 +197,7 @@ impl Followers {
             Body::InstallSnapshot { snapshot, .. } => {
                 let follower = self.followers.entry(to).or_default();
                 follower.sent = before.now;
-                follower.offered = Offered::Snapshot(snapshot.last.index);
+                follower.offered = Offered::Snapshot(snapshot.last.index, before.now);
                 Ok(())
             }
             Body::TimeoutNow => {
@@ -316,6 +319,11 @@ impl Followers {
                 Cause::Tick => follower.neglected.is_some_and(|since| now > since + settings.heartbeat),
                 _ => is_neglected && acknowledged == Some(*node),
             };
+            if let (Cause::Tick, Offered::Snapshot(end, sent)) = (&before.cause, follower.offered) {
+                ensure(follower.stored >= end || now <= sent + 2 * settings.election_timeout.1, || {
+                    format!("{me} has stopped sending its snapshot to {node}, which still needs it")
+                })?;
+            }
             ensure(!is_late, || {
                 let stored = follower.stored;
                 format!("{me} sends no entries to {node}, which has only {stored} of {last}")

@@ -94,7 +94,14 @@ impl Sessions {
     pub(super) fn digest(&self) -> u64 {
         self.open.iter().fold(0, |sum, (&id, session)| {
             let Session { serial, timeout_ms, used_ms, .. } = *session;
-            let numbers = [id, serial, timeout_ms, used_ms];
+            // A reply can be long, and this runs after every entry. So only its number or its length counts.
+            let reply = match &session.reply {
+                Reply::Integer(number) => number.cast_unsigned(),
+                Reply::Bulk(text) => text.len() as u64,
+                Reply::Array(replies) => replies.len() as u64,
+                _ => u64::MAX,
+            };
+            let numbers = [id, serial, timeout_ms, used_ms, reply];
             sum.wrapping_add(numbers.into_iter().fold(hash(7, b"session"), mix))
         })
     }

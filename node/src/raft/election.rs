@@ -35,7 +35,7 @@ impl Raft {
             self.maybe_repeat_requests();
         } else {
             self.fail_forwarded_reads();
-            match self.is_voter() {
+            match self.may_campaign() {
                 true if self.config.pre_vote && self.follows(Rule::ElectionsBeginWithPreVote) => {
                     self.become_pre_candidate();
                 }
@@ -44,6 +44,14 @@ impl Raft {
                 false => self.reset_election_timer(),
             }
         }
+    }
+
+    /// A voter that was removed may be the only node with the entry that says so. It must be able to lead until that entry is committed,
+    /// or no node can (dissertation, 4.2.2). Its own vote does not count.
+    fn may_campaign(&self) -> bool {
+        let since = self.log.configuration_index();
+        self.is_voter()
+            || since > self.commit && self.log.configuration_at(since.previous()).is_voter(self.config.id)
     }
 
     /// Handles every message. A later term makes this node a follower. A request of an earlier term is refused, which
@@ -103,6 +111,8 @@ impl Raft {
             | Body::ReadIndexReply { .. }
                 if is_stale => {}
             Body::PreVoteReply { next, granted } => self.handle_pre_vote_reply(from, next, granted),
+            // The node may have learned this term from another message. The lease of the old leader is still valid.
+            Body::RequestVote { transfer: false, .. } if self.now < self.no_votes_until => {}
             Body::RequestVote { last, .. } => self.handle_request_vote(from, last),
             Body::RequestVoteReply { granted } => self.handle_vote_reply(from, granted),
             Body::AppendEntries { previous, entries, commit, round } => {
@@ -366,5 +376,46 @@ impl Raft {
         }
         let nanoseconds = self.random.random_range(low.as_nanos() as u64..=high.as_nanos() as u64);
         self.election_deadline = self.now + Duration::from_nanos(nanoseconds);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Config, Configuration, Input, Limits, Recovered};
+    use super::*;
+    use crate::rules::Rules;
+
+    /// `n2` may have confirmed the lease of `n1`. It learns of term 2 from a late reply, and then `n3` asks for its vote.
+    #[test]
+    fn a_later_term_does_not_end_the_promise_of_a_lease() {
+        let ms = Duration::from_millis;
+        let config = Config {
+            id: NodeId(2),
+            configuration: Configuration::of((1..=3).map(|id| (NodeId(id), String::new())).collect()),
+            election_timeout: (ms(150), ms(300)),
+            heartbeat: ms(50),
+            pre_vote: true,
+            limits: Limits::DEFAULT,
+            lease_drift: Some(0.1),
+            seed: 1,
+            life: 1,
+            rules: Rules::ALL,
+        };
+        let mut raft = Raft::new(config, Recovered::default(), Time(0));
+        let mut vote_after = |at_ms, from, term, body| {
+            let message = Message { from: NodeId(from), to: NodeId(2), term: Term(term), body };
+            raft.step(Input::Receive(message), Time(0) + ms(at_ms));
+            raft.hard_state().vote
+        };
+        let last = EntryId::default();
+        vote_after(
+            1000,
+            1,
+            1,
+            Body::AppendEntries { previous: last, entries: Vec::new(), commit: last.index, round: 1 },
+        );
+        vote_after(1010, 3, 2, Body::PreVoteReply { next: Term(2), granted: false });
+        assert_eq!(vote_after(1020, 3, 2, Body::RequestVote { last, transfer: false }), None);
+        assert_eq!(vote_after(1150, 3, 2, Body::RequestVote { last, transfer: false }), Some(NodeId(3)));
     }
 }

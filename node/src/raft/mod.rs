@@ -35,6 +35,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
 pub use configuration::Configuration;
 pub use log::LogStart;
@@ -80,7 +81,7 @@ pub struct Config {
 }
 
 /// Limits for messages, writes and memory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// Most bytes of entries in one message. A single entry may be longer.
     pub message_bytes_max: usize,
@@ -120,7 +121,7 @@ pub struct Recovered {
     pub log: LogStart,
 }
 
-/// Identifies a client's request.
+/// Identifies a client's request. A replica keeps the ids from 2^63 on for itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
@@ -276,8 +277,8 @@ pub struct Raft {
     leader: Option<NodeId>,
     /// When the leader of this term last sent a message.
     leader_heard: Time,
-    /// With leases, a restarted node votes for no candidate until then: before the restart, it may have confirmed the
-    /// lease of a leader.
+    /// With leases, the node votes for no candidate until then. It has confirmed the lease of a leader, or may have
+    /// done so before a restart.
     no_votes_until: Time,
     election_deadline: Time,
     /// Reads that this node forwarded to the leader.

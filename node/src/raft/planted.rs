@@ -1,11 +1,11 @@
-//! Planted bugs that need more than a condition. A correct node uses only what the first line of each function returns.
+//! Planted changes that need more than a condition. A correct node uses only what the first line of each function returns.
 
 use std::borrow::Cow;
 
-use super::Raft;
 use super::configuration::Configuration;
 use super::log::Log;
 use super::types::{Entry, EntryId, Index, NodeId, Term};
+use super::{Output, Raft, Write};
 use crate::rules::Rule;
 
 impl Raft {
@@ -36,6 +36,20 @@ impl Raft {
         }
         let needed = if majority { values.len() / 2 + 1 } else { (values.len() / 2).max(1) };
         values.get(needed - 1).copied()
+    }
+
+    /// Shortens the log on disk one entry at a time, if `entries` conflict with it. To write an entry again removes those after it.
+    pub(super) fn maybe_cut_from_the_end(&mut self, entries: &[Entry]) {
+        if self.follows(Rule::LogsAreCutAtOnce) {
+            return;
+        }
+        let Some(first) = entries.iter().find(|entry| !self.log.contains(entry.id)) else { return };
+        // The term of the leader must reach the disk first.
+        self.flush();
+        for index in (first.id.index.0..self.log.last().index.0).rev().map(Index) {
+            let (id, entries) = (self.unsynced.begin(false, None, None), self.log.range(index, index));
+            self.ready.outputs.push(Output::Write(Write { id, hard_state: None, entries, chunk: None }));
+        }
     }
 
     /// Whether this node accepts entries after `previous`, although it does not have that entry.

@@ -33,8 +33,8 @@ enum State {
     Probe { waiting: bool },
     /// The logs match. `next` runs ahead of the replies.
     Replicate(InFlight),
-    /// The follower needs compacted entries.
-    Snapshot { snapshot: Snapshot, offset: u64, waiting: bool },
+    /// The follower needs compacted entries. `reported` is the number of bytes in its latest reply.
+    Snapshot { snapshot: Snapshot, offset: u64, reported: u64, waiting: bool },
 }
 
 /// Messages that were sent and not acknowledged: the last index and the bytes of each.
@@ -65,7 +65,7 @@ impl Progress {
         match &self.state {
             State::Probe { waiting: false } => Sendable::Entries,
             State::Replicate(window) if window.has_room(limits, self.leaked()) => Sendable::Entries,
-            State::Snapshot { snapshot, offset, waiting: false } => {
+            State::Snapshot { snapshot, offset, waiting: false, .. } => {
                 Sendable::Chunk(snapshot.clone(), *offset)
             }
             State::Probe { .. } | State::Replicate(_) | State::Snapshot { .. } => Sendable::Nothing,
@@ -125,14 +125,16 @@ impl Progress {
     /// A heartbeat is due. The last probe, chunk or reply may have been lost, so another one may be sent.
     pub(super) fn allow_retry(&mut self) {
         match &mut self.state {
-            State::Probe { waiting } | State::Snapshot { waiting, .. } => *waiting = false,
+            State::Probe { waiting } => *waiting = false,
+            // A late reply from before a restart of the follower may have moved the offset too far.
+            State::Snapshot { offset, reported, waiting, .. } => (*offset, *waiting) = (*reported, false),
             State::Replicate(_) => {}
         }
     }
 
     /// Sends a snapshot from its start.
     pub(super) fn become_snapshot(&mut self, snapshot: Snapshot) {
-        self.state = State::Snapshot { snapshot, offset: 0, waiting: false };
+        self.state = State::Snapshot { snapshot, offset: 0, reported: 0, waiting: false };
     }
 
     /// The follower's log matches up to `index`. `matched` never decreases, because replies may arrive late. `base` is
@@ -177,13 +179,14 @@ impl Progress {
 
     /// The follower has the first `received` bytes of the snapshot.
     pub(super) fn received(&mut self, id: EntryId, received: u64) {
-        if let State::Snapshot { snapshot, offset, waiting } = &mut self.state
-            && snapshot.last == id
-            && received <= snapshot.size
-            // The same reply again must not send the same chunk again. With duplicated messages, their number would grow without
-            // end. A follower that has restarted has nothing.
-            && (received > *offset || received == 0)
-        {
+        let State::Snapshot { snapshot, offset, reported, waiting } = &mut self.state else { return };
+        if snapshot.last != id || received > snapshot.size {
+            return;
+        }
+        *reported = received;
+        // The same reply again must not send the same chunk again. With duplicated messages, their number would grow without
+        // end. A follower that has restarted has nothing.
+        if received > *offset || received == 0 {
             // The follower is installing the snapshot. Ask again with the next heartbeat, not earlier.
             *waiting = received == snapshot.size;
             *offset = received;
@@ -272,6 +275,15 @@ mod tests {
         progress.sent_chunk();
         progress.received(id, 10);
         assert_eq!(progress.sendable(&LIMITS), Sendable::Nothing, "the same reply again");
+        progress.received(id, 20);
+        progress.sent_chunk();
+        progress.received(id, 10);
+        progress.allow_retry();
+        assert_eq!(
+            progress.sendable(&LIMITS),
+            Sendable::Chunk(snapshot.clone(), 10),
+            "it had 20 before a restart"
+        );
         progress.received(id, 30);
         assert_eq!(progress.sendable(&LIMITS), Sendable::Nothing);
         progress.allow_retry();

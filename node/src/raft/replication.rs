@@ -208,6 +208,9 @@ impl Raft {
             self.become_follower(self.term(), Some(from));
         }
         self.leader_heard = self.now;
+        if self.config.lease_drift.is_some() {
+            self.no_votes_until = self.now + self.config.election_timeout.0;
+        }
         self.reset_election_timer();
     }
 
@@ -226,6 +229,7 @@ impl Raft {
     }
 
     fn store(&mut self, entries: Vec<Entry>) {
+        self.maybe_cut_from_the_end(&entries);
         let before = self.log.configuration_index();
         if let Some(cut) = self.log.merge(entries, self.config.rules) {
             assert!(cut > self.commit, "the leader replaces committed entry {cut}");

@@ -2,8 +2,9 @@
 //!
 //! Like the core, it receives events together with the time, and returns effects. The server and the simulator carry
 //! them out. The replica also decides when to make a snapshot. `request` are the requests of clients, `trace` is what a
-//! replica reports about its inner state.
+//! replica reports about its inner state. `planted` has the longer planted changes.
 
+mod planted;
 mod request;
 mod trace;
 
@@ -16,7 +17,7 @@ pub use request::{ParseOutcome, ReportFormat, Request, Session, parse};
 pub use trace::TraceRecord;
 
 use crate::audit::Audit;
-use crate::machine::{Command, Machine, Proposal};
+use crate::machine::{Command, Machine};
 use crate::raft::{
     Config, Configuration, Entry, EntryId, Index, Input, Message, NodeId, Output, Payload, Raft, Refusal,
     RequestId, Role, Snapshot, Status, Time, Write,
@@ -25,8 +26,8 @@ use crate::resp::Reply;
 use crate::rules::{Rule, Rules};
 use crate::storage::Opened;
 
-/// A request of the replica itself. Those of clients have other ids.
-const OWN_REQUEST: RequestId = RequestId(0);
+/// Ids from this one on are requests of the replica itself. Nobody gets their replies.
+const OWN_REQUEST: RequestId = RequestId(1 << 63);
 
 /// Settings of a replica, in addition to those of the core.
 #[derive(Debug, Clone)]
@@ -101,6 +102,8 @@ pub struct Replica {
     restored: Option<Bytes>,
     /// The disk is full, so writes are refused.
     is_full: bool,
+    /// A write that a planted change holds back.
+    held: Option<(RequestId, Bytes)>,
     audit: Option<Box<Audit>>,
     effects: Vec<Effect>,
 }
@@ -139,6 +142,7 @@ impl Replica {
             snapshot_due,
             restored: None,
             is_full: false,
+            held: None,
             audit,
             effects: Vec::new(),
         };
@@ -222,12 +226,7 @@ impl Replica {
                     let text = "FULL the disk is full, so writes are refused (hint: make room)";
                     self.answer(id, Reply::Error(text.into()));
                 }
-                Request::Write(Proposal::Session(_, _, requests))
-                    if !self.rules.has(Rule::RepeatsApplyOnce) =>
-                {
-                    proposals.push((id, Proposal::Plain(requests).encode(clock.wall_ms)));
-                }
-                Request::Write(proposal) => proposals.push((id, proposal.encode(clock.wall_ms))),
+                Request::Write(proposal) => self.add_proposal(id, proposal, &mut proposals),
                 Request::Read { commands, is_transaction, at_follower } => {
                     self.reads.insert(id, Reading { commands, is_transaction });
                     if at_follower { follower_reads.push(id) } else { reads.push(id) }
@@ -440,26 +439,6 @@ impl Replica {
         })
     }
 
-    /// Early replies for the planted bug `ack-early`. Without it there are none: replies wait for the commit.
-    fn preview(&self, proposals: &[(RequestId, Bytes)]) -> Vec<(RequestId, Option<Reply>)> {
-        if self.rules.has(Rule::AnswersWaitForCommit) {
-            return Vec::new();
-        }
-        proposals.iter().map(|(request, entry)| (*request, self.machine.preview(entry))).collect()
-    }
-
-    fn answer_early(&mut self, previews: Vec<(RequestId, Option<Reply>)>) {
-        for (request, reply) in previews {
-            if let Some(reply) = reply
-                && let Some(position) =
-                    self.waiting_writes.iter().position(|&(_, waiting)| waiting == request)
-            {
-                self.waiting_writes.remove(position);
-                self.answer(request, reply);
-            }
-        }
-    }
-
     /// Starts a snapshot of the current state. If one is in progress, the client waits for it.
     fn save(&mut self, request: Option<RequestId>) {
         if let Some(waiting) = &mut self.saving {
@@ -477,14 +456,13 @@ impl Replica {
     }
 
     fn answer(&mut self, request: RequestId, reply: Reply) {
-        if request == OWN_REQUEST {
-            return;
-        }
         if let Some(audit) = &mut self.audit {
             let checked = audit.answered(request, !matches!(reply, Reply::Error(_)), &self.raft);
             self.report_mistake(checked);
         }
-        self.effects.push(Effect::Reply(request, reply));
+        if request < OWN_REQUEST {
+            self.effects.push(Effect::Reply(request, reply));
+        }
     }
 
     fn trace(&mut self, record: impl FnOnce(&Machine) -> TraceRecord) {

@@ -1,13 +1,14 @@
 //! Term, vote, log and snapshots on disk.
 //!
 //! In reading order: `disk` is what storage needs of a disk. `record` is the format of the log's records, `segments` the
-//! log. `snapshots` are files that replace the start of the log. This file combines them.
+//! log. `snapshots` are files that replace the start of the log. This file combines them. `inspect` reads the data of a stopped node.
 //!
 //! A failed write or sync is final for the process. Nobody knows what the disk holds after it, and a second sync may
 //! report success although data are lost ("fsyncgate", 2018). A full disk is the exception: storage continues where it
 //! stopped as soon as there is room.
 
 mod disk;
+mod inspect;
 mod record;
 mod segments;
 mod snapshots;
@@ -23,6 +24,7 @@ use nix::fcntl::{Flock, FlockArg};
 use thiserror::Error;
 
 pub use disk::{Disk, Folder};
+pub use inspect::inspect;
 pub use snapshots::{read_chunk, save};
 
 use crate::raft::{Chunk, Entry, EntryId, Index, LogStart, NodeId, Recovered, Snapshot, Write};
