@@ -19,7 +19,8 @@
 //! - [`statistics`]: how many operations succeeded;
 //! - [`liveness`]: whether clients were served while a majority of the nodes was healthy;
 //! - [`assertions`]: what programs assert about themselves;
-//! - [`trace`] and [`invariants`]: what nodes report about their inner state, and whether it follows the rules of Raft.
+//! - [`trace`] and [`invariants`]: what nodes report about their inner state, and whether it follows the rules of Raft;
+//! - [`situations`]: which kinds of states a cluster reached.
 
 mod accesses;
 pub mod assertions;
@@ -39,6 +40,7 @@ pub mod monitors;
 pub mod online;
 pub mod question;
 mod sessions;
+pub mod situations;
 pub mod statistics;
 pub mod trace;
 pub mod transactions;

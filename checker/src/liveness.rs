@@ -113,6 +113,21 @@ pub fn slowdown(successes: &[u64], fault_ns: u64, served_ns: u64) -> Option<Slow
     (after < SLOW_SHARE * before).then_some(Slowdown { before, after })
 }
 
+/// Counts the elections after all faults were healed at `healed_ns`, if there are so many that the cluster has no stable leader. `elections`
+/// are the times at which a node became leader. Returns `None` also if the leader changed before the first fault, at `fault_ns`: then the
+/// election timeout is too short for this machine.
+pub fn false_elections(elections: &[u64], fault_ns: u64, healed_ns: u64) -> Option<usize> {
+    /// Elections so soon after the healing may still be caused by the faults.
+    const SETTLE_NS: u64 = 2 * SECOND_NS;
+    /// A busy machine can cause fewer.
+    const ELECTIONS_MIN: usize = 5;
+    let was_stable = fault_ns >= SECOND_NS / 2 && elections.iter().all(|&time| time >= fault_ns);
+    let count = elections.iter().filter(|&&time| time > healed_ns + SETTLE_NS).count();
+    // At this rate, the time before the faults would have had an election too.
+    let calm_ns = elections.iter().max()?.saturating_sub(healed_ns + SETTLE_NS);
+    (was_stable && count >= ELECTIONS_MIN && calm_ns / count as u64 <= fault_ns).then_some(count)
+}
+
 /// The time spans in which the same majority was healthy, each with its nodes. The time is split at every start and end of a fault, and
 /// neighbours that have a healthy majority in common are joined. If a node is given, it belongs to the majority.
 fn majority_windows(
@@ -182,6 +197,17 @@ mod tests {
         let successes: Vec<u64> = times_s.iter().map(|time_s| time_s * S).collect();
         let stalls = stalls(&successes, faults, &nodes, Duration::from_secs(10), end_s * S);
         stalls.iter().map(|stall| stall.describe("operation")).collect()
+    }
+
+    #[test]
+    fn a_leader_must_be_as_stable_after_the_faults_as_before() {
+        let count = |times_s: &[u64]| {
+            false_elections(&times_s.iter().map(|time| time * S).collect::<Vec<_>>(), S, 10 * S)
+        };
+        assert_eq!(count(&[3, 13, 14, 15, 16, 17]), Some(5));
+        assert_eq!(count(&[3, 11, 14, 15, 16, 17]), None, "the faults have caused one");
+        assert_eq!(count(&[0, 13, 14, 15, 16, 17]), None, "it was never stable");
+        assert_eq!(count(&[3, 13, 14, 15, 16, 99]), None, "they are too rare to compare");
     }
 
     #[test]

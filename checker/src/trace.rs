@@ -116,10 +116,11 @@ pub enum TraceBody {
 }
 
 /// The role of a node. For `PreCandidate` see section 9.6 of Ongaro's dissertation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
     /// Follows the leader, if there is one.
+    #[default]
     Follower,
     /// Asks whether it could win an election, without increasing its term.
     PreCandidate,

@@ -39,7 +39,7 @@ pub(crate) struct Worker {
 }
 
 /// Appends 1, 2, 3, … to a list of its own, and repeats each append in its session until it is acknowledged. Then the length of
-/// the list shows whether each append took effect once.
+/// the list shows whether each append took effect once. Every second one is a transaction.
 pub(crate) struct SessionClient {
     /// How long a session lasts without use, if not as long as usual.
     timeout_ms: Option<u64>,
@@ -104,7 +104,11 @@ impl SessionClient {
         self.serial += 1;
         let (session, serial) = (session.to_string(), self.serial.to_string());
         let list = format!("log{}", self.list);
-        request(&[["RAFT.SESSION", "DO", &session, &serial, "RPUSH", &list, &serial]], false)
+        let (prefix, append) = (["RAFT.SESSION", "DO", &session, &serial], ["RPUSH", &list, &serial]);
+        match self.serial.is_multiple_of(2) {
+            true => request(&[&["MULTI"][..], &append, &[&prefix[..], &["EXEC"]].concat()], false),
+            false => request(&[[&prefix[..], &append].concat()], false),
+        }
     }
 }
 

@@ -72,10 +72,13 @@ impl World {
                     }
                     shape => shape,
                 };
+                if self.plan.holds_messages {
+                    self.network.holds_until = self.now + planned.lasts_ms * 1_000_000;
+                }
                 if shape == MOVING {
                     let seed = self.order_seed(planned.seed);
                     self.moving = Some(MovingPartition { id, seed, leader: None });
-                    self.move_partition(nodes[0]);
+                    nodes.iter().take(1).for_each(|&node| self.move_partition(node));
                     affected = (0..members).collect();
                 } else {
                     let links = grudge(shape, self.nodes.len(), &nodes, &mut random);
@@ -134,6 +137,11 @@ impl World {
             }
             Simulated::Membership => {
                 self.change_members(&mut random);
+                affected = (0..members).collect();
+            }
+            Simulated::Wipe => {
+                let remove = nodes.iter().take(1).map(|&node| self.nodes[node].id).collect();
+                self.administer(Request::Change(Change { remove, ..Change::default() }));
                 affected = (0..members).collect();
             }
             Simulated::Transfer => {
@@ -242,6 +250,12 @@ impl World {
                 }
             }
             Simulated::Membership => self.restore_members(),
+            Simulated::Wipe => {
+                if let Some(node) = (0..self.nodes.len()).find(|&node| self.may_lose_disk(node)) {
+                    self.wipe(node);
+                }
+                self.restore_members();
+            }
             Simulated::Transfer => {}
         }
     }
@@ -289,6 +303,30 @@ impl World {
         if change != Change::default() {
             self.administer(Request::Change(change));
         }
+    }
+
+    /// Whether Raft stays safe if this node returns with its name and an empty disk. All that ever were members must have stored its
+    /// removal. Otherwise one of them could win an election with its vote.
+    fn may_lose_disk(&self, node: usize) -> bool {
+        let (own, configurations) = (&self.nodes[node], &self.invariants.committed_configurations);
+        let leader = self.leader().and_then(|leader| self.nodes[leader].replica()).map(Replica::raft);
+        let Some((leader, (&index, latest))) = leader.zip(configurations.last_key_value()) else {
+            return false;
+        };
+        let entry = self.invariants.committed[index.0 as usize - 1];
+        let first = (1..=self.plan.options.nodes as u32).map(NodeId);
+        let members: BTreeSet<NodeId> =
+            configurations.values().flat_map(|known| known.members()).chain(first).collect();
+        let has_stored = |id: &NodeId| self.nodes[id.0 as usize - 1].synced.holds(index, entry);
+        members.contains(&own.id)
+            && !latest.members().contains(&own.id)
+            // An old leader may be adding it again.
+            && self.nodes.iter().filter_map(|other| other.replica()?.raft().followers()).all(|known| !known.contains_key(&own.id))
+            && leader.configuration() == latest
+            && own.replica().is_some_and(|replica| replica.raft().status().term <= leader.status().term)
+            && members.iter().filter(|&&id| id != own.id).all(has_stored)
+            // While it catches up, it uses the old configurations again.
+            && !configurations.values().any(|known| known.is_quorum(|voter| voter == own.id))
     }
 
     /// Makes exactly those nodes voters that were members at the start.

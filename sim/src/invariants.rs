@@ -11,6 +11,9 @@ use rafture_node::raft::{
 
 use crate::node::Node;
 
+/// The number of the invariant that each step of a node is correct.
+pub(crate) const STEPS: u8 = 12;
+
 /// What has happened so far, and must stay true.
 #[derive(Debug, Default)]
 pub(crate) struct Invariants {
@@ -24,7 +27,7 @@ pub(crate) struct Invariants {
     /// The configuration of every entry that has one.
     configurations: BTreeMap<(Index, Term), Arc<Configuration>>,
     /// The committed ones.
-    committed_configurations: BTreeMap<Index, Arc<Configuration>>,
+    pub(crate) committed_configurations: BTreeMap<Index, Arc<Configuration>>,
     /// The digest of the state after an entry, if any node had just that state after an event.
     digests: BTreeMap<Index, u64>,
     /// The earlier state of each node.
@@ -323,8 +326,10 @@ impl Invariants {
             }
             Body::TimeoutNow => {
                 let last = node.replica().map_or(Index(0), |replica| replica.raft().last().index);
-                let there = nodes[message.to.0 as usize - 1].synced.last();
-                ensure(there >= last, 4, || {
+                let target = &nodes[message.to.0 as usize - 1].synced;
+                let there = target.last();
+                // A later leader may have cut its log.
+                ensure(there >= last || target.term > message.term, 4, || {
                     format!("{id} transfers its leadership to {}, which has {there} of {last}", message.to)
                 })
             }

@@ -15,6 +15,7 @@
 //! | `fault` | how faults are injected |
 //! | `invariants` | what must always hold |
 //! | [`mod@run`] | a run from its plan to its result, and how a failing plan is made smaller |
+//! | [`search`] | which run comes next: a new seed, or a variation of an earlier run |
 //! | [`scenario`] | named scenarios, such as the tests of MIT's Raft labs |
 //! | [`elections`] | a smaller simulation, which measures hundreds of thousands of elections |
 
@@ -30,9 +31,11 @@ mod panics;
 pub mod plan;
 pub mod run;
 pub mod scenario;
+pub mod search;
 mod trace;
 mod world;
 
 pub use invariants::Broken;
 pub use plan::{Plan, PlanOptions};
 pub use run::{Finding, Outcome, run, shrink};
+pub use search::{Search, Strategy};

@@ -5,12 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use rafture_nemesis::hosts::Link;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
 /// Most nodes of a cluster, including spare ones.
 const NODES_MAX: usize = 64;
+/// The share of messages that a partition holds, if it does. It drops the others.
+const HELD: f64 = 0.3;
+/// A held message arrives within this time after the partition, in nanoseconds.
+const RELEASE_NS: u64 = 300_000_000;
 
 /// The quality of the network without faults.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct NetworkQuality {
     /// Shortest delay of a message, in microseconds.
     pub delay_us: u64,
@@ -40,6 +45,8 @@ pub(crate) struct Network {
     pub(crate) cuts: BTreeMap<u64, BTreeSet<Link>>,
     /// Affected nodes and the impairment of their messages, by the id of the fault.
     pub(crate) impairments: BTreeMap<u64, (BTreeSet<usize>, Impairment)>,
+    /// Until this time, cut links hold some messages. These arrive late, often with an old term.
+    pub(crate) holds_until: u64,
     /// The latest arrival on each link. Without a fault, a link delivers messages in order.
     latest: Vec<[u64; NODES_MAX]>,
 }
@@ -47,13 +54,14 @@ pub(crate) struct Network {
 impl Network {
     pub(crate) fn new(quality: NetworkQuality) -> Network {
         let latest = vec![[0; NODES_MAX]; NODES_MAX];
-        Network { quality, cuts: BTreeMap::new(), impairments: BTreeMap::new(), latest }
+        Network { quality, cuts: BTreeMap::new(), impairments: BTreeMap::new(), holds_until: 0, latest }
     }
 
     /// The times at which a message arrives that is sent at `now`: none if it is lost, two if it is duplicated.
     pub(crate) fn arrivals(&mut self, from: usize, to: usize, now: u64, random: &mut ChaCha8Rng) -> Vec<u64> {
         if self.cuts.values().any(|links| links.contains(&Link { from, to })) {
-            return Vec::new();
+            let is_held = now < self.holds_until && random.random_bool(HELD);
+            return Vec::from_iter(is_held.then(|| self.holds_until + random.random_range(0..RELEASE_NS)));
         }
         let affects = |nodes: &BTreeSet<usize>| nodes.contains(&from) || nodes.contains(&to);
         let active = self.impairments.values().filter(|(nodes, _)| affects(nodes));

@@ -2,8 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rafture_checker::situations::{Membership, NodeState, Writing};
+use rafture_checker::trace;
 use rafture_node::machine::Machine;
-use rafture_node::raft::{Config, Configuration, EntryId, Index, NodeId, RequestId, Snapshot, Term, Write};
+use rafture_node::raft::{
+    Config, Configuration, EntryId, Index, NodeId, RequestId, Role, Snapshot, Term, Write,
+};
 use rafture_node::replica::{Replica, ReplicaOptions};
 use rafture_node::storage::{Opened, Storage, StorageError, StorageOptions};
 use rand_chacha::ChaCha8Rng;
@@ -20,6 +24,8 @@ pub(crate) struct Node {
     disk: Option<SimDisk>,
     /// The disk as it was before a bit was flipped.
     original: Option<SimDisk>,
+    /// It has lost its disk, and does not know the first members any more.
+    was_wiped: bool,
     /// How often the node was started. An event that was scheduled before a crash does not reach the restarted node.
     pub(crate) incarnation: u64,
     pub(crate) clock: NodeClock,
@@ -142,6 +148,7 @@ impl Node {
             running: None,
             disk: Some(SimDisk::default()),
             original: None,
+            was_wiped: false,
             incarnation: 0,
             clock,
             is_paused: false,
@@ -173,7 +180,7 @@ impl Node {
         storage.disk().is_full = !self.filled_by.is_empty();
         self.synced = Synced::of(&opened);
         let founders = 1..=plan.options.nodes as u32;
-        let configuration = match founders.contains(&self.id.0) {
+        let configuration = match founders.contains(&self.id.0) && !self.was_wiped {
             true => Configuration::of(founders.map(|id| (NodeId(id), address(NodeId(id)))).collect()),
             false => Configuration::default(),
         };
@@ -268,6 +275,42 @@ impl Node {
     /// Restores the disk after the node has refused to start with a damaged one.
     pub(crate) fn repair(&mut self) {
         self.disk = self.original.take();
+    }
+
+    /// Gives an empty disk to a node that is down.
+    pub(crate) fn wipe(&mut self) {
+        (self.disk, self.synced, self.was_wiped) = (Some(SimDisk::default()), Synced::default(), true);
+    }
+
+    /// What decides its situation; `None` if it is down.
+    pub(crate) fn state(&self) -> Option<NodeState> {
+        let running = self.running.as_ref()?;
+        let raft = running.replica.raft();
+        let (status, last, members) = (raft.status(), raft.last(), raft.configuration());
+        Some(NodeState {
+            role: match status.role {
+                Role::Follower => trace::Role::Follower,
+                Role::PreCandidate => trace::Role::PreCandidate,
+                Role::Candidate => trace::Role::Candidate,
+                Role::Leader => trace::Role::Leader,
+            },
+            term: status.term.0,
+            synced_term: self.synced.term.0,
+            commit_term: raft.term_and_chain_at(raft.commit()).map_or(0, |(term, _)| term.0),
+            last_term: last.term.0,
+            last_index: last.index.0,
+            membership: Membership::of(
+                members.is_voter(self.id),
+                members.is_joint(),
+                !members.learners.is_empty(),
+            ),
+            writing: match running.writing.last() {
+                Some(write) if write.chunk.is_some() => Writing::ReceivedSnapshot,
+                _ if running.saving.is_some() => Writing::OwnSnapshot,
+                _ if raft.durable() < last.index => Writing::Entries,
+                _ => Writing::Nothing,
+            },
+        })
     }
 
     pub(crate) fn replica(&self) -> Option<&Replica> {

@@ -3,18 +3,20 @@
 use std::time::Duration;
 
 use rafture_nemesis::fault::{self, FaultSpec, Simulated};
+use rafture_nemesis::schedule::guide::Variation;
 use rafture_nemesis::schedule::{Schedule, ScheduleError};
 use rafture_node::raft::Limits;
 use rafture_node::rules::Rules;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
 use crate::fault::LONGEST_SYNC_US;
 pub use crate::network::NetworkQuality;
 
 /// The part of a plan that the caller chooses.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct PlanOptions {
     /// Members at the start.
     pub nodes: usize,
@@ -22,11 +24,13 @@ pub struct PlanOptions {
     pub time_limit: Duration,
     /// Mean time between faults.
     pub interval: Duration,
-    /// The faults.
+    /// The faults that the schedule is made from.
+    #[serde(skip)]
     pub faults: Vec<FaultSpec>,
     /// Name of the workload.
     pub workload: String,
     /// The rules that the nodes follow. A planted bug is a missing rule.
+    #[serde(skip)]
     pub rules: Rules,
     /// Range of election timeouts.
     pub election_timeout: (Duration, Duration),
@@ -64,26 +68,6 @@ impl PlanOptions {
             heartbeat: Duration::from_millis(50),
         }
     }
-}
-
-/// From this run of a search on, runs have their usual length. Earlier ones are shorter.
-const FIRST_LONG_RUN: u64 = 20;
-/// The first run has this share of its usual length.
-const SHORTEST: f64 = 0.15;
-
-impl PlanOptions {
-    /// Like [`PlanOptions::of_seed`], for run `number` of a search, from 0. The first runs are short: most bugs need only a few faults,
-    /// and are found in a fraction of the time. Those that need more are found by later runs.
-    pub fn of_search(seed: u64, number: u64, rules: Rules) -> PlanOptions {
-        let drawn = PlanOptions::of_seed(seed, rules);
-        let share = ((number + 1) as f64 / FIRST_LONG_RUN as f64).clamp(SHORTEST, 1.0);
-        if share == 1.0 {
-            return drawn;
-        }
-        let time_limit = Duration::from_millis((drawn.time_limit.as_millis() as f64 * share) as u64);
-        let interval = drawn.interval.min(Duration::from_millis(time_limit.as_millis() as u64 / 3));
-        PlanOptions { time_limit, interval, faults: drawn.faults_for(drawn.nodes, time_limit), ..drawn }
-    }
 
     /// Its faults, without those that a cluster of `nodes` or a run of `time_limit` is too small for.
     pub fn faults_for(&self, nodes: usize, time_limit: Duration) -> Vec<FaultSpec> {
@@ -93,7 +77,7 @@ impl PlanOptions {
 }
 
 /// Everything that decides a run. Two runs of one plan are identical to the byte.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Plan {
     /// Decides the rest of the plan, and every random number of the run.
     pub seed: u64,
@@ -101,6 +85,9 @@ pub struct Plan {
     pub options: PlanOptions,
     /// Which fault is injected when.
     pub schedule: Schedule,
+    /// What a search has changed in the schedule of the seed, in order.
+    #[serde(skip)]
+    pub variations: Vec<Variation>,
     /// The network without faults.
     pub network: NetworkQuality,
     /// If set, leaders answer reads by their lease, and clocks drift at most by this share.
@@ -131,6 +118,8 @@ pub struct Plan {
     pub weak_disk_us: u64,
     /// Whether a partition that cuts the leader off moves to each new leader.
     pub moves_partitions: bool,
+    /// Whether some messages that a partition stops arrive after its end.
+    pub holds_messages: bool,
     /// Whether a node is cut off at the end, and must catch up when nobody writes any more.
     pub leaves_behind: bool,
 }
@@ -143,11 +132,13 @@ fn limits(random: &mut ChaCha8Rng) -> Limits {
         in_flight_messages_max: choose([1, 3, 8]) as usize,
         in_flight_bytes_max: choose([512, 4 << 10, 16 << 10]) as usize,
         uncommitted_bytes_max: 32 << 10,
-        chunk_bytes: choose([256, 1 << 10, 4 << 10]),
+        chunk_bytes: choose([64, 256, 2 << 10]),
         keep_bytes: choose([0, 1 << 10, 8 << 10]),
     }
 }
 
+/// A variation injects faults for so many milliseconds.
+const VARIATION_MS: u64 = 2500;
 /// Nodes that are not members at the start, and can be added.
 pub(crate) const SPARES: usize = 2;
 
@@ -192,7 +183,7 @@ impl Plan {
             session_timeout_ms: random.random_bool(0.3).then(|| random.random_range(1500..6000)),
             busy_time: Duration::from_millis(if random.random_bool(0.2) { 2000 } else { 300 }),
             sync_us: (sync_us, sync_us * 4),
-            snapshot_bytes: random.random_range(4 << 10..24 << 10),
+            snapshot_bytes: random.random_range(1 << 10..3 << 10) << random.random_range(0..4),
             segment_bytes: [4 << 10, 8 << 10, 64 << 10][random.random_range(0..3)],
             limits: limits(&mut random),
             reuses_addresses: random.random_bool(0.25),
@@ -204,7 +195,36 @@ impl Plan {
                 true => schedule.in_pairs(random.random()),
                 false => schedule,
             },
+            variations: Vec::new(),
+            holds_messages: random.random_bool(0.3),
         })
+    }
+
+    /// The plan in which the seed also decides the options.
+    pub fn of_seed(seed: u64, rules: Rules) -> Plan {
+        Plan::new(seed, PlanOptions::of_seed(seed, rules)).expect("all that a seed chooses is possible")
+    }
+
+    /// The same run until the time of the variation, with other faults from then on. Its fault must be possible in simulation.
+    #[must_use]
+    pub fn varied(&self, variation: Variation) -> Plan {
+        let mut plan = self.clone();
+        plan.variations.push(variation);
+        let mut random = ChaCha8Rng::seed_from_u64(variation.seed.into());
+        random.set_stream(1);
+        let possible = self.possible_faults();
+        let mut specs = vec![FaultSpec::of(variation.fault.kind)];
+        specs.extend(&self.options.faults);
+        specs.extend(possible.sample(&mut random, 2));
+        specs.extend(possible.iter().find(|spec| spec.kind.simulated == Some(Simulated::Partition)));
+        plan.schedule = self.schedule.varied(&variation, &specs, self.options.nodes, VARIATION_MS);
+        plan
+    }
+
+    /// Every kind of fault that can be simulated in a cluster of this size.
+    pub(crate) fn possible_faults(&self) -> Vec<FaultSpec> {
+        let all = fault::kinds_of_simulation().map(FaultSpec::of);
+        all.filter(|spec| spec.check(self.options.nodes).is_ok()).collect()
     }
 
     /// The time at which all faults are over.

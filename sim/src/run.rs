@@ -1,22 +1,24 @@
 //! One simulated run from its plan to its result, and how a failing plan is made smaller.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rafture_checker::check::{self, Limits, Question};
 use rafture_checker::history::{EventKind, History};
 use rafture_checker::liveness::{self, AffectedSpan};
+use rafture_checker::situations::{Sighting, Situation};
 use rafture_checker::verdict::Verdict;
-use rafture_nemesis::fault::{FaultSpec, Simulated};
+use rafture_nemesis::fault::Simulated;
 use rafture_nemesis::hosts::Link;
 use rafture_nemesis::schedule::reduce::reduce;
 use rafture_nemesis::schedule::{PlannedFault, Schedule};
-
+use rafture_node::raft::{Index, NodeId};
 use rafture_node::replica::Request;
 use rand::RngExt;
 
 use crate::disk::Crash;
 use crate::fault::LONGEST_SYNC_US;
-use crate::invariants::{Broken, Leadership};
+use crate::invariants::{Broken, Leadership, STEPS};
 use crate::panics;
 use crate::plan::Plan;
 use crate::world::World;
@@ -56,6 +58,8 @@ pub struct Outcome {
     pub messages: (u64, u64),
     /// Virtual time that passed.
     pub simulated: Duration,
+    /// The situations that the cluster reached.
+    pub situations: BTreeMap<Situation, Sighting>,
     /// One line for each event, if the run was traced.
     pub trace: Vec<String>,
 }
@@ -93,6 +97,8 @@ impl Finding {
     /// The check that has found it.
     pub fn check(&self) -> &'static str {
         match self {
+            Finding::Invariant(Broken { number: STEPS, .. }) => "steps",
+            Finding::Invariant(Broken { number: 13, .. }) => "recovery",
             Finding::Invariant(_) => "invariants",
             Finding::Crash(_) => "crashes",
             Finding::History(_) => "history",
@@ -100,6 +106,11 @@ impl Finding {
             Finding::Vacuous(_) => "vacuity",
             Finding::Scenario(_) => "scenario",
         }
+    }
+
+    /// Whether it is a bug of the nodes. A run that proves nothing shows none.
+    pub fn is_violation(&self) -> bool {
+        !matches!(self, Finding::Vacuous(_))
     }
 
     /// Whether two findings are probably the same bug.
@@ -124,6 +135,7 @@ impl Outcome {
             events: world.events,
             messages: (world.messages, world.message_bytes),
             simulated: Duration::from_nanos(world.now),
+            situations: world.situations.reached,
             trace: world.trace.into_lines(),
         }
     }
@@ -138,11 +150,12 @@ pub fn run(plan: &Plan, traced: bool) -> Outcome {
             world.run_until(nanoseconds(plan.faults_end() + QUIET_WINDOW));
             let behind = plan.leaves_behind.then(|| leave_behind(&mut world)).flatten();
             finish(&mut world);
-            if let Some(behind) = behind {
+            if let Some(behind) = behind.filter(|_| world.broken.is_none()) {
                 catch_up(&mut world, behind);
             }
             check_convergence(&mut world);
             check_transfer(&mut world);
+            check_final_logs(&mut world);
         }
     });
     if let Err(panic) = played {
@@ -218,7 +231,22 @@ fn check_transfer(world: &mut World) {
         world.run_until(world.now + nanoseconds(CALM_TIMEOUTS * options.election_timeout.1));
     }
     let sentence = format!("a healthy cluster did not transfer its leadership in {TRANSFERS} attempts");
-    world.broken = world.broken.take().or(Some(Broken { number: 12, sentence }));
+    world.broken = world.broken.take().or(Some(Broken { number: 13, sentence }));
+}
+
+/// 7: after a power loss of all nodes, a quorum still has all committed entries. The checksum of the last one covers the others.
+fn check_final_logs(world: &mut World) {
+    let leader =
+        world.leader().filter(|_| world.broken.is_none()).and_then(|node| world.nodes[node].replica());
+    let Some((leader, &entry)) = leader.zip(world.invariants.committed.last()) else { return };
+    let (voters, index) =
+        (leader.raft().configuration().clone(), Index(world.invariants.committed.len() as u64));
+    (0..world.nodes.len()).for_each(|node| world.crash(node, Crash::Torn, 0));
+    (0..world.nodes.len()).for_each(|node| world.start(node));
+    if !voters.is_quorum(|NodeId(id)| world.nodes[id as usize - 1].synced.holds(index, entry)) {
+        let sentence = format!("entry {index} was committed, but after a power loss no quorum has it");
+        world.broken.get_or_insert(Broken { number: 7, sentence });
+    }
 }
 
 fn nanoseconds(duration: Duration) -> u64 {
@@ -366,10 +394,14 @@ fn check_liveness(world: &World) -> Option<Finding> {
 /// A healthy leader stays leader as long as a majority is healthy, and nobody asks for another one.
 fn check_leaderships(world: &World) -> Option<Finding> {
     let options = &world.plan.options;
-    let changes_leader =
-        |spec: &FaultSpec| matches!(spec.kind.simulated, Some(Simulated::Transfer | Simulated::Membership));
+    let changes_leader = |planned: &PlannedFault| {
+        matches!(
+            planned.fault.kind.simulated,
+            Some(Simulated::Transfer | Simulated::Membership | Simulated::Wipe)
+        )
+    };
     // A node with a slow disk handles old messages late. That can begin a new term.
-    if world.plan.weak_disk_us > 0 || options.faults.iter().any(changes_leader) {
+    if world.plan.weak_disk_us > 0 || world.plan.schedule.faults.iter().any(changes_leader) {
         return None;
     }
     let calm_ns = nanoseconds(CALM_TIMEOUTS * options.election_timeout.1);

@@ -1,18 +1,21 @@
 //! The simulation: correct nodes survive every seed, planted bugs are found, and a seed repeats its run.
 
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::thread;
 
 use rafture_node::rules::{Defect, Rules};
-use rafture_sim::{Finding, Outcome, Plan, PlanOptions, run, scenario, shrink};
+use rafture_sim::{Finding, Outcome, Plan, PlanOptions, Search, Strategy, run, scenario, shrink};
 
 /// How long the test searches for each planted bug.
-const SEEDS_FOR_A_BUG: u64 = 30;
-/// So many bugs need more seeds.
-const MISSED_MAX: usize = 8;
+const RUNS_FOR_A_BUG: usize = 2000;
 
 fn plan(seed: u64, rules: Rules) -> Plan {
-    Plan::new(seed, PlanOptions::of_seed(seed, rules)).expect("a schedule")
+    Plan::of_seed(seed, rules)
+}
+
+fn search(strategy: Strategy, rules: Rules) -> impl Iterator<Item = (Plan, Outcome)> {
+    Search::new(1, strategy).runs(move |seed| plan(seed, rules))
 }
 
 /// The seeds of a test, from 1. `SEED=17` chooses one.
@@ -37,20 +40,54 @@ fn correct_nodes_survive_every_seed() {
 #[test]
 fn legal_changes_are_never_reported() {
     for change in Defect::LEGAL {
-        for seed in seeds(60) {
-            assert_eq!(run(&plan(seed, change.rules), false).finding, None, "{change}, SEED={seed}");
+        let mut has_effect = false;
+        for (mut plan, outcome) in search(Strategy::Guided, change.rules).take(100) {
+            assert_eq!(outcome.finding, None, "{change}, seed {}, {:?}", plan.seed, plan.variations);
+            if !has_effect {
+                let changed = run(&plan, true).trace;
+                plan.options.rules = Rules::ALL;
+                has_effect = changed != run(&plan, true).trace;
+            }
         }
+        assert!(has_effect, "{change} changes no run");
     }
+}
+
+/// Events measure the work without a clock.
+#[test]
+fn a_guided_search_reaches_more_situations_with_the_same_work() {
+    let [plain, guided] = [Strategy::Plain, Strategy::Guided].map(|strategy| {
+        let (mut events, mut situations) = (0, BTreeSet::new());
+        for (plan, outcome) in search(strategy, Rules::ALL) {
+            assert_eq!(outcome.finding, None, "seed {}, {:?}", plan.seed, plan.variations);
+            situations.extend(outcome.situations.into_keys());
+            events += outcome.events;
+            if events > 2_000_000 {
+                break;
+            }
+        }
+        situations.len()
+    });
+    assert!(guided > plain * 5 / 4, "{guided} situations, and {plain} with plain seeds");
+}
+
+#[test]
+fn a_node_with_a_wiped_disk_catches_up() {
+    let mut wipes = 0;
+    for seed in seeds(3) {
+        let faults = vec!["wipe".parse().expect("a fault")];
+        let plan = Plan::new(seed, PlanOptions { faults, ..PlanOptions::of_seed(seed, Rules::ALL) });
+        let outcome = run(&plan.expect("a schedule"), true);
+        assert_eq!(outcome.finding, None, "SEED={seed}");
+        wipes += outcome.trace.iter().filter(|line| line.contains("gets an empty disk")).count();
+    }
+    assert!(wipes > 0);
 }
 
 /// The first seed that finds a planted bug, its plan and the finding.
 fn find(defect: &Defect) -> Option<(u64, Plan, Finding)> {
-    (1..=SEEDS_FOR_A_BUG).find_map(|seed| {
-        let options = PlanOptions::of_search(seed, seed - 1, defect.rules);
-        let plan = Plan::new(seed, options).expect("a schedule");
-        let finding = run(&plan, false).finding?;
-        Some((seed, plan, finding))
-    })
+    let mut runs = search(Strategy::Guided, defect.rules).take(RUNS_FOR_A_BUG);
+    runs.find_map(|(plan, outcome)| Some((plan.seed, plan, outcome.finding.filter(Finding::is_violation)?)))
 }
 
 #[test]
@@ -64,10 +101,10 @@ fn a_smaller_schedule_still_shows_a_bug() {
     }
 }
 
-/// Most planted bugs are found within a few seeds. `rafture defects measure` searches for longer.
+/// Bugs of tier 5 can need longer. Their saved scenarios keep them caught.
 #[test]
 fn planted_bugs_are_found_soon() {
-    let bugs = Mutex::new(Defect::ALL.iter());
+    let bugs = Mutex::new(Defect::ALL.iter().filter(|defect| defect.tier < 5));
     let missed = Mutex::new(Vec::new());
     let search = || {
         while let Some(defect) = { bugs.lock().expect("no panic").next() } {
@@ -79,7 +116,7 @@ fn planted_bugs_are_found_soon() {
     };
     thread::scope(|scope| (0..2).for_each(|_| drop(scope.spawn(search))));
     let missed = missed.into_inner().expect("no panic");
-    assert!(missed.len() <= MISSED_MAX, "not found in {SEEDS_FOR_A_BUG} seeds: {missed:?}");
+    assert!(missed.is_empty(), "not found in {RUNS_FOR_A_BUG} runs: {missed:?}");
 }
 
 #[test]
@@ -100,7 +137,7 @@ fn a_seed_repeats_a_run_to_the_byte() {
 fn every_scenario_succeeds() {
     for scenario in scenario::all() {
         for seed in seeds(5) {
-            let outcome = scenario::run(&scenario, seed, false);
+            let outcome = scenario::run(&scenario, seed, Rules::ALL, false);
             assert_eq!(outcome.finding, None, "{}: SEED={seed}", scenario.name);
         }
     }

@@ -1,8 +1,6 @@
-//! `rafture hunt`: exact runs, one seed after the other, until one fails. The failure repeats, so it can be shrunk and looked at.
+//! `rafture hunt`: a search with exact runs, until one fails. The failure repeats, so it can be shrunk and looked at.
 
-use std::path::PathBuf;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,7 +9,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::Results;
 use rafture_reports::terminal;
 
-use super::run_process::RunProcess;
+use super::search::Search;
 use crate::command_line::as_started;
 use crate::commands::shrink;
 use crate::duration::{Span, time_limit};
@@ -43,28 +41,21 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     exact::prepare(&plan, &*run.configured_system()?, &rafture)?;
     let jobs = arguments.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
     let end = Instant::now() + arguments.budget.0;
-    let search = Search {
-        run,
-        rafture,
-        end,
-        next: AtomicU64::new(0),
-        verdicts: Mutex::default(),
-        found: Mutex::default(),
-    };
+    let hunt = Hunt { search: Search::new(run), end, verdicts: Mutex::default(), found: Mutex::default() };
     let began = Instant::now();
     thread::scope(|scope| {
-        let workers: Vec<_> = (0..jobs.max(1)).map(|_| scope.spawn(|| search.work())).collect();
+        let workers: Vec<_> = (0..jobs.max(1)).map(|_| scope.spawn(|| hunt.work())).collect();
         workers.into_iter().try_for_each(|worker| worker.join().expect(NO_PANIC))
     })?;
-    let (verdicts, seconds) = (search.verdicts.into_inner().expect(NO_PANIC), began.elapsed().as_secs_f64());
+    let (verdicts, seconds) = (hunt.verdicts.into_inner().expect(NO_PANIC), began.elapsed().as_secs_f64());
     let runs = verdicts.len();
-    let Some(mut results) = search.found.into_inner().expect(NO_PANIC) else {
+    let Some(mut results) = hunt.found.into_inner().expect(NO_PANIC) else {
         let valid = verdicts.iter().filter(|&&verdict| verdict == Verdict::Valid).count();
         println!("no failure in {runs} runs, of which {valid} are valid ({seconds:.0} s)");
         // Runs that prove nothing are no success.
         return Ok(if valid > 0 { Verdict::Valid } else { Verdict::worst(verdicts) });
     };
-    let folder = search.run.store.join(&results.name).join(&results.run);
+    let folder = arguments.run.store.join(&results.name).join(&results.run);
     if arguments.run.json {
         println!("{}", serde_json::to_string(&results).expect("results are plain data"));
         return Ok(results.verdict);
@@ -80,31 +71,28 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     Ok(results.verdict)
 }
 
-struct Search {
-    run: RunArguments,
-    rafture: PathBuf,
+struct Hunt {
+    search: Search,
     end: Instant,
-    /// The number of runs that were started.
-    next: AtomicU64,
     /// Those of all runs that have ended.
     verdicts: Mutex<Vec<Verdict>>,
     found: Mutex<Option<Box<Results>>>,
 }
 
-impl Search {
+impl Hunt {
     fn work(&self) -> Result<(), Error> {
         while Instant::now() < self.end && self.found.lock().expect(NO_PANIC).is_none() {
-            let seed = self.run.seed + self.next.fetch_add(1, Ordering::Relaxed);
-            let command =
-                RunArguments { seed, disturb: Some(seed.max(1)), ..self.run.clone() }.command_line();
-            let words = shlex::split(&command).unwrap_or_default();
-            let log = exact::machines(&self.run.store).join(format!("hunt-{seed}.log"));
-            let arguments = words.into_iter().skip(2).collect();
-            let process = RunProcess { rafture: self.rafture.clone(), arguments, log: log.clone() };
-            let (results, seconds) = process.run()?;
-            let _ = std::fs::remove_file(log);
-            let results = results.map_err(Error::Cluster)?;
-            tracing::info!("seed {seed}: {} in {seconds:.1} s", results.verdict);
+            let (results, _) = self.search.run_next(Duration::MAX)?;
+            let situations = match self.search.situations() {
+                0 => String::new(),
+                count => format!(", {count} situations so far"),
+            };
+            tracing::info!(
+                "seed {}: {} in {:.1} s{situations}",
+                results.seed,
+                results.verdict,
+                results.seconds
+            );
             self.verdicts.lock().expect(NO_PANIC).push(results.verdict);
             if results.verdict == Verdict::Invalid {
                 self.found.lock().expect(NO_PANIC).get_or_insert(results);

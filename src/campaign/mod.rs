@@ -7,6 +7,7 @@
 //! | `campaign_file` | the file, and the matrix of its runs |
 //! | `night_folder` | what is stored of a night |
 //! | `run_process` | each run as a process |
+//! | `search` | runs with new seeds, and variations of those that reached rare situations |
 //! | `hunt` | exact runs until one fails |
 //! | `track_record` | known bugs of real systems, found again |
 //! | `defects` | planted bugs, and how soon each is found |
@@ -18,6 +19,7 @@ pub(crate) mod hunt;
 mod merge;
 mod night_folder;
 mod run_process;
+mod search;
 pub(crate) mod track_record;
 
 use std::collections::BTreeMap;

@@ -141,8 +141,7 @@ pub(crate) fn shrink(arguments: &ShrinkArguments) -> Result<Verdict, Error> {
 /// Reads the plan of a failed run, the part of its schedule that came before the failure, and the failures.
 fn read_failed_run(folder: &RunFolder) -> Result<(Plan, Schedule, Vec<Failure>), Error> {
     let path = folder.path();
-    let mut plan: Plan = serde_json::from_str(&folder.read("plan.json")?)
-        .map_err(|error| Error::invalid_json(path.join("plan.json"), &error))?;
+    let mut plan = Plan::read(folder)?;
     let results = folder.results()?;
     let (run, verdict) = (path.display(), results.verdict);
     let message = format!("the run `{run}` is {verdict}, and only invalid runs can be shrunk");

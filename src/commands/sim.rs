@@ -1,16 +1,17 @@
 //! `rafture sim`: the built-in node in deterministic simulation, seed after seed.
 
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::{self, FaultSpec};
 use rafture_nemesis::schedule::PlannedFault;
+use rafture_nemesis::schedule::guide::Variation;
 use rafture_node::rules::{Defect, Rules};
 use rafture_sim::scenario::{self, Scenario};
-use rafture_sim::{Finding, Outcome, Plan, PlanOptions, run, shrink};
+use rafture_sim::{Finding, Outcome, Plan, PlanOptions, Search, Strategy, run, shrink};
 use rafture_workloads::{systems, workload};
 use serde_json::json;
 
@@ -26,15 +27,21 @@ const TRACE_LINES: usize = 40;
 /// Simulate the built-in node on virtual time: thousands of seeds in a minute
 #[derive(Debug, Args)]
 pub(crate) struct SimArguments {
-    /// Number of seeds to simulate
+    /// Number of runs: new seeds, and variations of those that reached rare situations
     #[arg(long, default_value_t = 100, conflicts_with = "seed", value_name = "COUNT")]
     seeds: u64,
-    /// The first of these seeds
+    /// The first seed
     #[arg(long, default_value_t = 1, conflicts_with = "seed", value_name = "SEED")]
     first: u64,
     /// Simulate only this seed
     #[arg(long)]
     seed: Option<u64>,
+    /// Change the faults of that seed, as a search did that printed this flag
+    #[arg(long, requires = "seed", value_delimiter = ',', value_name = "MS/FAULT/SEED")]
+    vary: Vec<Variation>,
+    /// Simulate whole seeds only, without variations; implied by --faults, --interval and --time-limit
+    #[arg(long)]
+    plain: bool,
     /// Number of nodes at the start [default: the seed decides]
     #[arg(long)]
     nodes: Option<usize>,
@@ -60,7 +67,7 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "ID")]
     defect: Option<Defect>,
     /// Simulate a scenario by its name, `all`, or print their `list`
-    #[arg(long, conflicts_with = "seeds", value_name = "NAME")]
+    #[arg(long, conflicts_with_all = ["seeds", "vary", "plain"], value_name = "NAME")]
     scenario: Option<String>,
     /// Print every event of a --seed or a --scenario
     #[arg(long)]
@@ -84,27 +91,34 @@ pub(crate) fn sim(arguments: &SimArguments) -> Result<Verdict, Error> {
     // Faults that do not fit one seed do not fit any.
     choice.plan(first)?;
     let began = Instant::now();
-    let totals = Mutex::new(Totals::default());
-    let next = AtomicU64::new(first);
-    let has_failed = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get) {
-            scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= first + count || has_failed.load(Ordering::Relaxed) {
-                        return;
-                    }
-                    let outcome = run(&plan(&choice, seed), false);
-                    has_failed.fetch_or(outcome.finding.is_some(), Ordering::Relaxed);
-                    totals.lock().expect("no thread has panicked").add(seed, outcome);
-                }
-            });
+    let (mut search, mut totals) = (Search::new(first, choice.strategy()), Totals::default());
+    while totals.seeds < count && totals.failure.is_none() {
+        let round = search.next_round(count - totals.seeds, |seed| plan(&choice, seed));
+        for (outcome, plan) in run_all(&round).into_iter().zip(round) {
+            totals.add(&plan, &outcome);
+            search.add(plan, &outcome);
         }
-    });
-    let seconds = began.elapsed().as_secs_f64();
-    let totals = totals.into_inner().expect("no thread has panicked");
-    Ok(print_results(arguments, &choice, &totals, seconds))
+    }
+    totals.situations = search.situations();
+    Ok(print_results(arguments, &choice, &totals, began.elapsed().as_secs_f64()))
+}
+
+/// Runs plans on all processors. Returns their outcomes in order, up to the first one with a finding.
+fn run_all(plans: &[Plan]) -> Vec<Outcome> {
+    let outcomes: Vec<OnceLock<Outcome>> = plans.iter().map(|_| OnceLock::new()).collect();
+    let (next, end) = (AtomicUsize::new(0), AtomicUsize::new(plans.len()));
+    let work = || loop {
+        let number = next.fetch_add(1, Ordering::Relaxed);
+        if number >= end.load(Ordering::Relaxed) {
+            return;
+        }
+        if outcomes[number].get_or_init(|| run(&plans[number], false)).finding.is_some() {
+            end.fetch_min(number + 1, Ordering::Relaxed);
+        }
+    };
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
+    outcomes.into_iter().take(end.into_inner()).filter_map(OnceLock::into_inner).collect()
 }
 
 fn plan(choice: &Choice<'_>, seed: u64) -> Plan {
@@ -126,7 +140,8 @@ fn simulate_scenarios(name: &str, arguments: &SimArguments) -> Result<Verdict, E
     let (mut verdicts, mut objects) = (Vec::new(), Vec::new());
     for scenario in chosen {
         let began = Instant::now();
-        let outcome = scenario::run(&scenario, arguments.seed.unwrap_or(1), arguments.trace);
+        let rules = arguments.defect.map_or(Rules::ALL, |defect| defect.rules);
+        let outcome = scenario::run(&scenario, arguments.seed.unwrap_or(1), rules, arguments.trace);
         let seconds = began.elapsed().as_secs_f64();
         let (messages, bytes) = outcome.messages;
         let simulated = outcome.simulated.as_secs_f64();
@@ -172,7 +187,8 @@ impl<'a> Choice<'a> {
             Some("all") => Some(fault::kinds_of_simulation().map(FaultSpec::of).collect()),
             Some(list) => Some(fault::parse(list).map_err(|error| Error::Argument(error.to_string()))?),
         };
-        if let Some(real) = faults.iter().flatten().find(|spec| !spec.is_in_simulation()) {
+        let varied = arguments.vary.iter().map(|variation| &variation.fault);
+        if let Some(real) = faults.iter().flatten().chain(varied).find(|spec| !spec.is_in_simulation()) {
             let message = format!("`{real}` cannot be simulated (hint: `rafture run --faults {real}`)");
             return Err(Error::Argument(message));
         }
@@ -191,15 +207,17 @@ impl<'a> Choice<'a> {
         Ok(Choice { arguments, faults })
     }
 
+    /// Variations would replace the faults and times that the user has chosen.
+    fn strategy(&self) -> Strategy {
+        let SimArguments { plain, seed, faults, interval, time_limit, .. } = self.arguments;
+        let is_chosen = seed.is_some() || faults.is_some() || interval.is_some() || time_limit.is_some();
+        if *plain || is_chosen { Strategy::Plain } else { Strategy::Guided }
+    }
+
     fn plan(&self, seed: u64) -> Result<Plan, Error> {
         let arguments = self.arguments;
         let rules = arguments.defect.map_or(Rules::ALL, |defect| defect.rules);
-        // Faults that the user has chosen may need more time than a short run has.
-        let is_whole = arguments.seed.is_some() || arguments.time_limit.is_some() || self.faults.is_some();
-        let drawn = match is_whole {
-            true => PlanOptions::of_seed(seed, rules),
-            false => PlanOptions::of_search(seed, seed - arguments.first, rules),
-        };
+        let drawn = PlanOptions::of_seed(seed, rules);
         let nodes = arguments.nodes.unwrap_or(drawn.nodes);
         let time_limit = arguments.time_limit.map_or(drawn.time_limit, |limit| limit.0);
         let faults = self.faults.clone().unwrap_or_else(|| drawn.faults_for(nodes, time_limit));
@@ -219,7 +237,11 @@ impl<'a> Choice<'a> {
             options.heartbeat < options.election_timeout.0 && !options.heartbeat.is_zero(),
             "`--heartbeat` must be shorter than the election timeout (hint: a tenth of it)",
         )?;
-        Plan::new(seed, options).map_err(|error| Error::Argument(error.to_string()))
+        let plan = Plan::new(seed, options).map_err(|error| Error::Argument(error.to_string()))?;
+        arguments.vary.iter().try_fold(plan, |plan, &variation| {
+            variation.fault.check(nodes).map_err(|error| Error::Argument(error.to_string()))?;
+            Ok(plan.varied(variation))
+        })
     }
 }
 
@@ -231,27 +253,24 @@ struct Totals {
     acknowledged: u64,
     committed: u64,
     simulated: Duration,
-    /// The lowest seed that failed.
-    failure: Option<(u64, Finding)>,
+    situations: usize,
+    /// The first run that failed.
+    failure: Option<(Plan, Finding)>,
 }
 
 impl Totals {
-    fn add(&mut self, seed: u64, outcome: Outcome) {
+    fn add(&mut self, plan: &Plan, outcome: &Outcome) {
         self.seeds += 1;
         self.events += outcome.events;
         self.acknowledged += outcome.acknowledged;
         self.committed += outcome.committed;
         self.simulated += outcome.simulated;
-        if let Some(finding) = outcome.finding
-            && self.failure.as_ref().is_none_or(|(known, _)| *known > seed)
-        {
-            self.failure = Some((seed, finding));
-        }
+        self.failure = outcome.finding.clone().map(|finding| (plan.clone(), finding));
     }
 }
 
 fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals, seconds: f64) -> Verdict {
-    let Totals { seeds, events, acknowledged, committed, simulated, failure } = totals;
+    let Totals { seeds, events, acknowledged, committed, simulated, situations, failure } = totals;
     let simulated = simulated.as_secs_f64();
     let speed = simulated / seconds.max(1e-9);
     let verdict = match failure {
@@ -259,9 +278,9 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
         Some((_, Finding::Vacuous(_))) => Verdict::Vacuous,
         Some(_) => Verdict::Invalid,
     };
-    let command = failure.as_ref().map(|(seed, _)| command(arguments, &plan(choice, *seed)));
+    let command = failure.as_ref().map(|(plan, _)| command(arguments, plan));
     let explanation = match (failure, arguments.seed.filter(|_| arguments.trace)) {
-        (Some((seed, finding)), _) => Some(explain(choice, *seed, finding)),
+        (Some((plan, finding)), _) => Some(explain(choice, plan, finding)),
         (None, Some(seed)) => Some((run(&plan(choice, seed), true), Vec::new())),
         (None, None) => None,
     };
@@ -280,7 +299,8 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
             "events": events,
             "acknowledged": acknowledged,
             "committed": committed,
-            "seed": failure.as_ref().map(|(seed, _)| seed),
+            "situations": situations,
+            "seed": failure.as_ref().map(|(plan, _)| plan.seed),
             "finding": finding,
             "schedule": explanation.as_ref().map(|(_, schedule)| schedule),
             "trace": explanation.as_ref().map(|(outcome, _)| &outcome.trace),
@@ -291,7 +311,7 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
     }
     if let Some((outcome, schedule)) = &explanation {
         outcome.trace.iter().for_each(|line| println!("{line}"));
-        if let (Some((seed, _)), Some(finding)) = (failure, finding) {
+        if let (Some((Plan { seed, .. }, _)), Some(finding)) = (failure, finding) {
             println!("\nseed {seed}: {finding}");
             println!("faults that are enough to show it: {}", if schedule.is_empty() { "none" } else { "" });
             schedule.iter().for_each(|line| println!("  {line}"));
@@ -299,8 +319,8 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
         println!();
     }
     println!(
-        "{verdict}: {seeds} seeds, {:.1} simulated hours in {seconds:.1} s ({speed:.0} times real time), \
-         {events} events, {acknowledged} operations, {committed} entries",
+        "{verdict}: {seeds} runs, {:.1} simulated hours in {seconds:.1} s ({speed:.0} times real time), \
+         {events} events, {acknowledged} operations, {committed} entries, {situations} situations",
         simulated / 3600.0,
     );
     if let Some(command) = command {
@@ -310,9 +330,10 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
 }
 
 /// A run with few faults that fails in the same way, with its trace, and these faults.
-fn explain(choice: &Choice<'_>, seed: u64, finding: &Finding) -> (Outcome, Vec<String>) {
+fn explain(choice: &Choice<'_>, plan: &Plan, finding: &Finding) -> (Outcome, Vec<String>) {
+    let seed = plan.seed;
     tracing::info!("seed {seed}: {finding}; searching for a smaller schedule that fails");
-    let short = shrink(&plan(choice, seed), finding, SHRINK_RUNS);
+    let short = shrink(plan, finding, SHRINK_RUNS);
     let mut outcome = run(&short, true);
     let trace = &mut outcome.trace;
     if !choice.arguments.trace && trace.len() > TRACE_LINES {
@@ -331,23 +352,24 @@ pub(crate) fn describe(planned: &PlannedFault) -> String {
     format!("at {from:.3} s for {duration:.3} s: {kind}{shape}@{target}")
 }
 
-/// The flags for the length of a run and of its pauses, if the seed alone would lead to others.
-pub(crate) fn length(plan: &Plan) -> String {
-    let (own, drawn) = (&plan.options, PlanOptions::of_seed(plan.seed, plan.options.rules));
-    let flag = |name: &str, own: Duration, drawn: Duration| match own == drawn {
-        true => String::new(),
-        false => format!(" --{name} {}", Span(own)),
-    };
-    flag("time-limit", own.time_limit, drawn.time_limit) + &flag("interval", own.interval, drawn.interval)
+/// The command that repeats a run whose options the seed has decided.
+pub(crate) fn command_of_seed(plan: &Plan) -> String {
+    let variations: Vec<String> = plan.variations.iter().map(Variation::to_string).collect();
+    match variations.is_empty() {
+        true => format!("rafture sim --seed {}", plan.seed),
+        false => format!("rafture sim --seed {} --vary {}", plan.seed, variations.join(",")),
+    }
 }
 
 /// The command that repeats a run.
 fn command(arguments: &SimArguments, plan: &Plan) -> String {
     let SimArguments { nodes, faults, workload, election_timeout, heartbeat, defect, .. } = arguments;
-    let mut command = format!("rafture sim --seed {}{}", plan.seed, length(plan));
+    let mut command = command_of_seed(plan);
     let mut add = |flag: &str, value: Option<String>| {
         command.extend(value.map(|value| format!(" --{flag} {value}")));
     };
+    add("time-limit", arguments.time_limit.map(|limit| limit.to_string()));
+    add("interval", arguments.interval.map(|interval| interval.to_string()));
     add("nodes", nodes.map(|nodes| nodes.to_string()));
     add("faults", faults.clone());
     add("workload", workload.clone());

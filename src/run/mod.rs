@@ -278,6 +278,7 @@ fn conclude(
         assertions: &traces::assertions(folder.path(), plan.arguments.nodes),
         // Nodes on other machines write none: they would have to be copied here.
         traces: (system.writes_traces() && plan.arguments.hosts.is_none()).then_some(&traces),
+        leaders: &leaders,
         faults: &faults,
         fault_kinds: &fault_kinds,
         crashes: &record.crashes,

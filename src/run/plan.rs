@@ -20,6 +20,7 @@ use rafture_nemesis::schedule::window::{latest_ms, windows};
 use rafture_nemesis::schedule::{Anchor, PlannedFault, Schedule, record};
 use rafture_nemesis::trigger::{Trigger, TriggerEvent};
 use rafture_node::rules::Defect;
+use rafture_reports::RunFolder;
 use rafture_workloads::systems::{self, System};
 use rafture_workloads::workload;
 use serde::{Deserialize, Serialize};
@@ -148,6 +149,12 @@ impl Plan {
             schedule,
             arguments,
         })
+    }
+
+    /// The plan of a stored run.
+    pub(crate) fn read(folder: &RunFolder) -> Result<Plan, Error> {
+        let invalid = |error| Error::invalid_json(folder.path().join("plan.json"), &error);
+        serde_json::from_str(&folder.read("plan.json")?).map_err(invalid)
     }
 
     /// How long faults are injected.
@@ -301,7 +308,7 @@ fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) 
         .map_err(|error| Error::Argument(error.to_string()))?;
     // The traces of other machines are not read here.
     let schedule = match system.writes_traces() && arguments.hosts.is_none() {
-        true => schedule.with_strikes(&specs, arguments.election_timeout.high, limit),
+        true => schedule.with_strikes(&specs, arguments.election_timeout.high, limit, arguments.nodes),
         false => schedule,
     };
     match missing_requirement(&schedule, arguments, system) {

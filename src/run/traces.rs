@@ -1,4 +1,4 @@
-//! What the nodes of a stored run reported: their traces, the leaders that these show, and their assertions.
+//! What the nodes of a stored run reported: their traces, the leaders that these show, their final logs, and their assertions.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -7,10 +7,13 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use rafture_checker::assertions::Assertions;
-use rafture_checker::invariants;
+use rafture_checker::invariants::{self, FinalLog};
+use rafture_checker::situations::Situations;
 use rafture_checker::trace::{Trace, TraceEvent, parse_line};
 use rafture_nemesis::cluster::REPLACED;
-use rafture_nemesis::process::ASSERTIONS;
+use rafture_nemesis::process::{ASSERTIONS, DATA};
+use rafture_node::raft::NodeId;
+use rafture_node::storage;
 use rafture_reports::fault::LeaderChange;
 
 /// The trace of each node, by its name.
@@ -86,6 +89,26 @@ impl Trace for TraceFile {
             })
         })
     }
+}
+
+/// The log that each of the `nodes` has left beside its trace; `None` if there is none, or it cannot be read.
+pub(super) fn final_logs(traces: &Traces, nodes: &[String]) -> BTreeMap<String, Option<FinalLog>> {
+    let read = |name: &String, id: u32| {
+        let data = traces.get(name)?.file.with_file_name(DATA);
+        data.read_dir().ok()?.next()?.ok()?;
+        let log = storage::inspect(&data, NodeId(id)).ok()?.log;
+        let entries = log.entries.iter().map(|entry| (entry.id.term.0, entry.chain));
+        let entries = [(log.base.term.0, log.chain)].into_iter().chain(entries).collect();
+        Some(FinalLog { first: log.base.index.0, entries })
+    };
+    nodes.iter().zip(1..).map(|(name, id)| (name.clone(), read(name, id))).collect()
+}
+
+/// The situations that a run has reached. `start_ns` is its start on the machine's monotonic clock.
+pub(crate) fn situations(run: &Path, nodes: usize, start_ns: u64) -> Situations {
+    let (traces, names) = (of_run(run, nodes), node_names(nodes));
+    let number = |name: &str| names.iter().position(|node| name.split('\'').next() == Some(node));
+    Situations::of_traces(traces.iter().filter_map(|(name, trace)| Some((number(name)?, trace))), start_ns)
 }
 
 /// The assertions that the nodes made with the SDK of Antithesis.

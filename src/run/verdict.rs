@@ -16,7 +16,7 @@ use rafture_checker::liveness::{self, AffectedSpan, Stall};
 use rafture_checker::models::ModelKind;
 use rafture_checker::statistics::{self, Counts};
 use rafture_checker::verdict::Verdict;
-use rafture_reports::fault::FaultSpan;
+use rafture_reports::fault::{FaultSpan, LeaderChange};
 use rafture_reports::measure::{RunHistory, fault_counts, operation_counts};
 use rafture_reports::results::{CheckerResult, FaultCount, INTERRUPTION};
 use rafture_workloads::history_writer::OnlineChecks;
@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 
 use super::history::check_name;
 use super::own_checks::{Ended, Finding};
-use super::traces::Traces;
+use super::traces::{Traces, final_logs};
 
 /// Memory that the check of the history may use.
 const MEMORY_BYTES_MAX: usize = 4 << 30;
@@ -48,6 +48,8 @@ pub(super) struct Evidence<'a> {
     pub(super) assertions: &'a Assertions,
     /// What the nodes traced; `None` if nodes of this system write no traces.
     pub(super) traces: Option<&'a Traces>,
+    /// The elections in these traces.
+    pub(super) leaders: &'a [LeaderChange],
     pub(super) faults: &'a [FaultSpan],
     /// Kinds of faults in the schedule.
     pub(super) fault_kinds: &'a [String],
@@ -68,6 +70,13 @@ pub(super) struct Evidence<'a> {
     pub(super) interruption: Option<String>,
     /// Why the suite could not finish the run, if so.
     pub(super) failure: Option<String>,
+}
+
+impl Evidence<'_> {
+    /// Where clocks were changed, the times in the traces mean nothing.
+    fn has_correct_clocks(&self) -> bool {
+        !self.fault_kinds.iter().any(|kind| kind == CLOCK)
+    }
 }
 
 /// A node may need so long until it has all entries: TCP waits for some seconds before it uses a healed link.
@@ -287,17 +296,22 @@ fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> 
 
 fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> CheckerResult {
     let forgetful = forgetful(evidence.faults);
-    // On an overloaded machine, a node may need more time to catch up. Where clocks were changed, times in the traces mean nothing.
-    let has_clocks = !evidence.fault_kinds.iter().any(|kind| kind == CLOCK);
-    let is_judged = has_clocks && !evidence.is_overloaded && evidence.failure.is_none();
+    // On an overloaded machine, a node may need more time to catch up.
+    let is_judged = evidence.has_correct_clocks() && !evidence.is_overloaded && evidence.failure.is_none();
     // The leader of a node that has lost data does not expect that. So the node may never catch up.
     let judged = evidence.nodes.iter().filter(|node| is_judged && !forgetful.contains(*node));
     let circumstances = Circumstances {
         nodes_with_data_loss: forgetful.clone(),
         healthy: judged.map(|node| (node.clone(), healthy_times(evidence, node))).collect(),
+        // Before the healing, a member may still wait for a new disk.
+        final_logs: match evidence.healed_ns.is_some() && evidence.failure.is_none() && forgetful.is_empty() {
+            true => final_logs(traces, evidence.nodes),
+            false => BTreeMap::new(),
+        },
     };
     let outcome = invariants::check(traces, &circumstances);
-    let mut details = json!({ "events": outcome.events, "nodes": traces.len() });
+    let final_logs = circumstances.final_logs.values().flatten().count();
+    let mut details = json!({ "events": outcome.events, "nodes": traces.len(), "final_logs": final_logs });
     if !forgetful.is_empty() {
         details["forgetful"] = json!(forgetful);
     }
@@ -455,9 +469,21 @@ fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
         let mut successes: Vec<u64> =
             evidence.history.successes().map(|(_, completed_ns)| completed_ns).collect();
         successes.sort_unstable();
-        let fault_ns = evidence.faults.iter().map(|fault| fault.planned_ns).min().unwrap_or(0);
+        // A fault that was skipped has no time.
+        let fault_ns =
+            evidence.faults.iter().map(|fault| fault.planned_ns).filter(|&time| time > 0).min().unwrap_or(0);
         if let Some(slowdown) = liveness::slowdown(&successes, fault_ns, served_ns) {
             return not_served(evidence, &[slowdown.to_string()]);
+        }
+        let elections: Vec<u64> =
+            evidence.leaders.iter().filter_map(|change| change.time_ns.try_into().ok()).collect();
+        if let Some(count) = liveness::false_elections(&elections, fault_ns, healed_ns)
+            .filter(|_| evidence.has_correct_clocks())
+        {
+            let sentence = format!(
+                "the leader changed {count} times after all faults were healed, but never before the faults"
+            );
+            return not_served(evidence, &[sentence]);
         }
         let after_ms = rounded((served_ns - healed_ns) as f64 / 1e6);
         return result(Verdict::Valid, json!({ "served_after_ms": after_ms }));
@@ -529,6 +555,7 @@ mod tests {
             own_checks: &[],
             assertions: &Assertions::default(),
             traces: None,
+            leaders: &[],
             faults: &[proven],
             fault_kinds: &kinds,
             crashes: &[],

@@ -51,6 +51,9 @@ fn bad_arguments_are_refused_in_one_line() {
         ("sim --faults meteor", "unknown fault `meteor`"),
         ("sim --scenario atlantis", "atlantis"),
         ("sim --nodes 0", "hint"),
+        ("sim --seed 1 --vary 400/kill@n9/1", "`kill@n9` is not possible"),
+        ("sim --seed 1 --vary 400/cpu/1", "`cpu` cannot be simulated"),
+        ("defects measure meteor", "unknown defect `meteor`"),
     ] {
         let ended = end(&mut rafture(arguments));
         assert_eq!(ended.code, 254, "{arguments}: {}{}", ended.out, ended.err);
@@ -83,26 +86,63 @@ fn the_simulation_is_valid_without_a_planted_bug_and_invalid_with_one() {
     assert!(again.out.contains(&text("finding")), "{command}: {}", again.out);
 }
 
+fn json_lines(ended: &Ended) -> Vec<Value> {
+    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    ended.out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
+}
+
 #[test]
-fn planted_bugs_are_listed_and_measured() {
-    let listed = json(&end(&mut rafture("defects --json")));
-    assert!(listed["defects"].as_array().is_some_and(|defects| defects.len() >= 66), "{listed}");
+fn planted_bugs_and_legal_changes_are_listed() {
+    let listed = json_lines(&end(&mut rafture("defects --json")));
+    let benign = listed.iter().filter(|defect| defect["benign"] == true).count();
+    assert_eq!((listed.len() - benign, benign), (66, 8));
+    for key in ["id", "change", "symptom", "faults", "source", "tier", "file"] {
+        assert!(listed.iter().all(|defect| !defect[key].is_null()), "{key}");
+    }
+}
 
+#[test]
+fn a_measured_bug_has_a_command_that_repeats_it() {
     let folder = tempfile::tempdir().expect("a folder");
-    let measure = |arguments: &str| {
-        let arguments = format!("defects measure {arguments} --store");
-        end(rafture(&arguments).arg(folder.path()))
-    };
-    let ended = measure("read-any correct --seeds 1 --budget 2s");
-    assert_eq!(ended.code, 0, "{}", ended.err);
-    let row =
-        |id: &str| ended.out.lines().find(|line| line.starts_with(&format!("| `{id}`"))).map(str::to_owned);
-    assert!(row("read-any").is_some_and(|row| row.contains("| 1 of 1, ")), "{}", ended.out);
-    assert!(row("correct").is_some_and(|row| row.contains("| 0 of 1 |")), "{}", ended.out);
+    let mut measure = rafture("defects measure single-change --sim --seeds 1 --json --store");
+    let row = json_lines(&end(measure.arg(folder.path()))).remove(0);
+    assert!(row["found"] == 1 && row["seeds"] == 1 && row["median_s"].is_f64(), "{row}");
+    assert!(row["oracle"] == "invariants" && row["schedule"][0].is_string(), "{row}");
+    let command = row["command"].as_str().and_then(|command| command.strip_prefix("rafture "));
+    let again = end(&mut rafture(command.expect("a command")));
+    assert!(
+        again.code == 1 && again.err.contains(row["finding"].as_str().expect("a text")),
+        "{row}: {}",
+        again.err
+    );
+}
 
-    // The searches are over, so this only reads the results.
-    let again = measure("read-any correct --seeds 1 --budget 2s");
-    assert_eq!((again.code, again.out), (0, ended.out));
-    let mistaken = measure("meteor");
-    assert!(mistaken.code == 254 && mistaken.err.contains("`meteor`"), "{}", mistaken.err);
+#[test]
+fn a_measurement_continues_where_it_stopped() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let searches = |flags: &str| {
+        let command = format!("defects measure read-any correct --store . --output page.md {flags}");
+        let ended = end(rafture(&command).current_dir(folder.path()));
+        assert_eq!(ended.code, 0, "{}", ended.err);
+        ended.err.lines().count()
+    };
+    assert_eq!(searches("--seeds 1 --budget 500ms"), 2);
+    // A full disk has cut the last line off.
+    let file = folder.path().join("defects.jsonl");
+    let text = std::fs::read(&file).expect("results");
+    std::fs::write(&file, &text[..text.len() - 9]).expect("a file");
+    assert_eq!(searches("--seeds 2 --budget 500ms"), 3);
+    assert_eq!(searches("--seeds 2 --budget 500ms"), 0);
+    assert_eq!(searches("--seeds 1 --budget 600ms"), 2, "another budget is another search");
+    let page = std::fs::read_to_string(folder.path().join("page.md")).expect("a page");
+    assert!(
+        page.contains("| `read-any` | 1 | 2 of 2 |") && page.contains("| `correct` | 0 | 0 of 2 |"),
+        "{page}"
+    );
+}
+
+#[test]
+fn a_scenario_fails_only_with_its_planted_bug() {
+    assert_eq!(end(&mut rafture("sim --scenario async-aba")).code, 0);
+    assert_eq!(end(&mut rafture("sim --scenario async-aba --defect async-aba")).code, 1);
 }

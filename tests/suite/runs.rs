@@ -188,6 +188,28 @@ fn power_losses_find_a_log_that_is_never_synced() {
     }
 }
 
+/// Without a restart, neither clients nor traces can show this bug.
+#[test]
+fn final_logs_show_writes_that_were_never_stored() {
+    let store = tempfile::tempdir().expect("a folder");
+    let (code, results) = run(
+        store.path(),
+        "--nodes 3 --time-limit 1s --recovery-time 0s --seed 1 --faults none --defect mem-log",
+    );
+    let invariant = &results["checkers"]["raft-invariants"]["violations"][0]["invariant"];
+    assert_eq!((code, invariant), (1, &"final-logs".into()), "{results:#}");
+}
+
+#[test]
+fn a_bug_is_measured_with_real_processes() {
+    let store = tempfile::tempdir().expect("a folder");
+    let ended =
+        end(rafture("defects measure commit-q-1 --real --seeds 1 --budget 5s --json --store")
+            .arg(store.path()));
+    let row: Value = serde_json::from_str(&ended.out).expect(&ended.err);
+    assert!(ended.code == 0 && row["found"] == 1 && row["oracle"] == "steps", "{row}");
+}
+
 #[test]
 fn a_refused_run_does_not_replace_the_link_to_the_latest_run() {
     let store = tempfile::tempdir().expect("a folder");

@@ -158,6 +158,8 @@ impl<'t> Cluster<'t> {
             )
         } else if chain != known.chain {
             format!("`{node}` and `{other}` applied different entries at index {index}")
+        } else if digest != known.digest && node == other {
+            format!("`{node}` has another state at index {index} than before its restart")
         } else if digest != known.digest {
             format!(
                 "`{node}` and `{other}` applied the same entry at index {index}, but have different states after it"

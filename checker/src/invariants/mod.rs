@@ -5,8 +5,10 @@
 //! such a line.
 //!
 //! `cluster` combines the traces of all nodes, `replay` follows the disk of one node, and `progress` says whether it catches up.
+//! `final_logs` looks for the acknowledged entries in the files that the nodes left.
 
 mod cluster;
+mod final_logs;
 mod progress;
 mod replay;
 
@@ -18,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::trace::{Role, Trace, TraceBody};
 use crate::verdict::Verdict;
 use cluster::{Cluster, Source};
+pub use final_logs::FinalLog;
 
 /// One bug can cause thousands of violations. This many of each invariant are reported.
 const VIOLATIONS_MAX: usize = 5;
@@ -66,6 +69,8 @@ pub enum Invariant {
     CorrectSteps,
     /// 8: every healthy node gets all entries.
     Progress,
+    /// 9: at the end, each entry that was applied is on the disks of a majority.
+    FinalLogs,
 }
 
 impl Invariant {
@@ -103,6 +108,8 @@ pub struct Circumstances {
     /// For each node, the times in which it and a majority were healthy, in nanoseconds of the monotonic clock. Each is long enough to catch up.
     /// At its end, the node must have applied what any node had applied at its start. Or it must still apply entries.
     pub healthy: BTreeMap<String, Vec<Range<u64>>>,
+    /// For every member, the log on its disk after the run; `None` if it is not known.
+    pub final_logs: BTreeMap<String, Option<FinalLog>>,
 }
 
 /// Checks the traces of nodes, by their names, against all invariants.
@@ -113,6 +120,7 @@ pub fn check<T: Trace>(traces: &BTreeMap<String, T>, circumstances: &Circumstanc
         let has_data_loss = circumstances.nodes_with_data_loss.contains(node);
         replay::replay(node, trace, &cluster, has_data_loss, &mut violations);
     }
+    final_logs::check(&cluster, &circumstances.final_logs, &mut violations);
     let Violations(mut violations) = violations;
     violations.sort_by_key(|violation| violation.invariant);
     let events = cluster.events;

@@ -106,7 +106,8 @@ impl Replay<'_, '_, '_> {
         let is_shorter = is_known && index < self.last_index;
         let is_changed =
             index <= self.last_index && traced.is_some_and(|traced| traced != last && term <= traced.0);
-        if (is_shorter || is_changed) && !self.has_data_loss {
+        let is_lost = is_shorter && !self.may_be_removed(index + 1, term);
+        if (is_lost || is_changed) && !self.has_data_loss {
             let entries = match is_shorter {
                 true => format!("entries {} to {}", index + 1, self.last_index),
                 false => format!("entry {index}"),
@@ -122,6 +123,13 @@ impl Replay<'_, '_, '_> {
             self.log.insert(index, last);
         }
         self.last_index = index;
+    }
+
+    /// Whether a node in `term` may have removed its entry at `index`, to replace it next. A later leader can ask for that, unless the
+    /// entry is committed.
+    fn may_be_removed(&self, index: u64, term: u64) -> bool {
+        let applied = self.cluster.applied.get(&index).map(|applied| (applied.term, applied.chain));
+        self.log.get(&index).is_some_and(|&entry| entry.0 < term && applied != Some(entry))
     }
 
     fn append(&mut self, first: u64, entries: &[(u64, u32)]) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rafture_checker::invariants::{Circumstances, check, leader_changes};
+use rafture_checker::invariants::{Circumstances, FinalLog, check, leader_changes};
 use rafture_checker::trace::{TraceEvent, parse_trace};
 use rafture_checker::verdict::Verdict;
 
@@ -178,6 +178,32 @@ fn a_node_that_never_catches_up() {
     assert_eq!(behind(13..end), [""; 0], "entry 3 was applied later");
     let expected = "`n1` has only 2 of 3 entries, although it and a majority were healthy for 4.0 s";
     assert_eq!(behind(14..end), [expected]);
+}
+
+#[test]
+fn an_applied_entry_that_most_final_logs_lack() {
+    let log = |first, entries: &[(u64, u32)]| Some(FinalLog { first, entries: entries.into() });
+    let found = |n2, n3| {
+        let final_logs = [("n1".into(), log(3, &[(2, 23)])), ("n2".into(), n2), ("n3".into(), n3)].into();
+        let found = check(&traces(N1, N2), &Circumstances { final_logs, ..Circumstances::default() });
+        found.violations.into_iter().map(|violation| violation.sentence).collect::<Vec<_>>()
+    };
+    let short = || log(1, &[(1, 11), (1, 12)]);
+    assert_eq!(found(short(), log(4, &[(2, 24)])), [""; 0], "a snapshot has the entry");
+    assert_eq!(found(short(), None), [""; 0], "an unknown log may have it");
+    let lost = "`n1` applied entry 3, but the final logs of `n2`, `n3` do not have it (1 of 3 applied entries are lost)";
+    assert_eq!(found(short(), short()), [lost]);
+    assert_eq!(found(short(), log(3, &[(1, 13)])), [lost]);
+}
+
+#[test]
+fn a_node_may_crash_after_it_removed_entries_that_are_not_committed() {
+    let tail = with(N1, "[[1,11],[1,12]]}", "[[1,11],[1,12],[1,13]]}");
+    assert_eq!(broken(&tail, N2), ["2: `n1` lost synced entries 3 to 3 of its log in a restart"]);
+    let cut = with(&tail, r#""time":20,"term":1,"vote":"n1""#, r#""time":20,"term":2,"vote":null"#);
+    assert_eq!(broken(&cut, N2), [""; 0], "the leader of term 2 has another entry 3");
+    let committed = with(&cut, r#"2,"last_term":1,"last_chain":12"#, r#"1,"last_term":1,"last_chain":11"#);
+    assert_eq!(broken(&committed, N2), ["2: `n1` lost synced entries 2 to 3 of its log in a restart"]);
 }
 
 #[test]

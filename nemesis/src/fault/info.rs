@@ -100,6 +100,8 @@ pub enum Simulated {
     BitFlip,
     /// Members are added and removed.
     Membership,
+    /// A member is removed, and joins again with an empty disk.
+    Wipe,
     /// Another node is made the leader.
     Transfer,
 }

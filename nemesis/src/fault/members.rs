@@ -34,6 +34,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
         name: "wipe",
         color: "#994455",
         undo: "remove the nodes from the members, and add them again with no data",
+        simulated: Some(Simulated::Wipe),
         prepare: |_, _| Rc::new(MemberAction::Wipe),
         ..REMOVAL
     },

@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use thiserror::Error;
 
 use super::{PlannedFault, Schedule};
-use crate::fault::{Fault, FaultError, FaultKind, FaultSpec, Simulated, Target};
+use crate::fault::{Fault, FaultError, FaultKind, FaultSpec, NodeNumber, Simulated, Target};
 use crate::trigger::{RaftEvent, Trigger, TriggerEvent};
 
 /// Why the faults do not fit into a run.
@@ -35,13 +35,15 @@ pub enum ScheduleError {
 /// Time without faults at the start, so that every run has some healthy seconds.
 const LEAD_MS: u64 = 1000;
 /// Shortest duration of a fault, and shortest time between two of one kind.
-const SHORTEST_MS: u64 = 150;
+pub(super) const SHORTEST_MS: u64 = 150;
 /// How long a fault waits for an event, such as the next leader.
-const EVENT_MS: u64 = 2000;
+pub(super) const EVENT_MS: u64 = 2000;
 /// How long a node is away that is struck when it matters most.
 const STRIKE_MS: Range<u64> = 300..1500;
 /// Longest time between the starts of two faults that belong together.
 const PAIR_MS: u64 = 100;
+/// Shortest time between two transfers to a paused node.
+const FAILING_TRANSFER_MS: u64 = 10_000;
 /// Time that each kind of fault needs in the shortest run.
 const ROOM_MS: u64 = 500;
 
@@ -122,12 +124,19 @@ impl Schedule {
     ///   The old leader comes back in the middle of the next election, so the candidates have different logs.
     /// - While disks or links are bad, the leader is struck, so there is an election under these conditions.
     /// - In the middle of a membership change, the leader is struck, and in a transfer, the next one.
+    /// - Some transfers go to a node that was just paused.
     /// - When other nodes come back, they are struck while they start, or as soon as they have installed a snapshot.
     ///
     /// `specs` are the faults that the schedule was made from, and the added ones have the same kinds. If a person has chosen a target, a
     /// variant or a strength, nothing is added. `election` is the longest election timeout. The nodes must write traces.
     #[must_use]
-    pub fn with_strikes(mut self, specs: &[FaultSpec], election: Duration, limit: Duration) -> Schedule {
+    pub fn with_strikes(
+        mut self,
+        specs: &[FaultSpec],
+        election: Duration,
+        limit: Duration,
+        nodes: usize,
+    ) -> Schedule {
         if specs.iter().any(|spec| *spec != FaultSpec::of(spec.kind)) {
             return self;
         }
@@ -144,6 +153,7 @@ impl Schedule {
             }
             self.faults.push(strike);
         }
+        self.add_failing_transfers(3 * election.as_millis() as u64, limit.as_millis() as u64, nodes);
         self.in_order()
     }
 
@@ -170,13 +180,11 @@ impl Schedule {
             event.map(|event| Trigger { event: TriggerEvent::Event(event), node: None, within_ms: EVENT_MS });
         let lasts_ms = random.random_range(STRIKE_MS);
         let latest_end = at_ms + when.as_ref().map_or(0, |when| when.within_ms) + lasts_ms + SHORTEST_MS;
-        let is_free = |kind: &FaultKind| {
-            let mut same = self.faults.iter().filter(|other| other.fault.kind == *kind);
-            same.all(|other| other.latest_end() + SHORTEST_MS <= at_ms || other.at_ms >= latest_end)
-        };
         let kinds: BTreeSet<FaultKind> = self.faults.iter().map(|planned| planned.fault.kind).collect();
-        let kinds: Vec<FaultKind> =
-            kinds.into_iter().filter(|kind| kind.takes_nodes() && is_free(kind)).collect();
+        let kinds: Vec<FaultKind> = kinds
+            .into_iter()
+            .filter(|kind| kind.takes_nodes() && self.is_free(*kind, at_ms..latest_end))
+            .collect();
         let kind = *kinds.choose(random)?;
         // With a trigger, the node that reports the event is the target.
         let target = if when.is_some() { Target::One } else { Target::Leader };
@@ -188,8 +196,37 @@ impl Schedule {
         })
     }
 
+    /// Whether no fault of this kind can be active in this time, or just before it.
+    fn is_free(&self, kind: FaultKind, time_ms: Range<u64>) -> bool {
+        let mut same = self.faults.iter().filter(|other| other.fault.kind == kind);
+        same.all(|other| other.latest_end() + SHORTEST_MS <= time_ms.start || other.at_ms >= time_ms.end)
+    }
+
+    /// Adds transfers of the leadership to a paused node, if the schedule has both kinds of faults. The leader must abort them.
+    fn add_failing_transfers(&mut self, lasts_ms: u64, limit_ms: u64, nodes: usize) {
+        let first = |what| self.faults.iter().find(|planned| planned.fault.kind.simulated == Some(what));
+        let Some((pause, transfer)) = first(Simulated::Pause).zip(first(Simulated::Transfer)) else { return };
+        let (faults, mut random) = ([pause.fault, transfer.fault], ChaCha8Rng::seed_from_u64(transfer.seed));
+        let mut at_ms = LEAD_MS;
+        while at_ms + PAIR_MS + lasts_ms < limit_ms {
+            let is_free = faults
+                .iter()
+                .all(|fault| self.is_free(fault.kind, at_ms..at_ms + PAIR_MS + lasts_ms + SHORTEST_MS));
+            if !is_free || majority_from(&self.faults, nodes, at_ms) > at_ms {
+                at_ms += ROOM_MS;
+                continue;
+            }
+            let target = Target::Node(NodeNumber(random.random_range(1..=nodes)));
+            for (fault, delay_ms) in faults.into_iter().zip([0, PAIR_MS]) {
+                let fault = Fault { target, ..fault };
+                self.faults.push(PlannedFault::at(0, at_ms + delay_ms, lasts_ms, fault, random.random()));
+            }
+            at_ms += FAILING_TRANSFER_MS;
+        }
+    }
+
     /// The same faults in the order of their times.
-    fn in_order(mut self) -> Schedule {
+    pub(super) fn in_order(mut self) -> Schedule {
         self.faults.sort_by_key(|planned| planned.at_ms);
         self.faults.iter_mut().zip(0..).for_each(|(planned, id)| planned.id = id);
         self
@@ -248,7 +285,7 @@ impl PlannedFault {
             && (kind.takes_nodes() || kind.simulated == Some(Simulated::Partition))
     }
 
-    fn latest_end(&self) -> u64 {
+    pub(super) fn latest_end(&self) -> u64 {
         self.at_ms + self.when.as_ref().map_or(0, |trigger| trigger.within_ms) + self.lasts_ms
     }
 }
@@ -338,7 +375,7 @@ mod tests {
         let mut waiting = 0;
         for seed in 0..200 {
             let chosen = Schedule::random(seed, &specs, interval, limit, 5).expect("a schedule");
-            let faults = chosen.with_strikes(&specs, Duration::from_millis(300), limit).faults;
+            let faults = chosen.with_strikes(&specs, Duration::from_millis(300), limit, 5).faults;
             let mut ends: BTreeMap<FaultKind, u64> = BTreeMap::new();
             let mut certain = BTreeSet::new();
             for (planned, id) in faults.iter().zip(0..) {
@@ -356,7 +393,21 @@ mod tests {
         // What a person has chosen stays as it is.
         let specs = parse("kill@follower,partition:isolate=8s@leader").expect("faults");
         let chosen = Schedule::random(1, &specs, interval, limit, 5).expect("a schedule");
-        assert_eq!(chosen.clone().with_strikes(&specs, Duration::from_millis(300), limit), chosen);
+        assert_eq!(chosen.clone().with_strikes(&specs, Duration::from_millis(300), limit, 5), chosen);
+    }
+
+    #[test]
+    fn some_transfers_go_to_a_paused_node() {
+        let specs = parse("kill,pause,transfer").expect("faults");
+        let (interval, limit) = (Duration::from_secs(2), Duration::from_secs(60));
+        for seed in 0..100 {
+            let chosen = Schedule::random(seed, &specs, interval, limit, 5).expect("a schedule");
+            let faults = chosen.with_strikes(&specs, Duration::from_millis(300), limit, 5).faults;
+            let mut named = faults.iter().filter(|planned| matches!(planned.fault.target, Target::Node(_)));
+            let (pause, transfer) = named.next().zip(named.next()).unwrap_or_else(|| panic!("seed {seed}"));
+            assert_eq!(pause.text().replace("pause", "transfer"), transfer.text(), "seed {seed}");
+            assert!((pause.at_ms..pause.latest_end()).contains(&transfer.at_ms), "seed {seed}");
+        }
     }
 
     #[test]

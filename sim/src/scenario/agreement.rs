@@ -1,7 +1,7 @@
 //! Lab 2B: logs agree, with no more messages and bytes than necessary.
 
-use super::Scenario;
 use super::cluster::{ELECTION, TestCluster, ensure};
+use super::{Scenario, Script};
 use rafture_node::raft::Index;
 
 pub(super) const SCENARIOS: [Scenario; 9] = [
@@ -9,64 +9,55 @@ pub(super) const SCENARIOS: [Scenario; 9] = [
         name: "basic-agree",
         source: "MIT 2B BasicAgree",
         summary: "three commands get consecutive indexes, and none is committed before it is sent",
-        nodes: 3,
-        script: basic,
+        script: Script::Steps(3, basic),
     },
     Scenario {
         name: "rpc-bytes",
         source: "MIT 2B RPCBytes",
         summary: "every command is sent to every node only once",
-        nodes: 3,
-        script: bytes,
+        script: Script::Steps(3, bytes),
     },
     Scenario {
         name: "follower-failure",
         source: "MIT 2B FollowerFailure",
         summary: "commands are committed without one follower, but not without both",
-        nodes: 3,
-        script: follower_failure,
+        script: Script::Steps(3, follower_failure),
     },
     Scenario {
         name: "leader-failure",
         source: "MIT 2B LeaderFailure",
         summary: "commands are committed after one leader is cut off, but not after the second",
-        nodes: 3,
-        script: leader_failure,
+        script: Script::Steps(3, leader_failure),
     },
     Scenario {
         name: "fail-agree",
         source: "MIT 2B FailAgree",
         summary: "a follower that was cut off catches up after it is connected again",
-        nodes: 3,
-        script: fail_agree,
+        script: Script::Steps(3, fail_agree),
     },
     Scenario {
         name: "fail-no-agree",
         source: "MIT 2B FailNoAgree",
         summary: "nothing is committed while three of five nodes are cut off",
-        nodes: 5,
-        script: fail_no_agree,
+        script: Script::Steps(5, fail_no_agree),
     },
     Scenario {
         name: "concurrent-starts",
         source: "MIT 2B ConcurrentStarts",
         summary: "five concurrent commands are all committed",
-        nodes: 3,
-        script: concurrent,
+        script: Script::Steps(3, concurrent),
     },
     Scenario {
         name: "rejoin",
         source: "MIT 2B Rejoin",
         summary: "a leader that was cut off comes back with uncommitted entries, and removes them",
-        nodes: 3,
-        script: rejoin,
+        script: Script::Steps(3, rejoin),
     },
     Scenario {
         name: "backup",
         source: "MIT 2B Backup and Count",
         summary: "long logs that differ are repaired quickly, and an idle cluster sends few messages",
-        nodes: 5,
-        script: backup,
+        script: Script::Steps(5, backup),
     },
 ];
 

@@ -43,14 +43,14 @@ pub(super) const LIMITS: Limits = Limits {
 type Checked = Result<(), String>;
 
 impl TestCluster {
-    pub(super) fn new(nodes: usize, seed: u64, traced: bool) -> TestCluster {
+    pub(super) fn new(nodes: usize, seed: u64, rules: Rules, traced: bool) -> TestCluster {
         let options = PlanOptions {
             nodes,
             time_limit: Duration::from_secs(1),
             interval: Duration::from_secs(1),
             faults: Vec::<FaultSpec>::new(),
             workload: "register".into(),
-            rules: Rules::ALL,
+            rules,
             election_timeout: (Duration::from_millis(150), Duration::from_millis(300)),
             heartbeat: Duration::from_millis(50),
         };

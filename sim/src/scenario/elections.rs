@@ -1,29 +1,26 @@
 //! Lab 2A: elections.
 
-use super::Scenario;
 use super::cluster::{ELECTION, TestCluster, ensure};
+use super::{Scenario, Script};
 
 pub(super) const SCENARIOS: [Scenario; 3] = [
     Scenario {
         name: "initial-election",
         source: "MIT 2A InitialElection",
         summary: "a new cluster elects one leader, all nodes have the same term, and both stay the same",
-        nodes: 3,
-        script: initial,
+        script: Script::Steps(3, initial),
     },
     Scenario {
         name: "re-election",
         source: "MIT 2A ReElection",
         summary: "leaders are cut off and come back; without a quorum there is no leader",
-        nodes: 3,
-        script: again,
+        script: Script::Steps(3, again),
     },
     Scenario {
         name: "many-elections",
         source: "MIT 2A ManyElections",
         summary: "three of seven nodes are cut off, nine times; the other four always have a leader",
-        nodes: 7,
-        script: many,
+        script: Script::Steps(7, many),
     },
 ];
 

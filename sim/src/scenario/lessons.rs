@@ -1,50 +1,44 @@
 //! Scenarios that teach Raft. Run them with `--trace`, and read what happens.
 
-use super::Scenario;
 use super::cluster::{ELECTION, TestCluster, ensure};
+use super::{Scenario, Script};
 
 pub(super) const SCENARIOS: [Scenario; 6] = [
     Scenario {
         name: "minority-leader",
         source: "paper, 5.4; dissertation, 6.4",
         summary: "a leader in the minority answers no client, and steps down when it notices",
-        nodes: 5,
-        script: minority_leader,
+        script: Script::Steps(5, minority_leader),
     },
     Scenario {
         name: "half-sent",
         source: "paper, 5.3",
         summary: "a leader crashes after only one follower has its entry: the entry may survive, and its client gets no answer",
-        nodes: 5,
-        script: half_sent,
+        script: Script::Steps(5, half_sent),
     },
     Scenario {
         name: "slow-network",
         source: "paper, 5.6",
         summary: "messages take longer than election timeouts, which causes one false election after another",
-        nodes: 5,
-        script: slow_network,
+        script: Script::Steps(5, slow_network),
     },
     Scenario {
         name: "split-votes",
         source: "paper, 5.2 and 9.3",
         summary: "all nodes are candidates at the same time and none wins, until their timeouts differ",
-        nodes: 5,
-        script: split_votes,
+        script: Script::Steps(5, split_votes),
     },
     Scenario {
         name: "majority-gone",
         source: "paper, 5.5",
         summary: "without a majority nothing is committed, and with it the cluster works again",
-        nodes: 5,
-        script: majority_gone,
+        script: Script::Steps(5, majority_gone),
     },
     Scenario {
         name: "log-repair",
         source: "paper, 5.3 and Figure 7",
         summary: "a new leader finds where other logs differ from its own, and repairs them",
-        nodes: 5,
-        script: log_repair,
+        script: Script::Steps(5, log_repair),
     },
 ];
 

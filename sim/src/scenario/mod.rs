@@ -8,16 +8,20 @@
 //! | `elections`, `agreement`, `persistence`, `snapshots` | labs 2A to 2D |
 //! | `service` | the key-value service of labs 3 and 4 |
 //! | `lessons` | what teaches Raft |
+//! | `deep_bugs` | saved plans that show the planted bugs of tiers 4 and 5 |
 
 mod agreement;
 mod cluster;
+mod deep_bugs;
 mod elections;
 mod lessons;
 mod persistence;
 mod service;
 mod snapshots;
 
-use crate::run::Outcome;
+use rafture_node::rules::Rules;
+
+use crate::{Finding, Outcome, Plan, panics};
 use cluster::TestCluster;
 
 /// A scenario.
@@ -29,8 +33,15 @@ pub struct Scenario {
     pub source: &'static str,
     /// What happens, and what the result must be.
     pub summary: &'static str,
-    nodes: usize,
-    script: fn(&mut TestCluster) -> Result<(), String>,
+    script: Script,
+}
+
+#[derive(Clone, Copy)]
+enum Script {
+    /// A number of nodes, and what to do with them.
+    Steps(usize, fn(&mut TestCluster) -> Result<(), String>),
+    /// A plan that a search has found.
+    Saved(&'static Plan),
 }
 
 /// Every scenario.
@@ -42,6 +53,7 @@ pub fn all() -> Vec<Scenario> {
         &snapshots::SCENARIOS,
         &service::SCENARIOS,
         &lessons::SCENARIOS,
+        &deep_bugs::scenarios(),
     ]
     .concat()
 }
@@ -55,9 +67,21 @@ pub fn find(name: &str) -> Result<Scenario, String> {
     found.ok_or_else(|| format!("unknown scenario `{name}` (hint: `rafture sim --scenario list` has all)"))
 }
 
-/// Runs a scenario. If `traced`, the outcome has a line for each event.
-pub fn run(scenario: &Scenario, seed: u64, traced: bool) -> Outcome {
-    let mut cluster = TestCluster::new(scenario.nodes, seed, traced);
-    let result = (scenario.script)(&mut cluster);
-    cluster.finish(result)
+/// Runs a scenario with nodes that follow `rules`. The seed decides the timing; a saved plan has its own timing with seed 1. If `traced`,
+/// the outcome has a line for each event.
+pub fn run(scenario: &Scenario, seed: u64, rules: Rules, traced: bool) -> Outcome {
+    match scenario.script {
+        Script::Steps(nodes, steps) => {
+            let mut cluster = TestCluster::new(nodes, seed, rules, traced);
+            match panics::catch(|| steps(&mut cluster)) {
+                Ok(result) => cluster.finish(result),
+                Err(panic) => Outcome::of(cluster.world, Some(Finding::Crash(panic))),
+            }
+        }
+        Script::Saved(saved) => {
+            let mut plan = Plan { seed: saved.seed.wrapping_add(seed).wrapping_sub(1), ..saved.clone() };
+            plan.options.rules = rules;
+            crate::run(&plan, traced)
+        }
+    }
 }

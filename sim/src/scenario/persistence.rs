@@ -1,57 +1,50 @@
 //! Lab 2C: crashes, and a network that loses and reorders messages.
 
-use super::Scenario;
 use super::cluster::{ELECTION, TestCluster, ensure};
+use super::{Scenario, Script};
 
 pub(super) const SCENARIOS: [Scenario; 7] = [
     Scenario {
         name: "persist-1",
         source: "MIT 2C Persist1",
         summary: "all restart, then the leader, then a follower: nothing is lost",
-        nodes: 3,
-        script: persist_1,
+        script: Script::Steps(3, persist_1),
     },
     Scenario {
         name: "persist-2",
         source: "MIT 2C Persist2",
         summary: "in five rounds, some nodes are cut off and restarted",
-        nodes: 5,
-        script: persist_2,
+        script: Script::Steps(5, persist_2),
     },
     Scenario {
         name: "persist-3",
         source: "MIT 2C Persist3",
         summary: "leader and follower crash while the third node is cut off; then the leader restarts",
-        nodes: 3,
-        script: persist_3,
+        script: Script::Steps(3, persist_3),
     },
     Scenario {
         name: "figure-8",
         source: "MIT 2C Figure8",
         summary: "a thousand leaders crash right after they have accepted a command (paper, Figure 8)",
-        nodes: 5,
-        script: |cluster| figure_8(cluster, false),
+        script: Script::Steps(5, |cluster| figure_8(cluster, false)),
     },
     Scenario {
         name: "unreliable-agree",
         source: "MIT 2C UnreliableAgree",
         summary: "250 commands over a network that loses a tenth of all messages",
-        nodes: 5,
-        script: unreliable_agree,
+        script: Script::Steps(5, unreliable_agree),
     },
     Scenario {
         name: "figure-8-unreliable",
         source: "MIT 2C Figure8Unreliable",
         summary: "like figure-8, but leaders are cut off, and the network loses and reorders messages",
-        nodes: 5,
-        script: |cluster| figure_8(cluster, true),
+        script: Script::Steps(5, |cluster| figure_8(cluster, true)),
     },
     Scenario {
         name: "churn",
         source: "MIT 2C ReliableChurn and UnreliableChurn",
         summary: "twenty rounds of cuts, crashes and restarts under load lose no acknowledged command",
-        nodes: 5,
-        script: churn,
+        script: Script::Steps(5, churn),
     },
 ];
 

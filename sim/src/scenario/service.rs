@@ -1,7 +1,7 @@
 //! Labs 3 and 4: the key-value service.
 
-use super::Scenario;
 use super::cluster::{ELECTION, TestCluster, ensure};
+use super::{Scenario, Script};
 use rafture_node::resp::Reply;
 
 pub(super) const SCENARIOS: [Scenario; 5] = [
@@ -9,36 +9,31 @@ pub(super) const SCENARIOS: [Scenario; 5] = [
         name: "speed",
         source: "MIT 3A Speed",
         summary: "one client appends a thousand times, faster than three times per heartbeat",
-        nodes: 3,
-        script: speed,
+        script: Script::Steps(3, speed),
     },
     Scenario {
         name: "one-partition",
         source: "MIT 3A OnePartition",
         summary: "a write and a read in the minority do not complete before the partition is healed",
-        nodes: 5,
-        script: one_partition,
+        script: Script::Steps(5, one_partition),
     },
     Scenario {
         name: "snapshot-rpc",
         source: "MIT 3B SnapshotRPC",
         summary: "the majority removes old entries; the node that was cut off needs a snapshot",
-        nodes: 3,
-        script: snapshot_rpc,
+        script: Script::Steps(3, snapshot_rpc),
     },
     Scenario {
         name: "snapshot-size",
         source: "MIT 3B SnapshotSize",
         summary: "a snapshot contains the state, not its history",
-        nodes: 3,
-        script: snapshot_size,
+        script: Script::Steps(3, snapshot_size),
     },
     Scenario {
         name: "submit-in-minority",
         source: "MIT 4A",
         summary: "a leader that is cut off acknowledges none of its hundred pending commands",
-        nodes: 3,
-        script: submit_in_minority,
+        script: Script::Steps(3, submit_in_minority),
     },
 ];
 

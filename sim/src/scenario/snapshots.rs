@@ -1,7 +1,7 @@
 //! Lab 2D: snapshots keep logs short. A node that needs removed entries gets a snapshot.
 
-use super::Scenario;
 use super::cluster::{ELECTION, TestCluster, ensure};
+use super::{Scenario, Script};
 use rafture_node::raft::Index;
 
 pub(super) const SCENARIOS: [Scenario; 6] = [
@@ -9,46 +9,40 @@ pub(super) const SCENARIOS: [Scenario; 6] = [
         name: "snapshot-basic",
         source: "MIT 2D SnapshotBasic",
         summary: "all nodes remove the entries that their snapshots cover",
-        nodes: 3,
-        script: |cluster| install(cluster, Harm::None, false),
+        script: Script::Steps(3, |cluster| install(cluster, Harm::None, false)),
     },
     Scenario {
         name: "snapshot-install",
         source: "MIT 2D SnapshotInstall",
         summary: "a node that was cut off for a long time catches up with a snapshot",
-        nodes: 3,
-        script: |cluster| install(cluster, Harm::Disconnect, false),
+        script: Script::Steps(3, |cluster| install(cluster, Harm::Disconnect, false)),
     },
     Scenario {
         name: "snapshot-install-unreliable",
         source: "MIT 2D SnapshotInstallUnreliable",
         summary: "the same, over a network that loses messages",
-        nodes: 3,
-        script: |cluster| install(cluster, Harm::Disconnect, true),
+        script: Script::Steps(3, |cluster| install(cluster, Harm::Disconnect, true)),
     },
     Scenario {
         name: "snapshot-install-crash",
         source: "MIT 2D SnapshotInstallCrash and SnapshotInstallUnCrash",
         summary: "a node that was down for a long time catches up with a snapshot, also over a network that loses messages",
-        nodes: 3,
-        script: |cluster| {
+        script: Script::Steps(3, |cluster| {
             install(cluster, Harm::Crash, false)?;
             install(cluster, Harm::Crash, true)
-        },
+        }),
     },
     Scenario {
         name: "snapshot-all-crash",
         source: "MIT 2D SnapshotAllCrash",
         summary: "all nodes crash, and no index ever goes back",
-        nodes: 3,
-        script: all_crash,
+        script: Script::Steps(3, all_crash),
     },
     Scenario {
         name: "snapshot-init",
         source: "MIT 3D SnapshotInit",
         summary: "entries after a snapshot and a restart survive the next restart",
-        nodes: 3,
-        script: init,
+        script: Script::Steps(3, init),
     },
 ];
 

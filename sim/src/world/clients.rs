@@ -133,6 +133,9 @@ impl World {
             return;
         };
         match (own.session, reply) {
+            (_, Reply::Array(replies)) if replies.len() == 1 => {
+                return self.session_replied(client, &replies[0]);
+            }
             (None, Reply::Integer(session)) => own.session = Some(session.cast_unsigned()),
             (Some(session), Reply::Integer(length)) => {
                 let serial = own.serial;

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use rafture_checker::history::Event;
 use rafture_checker::liveness::AffectedSpan;
+use rafture_checker::situations::Situations;
 use rafture_node::raft::{Message, NodeId};
 use rafture_node::replica::Request;
 use rafture_node::resp::Reply;
@@ -49,6 +50,7 @@ pub(crate) struct World {
     pub(crate) trace: Trace,
     pub(crate) history: Vec<Event>,
     pub(crate) invariants: Invariants,
+    pub(crate) situations: Situations,
     /// Which nodes could not be relied on, and when.
     pub(crate) affected: Vec<AffectedSpan>,
     /// Since when the cluster may have other voters than at the start.
@@ -165,6 +167,7 @@ impl World {
             latest_submission: 0,
             busy_until: 0,
             invariants: Invariants::default(),
+            situations: Situations::default(),
             queue: BinaryHeap::new(),
             latest_event: 0,
             delayed: Vec::new(),
@@ -188,7 +191,7 @@ impl World {
             {
                 let seconds = next.at as f64 / 1e9;
                 let sentence = format!("the nodes never rest: {} events in {seconds:.0} s", self.events);
-                self.broken = Some(Broken { number: 12, sentence });
+                self.broken = Some(Broken { number: 13, sentence });
                 return;
             }
             self.handle(next.event);

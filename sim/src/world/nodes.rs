@@ -65,8 +65,22 @@ impl World {
         self.trace_node(node, || format!("crashes ({crash:?})"));
         let mut random = ChaCha8Rng::seed_from_u64(self.random.random());
         self.nodes[node].crash(crash, operations, &mut random);
+        self.situations.update(self.now, node, None);
         // Clients that wait for a reply never get one.
         self.delayed.retain(|(paused, _)| *paused != node);
+    }
+
+    /// Replaces a node by one with the same name and an empty disk. Messages from and to the old one are lost.
+    pub(crate) fn wipe(&mut self, node: usize) {
+        self.crash(node, Crash::Process, 0);
+        self.trace_node(node, || "gets an empty disk".into());
+        self.nodes[node].wipe();
+        let id = self.nodes[node].id;
+        let is_lost =
+            |event: &SimEvent| matches!(event, SimEvent::Message(sent) if sent.from == id || sent.to == id);
+        self.queue.retain(|queued| !is_lost(&queued.0.event));
+        self.delayed.retain(|(_, event)| !is_lost(event));
+        self.start(node);
     }
 
     pub(crate) fn pause(&mut self, node: usize) {
@@ -315,7 +329,7 @@ impl World {
                     });
                 }
                 Effect::Trace(TraceRecord::Mistake { sentence }) => {
-                    self.broken = self.broken.take().or(Some(Broken { number: 12, sentence }));
+                    self.broken = self.broken.take().or(Some(Broken { number: invariants::STEPS, sentence }));
                 }
                 Effect::Trace(record) => self.trace_node(node, || trace::record(&record)),
             }
@@ -323,7 +337,6 @@ impl World {
         for message in messages {
             self.send(node, message);
         }
-        self.start_write(node);
         self.set_timer(node);
         self.notice_usual_voters(node);
         let checked = self.invariants.after_event(node, &self.nodes, now).and_then(|()| match &saved {
@@ -331,6 +344,9 @@ impl World {
             None => Ok(()),
         });
         self.broken = self.broken.take().or(checked.err());
+        // After the checks, because the node may crash in this write.
+        self.start_write(node);
+        self.situations.update(now, node, self.nodes[node].state());
     }
 
     /// Ends the time with other voters when a leader has committed that those from the start are back. Before that, nobody can say which

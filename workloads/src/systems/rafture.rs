@@ -51,8 +51,8 @@ fn varied(node: usize, settings: &Settings) -> Vec<(&'static str, String)> {
     let mut choose = |values: [u64; 4]| values[random.random_range(0..values.len())].to_string();
     let mut flags = vec![
         ("--uncommitted-bytes", choose([256 << 10, 1 << 20, 16 << 20, 16 << 20])),
-        ("--snapshot-bytes", choose([32 << 10, 128 << 10, 1 << 20, 64 << 20])),
-        ("--keep-bytes", choose([0, 0, 32 << 10, 8 << 20])),
+        ("--snapshot-bytes", choose([32 << 10, 128 << 10, 256 << 10, 64 << 20])),
+        ("--keep-bytes", choose([0, 0, 32 << 10, 256 << 10])),
         ("--message-bytes", choose([4 << 10, 64 << 10, 256 << 10, 256 << 10])),
         ("--in-flight", choose([2, 16, 128, 128])),
     ];

@@ -1,0 +1,205 @@
+//! `rafture defects`: lists the planted bugs, and measures how soon each is found, and by what.
+//!
+//! A measurement is a number of searches for each bug. Each result is a line of `defects.jsonl` in the store, so an interrupted measurement
+//! continues where it stopped. `trial` makes one search, and `table` shows the results.
+
+mod table;
+mod trial;
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::thread;
+
+use clap::{Args, Subcommand};
+use rafture_checker::verdict::Verdict;
+use rafture_node::rules::{Defect, Rules};
+use serde_json::json;
+
+use crate::duration::{Span, time_limit};
+use crate::error::{Error, require};
+use table::Row;
+use trial::{Method, Task, Trial};
+
+/// The file with all results, in the store.
+const RESULTS: &str = "defects.jsonl";
+/// The node without a change.
+const CORRECT: Defect = Defect {
+    id: "correct",
+    tier: 0,
+    change: "the node without any change",
+    symptom: "nothing",
+    faults: "none",
+    source: "",
+    file: "",
+    rules: Rules::ALL,
+};
+const NO_PANIC: &str = "no worker panics";
+
+/// List the planted bugs of the built-in node, or measure how soon each is found
+#[derive(Debug, Args)]
+pub(crate) struct DefectsArguments {
+    #[command(subcommand)]
+    command: Option<DefectsCommand>,
+    /// Print one JSON object for each bug, each on one line
+    #[arg(long, global = true)]
+    json: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum DefectsCommand {
+    /// Search for planted bugs, and print how soon each is found
+    Measure(MeasureArguments),
+}
+
+#[derive(Debug, Args)]
+struct MeasureArguments {
+    /// Planted bugs, legal changes, or `correct` for the node without a change [default: all bugs]
+    #[arg(value_name = "ID")]
+    ids: Vec<String>,
+    /// Search for the bugs of these tiers; 0 stands for the legal changes and the correct node
+    #[arg(long, value_delimiter = ',', conflicts_with = "ids", value_parser = clap::value_parser!(u8).range(..=5))]
+    tier: Vec<u8>,
+    /// Search in simulation (the default)
+    #[arg(long, conflicts_with_all = ["real", "exact"])]
+    sim: bool,
+    /// Search in simulation with plain seeds, to compare them with the guided search
+    #[arg(long, group = "method")]
+    plain: bool,
+    /// Search with real processes
+    #[arg(long, group = "method")]
+    real: bool,
+    /// Search with real processes in an emulated machine, so that each finding repeats exactly
+    #[arg(long, group = "method")]
+    exact: bool,
+    /// Searches for each bug
+    #[arg(long, default_value_t = 3, value_name = "COUNT")]
+    seeds: u64,
+    /// Longest search: processor time in simulation, or the time with faults of all its runs
+    #[arg(long, default_value = "1m", value_name = "DURATION", value_parser = time_limit)]
+    budget: Span,
+    /// Searches at the same time [default: one for each processor, or 1 with --real]
+    #[arg(long, value_name = "COUNT")]
+    jobs: Option<usize>,
+    /// Folder of all runs and results; searches that it already has are not made again
+    #[arg(long, default_value = "runs", value_name = "FOLDER")]
+    store: PathBuf,
+    /// Also write a page with all results in the store
+    #[arg(long, value_name = "FILE.md")]
+    output: Option<PathBuf>,
+}
+
+/// Lists or measures the planted bugs.
+pub(crate) fn defects(arguments: &DefectsArguments) -> Result<Verdict, Error> {
+    let Some(DefectsCommand::Measure(measured)) = &arguments.command else {
+        // The reader, such as `head`, may not want all of it.
+        let _ = std::io::stdout().write_all(list(arguments.json).as_bytes());
+        return Ok(Verdict::Valid);
+    };
+    measure(measured, arguments.json)
+}
+
+fn list(is_json: bool) -> String {
+    let describe = |defect: &Defect| {
+        let Defect { id, tier, change, symptom, faults, source, file, .. } = defect;
+        let file = format!("node/src/{file}");
+        if is_json {
+            let object = json!({
+                "id": id, "tier": tier, "change": change, "symptom": symptom, "faults": faults, "source": source,
+                "file": file, "benign": !defect.is_bug(),
+            });
+            return format!("{object}\n");
+        }
+        let effect = match defect.is_bug() {
+            true => format!("{symptom}; needs {faults}; tier {tier}"),
+            false if defect.rules == Rules::ALL => "no bug; the node always does this".into(),
+            false => "no bug; no check may report it".into(),
+        };
+        format!("{id:<18} {change}\n{0:18} {effect}\n{0:18} {source}; {file}\n", "")
+    };
+    let hint = format!("\nto find one: rafture run --defect {} --time-limit 60s\n", Defect::ALL[0]);
+    Defect::listed().map(describe).chain((!is_json).then_some(hint)).collect()
+}
+
+impl MeasureArguments {
+    fn defects(&self) -> Result<Vec<Defect>, Error> {
+        if !self.ids.is_empty() {
+            let parse = |id: &String| if id == CORRECT.id { Ok(CORRECT) } else { id.parse() };
+            return self.ids.iter().map(parse).collect::<Result<_, _>>().map_err(Error::Argument);
+        }
+        let is_chosen =
+            |defect: &&Defect| self.tier.contains(&defect.tier) || self.tier.is_empty() && defect.is_bug();
+        Ok(Defect::ALL.iter().chain(Defect::LEGAL).chain([&CORRECT]).filter(is_chosen).copied().collect())
+    }
+
+    fn method(&self) -> Method {
+        let flags = [
+            (self.plain, Method::Plain),
+            (self.sim, Method::Sim),
+            (self.real, Method::Real),
+            (self.exact, Method::Exact),
+        ];
+        flags.into_iter().find_map(|(is_given, method)| is_given.then_some(method)).unwrap_or(Method::Sim)
+    }
+}
+
+fn measure(arguments: &MeasureArguments, is_json: bool) -> Result<Verdict, Error> {
+    let (defects, method, budget) = (arguments.defects()?, arguments.method(), arguments.budget);
+    require((1..=10_000).contains(&arguments.seeds), "`--seeds` must be 1 to 10000 (hint: --seeds 3)")?;
+    // One search of every bug before the second of any.
+    let tasks: Vec<(&Defect, Task)> = (1..=arguments.seeds)
+        .flat_map(|seed| {
+            defects.iter().map(move |defect| (defect, Task { id: defect.id.into(), method, budget, seed }))
+        })
+        .collect();
+    let file = arguments.store.join(RESULTS);
+    search_missing(&tasks, &file, arguments)?;
+    let trials = read(&file);
+    if let Some(output) = &arguments.output {
+        fs::write(output, table::page(&trials))
+            .map_err(|source| Error::UnwritableFile(output.clone(), source))?;
+    }
+    let asked = trials.iter().filter(|trial| tasks.iter().any(|(_, task)| *task == trial.task));
+    let rows = Row::all(&asked.collect::<Vec<_>>());
+    match is_json {
+        true => rows.iter().for_each(|row| println!("{}", row.json())),
+        false => print!("{}", table::terminal(&rows)),
+    }
+    Ok(Verdict::worst(rows.iter().map(Row::verdict)))
+}
+
+/// Makes the searches that `file` does not have yet, and appends their results.
+fn search_missing(tasks: &[(&Defect, Task)], file: &Path, arguments: &MeasureArguments) -> Result<(), Error> {
+    let unwritable = |source| Error::UnwritableFile(file.to_owned(), source);
+    fs::create_dir_all(&arguments.store).map_err(unwritable)?;
+    let known = read(file);
+    let missing = Mutex::new(tasks.iter().filter(|(_, task)| known.iter().all(|trial| trial.task != *task)));
+    let results = File::options().append(true).create(true).open(file).map_err(unwritable)?;
+    let append = |text: &str| (&results).write_all(text.as_bytes()).map_err(unwritable);
+    if fs::read(file).is_ok_and(|text| text.last().is_some_and(|&last| last != b'\n')) {
+        append("\n")?;
+    }
+    let commit = super::commit_before("now");
+    let work = || {
+        while let Some((defect, task)) = { missing.lock().expect(NO_PANIC).next() } {
+            let trial = Trial::make(defect, task, &arguments.store, commit.clone())?;
+            let found = trial.finding.as_ref().map_or("nothing found", |found| &found.sentence);
+            tracing::info!("{defect}, search {}, after {:.2} s: {found}", task.seed, trial.seconds);
+            append(&format!("{}\n", json!(trial)))?;
+        }
+        Ok(())
+    };
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let jobs = arguments.jobs.unwrap_or(if arguments.real { 1 } else { cores }).max(1);
+    thread::scope(|scope| {
+        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
+        workers.into_iter().try_for_each(|worker| worker.join().expect(NO_PANIC))
+    })
+}
+
+/// The results that are in a file. A line that was cut off is left out.
+fn read(file: &Path) -> Vec<Trial> {
+    let text = fs::read(file).unwrap_or_default();
+    text.split(|&byte| byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect()
+}

@@ -1,0 +1,188 @@
+//! The results of searches for each planted bug: for the terminal, as JSON, and as the page `docs/defects.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use rafture_checker::verdict::Verdict;
+use rafture_node::rules::Defect;
+use rafture_reports::counted;
+use rafture_reports::measure::median;
+use serde_json::{Value, json};
+
+use super::CORRECT;
+use super::trial::{Found, Method, Trial};
+use crate::command_line::as_started;
+use crate::duration::Span;
+
+const INTRODUCTION: &str = "\
+# How soon planted bugs are found
+
+`rafture defects measure --output docs/defects.md` wrote this page. [The bug benchmark](benchmark.md) explains the searches and the columns.
+`rafture defects` describes each bug.
+";
+
+/// All searches for one bug, with the same method and budget.
+pub(super) struct Row<'t> {
+    defect: &'static Defect,
+    trials: Vec<&'t Trial>,
+}
+
+impl<'t> Row<'t> {
+    /// One row for each bug that has searches, in the order of the list.
+    pub(super) fn all(trials: &[&'t Trial]) -> Vec<Row<'t>> {
+        let row = |defect: &'static Defect| {
+            let mut trials: Vec<&Trial> =
+                trials.iter().copied().filter(|trial| trial.task.id == defect.id).collect();
+            trials.sort_by_key(|trial| trial.task.seed);
+            (!trials.is_empty()).then_some(Row { defect, trials })
+        };
+        Defect::listed().chain([&CORRECT]).filter_map(row).collect()
+    }
+
+    /// `invalid` after a false alarm, and `vacuous` if no run proved anything. A bug that was missed is only a figure.
+    pub(super) fn verdict(&self) -> Verdict {
+        match self.findings().count() {
+            0 if self.trials.iter().all(|trial| trial.valid_runs == 0) => Verdict::Vacuous,
+            1.. if !self.defect.is_bug() => Verdict::Invalid,
+            _ => Verdict::Valid,
+        }
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let smallest = self.smallest();
+        json!({
+            "id": self.defect.id,
+            "tier": self.defect.tier,
+            "found": self.findings().count(),
+            "seeds": self.trials.len(),
+            "median_s": self.median(|trial| trial.seconds),
+            "median_operations": self.median(|trial| trial.operations as f64),
+            "oracle": smallest.map(|_| self.oracles()),
+            "finding": smallest.map(|found| &found.sentence),
+            "schedule": smallest.map(|found| &found.faults),
+            "command": smallest.map(|found| &found.command),
+        })
+    }
+
+    fn findings(&self) -> impl Iterator<Item = &'t Found> {
+        self.trials.iter().filter_map(|trial| trial.finding.as_ref())
+    }
+
+    /// The finding with the fewest faults.
+    fn smallest(&self) -> Option<&'t Found> {
+        self.findings().min_by_key(|found| (found.faults.len(), found.command.len()))
+    }
+
+    /// The median of the searches that found something.
+    fn median(&self, figure: fn(&Trial) -> f64) -> Option<f64> {
+        median(
+            &self
+                .trials
+                .iter()
+                .copied()
+                .filter(|trial| trial.finding.is_some())
+                .map(figure)
+                .collect::<Vec<_>>(),
+        )
+    }
+
+    fn oracles(&self) -> String {
+        joined(self.findings().map(|found| &*found.oracle))
+    }
+
+    /// How often it was found, the median time, and the median number of operations.
+    fn figures(&self) -> [String; 3] {
+        [
+            format!("{} of {}", self.findings().count(), self.trials.len()),
+            self.median(|trial| trial.seconds).map(time).unwrap_or_default(),
+            self.median(|trial| trial.operations as f64)
+                .map(|count| format!("{count:.0}"))
+                .unwrap_or_default(),
+        ]
+    }
+}
+
+/// For each bug its figures, its smallest schedule, and the command that repeats it.
+pub(super) fn terminal(rows: &[Row<'_>]) -> String {
+    let mut text = String::new();
+    for row in rows {
+        let [count, time, operations] = row.figures();
+        let _ = write!(text, "{}: found in {count} searches", row.defect);
+        if let Some(Found { sentence, faults, command, .. }) = row.smallest() {
+            let _ = writeln!(text, "; median {time} and {operations} operations; oracle: {}", row.oracles());
+            text.extend(faults.iter().chain([sentence]).map(|line| format!("  {line}\n")));
+            let _ = write!(text, "  repeat: {}", as_started(command));
+        }
+        text.push('\n');
+    }
+    text + "\n" + &summary(rows)
+}
+
+/// One table for each method and budget.
+pub(super) fn page(trials: &[Trial]) -> String {
+    let mut groups: BTreeMap<_, Vec<&Trial>> = BTreeMap::new();
+    for trial in trials {
+        groups.entry((trial.task.method, trial.task.budget.0)).or_default().push(trial);
+    }
+    let mut page = INTRODUCTION.to_owned();
+    for ((method, budget), trials) in groups {
+        let title = match method {
+            Method::Sim => "Simulation",
+            Method::Plain => "Simulation with plain seeds",
+            Method::Real => "Real processes",
+            Method::Exact => "Exact runs",
+        };
+        let dates = joined(trials.iter().map(|trial| &*trial.date));
+        let commits = joined(trials.iter().map(|trial| trial.commit.as_deref().unwrap_or("unknown")));
+        let rows = Row::all(&trials);
+        let _ = writeln!(page, "\n## {title}, budget {}\n", Span(budget));
+        let _ = writeln!(page, "Measured on {dates} at commit {commits}.\n{}", summary(&rows));
+        page += "| id | tier | found | median time | median operations | oracle | fewest faults | repeat with |\n";
+        page += "|---|---|---|---|---|---|---|---|\n";
+        for row in rows {
+            let (Defect { id, tier, .. }, figures) = (row.defect, row.figures().join(" | "));
+            let smallest = row
+                .smallest()
+                .map_or("|".into(), |found| format!("{} | `{}`", found.faults.len(), found.command));
+            let _ = writeln!(page, "| `{id}` | {tier} | {figures} | {} | {smallest} |", row.oracles());
+        }
+    }
+    page
+}
+
+/// One line about the searches for bugs, and one about those that must find nothing.
+fn summary(rows: &[Row<'_>]) -> String {
+    let line = |is_bug: bool| {
+        let trials = || rows.iter().filter(|row| row.defect.is_bug() == is_bug).flat_map(|row| &row.trials);
+        let seconds: Vec<f64> = trials().map(|trial| trial.seconds).collect();
+        let (middle, total) = (time(median(&seconds)?), seconds.iter().sum::<f64>());
+        let found = trials().filter(|trial| trial.finding.is_some()).count() as u64;
+        if is_bug {
+            let (count, total) = (seconds.len(), time(total));
+            return Some(format!(
+                "{found} of {count} searches found their bug. They took {total} together, and {middle} at the median.\n"
+            ));
+        }
+        let (runs, valid) =
+            trials().fold((0, 0), |(runs, valid), trial| (runs + trial.runs, valid + trial.valid_runs));
+        Some(format!(
+            "Nodes without a bug: {} in {}; {valid} of {runs} runs were valid.\n",
+            counted(found, "false alarm"),
+            time(total)
+        ))
+    };
+    [true, false].into_iter().filter_map(line).collect()
+}
+
+fn time(seconds: f64) -> String {
+    match seconds {
+        ..1.0 => format!("{:.0} ms", seconds * 1e3),
+        ..600.0 => format!("{seconds:.1} s"),
+        _ => format!("{:.0} min", seconds / 60.0),
+    }
+}
+
+/// The different words, in order.
+fn joined<'w>(words: impl Iterator<Item = &'w str>) -> String {
+    Vec::from_iter(words.collect::<BTreeSet<_>>()).join(", ")
+}

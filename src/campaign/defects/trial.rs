@@ -1,0 +1,209 @@
+//! One search for one planted bug, and its result. The search only passes the bug on to the nodes.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use nix::time::{ClockId, clock_gettime};
+use rafture_checker::verdict::Verdict;
+use rafture_node::rules::{Defect, Rules};
+use rafture_reports::Results;
+use rafture_reports::results::CheckerResult;
+use rafture_reports::store::UtcTime;
+use rafture_sim::{Finding, Plan, Strategy, shrink};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::campaign::search::Search;
+use crate::commands::sim;
+use crate::duration::Span;
+use crate::error::Error;
+use crate::run::RunArguments;
+
+/// The searches of one bug begin so many seeds apart.
+const SEEDS_APART: u64 = 1_000_000;
+/// Most runs that make the schedule of a finding smaller.
+const SHRINK_RUNS: usize = 60;
+/// What the clients of a real cluster do. Lists show lost writes that registers hide, sessions repeat writes, and queues remove what was
+/// written.
+const WORKLOADS: &str = "cas-register,append,sessions,queue";
+/// The longest run with real processes. It has time for all default faults.
+const RUN_MAX: Duration = Duration::from_secs(120);
+/// With less of the budget left, no further run begins.
+const RUN_MIN: Duration = Duration::from_secs(10);
+/// Long enough to see a node that never catches up.
+const RECOVERY_TIME: Duration = Duration::from_secs(6);
+
+/// Where and how a search runs. Each is a flag of `rafture defects measure`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Method {
+    Sim,
+    Plain,
+    Real,
+    Exact,
+}
+
+/// What identifies a search.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Task {
+    pub(super) id: String,
+    pub(super) method: Method,
+    pub(super) budget: Span,
+    pub(super) seed: u64,
+}
+
+/// The result of one search.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Trial {
+    #[serde(flatten)]
+    pub(super) task: Task,
+    pub(super) date: String,
+    pub(super) commit: Option<String>,
+    /// How much of the budget it used.
+    pub(super) seconds: f64,
+    /// Successful operations of all its runs.
+    pub(super) operations: u64,
+    pub(super) runs: u64,
+    /// The others found a violation, or proved nothing.
+    pub(super) valid_runs: u64,
+    pub(super) finding: Option<Found>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Found {
+    /// The check that found it first.
+    pub(super) oracle: String,
+    pub(super) sentence: String,
+    /// The faults that are enough to show it. With real processes, all that began before the violation.
+    pub(super) faults: Vec<String>,
+    /// The command that repeats it.
+    pub(super) command: String,
+}
+
+impl Trial {
+    /// Searches until a run is invalid, or the budget is used. Runs with real processes go into `store`.
+    pub(super) fn make(
+        defect: &Defect,
+        task: &Task,
+        store: &Path,
+        commit: Option<String>,
+    ) -> Result<Trial, Error> {
+        let date = UtcTime::from(SystemTime::now()).to_string().chars().take("YYYY-MM-DD".len()).collect();
+        let mut trial = Trial {
+            task: task.clone(),
+            date,
+            commit,
+            seconds: 0.0,
+            operations: 0,
+            runs: 0,
+            valid_runs: 0,
+            finding: None,
+        };
+        match task.method {
+            Method::Sim => trial.simulate(defect, Strategy::Guided),
+            Method::Plain => trial.simulate(defect, Strategy::Plain),
+            Method::Real | Method::Exact => trial.run_processes(defect, store)?,
+        }
+        Ok(trial)
+    }
+
+    fn simulate(&mut self, defect: &Defect, strategy: Strategy) {
+        let began = processor_time();
+        let search = rafture_sim::Search::new(self.task.seed * SEEDS_APART, strategy);
+        for (plan, outcome) in search.runs(|seed| Plan::of_seed(seed, defect.rules)) {
+            self.seconds = (processor_time() - began).as_secs_f64();
+            self.count_run(outcome.acknowledged, outcome.finding.is_none());
+            self.finding = outcome.finding.filter(Finding::is_violation).map(|finding| Found {
+                oracle: finding.check().into(),
+                sentence: finding.to_string(),
+                faults: shrink(&plan, &finding, SHRINK_RUNS)
+                    .schedule
+                    .faults
+                    .iter()
+                    .map(sim::describe)
+                    .collect(),
+                command: match defect.rules == Rules::ALL {
+                    true => sim::command_of_seed(&plan),
+                    false => format!("{} --defect {defect}", sim::command_of_seed(&plan)),
+                },
+            });
+            if self.finding.is_some() || self.left().is_zero() {
+                return;
+            }
+        }
+    }
+
+    fn run_processes(&mut self, defect: &Defect, store: &Path) -> Result<(), Error> {
+        let search = Search::new(RunArguments {
+            seed: self.task.seed * SEEDS_APART,
+            time_limit: Some(Span(RUN_MAX)),
+            recovery_time: Span(RECOVERY_TIME),
+            workload: WORKLOADS.into(),
+            store: store.to_owned(),
+            name: Some(format!("defect-{defect}")),
+            defect: (defect.rules != Rules::ALL).then(|| defect.to_string()),
+            exact: self.task.method == Method::Exact,
+            fail_fast: true,
+            ..RunArguments::default()
+        });
+        while self.finding.is_none() && (self.runs == 0 || self.left() >= RUN_MIN) {
+            let (results, folder) = search.run_next(self.left())?;
+            let operations = results.operations.values().map(|counts| counts.ok).sum();
+            self.count_run(operations, results.verdict == Verdict::Valid);
+            let Some((seconds, oracle)) = first_violation(&results) else {
+                self.seconds += results.time_limit_s;
+                continue;
+            };
+            self.seconds += seconds;
+            let faults = folder.faults()?.into_iter().filter_map(|fault| {
+                let at = fault.applied_ns? as f64 / 1e9;
+                (at <= seconds).then(|| format!("at {at:.3} s: {}", fault.label))
+            });
+            let sentence = results.reasons.first().cloned().unwrap_or_default();
+            self.finding =
+                Some(Found { oracle, sentence, faults: faults.collect(), command: results.command });
+        }
+        Ok(())
+    }
+
+    fn count_run(&mut self, operations: u64, is_valid: bool) {
+        self.operations += operations;
+        self.runs += 1;
+        self.valid_runs += u64::from(is_valid);
+    }
+
+    /// The rest of the budget.
+    fn left(&self) -> Duration {
+        self.task.budget.0.saturating_sub(Duration::from_millis((self.seconds * 1e3) as u64))
+    }
+}
+
+/// The processor time of this thread.
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).expect("every Linux has this clock").into()
+}
+
+/// The first violation of a run: seconds since its start, and the check that found it, named as in simulation. A violation without a time
+/// counts at the end of the run.
+fn first_violation(results: &Results) -> Option<(f64, String)> {
+    let of_trace = |violation: &Value| {
+        let seconds = violation["times_ns"][0].as_u64()?.saturating_sub(results.clock_start_ns) as f64 / 1e9;
+        Some(match violation["invariant"].as_str()? {
+            "correct-steps" => (seconds, "steps"),
+            "progress" => (seconds, "liveness"),
+            "final-logs" => (results.time_limit_s, "final logs"),
+            _ => (seconds, "invariants"),
+        })
+    };
+    let first = |(name, checker): (&String, &CheckerResult)| {
+        let at = checker.details.get("found_at_s").and_then(Value::as_f64);
+        let name = if name.starts_with("linearizability") { "history" } else { name };
+        let violations = checker.details.get("violations").and_then(Value::as_array).into_iter().flatten();
+        let first = violations.filter_map(of_trace).min_by(|one, other| one.0.total_cmp(&other.0));
+        let (seconds, oracle) =
+            first.unwrap_or((at.unwrap_or(results.time_limit_s.min(results.seconds)), name));
+        (seconds, oracle.to_owned())
+    };
+    let invalid = results.checkers.iter().filter(|(_, checker)| checker.verdict == Verdict::Invalid);
+    invalid.map(first).min_by(|one, other| one.0.total_cmp(&other.0))
+}
