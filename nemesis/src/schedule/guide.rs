@@ -236,12 +236,13 @@ mod tests {
     /// The reader of schedules refuses faults that exclude each other.
     #[test]
     fn a_variation_keeps_the_earlier_faults_and_is_a_valid_schedule() {
-        let specs = parse("kill,pause,partition,power-loss,membership,transfer,loss").expect("faults");
+        let specs = parse("kill,pause,partition,power-loss,membership,transfer,loss,delay").expect("faults");
         let (interval, limit) = (Duration::from_secs(1), Duration::from_secs(20));
         for seed in 0..300_u32 {
             let schedule = Schedule::random(seed.into(), &specs, interval, limit, 5).expect("a schedule");
             let schedule = schedule.with_strikes(&specs, Duration::from_millis(300), limit, 5);
-            let fault = FaultSpec { target: Some(Target::Node(NodeNumber(2))), ..specs[seed as usize % 7] };
+            let fault =
+                FaultSpec { target: Some(Target::Node(NodeNumber(2))), ..specs[seed as usize % specs.len()] };
             let event = seed.is_multiple_of(2).then_some(RaftEvent::LeaderElected);
             let varied = schedule.varied(&Variation { at_ms: 9000, fault, event, seed }, &specs, 5, 3000);
             let kept = |old: &PlannedFault| {

@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use thiserror::Error;
 
 use super::{PlannedFault, Schedule};
-use crate::fault::{Fault, FaultError, FaultKind, FaultSpec, NodeNumber, Simulated, Target};
+use crate::fault::{Fault, FaultError, FaultKind, FaultSpec, HALVES, ISOLATE, NodeNumber, Simulated, Target};
 use crate::trigger::{RaftEvent, Trigger, TriggerEvent};
 
 /// Why the faults do not fit into a run.
@@ -42,8 +42,8 @@ pub(super) const EVENT_MS: u64 = 2000;
 const STRIKE_MS: Range<u64> = 300..1500;
 /// Longest time between the starts of two faults that belong together.
 const PAIR_MS: u64 = 100;
-/// Shortest time between two transfers to a paused node.
-const FAILING_TRANSFER_MS: u64 = 10_000;
+/// Among so many kinds of faults, partitions would be too rare.
+const MANY_KINDS: usize = 8;
 /// Time that each kind of fault needs in the shortest run.
 const ROOM_MS: u64 = 500;
 
@@ -124,6 +124,7 @@ impl Schedule {
     ///   The old leader comes back in the middle of the next election, so the candidates have different logs.
     /// - While disks or links are bad, the leader is struck, so there is an election under these conditions.
     /// - In the middle of a membership change, the leader is struck, and in a transfer, the next one.
+    /// - A schedule with many kinds of faults gets more partitions of the leader.
     /// - Some transfers go to a node that was just paused.
     /// - When other nodes come back, they are struck while they start, or as soon as they have installed a snapshot.
     ///
@@ -140,11 +141,17 @@ impl Schedule {
         if specs.iter().any(|spec| *spec != FaultSpec::of(spec.kind)) {
             return self;
         }
+        let room =
+            Room { lasts_ms: 3 * election.as_millis() as u64, limit_ms: limit.as_millis() as u64, nodes };
+        let interval_ms = room.limit_ms / self.faults.len().max(1) as u64;
+        if specs.len() >= MANY_KINDS {
+            self.add_leader_partitions(3 * interval_ms / 2, room);
+        }
         for number in 0..self.faults.len() {
             let planned = self.faults[number].clone();
             let mut random = ChaCha8Rng::seed_from_u64(planned.seed);
             let strike = planned.moment(&mut random).and_then(|moment| self.strike(moment, &mut random));
-            let Some(strike) = strike.filter(|strike| strike.latest_end() <= limit.as_millis() as u64) else {
+            let Some(strike) = strike.filter(|strike| strike.latest_end() <= room.limit_ms) else {
                 continue;
             };
             if planned.takes_leader() {
@@ -153,7 +160,7 @@ impl Schedule {
             }
             self.faults.push(strike);
         }
-        self.add_failing_transfers(3 * election.as_millis() as u64, limit.as_millis() as u64, nodes);
+        self.add_failing_transfers(5 * interval_ms, room);
         self.in_order()
     }
 
@@ -202,26 +209,56 @@ impl Schedule {
         same.all(|other| other.latest_end() + SHORTEST_MS <= time_ms.start || other.at_ms >= time_ms.end)
     }
 
+    /// The first fault that does this.
+    fn first(&self, what: Simulated) -> Option<PlannedFault> {
+        self.faults.iter().find(|planned| planned.fault.kind.simulated == Some(what)).cloned()
+    }
+
+    /// Times that are at least `apart_ms` apart, at which a majority is healthy, and there is room for faults of these kinds.
+    fn gaps(&self, kinds: &[FaultKind], apart_ms: u64, room: Room) -> Vec<u64> {
+        let mut gaps: Vec<u64> = Vec::new();
+        let needed_ms = PAIR_MS + room.lasts_ms + SHORTEST_MS;
+        for at_ms in (LEAD_MS..room.limit_ms.saturating_sub(needed_ms)).step_by(ROOM_MS as usize) {
+            if gaps.last().is_none_or(|last| at_ms >= last + apart_ms.max(needed_ms))
+                && kinds.iter().all(|&kind| self.is_free(kind, at_ms..at_ms + needed_ms))
+                && majority_from(&self.faults, room.nodes, at_ms) == at_ms
+            {
+                gaps.push(at_ms);
+            }
+        }
+        gaps
+    }
+
+    /// Adds short partitions of the leader, if the schedule has partitions. They leave logs that conflict, and leaders of old terms.
+    fn add_leader_partitions(&mut self, apart_ms: u64, room: Room) {
+        let Some(partition) = self.first(Simulated::Partition) else { return };
+        let mut random = ChaCha8Rng::seed_from_u64(partition.seed);
+        for at_ms in self.gaps(&[partition.fault.kind], apart_ms, room) {
+            let shape = [HALVES, ISOLATE].choose(&mut random).copied();
+            let fault = Fault { shape, target: Target::Leader, ..partition.fault };
+            let lasts_ms = random.random_range(room.lasts_ms / 5..=room.lasts_ms / 2).max(1);
+            self.faults.push(PlannedFault::at(0, at_ms, lasts_ms, fault, random.random()));
+        }
+    }
+
     /// Adds transfers of the leadership to a paused node, if the schedule has both kinds of faults. The leader must abort them.
-    fn add_failing_transfers(&mut self, lasts_ms: u64, limit_ms: u64, nodes: usize) {
-        let first = |what| self.faults.iter().find(|planned| planned.fault.kind.simulated == Some(what));
-        let Some((pause, transfer)) = first(Simulated::Pause).zip(first(Simulated::Transfer)) else { return };
-        let (faults, mut random) = ([pause.fault, transfer.fault], ChaCha8Rng::seed_from_u64(transfer.seed));
-        let mut at_ms = LEAD_MS;
-        while at_ms + PAIR_MS + lasts_ms < limit_ms {
-            let is_free = faults
-                .iter()
-                .all(|fault| self.is_free(fault.kind, at_ms..at_ms + PAIR_MS + lasts_ms + SHORTEST_MS));
-            if !is_free || majority_from(&self.faults, nodes, at_ms) > at_ms {
-                at_ms += ROOM_MS;
-                continue;
+    fn add_failing_transfers(&mut self, apart_ms: u64, room: Room) {
+        let Some((pause, transfer)) = self.first(Simulated::Pause).zip(self.first(Simulated::Transfer))
+        else {
+            return;
+        };
+        let mut random = ChaCha8Rng::seed_from_u64(transfer.seed);
+        for at_ms in self.gaps(&[pause.fault.kind, transfer.fault.kind], apart_ms, room) {
+            let target = Target::Node(NodeNumber(random.random_range(1..=room.nodes)));
+            for (fault, at_ms) in [(pause.fault, at_ms), (transfer.fault, at_ms + PAIR_MS)] {
+                self.faults.push(PlannedFault::at(
+                    0,
+                    at_ms,
+                    room.lasts_ms,
+                    Fault { target, ..fault },
+                    random.random(),
+                ));
             }
-            let target = Target::Node(NodeNumber(random.random_range(1..=nodes)));
-            for (fault, delay_ms) in faults.into_iter().zip([0, PAIR_MS]) {
-                let fault = Fault { target, ..fault };
-                self.faults.push(PlannedFault::at(0, at_ms + delay_ms, lasts_ms, fault, random.random()));
-            }
-            at_ms += FAILING_TRANSFER_MS;
         }
     }
 
@@ -231,6 +268,16 @@ impl Schedule {
         self.faults.iter_mut().zip(0..).for_each(|(planned, id)| planned.id = id);
         self
     }
+}
+
+/// What limits the faults that are added to a schedule.
+#[derive(Clone, Copy)]
+struct Room {
+    /// The longest one.
+    lasts_ms: u64,
+    /// The end of the schedule.
+    limit_ms: u64,
+    nodes: usize,
 }
 
 /// When a node is struck.
