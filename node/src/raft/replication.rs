@@ -1,5 +1,7 @@
 //! AppendEntries on both sides, and the commit index (paper, 5.3 and 5.4.2).
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::message::{AppendResult, Body};
@@ -230,14 +232,15 @@ impl Raft {
 
     fn store(&mut self, entries: Vec<Entry>) {
         self.maybe_cut_from_the_end(&entries);
-        let before = self.log.configuration_index();
+        // Not its index: another configuration may replace it at the same one.
+        let before = Arc::clone(self.configuration());
         if let Some(cut) = self.log.merge(entries, self.config.rules) {
             assert!(cut > self.commit, "the leader replaces committed entry {cut}");
             if self.follows(Rule::ReplacedEntriesAreNotDurable) {
                 self.unsynced.cut(cut);
             }
         }
-        if self.log.configuration_index() != before {
+        if !Arc::ptr_eq(self.configuration(), &before) {
             self.configuration_changed();
         }
     }
