@@ -88,6 +88,8 @@ const ATTEMPTS_MIN: usize = 20;
 /// The fault that changes clocks.
 const CLOCK: &str = "clock";
 
+/// The name of the checker of traces.
+const INVARIANTS: &str = "raft-invariants";
 /// The name under which the results show why the suite could not finish a run.
 pub(super) const HARNESS: &str = "harness";
 
@@ -97,9 +99,12 @@ pub(super) type Checkers = BTreeMap<String, CheckerResult>;
 pub(super) fn judge(evidence: &Evidence<'_>) -> Checkers {
     let failure = evidence.failure.as_ref();
     let failure = failure.map(|reason| (HARNESS.to_owned(), because(Verdict::Harness, reason.clone())));
-    // A cluster that did not start has no history to judge.
+    // A cluster that did not start has no history to judge. But its traces may show that a bug was the reason.
     if failure.is_some() && evidence.history.is_empty() {
-        return failure.into_iter().collect();
+        let invariants =
+            evidence.traces.map(|traces| (INVARIANTS.to_owned(), raft_invariants(traces, evidence)));
+        let broken = invariants.filter(|(_, result)| result.verdict == Verdict::Invalid);
+        return failure.into_iter().chain(broken).collect();
     }
     // The checkers that take long run at the same time.
     let (histories, invariants) = std::thread::scope(|scope| {
@@ -116,7 +121,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checkers {
         ("liveness", liveness(evidence)),
         ("recovery", recovery(evidence)),
     ];
-    let invariants = invariants.map(|invariants| ("raft-invariants", invariants));
+    let invariants = invariants.map(|invariants| (INVARIANTS, invariants));
     let own_checks = (!evidence.own_checks.is_empty()).then(|| ("checks", own_checks(evidence.own_checks)));
     let assertions =
         (!evidence.assertions.is_empty()).then(|| ("assertions", assertions(evidence.assertions)));
@@ -580,6 +585,23 @@ mod tests {
     #[test]
     fn a_run_without_findings_is_valid() {
         check(|evidence| evidence, Verdict::Valid, "");
+    }
+
+    #[test]
+    fn a_cluster_that_did_not_start_is_invalid_if_its_traces_show_a_bug() {
+        let run = tempfile::tempdir().expect("a folder");
+        for (node, expected) in [("n1", Verdict::Harness), ("n2", Verdict::Invalid)] {
+            let folder = run.path().join("nodes").join(node);
+            let line = json!({ "time": 1, "event": "role", "role": "leader", "term": 1, "leader": node });
+            std::fs::create_dir_all(&folder).expect("a folder");
+            std::fs::write(folder.join("trace.jsonl"), format!("{line}\n")).expect("a trace");
+            let traces: &'static Traces = Box::leak(Box::new(crate::run::traces::of_run(run.path(), 2)));
+            let history: &'static RunHistory = Box::leak(Box::default());
+            let failure = Some("the cluster did not start".to_owned());
+            let (found, reasons) =
+                verdict(|evidence| Evidence { history, traces: Some(traces), failure, ..evidence });
+            assert_eq!(found, expected, "{reasons:?}");
+        }
     }
 
     #[test]

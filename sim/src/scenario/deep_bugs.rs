@@ -45,7 +45,7 @@ mod tests {
     }
 
     fn search(defect: &Defect) -> Plan {
-        let runs = Search::new(1, Strategy::Guided).runs(|seed| Plan::of_seed(seed, defect.rules));
+        let runs = Search::new(1_000_000, Strategy::Guided).runs(|seed| Plan::of_seed(seed, defect.rules));
         let found = runs
             .take(100_000)
             .find_map(|(plan, outcome)| Some((plan, outcome.finding.filter(Finding::is_violation)?)));

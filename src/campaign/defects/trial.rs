@@ -150,7 +150,7 @@ impl Trial {
             let (results, folder) = search.run_next(self.left())?;
             let operations = results.operations.values().map(|counts| counts.ok).sum();
             self.count_run(operations, results.verdict == Verdict::Valid);
-            let Some((seconds, oracle)) = first_violation(&results) else {
+            let Some((seconds, oracle, sentence)) = first_violation(&results) else {
                 self.seconds += results.time_limit_s;
                 continue;
             };
@@ -159,7 +159,6 @@ impl Trial {
                 let at = fault.applied_ns? as f64 / 1e9;
                 (at <= seconds).then(|| format!("at {at:.3} s: {}", fault.label))
             });
-            let sentence = results.reasons.first().cloned().unwrap_or_default();
             self.finding =
                 Some(Found { oracle, sentence, faults: faults.collect(), command: results.command });
         }
@@ -183,26 +182,29 @@ fn processor_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).expect("every Linux has this clock").into()
 }
 
-/// The first violation of a run: seconds since its start, and the check that found it, named as in simulation. A violation without a time
-/// counts at the end of the run.
-fn first_violation(results: &Results) -> Option<(f64, String)> {
+/// The first violation of a run: seconds since its start, the check that found it, named as in simulation, and its sentence. A violation
+/// without a time counts at the end of the run.
+fn first_violation(results: &Results) -> Option<(f64, String, String)> {
+    let end = results.time_limit_s.min(results.seconds);
     let of_trace = |violation: &Value| {
         let seconds = violation["times_ns"][0].as_u64()?.saturating_sub(results.clock_start_ns) as f64 / 1e9;
-        Some(match violation["invariant"].as_str()? {
+        let (seconds, oracle) = match violation["invariant"].as_str()? {
             "correct-steps" => (seconds, "steps"),
             "progress" => (seconds, "liveness"),
-            "final-logs" => (results.time_limit_s, "final logs"),
+            "final-logs" => (end, "final logs"),
             _ => (seconds, "invariants"),
-        })
+        };
+        Some((seconds, oracle.to_owned(), violation["sentence"].as_str()?.to_owned()))
     };
     let first = |(name, checker): (&String, &CheckerResult)| {
-        let at = checker.details.get("found_at_s").and_then(Value::as_f64);
-        let name = if name.starts_with("linearizability") { "history" } else { name };
         let violations = checker.details.get("violations").and_then(Value::as_array).into_iter().flatten();
-        let first = violations.filter_map(of_trace).min_by(|one, other| one.0.total_cmp(&other.0));
-        let (seconds, oracle) =
-            first.unwrap_or((at.unwrap_or(results.time_limit_s.min(results.seconds)), name));
-        (seconds, oracle.to_owned())
+        violations.filter_map(of_trace).min_by(|one, other| one.0.total_cmp(&other.0)).unwrap_or_else(|| {
+            let seconds = checker.details.get("found_at_s").and_then(Value::as_f64).unwrap_or(end);
+            let oracle = if name.starts_with("linearizability") { "history" } else { name };
+            let sentence =
+                checker.failure().map_or_else(|| checker.sentences().join("; "), |failure| failure.sentence);
+            (seconds, oracle.to_owned(), sentence)
+        })
     };
     let invalid = results.checkers.iter().filter(|(_, checker)| checker.verdict == Verdict::Invalid);
     invalid.map(first).min_by(|one, other| one.0.total_cmp(&other.0))
