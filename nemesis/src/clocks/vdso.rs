@@ -69,9 +69,10 @@ impl Vdso {
         };
         let found = FUNCTIONS.iter().filter_map(|&(name, offset)| Some((start + address(name)?, offset)));
         let functions: Vec<(u64, u64)> = found.collect();
-        let used = image.iter().rposition(|&byte| byte != 0)? + 1;
-        // The last section may end with zeros.
-        let room = (used as u64 + 32).next_multiple_of(16);
+        // The room begins where the file ends. With Linux 7.3, only 16 bytes of it are left over.
+        let end = |number| Some(at(header(number)?, 0x18, 8)? + at(header(number)?, 0x20, 8)?);
+        let used = (0..count).filter_map(end).fold((sections + count * size) as u64, u64::max);
+        let room = used.next_multiple_of(16);
         let has_room = room + 2 * code::SLOT <= image.len() as u64;
         (has_room && functions.first()?.1 == 0).then_some(Vdso { functions, room: start + room })
     }
