@@ -31,7 +31,7 @@ fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
     let result: Value = serde_json::from_str(&again.out).expect("one line");
     assert_eq!((again.code, result), (0, json!({ "identical": true, "difference": null })), "{}", again.err);
 
-    // The shell is in the past: the node that gave the stale answer follows another one.
+    // The shell is in the past: the node that gave the stale answer does not lead. If it is cut off for long enough, it asks for pre-votes.
     let operations = &results["checkers"]["linearizability"]["failure"]["operations"];
     let mut operations = operations.as_array().expect("a counterexample").iter();
     let culprit = operations.find(|operation| operation["culprit"] == true).expect("a culprit");
@@ -44,8 +44,9 @@ fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
     let printed = shell.wait_with_output().expect("it ends").stdout;
     let printed = String::from_utf8_lossy(&printed);
     let last = printed.lines().rfind(|line| line.starts_with('{'));
-    let follows = last.is_some_and(|line| line.contains("\"role\":\"follower\""));
-    assert!(follows, "{node} is not a follower: {printed}");
+    let follows =
+        last.is_some_and(|line| line.contains("\"follower\"") || line.contains("\"pre-candidate\""));
+    assert!(follows, "{node} is neither a follower nor a pre-candidate: {printed}");
 }
 
 #[test]
