@@ -30,6 +30,8 @@ const WORKLOADS: &str = "cas-register,append,sessions,queue";
 const RUN_MAX: Duration = Duration::from_secs(120);
 /// With less of the budget left, no further run begins.
 const RUN_MIN: Duration = Duration::from_secs(10);
+/// Operations per second of an exact run. A closed loop keeps the emulated processor busy, and one run then takes very long.
+const EXACT_RATE: f64 = 100.0;
 /// Long enough to see a node that never catches up.
 const RECOVERY_TIME: Duration = Duration::from_secs(6);
 
@@ -134,6 +136,7 @@ impl Trial {
     }
 
     fn run_processes(&mut self, defect: &Defect, store: &Path) -> Result<(), Error> {
+        let exact = self.task.method == Method::Exact;
         let search = Search::new(RunArguments {
             seed: self.task.seed * SEEDS_APART,
             time_limit: Some(Span(RUN_MAX)),
@@ -142,7 +145,8 @@ impl Trial {
             store: store.to_owned(),
             name: Some(format!("defect-{defect}")),
             defect: (defect.rules != Rules::ALL).then(|| defect.to_string()),
-            exact: self.task.method == Method::Exact,
+            exact,
+            rate: exact.then_some(EXACT_RATE),
             fail_fast: true,
             ..RunArguments::default()
         });
