@@ -64,22 +64,22 @@ impl Search {
     pub(super) fn run_next(&self, longest: Duration) -> Result<(Box<Results>, RunFolder), Error> {
         let store = &self.arguments.store;
         let unwritable = |source| Error::UnwritableFile(store.clone(), source);
-        std::fs::create_dir_all(store).map_err(unwritable)?;
-        let scratch = tempfile::tempdir_in(store).map_err(unwritable)?;
         let (mut arguments, varied) = self.choose(longest);
+        // If the search is killed, it uses and removes the same folder when it is started again.
+        let scratch = store.join(format!(".search-{}-{}", arguments.run_name(), arguments.seed));
+        std::fs::create_dir_all(&scratch).map_err(unwritable)?;
         if let Some(Earlier { seed, schedule, .. }) = &varied {
             // The run keeps a copy, and its command names that.
-            let file = scratch.path().join(SCHEDULE_FILE);
+            let file = scratch.join(SCHEDULE_FILE);
             std::fs::write(&file, record::write(schedule, "")).map_err(unwritable)?;
             arguments = RunArguments { seed: *seed, ..arguments.with_schedule(&file) };
         }
         let words = shlex::split(&arguments.command_line()).unwrap_or_default().into_iter().skip(2).collect();
-        let process = RunProcess {
-            rafture: std::env::current_exe()?,
-            arguments: words,
-            log: scratch.path().join("log"),
-        };
-        let results = process.run()?.0.map_err(Error::Cluster)?;
+        let process =
+            RunProcess { rafture: std::env::current_exe()?, arguments: words, log: scratch.join("log") };
+        let ended = process.run();
+        let _ = std::fs::remove_dir_all(scratch);
+        let results = ended?.0.map_err(Error::Cluster)?;
         let folder = RunFolder::open(store.join(&results.name).join(&results.run))?;
         let run = varied.map_or_else(|| Earlier::read(&folder), Ok)?;
         self.add(run, folder.path(), results.clock_start_ns);
