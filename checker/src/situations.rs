@@ -9,7 +9,7 @@ use crate::trace::{Role, Trace, TraceBody};
 
 /// A node that lacks more entries than this is far behind. Fewer can be in flight.
 const LAG_ENTRIES: u64 = 20;
-/// Of the lines of a trace that only make the log longer, one in this time is used, in nanoseconds.
+/// How often the length of a log is sampled from a trace, in nanoseconds.
 const SAMPLE_NS: u64 = 1_000_000;
 
 /// What is known of a running node.
@@ -43,7 +43,7 @@ pub enum Membership {
     Learners,
     /// The old and the new voters decide together.
     Joint,
-    /// This node is no voter.
+    /// This node is not a voter.
     Outside,
 }
 

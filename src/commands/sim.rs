@@ -36,7 +36,7 @@ pub(crate) struct SimArguments {
     /// Simulate only this seed
     #[arg(long)]
     seed: Option<u64>,
-    /// Change the faults of that seed, as a search did that printed this flag
+    /// Repeat a variation of that seed; a failed search prints the value
     #[arg(long, requires = "seed", value_delimiter = ',', value_name = "MS/FAULT/SEED")]
     vary: Vec<Variation>,
     /// Simulate whole seeds only, without variations; implied by --faults, --interval and --time-limit
