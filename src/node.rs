@@ -42,14 +42,18 @@ pub(crate) struct NodeArguments {
     /// Address to serve metrics on for Prometheus, at /metrics
     #[arg(long, value_name = "ADDRESS")]
     metrics: Option<SocketAddr>,
-    /// Answer reads from a leader lease. DRIFT is the largest clock error, the same for all nodes: 0.05 is 5 %
+    /// Answer reads from a leader lease. DRIFT is the largest clock error: 0.05 is 5 %. All nodes need this flag. With 1, this
+    /// node has no lease itself, but respects those of the others
     #[arg(long, value_name = "DRIFT", value_parser = drift)]
     lease: Option<f64>,
     /// Make a snapshot after this many bytes of log entries
     #[arg(long, default_value_t = 64 << 20, value_name = "BYTES")]
     snapshot_bytes: u64,
+    /// Also make a snapshot this often, if there are new entries
+    #[arg(long, value_name = "DURATION")]
+    snapshot_interval: Option<Span>,
     /// Size of a log segment. Each segment is filled with zeros in advance, one at every start
-    #[arg(long, default_value_t = SEGMENT_BYTES, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(64 << 10..))]
+    #[arg(long, default_value_t = SEGMENT_BYTES, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(4 << 10..))]
     segment_bytes: u64,
     /// Bytes of log entries that stay after a snapshot, for slow followers
     #[arg(long, default_value_t = Limits::DEFAULT.keep_bytes, value_name = "BYTES")]
@@ -63,6 +67,12 @@ pub(crate) struct NodeArguments {
     /// Most messages to a follower without a reply
     #[arg(long, default_value_t = Limits::DEFAULT.in_flight_messages_max, value_name = "COUNT")]
     in_flight: usize,
+    /// Most bytes of log entries to a follower without a reply
+    #[arg(long, default_value_t = Limits::DEFAULT.in_flight_bytes_max, value_name = "BYTES")]
+    in_flight_bytes: usize,
+    /// Bytes of a snapshot in one message. Large snapshots get larger chunks, up to the default
+    #[arg(long, default_value_t = Limits::DEFAULT.chunk_bytes, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
+    chunk_bytes: u64,
     /// Range of the random election timeouts
     #[arg(long, default_value = "150ms..300ms")]
     election_timeout: Range,
@@ -86,15 +96,20 @@ pub(crate) struct NodeArguments {
     /// Seed of the random election timeouts
     #[arg(long, default_value_t = 0)]
     seed: u64,
+    /// For tests: check that the data would survive a power loss, and write mistakes to the trace
+    #[arg(long, requires = "trace")]
+    audit_disk: bool,
+    /// For tests: handle some messages of other nodes late or twice
+    #[arg(long)]
+    late_messages: bool,
     /// Planted bug (see `rafture defects`)
     #[arg(long)]
     defect: Option<Defect>,
 }
 
 fn drift(text: &str) -> Result<f64, String> {
-    let drift = text.parse::<f64>().ok().filter(|drift| (0.0..=0.5).contains(drift));
-    drift
-        .ok_or_else(|| format!("`{text}` is not a clock drift (hint: 0.05 is 5 %, the largest value is 0.5)"))
+    let drift = text.parse::<f64>().ok().filter(|drift| (0.0..=1.0).contains(drift));
+    drift.ok_or_else(|| format!("`{text}` is not a clock drift (hint: 0.05 is 5 %, the largest value is 1)"))
 }
 
 fn member(text: &str) -> Result<(NodeId, Member), String> {
@@ -136,7 +151,8 @@ pub(crate) fn node(arguments: NodeArguments) -> Result<(), Error> {
                 message_bytes_max: arguments.message_bytes,
                 uncommitted_bytes_max: arguments.uncommitted_bytes,
                 in_flight_messages_max: arguments.in_flight.max(1),
-                ..Limits::DEFAULT
+                in_flight_bytes_max: arguments.in_flight_bytes,
+                chunk_bytes: arguments.chunk_bytes,
             },
             lease_drift: arguments.lease,
             // Nodes with equal timeouts would split every vote.
@@ -145,10 +161,13 @@ pub(crate) fn node(arguments: NodeArguments) -> Result<(), Error> {
             rules: arguments.defect.map_or(Rules::ALL, |defect| defect.rules),
         },
         snapshot_bytes: arguments.snapshot_bytes.max(1),
+        snapshot_interval: arguments.snapshot_interval.map(|interval| interval.0),
         segment_bytes: arguments.segment_bytes,
         busy_poll: arguments.busy_poll.0,
         lazy_sync: arguments.lazy_sync.0,
         trace,
+        audits_disk: arguments.audit_disk,
+        has_late_messages: arguments.late_messages,
     };
     server::run(options).map_err(|error| match error {
         NodeError::Listen { .. } => Error::Argument(format!("{id}: {error}")),

@@ -73,6 +73,23 @@ pub fn first_success_after(successes: impl Iterator<Item = (u64, u64)>, healed_n
     successes.filter(|&(invoked_ns, _)| invoked_ns >= healed_ns).map(|(_, completed_ns)| completed_ns).min()
 }
 
+/// How long an outage may last in a cluster that was as fast as this one before its first fault, at `fault_ns`. `successes` are the times at
+/// which operations succeeded, in any order. One election takes `failover` at most. Returns `None` if too few operations came before the fault.
+pub fn outage_limit(
+    successes: impl Iterator<Item = u64>,
+    fault_ns: u64,
+    failover: Duration,
+) -> Option<Duration> {
+    /// So many elections in a row do not all end with a split vote.
+    const ELECTIONS: u32 = 10;
+    /// A healed connection needs some time, however short the election timeout is.
+    const SHORTEST: Duration = Duration::from_secs(3);
+    let mut healthy: Vec<u64> = successes.filter(|&time| time < fault_ns).chain([fault_ns]).collect();
+    healthy.sort_unstable();
+    let longest_gap = Duration::from_nanos(healthy.windows(2).map(|two| two[1] - two[0]).max()?);
+    (healthy.len() > HEALTHY_OPERATIONS_MIN).then(|| (ELECTIONS * (failover + longest_gap)).max(SHORTEST))
+}
+
 /// A cluster that is much slower after the faults than before.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Slowdown {

@@ -6,10 +6,11 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The rules in force: all, or all but one. The default is all.
+/// The rules in force. The default is all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Rules {
-    broken: Option<Rule>,
+    /// One bit for each rule that is not in force.
+    broken: u128,
 }
 
 /// A planted bug.
@@ -47,6 +48,10 @@ macro_rules! rules {
             $($(#[$legal_meaning])+ $legal_rule,)+
         }
 
+        /// The rule of each planted bug, and then of each legal change.
+        #[cfg(test)]
+        const RULES: &[Rule] = &[$(Rule::$rule,)+ $(Rule::$legal_rule,)+];
+
         impl Defect {
             /// Every planted bug, the easiest ones first.
             pub const ALL: &'static [Defect] = &[$(Defect {
@@ -71,6 +76,12 @@ macro_rules! rules {
                 file: $legal_file,
                 rules: Rules::without(Rule::$legal_rule),
             },)+];
+
+            /// All legal changes in one node, so that one long search tests each of them.
+            pub const ALL_LEGAL: Defect = Defect {
+                rules: Rules { broken: $(Rules::without(Rule::$legal_rule).broken)|+ },
+                ..Defect::built_in("ok-all", "rules.rs", "", "all legal changes at once")
+            };
         }
     };
 }
@@ -415,16 +426,16 @@ impl Defect {
 
 impl Rules {
     /// All rules.
-    pub const ALL: Rules = Rules { broken: None };
+    pub const ALL: Rules = Rules { broken: 0 };
 
     /// All rules but one.
     pub const fn without(rule: Rule) -> Rules {
-        Rules { broken: Some(rule) }
+        Rules { broken: 1 << rule as u32 }
     }
 
     /// Whether this rule is in force.
     pub fn has(self, rule: Rule) -> bool {
-        self.broken != Some(rule)
+        self.broken & Rules::without(rule).broken == 0
     }
 }
 
@@ -437,7 +448,7 @@ impl fmt::Display for Defect {
 impl FromStr for Defect {
     type Err = String;
     fn from_str(text: &str) -> Result<Defect, String> {
-        let found = Defect::listed().find(|defect| defect.id == text);
+        let found = Defect::listed().chain([&Defect::ALL_LEGAL]).find(|defect| defect.id == text);
         found.copied().ok_or_else(|| {
             let ids: Vec<&str> = Defect::ALL.iter().map(|defect| defect.id).collect();
             format!("unknown defect `{text}` (hint: one of {})", ids.join(", "))
@@ -457,9 +468,10 @@ mod tests {
         let all = || Defect::ALL.iter().chain(Defect::LEGAL);
         let ids: BTreeSet<&str> = all().map(|defect| defect.id).collect();
         assert_eq!(ids.len(), all().count());
-        for defect in all() {
+        for (defect, &rule) in all().zip(RULES) {
             assert_eq!(defect.id.parse(), Ok(*defect));
-            let rule = defect.rules.broken.expect("a defect breaks a rule");
+            assert!(RULES.iter().all(|&other| defect.rules.has(other) == (other != rule)), "{defect}");
+            assert_eq!(Defect::ALL_LEGAL.rules.has(rule), defect.is_bug(), "{defect}");
             let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(defect.file);
             let code = std::fs::read_to_string(&file).expect(defect.file);
             assert!(code.contains(&format!("Rule::{rule:?}")), "{} does not have {rule:?}", defect.file);

@@ -49,6 +49,8 @@ pub(crate) struct SessionClient {
     pub(crate) serial: u64,
     /// The number of the list. A session that expires may leave an append open, so the next session uses another list.
     pub(crate) list: u64,
+    /// All sessions that it has had.
+    pub(crate) opened: Vec<i64>,
 }
 
 /// What a client waits for.
@@ -70,7 +72,16 @@ impl Client {
     }
 
     pub(crate) fn with_session(timeout_ms: Option<u64>) -> Client {
-        Client::new(ClientKind::Session(SessionClient { timeout_ms, session: None, serial: 0, list: 1 }), 0)
+        Client::new(
+            ClientKind::Session(SessionClient {
+                timeout_ms,
+                session: None,
+                serial: 0,
+                list: 1,
+                opened: Vec::new(),
+            }),
+            0,
+        )
     }
 
     fn new(kind: ClientKind, node: usize) -> Client {
@@ -102,10 +113,15 @@ impl SessionClient {
             return request(&[words.collect::<Vec<&str>>()], false);
         };
         self.serial += 1;
-        let (session, serial) = (session.to_string(), self.serial.to_string());
+        self.append(session, self.serial)
+    }
+
+    /// The request for the append with this serial number.
+    pub(crate) fn append(&self, session: u64, number: u64) -> Request {
+        let (session, serial) = (session.to_string(), number.to_string());
         let list = format!("log{}", self.list);
         let (prefix, append) = (["RAFT.SESSION", "DO", &session, &serial], ["RPUSH", &list, &serial]);
-        match self.serial.is_multiple_of(2) {
+        match number.is_multiple_of(2) {
             true => request(&[&["MULTI"][..], &append, &[&prefix[..], &["EXEC"]].concat()], false),
             false => request(&[[&prefix[..], &append].concat()], false),
         }

@@ -47,14 +47,23 @@ pub(crate) struct Network {
     pub(crate) impairments: BTreeMap<u64, (BTreeSet<usize>, Impairment)>,
     /// Until this time, cut links hold some messages. These arrive late, often with an old term.
     pub(crate) holds_until: u64,
+    /// Whether reordered messages can be later than an election timeout.
+    has_late_messages: bool,
     /// The latest arrival on each link. Without a fault, a link delivers messages in order.
     latest: Vec<[u64; NODES_MAX]>,
 }
 
 impl Network {
-    pub(crate) fn new(quality: NetworkQuality) -> Network {
+    pub(crate) fn new(quality: NetworkQuality, has_late_messages: bool) -> Network {
         let latest = vec![[0; NODES_MAX]; NODES_MAX];
-        Network { quality, cuts: BTreeMap::new(), impairments: BTreeMap::new(), holds_until: 0, latest }
+        Network {
+            quality,
+            cuts: BTreeMap::new(),
+            impairments: BTreeMap::new(),
+            holds_until: 0,
+            has_late_messages,
+            latest,
+        }
     }
 
     /// The times at which a message arrives that is sent at `now`: none if it is lost, two if it is duplicated.
@@ -91,7 +100,8 @@ impl Network {
         let at = now + (delay_us + random.random_range(0..=jitter_us) + extra_us) * 1000;
         if copy > 0 || impairment.reordered > 0.0 && random.random_bool(impairment.reordered) {
             // Late, so that later messages can overtake it.
-            return at + random.random_range(0..50_000_000);
+            let longest_ns = if self.has_late_messages && copy == 0 { 600_000_000 } else { 50_000_000 };
+            return at + random.random_range(0..longest_ns);
         }
         let latest = &mut self.latest[link.0][link.1];
         *latest = at.max(*latest);

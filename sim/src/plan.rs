@@ -120,6 +120,9 @@ pub struct Plan {
     pub moves_partitions: bool,
     /// Whether some messages that a partition stops arrive after its end.
     pub holds_messages: bool,
+    /// Whether old requests of sessions arrive again, and reordered messages can be later than an election timeout.
+    #[serde(default)]
+    pub has_late_messages: bool,
     /// Whether a node is cut off at the end, and must catch up when nobody writes any more.
     pub leaves_behind: bool,
 }
@@ -197,6 +200,7 @@ impl Plan {
             },
             variations: Vec::new(),
             holds_messages: random.random_bool(0.3),
+            has_late_messages: random.random_bool(0.3),
         })
     }
 

@@ -42,7 +42,7 @@ struct State {
 
 /// What a variation needs of an earlier run.
 struct Earlier {
-    seed: u64,
+    arguments: RunArguments,
     schedule: Schedule,
     /// The faults that it may use. There are none if the user has written the schedule.
     faults: Vec<FaultSpec>,
@@ -68,11 +68,12 @@ impl Search {
         // If the search is killed, it uses and removes the same folder when it is started again.
         let scratch = store.join(format!(".search-{}-{}", arguments.run_name(), arguments.seed));
         std::fs::create_dir_all(&scratch).map_err(unwritable)?;
-        if let Some(Earlier { seed, schedule, .. }) = &varied {
+        if let Some(Earlier { arguments: earlier, schedule, .. }) = &varied {
             // The run keeps a copy, and its command names that.
             let file = scratch.join(SCHEDULE_FILE);
             std::fs::write(&file, record::write(schedule, "")).map_err(unwritable)?;
-            arguments = RunArguments { seed: *seed, ..arguments.with_schedule(&file) };
+            let &RunArguments { seed, audit_disks, late_messages, .. } = earlier;
+            arguments = RunArguments { seed, audit_disks, late_messages, ..arguments.with_schedule(&file) };
         }
         let words = shlex::split(&arguments.command_line()).unwrap_or_default().into_iter().skip(2).collect();
         let process =
@@ -93,7 +94,7 @@ impl Search {
         *started += 1;
         let chosen = started.is_multiple_of(2).then(|| coverage.choose(|run| run.faults.clone(), random));
         let varied = chosen.flatten().map(|(run, variation)| Earlier {
-            seed: run.seed,
+            arguments: run.arguments.clone(),
             schedule: run.schedule.varied(&variation, &run.faults, self.arguments.nodes, VARIATION_MS),
             faults: run.faults.clone(),
         });
@@ -103,6 +104,7 @@ impl Search {
             time_limit: self.arguments.time_limit.map(|limit| Span(limit.0.min(longest))),
             ..self.arguments.clone()
         };
+        let longest = arguments.time_limit.map_or(longest, |limit| limit.0);
         (arguments, varied.filter(|run| Duration::from_millis(latest_ms(&run.schedule)) <= longest))
     }
 
@@ -123,8 +125,9 @@ impl Search {
 impl Earlier {
     fn read(folder: &RunFolder) -> Result<Earlier, Error> {
         let Plan { arguments, schedule, .. } = Plan::read(folder)?;
-        let faults = arguments.faults.and_then(|faults| fault::parse(&faults).ok()).unwrap_or_default();
-        Ok(Earlier { seed: arguments.seed, schedule, faults })
+        let faults =
+            arguments.faults.as_ref().and_then(|faults| fault::parse(faults).ok()).unwrap_or_default();
+        Ok(Earlier { arguments, schedule, faults })
     }
 }
 
@@ -156,12 +159,15 @@ mod tests {
         assert!(varied.is_none());
         let (schedule, faults) =
             (Plan::new(&first).expect("a plan").schedule, fault::parse("kill").expect("a fault"));
-        search.add(Earlier { seed: first.seed, schedule, faults }, folder.path(), 1_000_000_000);
+        search.add(Earlier { arguments: first, schedule, faults }, folder.path(), 1_000_000_000);
 
         let varied = search.choose(Duration::MAX).1.expect("a variation");
         let fault = &varied.schedule.faults[0];
         let trigger = fault.when.as_ref().map(ToString::to_string);
-        assert_eq!((varied.seed, fault.at_ms, trigger.as_deref()), (7, 3700, Some("leader-elected")));
+        assert_eq!(
+            (varied.arguments.seed, fault.at_ms, trigger.as_deref()),
+            (7, 3700, Some("leader-elected"))
+        );
         assert!(search.choose(Duration::MAX).1.is_none(), "the third run has a new seed");
         assert!(search.choose(Duration::from_secs(5)).1.is_none(), "a variation would take too long");
     }

@@ -242,6 +242,8 @@ impl BenchCluster {
             is_emulated: false,
             varies: false,
             has_correct_clocks: true,
+            audits_disks: false,
+            has_late_messages: false,
         };
         let start = |node| {
             let spec = node_spec(&*self.system, node, &self.layout, &settings);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, Parser};
@@ -18,6 +19,9 @@ use super::retention::Keep;
 use crate::command_line::quoted;
 use crate::duration::{Range, Span, time_limit};
 use crate::error::{Error, require};
+
+/// The default of `--serve-within`.
+const SERVE_WITHIN: Duration = Duration::from_secs(10);
 
 /// Make one run: start a cluster, inject faults, check the history, write a report
 #[derive(Debug, Clone, Parser, Serialize, Deserialize)]
@@ -119,13 +123,21 @@ pub struct RunArguments {
     /// Planted bug to switch on (see `rafture defects`)
     #[arg(long, value_name = "ID")]
     pub defect: Option<String>,
-    /// End the run as soon as a node of the built-in Raft breaks a rule
+    /// End the run as soon as a node of the built-in Raft breaks a rule or crashes
     #[arg(long)]
     #[serde(default)]
     pub fail_fast: bool,
-    /// Longest outage while a majority is healthy
-    #[arg(long, default_value = "10s", value_name = "DURATION", value_parser = time_limit)]
-    pub serve_within: Span,
+    /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
+    #[arg(long)]
+    #[serde(default)]
+    pub audit_disks: bool,
+    /// The built-in nodes get some messages late or twice [default: with `loss`, `duplicate` or `reorder` in --faults]
+    #[arg(long)]
+    #[serde(default)]
+    pub late_messages: bool,
+    /// Longest outage while a majority is healthy [default: 10s; for the built-in node less, if it was fast before the faults]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit)]
+    pub serve_within: Option<Span>,
     /// Files that disk faults corrupt, such as `*.wal`
     #[arg(long, default_value = "*", value_name = "PATTERN")]
     pub files: String,
@@ -149,6 +161,11 @@ impl Default for RunArguments {
 }
 
 impl RunArguments {
+    /// The longest outage that any fault may cause while a majority is healthy.
+    pub(crate) fn longest_outage(&self) -> Duration {
+        self.serve_within.map_or(SERVE_WITHIN, |limit| limit.0)
+    }
+
     /// What `rafture run` does with this system and workload if it gets no other flags. `None` stands for the usual workload.
     fn usual(system: &str, workload: Option<&str>, has_schedule: bool) -> RunArguments {
         let system = systems::named(system);

@@ -239,11 +239,14 @@ impl Recorded {
     }
 
     fn task(&self) -> Task<'_> {
-        let RunArguments { recovery_time, serve_within, disturb, .. } = &self.plan.arguments;
+        let RunArguments { recovery_time, disturb, .. } = &self.plan.arguments;
         Task {
             request: &self.request,
             disturbance: disturb.unwrap_or(0),
-            limit: self.plan.time_limit() + recovery_time.0 + serve_within.0 + EXTRA_TIME,
+            limit: self.plan.time_limit()
+                + recovery_time.0
+                + self.plan.arguments.longest_outage()
+                + EXTRA_TIME,
         }
     }
 

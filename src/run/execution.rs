@@ -28,7 +28,7 @@ use super::Plan;
 use super::cluster::TestCluster;
 use super::cluster_admin::SystemAdmin;
 use super::history::read_history;
-use super::lateness::LatenessMonitor;
+use super::lateness::{LatenessMonitor, SyncMonitor};
 use super::own_checks::{Ended, OwnChecks};
 use super::progress::{self, Progress};
 use crate::error::Error;
@@ -61,6 +61,8 @@ pub(crate) struct Record {
     /// When all faults were healed; `None` if the run ended before its recovery time was over.
     pub(super) healed_ns: Option<u64>,
     pub(super) lateness: Option<Lateness>,
+    /// The longest sync of this machine's disk, if outages are compared with the time before the faults.
+    pub(super) longest_sync: Option<Duration>,
     /// When the user stopped the run, if that was before its end.
     pub(super) stopped_ns: Option<u64>,
     /// Why the run could not be finished, if so.
@@ -94,6 +96,7 @@ impl Record {
             wall_start: SystemTime::now(),
             healed_ns: None,
             lateness: None,
+            longest_sync: None,
             stopped_ns: None,
             failure: None,
         }
@@ -128,6 +131,13 @@ async fn execute_load(
     let clock = record.clock;
     // An emulated machine has its own time, and nobody else uses its processor.
     let lateness = (!plan.arguments.exact).then(LatenessMonitor::start).transpose()?;
+    // Only for the built-in node do we know how soon it must recover.
+    let compares_outages = cluster.system.writes_traces()
+        && lateness.is_some()
+        && plan.arguments.hosts.is_none()
+        && plan.arguments.serve_within.is_none()
+        && !plan.schedule.faults.is_empty();
+    let syncs = compares_outages.then(|| SyncMonitor::start(folder).ok()).flatten();
     // True as soon as a violation is found, the machine has no reserves left, or the user stops the run.
     let (halt, halted) = watch::channel(false);
     let checks = workloads.iter().map(|workload| {
@@ -162,6 +172,9 @@ async fn execute_load(
     let nemesis = async {
         let on_line = |line: &LedgerLine| note_fault(line, &progress, &recorder);
         let mut injector = Injector::new(&mut cluster.cluster, &admin, ledger, clock, on_line);
+        if plan.arguments.fail_fast {
+            injector.on_crash = Some(halt.clone());
+        }
         let injecting = injector.run(&plan.schedule, plan.time_limit(), halted.clone());
         let injected = timeout(plan.time_limit() + HEAL_TIMEOUT, injecting).await.unwrap_or_else(|_| {
             let late = format!("some faults were still active {HEAL_TIMEOUT:?} after the time limit");
@@ -240,6 +253,7 @@ async fn execute_load(
     record.own_checks = checks.ended(*halted.borrow());
     (record.healed_ns, record.stopped_ns) = (healed_ns.get(), stopped_ns.get());
     record.lateness = lateness.and_then(LatenessMonitor::stop);
+    record.longest_sync = syncs.and_then(SyncMonitor::stop);
     cluster.cluster.notice_crashes();
     record.crashes = cluster.cluster.crashes().to_vec();
     let disturbance = cluster.cluster.disturbance().map(str::to_owned).or(shortage.take());
@@ -311,7 +325,7 @@ async fn wait_for_recovery(
             }
         };
         // The checkers report a cluster that never serves.
-        let _ = timeout(plan.arguments.serve_within.0, served).await;
+        let _ = timeout(plan.arguments.longest_outage(), served).await;
     };
     tokio::select! {
         () = recovery => true,

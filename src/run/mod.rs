@@ -240,6 +240,13 @@ fn version(plan: &Plan, system: &dyn System) -> Option<String> {
     text.lines().find(|line| !line.is_empty()).map(str::to_owned)
 }
 
+/// How long one election and the return of the clients take at most, with the longest delays that this machine had.
+fn usual_failover(plan: &Plan, record: &Record) -> Option<Duration> {
+    let machine = record.longest_sync?.max(Duration::from_secs_f64(record.lateness?.max_ms / 1e3));
+    let clients = plan.arguments.operation_timeout.map_or(Duration::ZERO, |timeout| timeout.0);
+    Some(plan.arguments.election_timeout.high + machine + clients)
+}
+
 /// How far a run came that was stopped `stopped_ns` after its start.
 fn describe_interruption(plan: &Plan, stopped_ns: u64) -> String {
     let (stopped, limit) = (Duration::from_nanos(stopped_ns).as_secs_f64(), plan.time_limit().as_secs_f64());
@@ -285,7 +292,8 @@ fn conclude(
         healed_ns: record.healed_ns,
         clock_start_ns: record.clock.start_ns(),
         nodes: &traces::node_names(plan.arguments.nodes),
-        serve_within: plan.arguments.serve_within.0,
+        serve_within: plan.arguments.longest_outage(),
+        usual_failover: usual_failover(plan, record),
         is_overloaded: record.lateness.is_some_and(Lateness::is_overload),
         time_limit: plan.arguments.check_time_limit.0,
         interruption: record.stopped_ns.map(|stopped_ns| describe_interruption(plan, stopped_ns)),

@@ -13,7 +13,7 @@ use std::time::Duration;
 use rafture_checker::consistency::Consistency;
 use rafture_nemesis::clean;
 use rafture_nemesis::disk;
-use rafture_nemesis::fault::{self, Available, FaultSpec, Requirement};
+use rafture_nemesis::fault::{self, Available, FaultSpec, Requirement, Simulated};
 use rafture_nemesis::hosts::{Hosts, NODES_MAX, NetworkChoice};
 use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_nemesis::schedule::window::{latest_ms, windows};
@@ -137,10 +137,15 @@ impl Plan {
                 let faults = given.unwrap_or_else(|| default_faults(&arguments, &*system));
                 let schedule = random_schedule(&faults, &arguments, &*system)?;
                 arguments.faults = Some(faults);
+                add_node_flags(&mut arguments, &schedule, &*system);
                 schedule
             }
         };
         check_upgrade(&arguments, &schedule)?;
+        require(
+            !arguments.audit_disks || !schedule.loses_synced_data(),
+            "`--audit-disks` does not work with faults that destroy synced data (hint: leave it out)",
+        )?;
         Ok(Plan {
             rafture: env!("CARGO_PKG_VERSION").into(),
             command: arguments.command_line(),
@@ -206,6 +211,15 @@ fn default_faults(arguments: &RunArguments, system: &dyn System) -> String {
     faults.split(',').filter(is_possible).chain(more).collect::<Vec<_>>().join(",")
 }
 
+/// Sets the flags that let the built-in node show more with these faults. They stay when the schedule is made smaller.
+fn add_node_flags(arguments: &mut RunArguments, schedule: &Schedule, system: &dyn System) {
+    use Simulated::{Duplicate, Loss, PowerLoss, Reorder};
+    if system.writes_traces() && arguments.hosts.is_none() && !schedule.loses_synced_data() {
+        arguments.audit_disks |= schedule.has(PowerLoss);
+        arguments.late_messages |= [Loss, Duplicate, Reorder].into_iter().any(|what| schedule.has(what));
+    }
+}
+
 /// Whether the nodes of a run on this machine get network namespaces.
 fn has_namespaces(arguments: &RunArguments) -> bool {
     // Namespaces belong to the thread that opens them.
@@ -235,10 +249,16 @@ fn check_abilities(arguments: &RunArguments, system: &dyn System) -> Result<(), 
             require_program(program, " (hint: --program PATH)")?;
         }
     }
-    require(
-        !arguments.fail_fast || system.writes_traces() && arguments.hosts.is_none(),
-        "`--fail-fast` is only for the built-in node on this machine (hint: leave it out)",
-    )?;
+    for (flag, is_given) in [
+        ("fail-fast", arguments.fail_fast),
+        ("audit-disks", arguments.audit_disks),
+        ("late-messages", arguments.late_messages),
+    ] {
+        require(
+            !is_given || system.writes_traces() && arguments.hosts.is_none(),
+            &format!("`--{flag}` is only for the built-in node on this machine (hint: leave it out)"),
+        )?;
+    }
     require(
         arguments.defect.is_none() || system.has_planted_bugs(),
         &format!("`{name}` has no planted bugs (hint: leave out --defect)"),
@@ -514,6 +534,8 @@ lasts = "1s"
             ("--system etcd --network proxy", "`etcd` cannot be tested with `--network proxy`"),
             ("--system etcd --defect read-local", "`etcd` has no planted bugs"),
             ("--system etcd --fail-fast", "`--fail-fast` is only for the built-in node"),
+            ("--system etcd --late-messages", "`--late-messages` is only for the built-in node"),
+            ("--faults bit-flip --audit-disks", "`--audit-disks` does not work with faults that destroy"),
             ("--program /bin/true", "`--program` does not work with `rafture`"),
             ("--system etcd --program /no/etcd", "cannot read `/no/etcd`: "),
             ("--workload chess", "unknown workload `chess` (hint: one of"),

@@ -62,6 +62,8 @@ pub(super) struct Evidence<'a> {
     pub(super) nodes: &'a [String],
     /// How long the cluster may take until an operation succeeds, while a majority of nodes is healthy.
     pub(super) serve_within: Duration,
+    /// How long one election and the return of the clients take at most, if that is known. Then shorter outages count, too.
+    pub(super) usual_failover: Option<Duration>,
     /// Whether the machine was so busy that the system may not be able to serve in time.
     pub(super) is_overloaded: bool,
     /// Time limit of each checker.
@@ -77,6 +79,18 @@ impl Evidence<'_> {
     fn has_correct_clocks(&self) -> bool {
         !self.fault_kinds.iter().any(|kind| kind == CLOCK)
     }
+
+    /// The start of the first fault. One that was skipped has no time.
+    fn first_fault_ns(&self) -> u64 {
+        self.faults.iter().map(|fault| fault.planned_ns).filter(|&time| time > 0).min().unwrap_or(0)
+    }
+
+    /// How long the cluster may need to recover from stopped nodes, compared with its speed before the faults. `None` if that is not known.
+    fn outage_limit(&self) -> Option<Duration> {
+        let is_judged = !self.is_overloaded && self.has_correct_clocks() && forgetful(self.faults).is_empty();
+        let successes = self.history.successes().map(|(_, completed_ns)| completed_ns);
+        liveness::outage_limit(successes, self.first_fault_ns(), self.usual_failover.filter(|_| is_judged)?)
+    }
 }
 
 /// A node may need so long until it has all entries: TCP waits for some seconds before it uses a healed link.
@@ -87,6 +101,8 @@ const USUALLY: f64 = 0.8;
 const ATTEMPTS_MIN: usize = 20;
 /// The fault that changes clocks.
 const CLOCK: &str = "clock";
+/// Faults that stop their nodes, and leave the others alone.
+const STOPPING: [&str; 4] = ["kill", "pause", "power-loss", "torn-write"];
 
 /// The name of the checker of traces.
 const INVARIANTS: &str = "raft-invariants";
@@ -329,9 +345,22 @@ fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> CheckerResult {
 /// When a node was healthy for long enough to catch up, in nanoseconds of the monotonic clock.
 fn healthy_times(evidence: &Evidence<'_>, node: &str) -> Vec<Range<u64>> {
     let end_ns = evidence.history.last_event_ns();
-    let all = liveness::healthy_times(&affected(evidence, end_ns), evidence.nodes, node, end_ns);
-    let long = all.into_iter().filter(|time| time.end - time.start >= CATCH_UP.as_nanos() as u64);
-    long.map(|time| evidence.clock_start_ns + time.start..evidence.clock_start_ns + time.end).collect()
+    let long = |faults: Vec<AffectedSpan>, least: Duration| {
+        let mut all = liveness::healthy_times(&faults, evidence.nodes, node, end_ns);
+        all.retain(|time| time.end - time.start >= least.as_nanos() as u64);
+        all
+    };
+    let mut times = long(affected(evidence, end_ns), CATCH_UP);
+    for short in evidence.outage_limit().into_iter().flat_map(|limit| long(slowed(evidence, end_ns), limit)) {
+        if times.iter().all(|time| time.end <= short.start || short.end <= time.start) {
+            times.push(short);
+        }
+    }
+    times.sort_by_key(|time| time.start);
+    times
+        .into_iter()
+        .map(|time| evidence.clock_start_ns + time.start..evidence.clock_start_ns + time.end)
+        .collect()
 }
 
 /// The faults and their nodes. Those that were not undone last until `end_ns`.
@@ -343,6 +372,18 @@ fn affected(evidence: &Evidence<'_>, end_ns: u64) -> Vec<AffectedSpan> {
         nodes: fault.affected.clone(),
     };
     faults.map(span).collect()
+}
+
+/// As [`affected`], but a fault that does not stop its nodes affects all. A leader with a bad link or disk slows the whole cluster down.
+fn slowed(evidence: &Evidence<'_>, end_ns: u64) -> Vec<AffectedSpan> {
+    let others =
+        evidence.faults.iter().filter(|fault| fault.planned_ns > 0 && !STOPPING.contains(&&*fault.kind));
+    let span = |fault: &FaultSpan| AffectedSpan {
+        from_ns: fault.planned_ns,
+        to_ns: fault.undone_ns.unwrap_or(if fault.is_declined { fault.planned_ns } else { end_ns }),
+        nodes: evidence.nodes.to_vec(),
+    };
+    others.map(span).chain(affected(evidence, end_ns)).collect()
 }
 
 /// Nodes that lost synced data to a fault. That such data is missing is not a violation of the node.
@@ -422,24 +463,41 @@ fn faults(evidence: &Evidence<'_>) -> CheckerResult {
 fn liveness(evidence: &Evidence<'_>) -> CheckerResult {
     let end_ns = evidence.healed_ns.unwrap_or(evidence.history.last_event_ns());
     let faults = affected(evidence, end_ns);
-    let stalls = |mut successes: Vec<u64>| {
-        successes.sort_unstable();
-        liveness::stalls(&successes, &faults, evidence.nodes, evidence.serve_within, end_ns)
-    };
-    let all = stalls(evidence.history.successes().map(|(_, completed_ns)| completed_ns).collect());
-    if !all.is_empty() {
-        let sentences = all.iter().map(|stall| stall.describe("operation"));
-        return not_served(evidence, &sentences.collect::<Vec<String>>());
+    let mut successes: Vec<u64> =
+        evidence.history.successes().map(|(_, completed_ns)| completed_ns).collect();
+    successes.sort_unstable();
+    let all = liveness::stalls(&successes, &faults, evidence.nodes, evidence.serve_within, end_ns);
+    let mut sentences: Vec<String> = all.iter().map(|stall| stall.describe("operation")).collect();
+    if sentences.is_empty() {
+        sentences = stalls_of_kinds(evidence, &faults, evidence.serve_within, end_ns);
     }
-    // A system that answers reads may still refuse all writes.
+    let Some(limit) = evidence.outage_limit().filter(|_| sentences.is_empty()) else {
+        return not_served(evidence, &sentences);
+    };
+    let end_ns = evidence.history.last_event_ns();
+    let mut judged = violations(&stalls_of_kinds(evidence, &slowed(evidence, end_ns), limit, end_ns));
+    judged.details.insert("outage_limit_s".into(), json!(rounded(limit.as_secs_f64())));
+    judged
+}
+
+/// The outages of each kind of operation. A system that answers reads may still refuse all writes.
+fn stalls_of_kinds(
+    evidence: &Evidence<'_>,
+    faults: &[AffectedSpan],
+    limit: Duration,
+    end_ns: u64,
+) -> Vec<String> {
     let mut sentences = Vec::new();
     for f in operation_counts(evidence.history).keys() {
         let attempts: Vec<(u64, Option<u64>)> = evidence.history.attempts(f).collect();
-        let own = stalls(attempts.iter().filter_map(|(_, completed_ns)| *completed_ns).collect());
-        let own = own.iter().filter(|stall| is_unusual(stall, &attempts));
-        sentences.extend(own.map(|stall| stall.describe(&format!("`{f}`"))));
+        let mut successes: Vec<u64> = attempts.iter().filter_map(|(_, completed_ns)| *completed_ns).collect();
+        successes.sort_unstable();
+        let end_ns = attempts.last().map_or(0, |&(invoked_ns, _)| invoked_ns).min(end_ns);
+        let stalls = liveness::stalls(&successes, faults, evidence.nodes, limit, end_ns);
+        let unusual = stalls.iter().filter(|stall| is_unusual(stall, &attempts));
+        sentences.extend(unusual.map(|stall| stall.describe(&format!("`{f}`"))));
     }
-    not_served(evidence, &sentences)
+    sentences
 }
 
 /// Whether operations usually succeeded before a stall, and were tried during it. A compare-and-set may fail all the time, and an unlock
@@ -474,9 +532,7 @@ fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
         let mut successes: Vec<u64> =
             evidence.history.successes().map(|(_, completed_ns)| completed_ns).collect();
         successes.sort_unstable();
-        // A fault that was skipped has no time.
-        let fault_ns =
-            evidence.faults.iter().map(|fault| fault.planned_ns).filter(|&time| time > 0).min().unwrap_or(0);
+        let fault_ns = evidence.first_fault_ns();
         if let Some(slowdown) = liveness::slowdown(&successes, fault_ns, served_ns) {
             return not_served(evidence, &[slowdown.to_string()]);
         }
@@ -568,6 +624,7 @@ mod tests {
             clock_start_ns: 0,
             nodes: &[],
             serve_within: Duration::from_secs(10),
+            usual_failover: None,
             is_overloaded: false,
             time_limit: Duration::from_secs(10),
             interruption: None,
@@ -638,6 +695,42 @@ mod tests {
             Verdict::Invalid,
             "no `write` succeeded for 24.1 s, from 4.9 s on, although a majority was healthy: n1",
         );
+    }
+
+    #[test]
+    fn an_outage_is_compared_with_the_time_before_the_faults() {
+        let cases = [
+            ("kill", 10, 300, Verdict::Invalid),
+            // The cluster was slow before, or the machine was, or a slow leader explains the outage.
+            ("kill", 300, 300, Verdict::Valid),
+            ("kill", 10, 600, Verdict::Valid),
+            ("slow-disk", 10, 300, Verdict::Valid),
+        ];
+        for (kind, gap_ms, failover_ms, expected) in cases {
+            let mut events = history(
+                &(0..20_000).step_by(gap_ms).chain((20_000..30_000).step_by(100)).collect::<Vec<u64>>(),
+            );
+            let outage = 20_000_000_000..25_000_000_000;
+            let refused = |event: &&mut Event| event.kind == EventKind::Ok && outage.contains(&event.time);
+            events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
+            let fault = FaultSpan {
+                kind: kind.into(),
+                planned_ns: outage.start,
+                undone_ns: Some(outage.end),
+                affected: vec!["n1".into()],
+                ..FaultSpan::default()
+            };
+            let (found, reasons) = verdict(|evidence| Evidence {
+                history: Box::leak(Box::new(RunHistory::of(&events))),
+                nodes: crate::run::traces::node_names(3).leak(),
+                faults: vec![fault].leak(),
+                fault_kinds: &[],
+                healed_ns: None,
+                usual_failover: Some(Duration::from_millis(failover_ms)),
+                ..evidence
+            });
+            assert_eq!(found, expected, "{kind}, {gap_ms} ms, {failover_ms} ms: {reasons:?}");
+        }
     }
 
     #[test]

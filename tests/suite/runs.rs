@@ -185,7 +185,26 @@ fn power_losses_find_a_log_that_is_never_synced() {
         "--nodes 3 --time-limit 30s --interval 1s --seed 33 --defect no-fsync-log --faults power-loss@all";
     if let Some((code, results)) = run_with(store.path(), arguments) {
         assert_eq!((code, &results["verdict"]), (1, &"invalid".into()), "{results:#}");
+        // The nodes notice it at once, and the fault shows the loss.
+        let checkers = &results["checkers"];
+        let violations = checkers["raft-invariants"]["violations"].to_string();
+        assert!(violations.contains("continues before `log-"), "{results:#}");
+        assert!(
+            violations.contains("durable-state") || checkers["linearizability"]["verdict"] == "invalid",
+            "{results:#}"
+        );
     }
+}
+
+/// TCP alone never delivers an old message after a newer one.
+#[test]
+fn late_messages_find_a_bug_that_needs_them() {
+    let store = tempfile::tempdir().expect("a folder");
+    let arguments = "--nodes 3 --seed 1 --faults none --recovery-time 0s --late-messages --fail-fast";
+    let (code, results) = run(store.path(), &format!("{arguments} --time-limit 2s"));
+    assert_eq!(code, 0, "{results:#}");
+    let (code, results) = run(store.path(), &format!("{arguments} --time-limit 30s --defect trunc-always"));
+    assert_eq!(code, 1, "{results:#}");
 }
 
 /// Without a restart, neither clients nor traces can show this bug.

@@ -276,6 +276,8 @@ fn launched(timeout_ms: u64, heartbeat_ms: u64, flag: &str) -> String {
         is_emulated: false,
         varies: false,
         has_correct_clocks: true,
+        audits_disks: false,
+        has_late_messages: false,
     };
     let layout = layout(&[([10, 0, 0, 1], 7000).into(), ([10, 0, 0, 2], 7000).into()]);
     let launch = systems::find("etcd").expect("a system").launch(1, &layout, &settings);

@@ -156,6 +156,9 @@ impl Files {
     pub(super) fn lose(&self, loss: Loss) -> io::Result<(LostData, Stale)> {
         let _closed = self.close_gate();
         let mut names = locked(&self.names);
+        if loss != Loss::Names {
+            names.keep_journaled();
+        }
         let changes = names.len();
         let mut inodes = self.inodes();
         inodes.retain(|inode| {
@@ -168,7 +171,7 @@ impl Files {
         let is_program = |inode: &Arc<Inode>| inode.id != self.probe_file;
         let (mut tearing, mut durable) = (None, if loss == Loss::All { 0 } else { names.written_back() });
         match loss {
-            Loss::All | Loss::Recent => {}
+            Loss::All | Loss::Recent | Loss::Names => {}
             Loss::Torn(seed) => {
                 let random = tearing.insert(ChaCha8Rng::seed_from_u64(seed));
                 durable = random.random_range(durable..=changes);

@@ -157,7 +157,7 @@ impl Disks {
     pub fn lose(&mut self, nodes: &[usize], loss: Loss) -> Result<(), ClusterError> {
         for &node in nodes {
             let loss = match loss {
-                Loss::All | Loss::Recent => loss,
+                Loss::All | Loss::Recent | Loss::Names => loss,
                 Loss::Torn(seed) => Loss::Torn(seed ^ node as u64),
                 Loss::OneFile(seed) => Loss::OneFile(seed ^ node as u64),
             };

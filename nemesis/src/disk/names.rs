@@ -1,7 +1,8 @@
 //! Changes of names since their folders were synced, in order, so that they can be undone.
 //!
 //! Names become durable in the order in which they changed, as in a journal. Syncing a folder makes its changes durable, and all changes
-//! before them. Syncing a file does the same for its own name. Removed files are kept in a separate folder until their removal is durable.
+//! before them. Syncing a file does the same for its own name, as ext4 does. POSIX does not promise that, so
+//! these changes can still be undone. Removed files are kept in a separate folder until their removal is durable.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -24,6 +25,8 @@ pub(super) struct Names {
     /// The folder of removed files.
     removed: OwnedFd,
     count: u64,
+    /// The number of changes, from the first one on, that only the sync of a file has made durable.
+    journaled: usize,
 }
 
 /// A name in a folder.
@@ -53,7 +56,7 @@ struct Kept {
 
 impl Names {
     pub(super) fn new(removed: OwnedFd) -> Names {
-        Names { changes: VecDeque::new(), removed, count: 0 }
+        Names { changes: VecDeque::new(), removed, count: 0, journaled: 0 }
     }
 
     fn add(&mut self, file: u64, kind: ChangeKind) {
@@ -99,21 +102,28 @@ impl Names {
 
     /// The changes in `folder`, and all before them, are durable.
     pub(super) fn synced_folder(&mut self, folder: u64) {
-        self.synced_until(|change| change.is_in(folder) || change.file == folder);
+        self.forget(self.count_until(|change| change.is_in(folder) || change.file == folder));
     }
 
     /// The name of `file`, and all changes before it, are durable.
     pub(super) fn synced_file(&mut self, file: u64) {
-        self.synced_until(|change| change.file == file && !matches!(change.kind, ChangeKind::Removed { .. }));
+        let count = self
+            .count_until(|change| change.file == file && !matches!(change.kind, ChangeKind::Removed { .. }));
+        self.journaled = self.journaled.max(count);
+        self.forget(self.journaled.min(self.written_back()));
     }
 
     pub(super) fn synced_all(&mut self) {
         self.forget(self.changes.len());
     }
 
-    fn synced_until(&mut self, is_last: impl Fn(&Change) -> bool) {
-        let last = self.changes.iter().rposition(is_last);
-        self.forget(last.map_or(0, |last| last + 1));
+    /// Accepts what the syncs of files have made durable.
+    pub(super) fn keep_journaled(&mut self) {
+        self.forget(self.journaled);
+    }
+
+    fn count_until(&self, is_last: impl Fn(&Change) -> bool) -> usize {
+        self.changes.iter().rposition(is_last).map_or(0, |last| last + 1)
     }
 
     /// The number of changes, from the first one on, that the kernel has written back by itself.
@@ -128,6 +138,7 @@ impl Names {
 
     /// The first `count` changes can no longer be undone.
     fn forget(&mut self, count: usize) {
+        self.journaled = self.journaled.min(self.changes.len()).saturating_sub(count);
         for change in self.changes.drain(..count).collect::<Vec<_>>() {
             if let ChangeKind::Removed { kept, .. } | ChangeKind::Renamed { replaced: Some(kept), .. } =
                 change.kind

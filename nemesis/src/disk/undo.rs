@@ -41,6 +41,8 @@ pub(super) struct Undo {
 pub enum Loss {
     /// All that a kernel would not have written back by itself.
     Recent,
+    /// The same, and the new names of synced files whose folders were not synced.
+    Names,
     /// All of it, however old.
     All,
     /// All but some sectors, and all but the first few changes of names.

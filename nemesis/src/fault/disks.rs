@@ -20,6 +20,8 @@ use crate::injector::{
 
 /// Of a power loss: nothing reaches the disk without a sync, however old it is.
 const EVERYTHING: Shape = Shape("everything");
+/// Of a power loss: the sync of a file does not save its name.
+const NAMES: Shape = Shape("names");
 /// Of a power loss: all files but one had reached the disk.
 const ONE_FILE: Shape = Shape("one-file");
 /// Of a slow disk: most syncs are fast, and some hang.
@@ -48,12 +50,13 @@ pub(super) const KINDS: &[FaultInfo] = &[
     FaultInfo {
         name: "power-loss",
         color: "#117733",
-        shapes: &[ONE_FILE, EVERYTHING],
+        shapes: &[ONE_FILE, EVERYTHING, NAMES],
         simulated: Some(Simulated::PowerLoss),
         prepare: |injection, _| {
             Rc::new(DiskAction::PowerOff(match injection.fault.shape {
                 Some(ONE_FILE) => Loss::OneFile(injection.seed),
                 Some(EVERYTHING) => Loss::All,
+                Some(NAMES) => Loss::Names,
                 _ => Loss::Recent,
             }))
         },
@@ -224,7 +227,7 @@ impl Action for DiskAction {
     fn describe(&self, injection: &Injection) -> String {
         let names = injection.names();
         match self {
-            DiskAction::PowerOff(Loss::Recent | Loss::All) => format!("power off {names}"),
+            DiskAction::PowerOff(Loss::Recent | Loss::All | Loss::Names) => format!("power off {names}"),
             DiskAction::PowerOff(Loss::Torn(_)) => format!("power off {names}, in the middle of writes"),
             DiskAction::PowerOff(Loss::OneFile(_)) => {
                 format!("power off {names}, with all files but one on the disk")

@@ -53,7 +53,17 @@ impl Schedule {
 
     /// Whether clocks jump or run at a wrong speed.
     pub fn changes_clocks(&self) -> bool {
-        self.faults.iter().any(|planned| planned.fault.kind.simulated == Some(Simulated::Clock))
+        self.has(Simulated::Clock)
+    }
+
+    /// Whether it has a fault that does this.
+    pub fn has(&self, what: Simulated) -> bool {
+        self.faults.iter().any(|planned| planned.fault.kind.simulated == Some(what))
+    }
+
+    /// Whether a fault destroys data that was synced.
+    pub fn loses_synced_data(&self) -> bool {
+        self.faults.iter().any(|planned| planned.fault.kind.loses_synced_data)
     }
 
     /// The first fault that cannot be injected, and why, with a hint. `None` if nothing is missing.

@@ -31,6 +31,11 @@ impl Injector<'_> {
                 if let Some(disturbance) = self.context.cluster.disturbance() {
                     return Err(InjectorError::Disturbed(disturbance.to_owned()));
                 }
+                if let Some(crashed) = &self.on_crash
+                    && !self.context.cluster.crashes().is_empty()
+                {
+                    crashed.send_replace(true);
+                }
                 self.context.cluster.settle_clocks();
                 self.take_steps().await?;
                 for id in self.reached().await {

@@ -69,6 +69,8 @@ pub struct Injector<'a> {
     missing: BTreeMap<FaultKind, Option<PlannedFault>>,
     /// Receives each line of the ledger.
     on_line: Box<dyn FnMut(&LedgerLine) + 'a>,
+    /// Is set to true when a node ends by itself.
+    pub on_crash: Option<watch::Sender<bool>>,
 }
 
 impl<'a> Injector<'a> {
@@ -83,7 +85,14 @@ impl<'a> Injector<'a> {
         let (active, damaged) = (BTreeMap::new(), BTreeSet::new());
         let context =
             Context { cluster, admin, is_healing: false, commands: BTreeMap::new(), active, damaged };
-        Injector { context, ledger, clock, missing: BTreeMap::new(), on_line: Box::new(on_line) }
+        Injector {
+            context,
+            ledger,
+            clock,
+            missing: BTreeMap::new(),
+            on_line: Box::new(on_line),
+            on_crash: None,
+        }
     }
 
     /// Carries out `schedule`, and then heals everything. It ends when the schedule says so, or else after `limit`, or as soon as

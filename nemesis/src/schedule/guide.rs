@@ -113,6 +113,8 @@ impl<S: Ord, R: Clone> Coverage<S, R> {
         chosen.tried.push(fault.kind);
         *self.tried.entry(fault.kind).or_default() += 1;
         let Place { at_ms, node, event } = chosen.place;
+        // A node that the user has named stays the target, whichever node reports the event.
+        let event = event.filter(|_| !matches!(fault.target, Some(Target::Node(_))));
         fault.target = fault.target.or(node.filter(|_| random.random_bool(0.5)).map(Target::Node));
         Some((chosen.run.clone(), Variation { at_ms, fault, event, seed: random.random() }))
     }

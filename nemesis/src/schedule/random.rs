@@ -44,6 +44,8 @@ const STRIKE_MS: Range<u64> = 300..1500;
 const PAIR_MS: u64 = 100;
 /// Among so many kinds of faults, partitions would be too rare.
 const MANY_KINDS: usize = 8;
+/// A long schedule has periods of about this length, and the last fifth of each leaves the leader alone.
+const PERIOD_MS: u64 = 60_000;
 /// Time that each kind of fault needs in the shortest run.
 const ROOM_MS: u64 = 500;
 
@@ -124,7 +126,7 @@ impl Schedule {
     ///   The old leader comes back in the middle of the next election, so the candidates have different logs.
     /// - While disks or links are bad, the leader is struck, so there is an election under these conditions.
     /// - In the middle of a membership change, the leader is struck, and in a transfer, the next one.
-    /// - A schedule with many kinds of faults gets more partitions of the leader.
+    /// - A schedule with many kinds of faults gets more partitions of the leader, and times in which only followers fail.
     /// - Some transfers go to a node that was just paused.
     /// - When other nodes come back, they are struck while they start, or as soon as they have installed a snapshot.
     ///
@@ -161,6 +163,12 @@ impl Schedule {
             self.faults.push(strike);
         }
         self.add_failing_transfers(5 * interval_ms, room);
+        if specs.len() >= MANY_KINDS && nodes > 2 {
+            let periods = (room.limit_ms + PERIOD_MS / 4) / PERIOD_MS;
+            for end_ms in (1..=periods).map(|period| room.limit_ms * period / periods) {
+                self.spare_leader(end_ms - room.limit_ms / periods / 5..end_ms);
+            }
+        }
         self.in_order()
     }
 
@@ -238,6 +246,40 @@ impl Schedule {
             let fault = Fault { shape, target: Target::Leader, ..partition.fault };
             let lasts_ms = random.random_range(room.lasts_ms / 5..=room.lasts_ms / 2).max(1);
             self.faults.push(PlannedFault::at(0, at_ms, lasts_ms, fault, random.random()));
+        }
+    }
+
+    /// Replaces the faults in this time by ones that take one follower away at a time. Each new leader forgets what the old one knew about its
+    /// followers. So frequent elections hide the bugs that keep a follower from catching up.
+    fn spare_leader(&mut self, time_ms: Range<u64>) {
+        let mut kinds = BTreeSet::new();
+        // The first fault of each kind stays.
+        self.faults.retain(|planned| {
+            kinds.insert(planned.fault.kind)
+                || planned.latest_end() < time_ms.start
+                || planned.at_ms >= time_ms.end
+        });
+        let is_partition = |kind: FaultKind| kind.simulated == Some(Simulated::Partition);
+        let kinds: Vec<FaultKind> =
+            kinds.into_iter().filter(|&kind| kind.takes_nodes() || is_partition(kind)).collect();
+        let mut random = ChaCha8Rng::seed_from_u64(self.faults[0].seed ^ time_ms.start);
+        let mut at_ms = time_ms.start + ROOM_MS;
+        for &kind in kinds.iter().cycle() {
+            let lasts_ms = random.random_range(STRIKE_MS);
+            let end_ms = at_ms + lasts_ms + SHORTEST_MS;
+            if end_ms > time_ms.end {
+                return;
+            }
+            if self.is_free(kind, at_ms..end_ms) {
+                let fault = Fault {
+                    kind,
+                    shape: is_partition(kind).then_some(ISOLATE),
+                    strength: None,
+                    target: Target::Follower,
+                };
+                self.faults.push(PlannedFault::at(0, at_ms, lasts_ms, fault, random.random()));
+            }
+            at_ms = end_ms;
         }
     }
 
@@ -441,6 +483,21 @@ mod tests {
         let specs = parse("kill@follower,partition:isolate=8s@leader").expect("faults");
         let chosen = Schedule::random(1, &specs, interval, limit, 5).expect("a schedule");
         assert_eq!(chosen.clone().with_strikes(&specs, Duration::from_millis(300), limit, 5), chosen);
+    }
+
+    #[test]
+    fn a_long_schedule_ends_with_faults_of_followers() {
+        let specs =
+            parse("kill,pause,partition,power-loss,slow-disk,transfer,membership,loss").expect("faults");
+        let (interval, limit) = (Duration::from_secs(2), Duration::from_secs(60));
+        for seed in 0..100 {
+            let chosen = Schedule::random(seed, &specs, interval, limit, 5).expect("a schedule");
+            let mut faults = chosen.with_strikes(&specs, Duration::from_millis(300), limit, 5).faults;
+            faults.retain(|planned| planned.latest_end() >= 48_000);
+            assert!(faults.len() >= 6, "seed {seed}: {faults:?}");
+            assert!(faults.iter().all(|planned| planned.fault.target == Target::Follower), "seed {seed}");
+            assert!(faults.windows(2).all(|two| two[0].latest_end() < two[1].at_ms), "seed {seed}");
+        }
     }
 
     #[test]

@@ -277,6 +277,13 @@ fn unsynced_names_are_restored_and_syncing_a_file_keeps_its_name() {
         assert_eq!(mount.lose(Loss::All).expect("a loss"), LostData::default());
         assert_eq!(fs::read(mounted.join("a/b/new")).expect("it was synced"), b"new");
         fs::write(mounted.join("a/b/newer"), b"newer").expect("the folder still works");
+        // POSIX promises less.
+        for (synced, is_kept) in [("a/b/newer", false), ("a/b", true)] {
+            fs::write(mounted.join("a/b/newer"), b"newer").expect("a file");
+            File::open(mounted.join(synced)).and_then(|file| file.sync_all()).expect("a sync");
+            mount.lose(Loss::Names).expect("a loss");
+            assert_eq!(mounted.join("a/b/newer").exists(), is_kept, "{synced} was synced");
+        }
     });
 }
 

@@ -9,36 +9,73 @@ use crate::raft::{Body, Index, Message, NodeId, Raft, RequestId, Time};
 pub(super) struct Clients {
     /// Writes that are in the log and have no answer.
     pub(super) writes: BTreeMap<RequestId, Index>,
-    /// When each open read arrived.
-    pub(super) reads: BTreeMap<RequestId, Time>,
-    /// When each read of another node arrived first.
-    pub(super) forwarded: BTreeMap<(NodeId, u128), Time>,
-    /// When the leader last told this node how far it must be before it answers reads.
-    told: Option<Time>,
+    /// The open reads of its own clients.
+    pub(super) reads: BTreeMap<RequestId, Read>,
+    /// The reads of other nodes, as they arrived first.
+    pub(super) forwarded: BTreeMap<(NodeId, u128), Read>,
+    /// The reads that belong to each open request to the leader.
+    requests: BTreeMap<u128, Vec<RequestId>>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Read {
+    pub(super) arrived: Time,
+    /// The commit index at that time.
+    pub(super) commit: Index,
+    /// Whether the node has asked its leader since then.
+    is_asked: bool,
+    /// The read index in the reply.
+    index: Option<Index>,
+}
+
+impl Read {
+    fn new(raft: &Raft, now: Time) -> Read {
+        Read { arrived: now, commit: raft.commit(), is_asked: false, index: None }
+    }
+
+    /// A follower asks the leader for a read index, and waits until it has applied that entry (dissertation, 6.4).
+    pub(super) fn check_at_follower(&self, raft: &Raft) -> Check {
+        let (me, commit) = (raft.id(), raft.commit());
+        let index = self.index.ok_or_else(|| format!("{me} answers a read without asking a leader"))?;
+        ensure(index <= commit, || {
+            format!("{me} answers a read at entry {commit}, but its read index is {index}")
+        })
+    }
 }
 
 impl Clients {
-    pub(super) fn asked(&mut self, requests: &[RequestId], now: Time) {
-        self.reads.extend(requests.iter().map(|&request| (request, now)));
+    pub(super) fn asked(&mut self, requests: &[RequestId], raft: &Raft, now: Time) {
+        self.reads.extend(requests.iter().map(|&request| (request, Read::new(raft, now))));
         limit(&mut self.reads);
     }
 
-    pub(super) fn before_receipt(&mut self, message: &Message, now: Time) {
+    /// Notes a request to the leader. If it is a repeated one, its reply may be too old for the reads that arrived in between.
+    pub(super) fn asks_leader(&mut self, read_id: u128) {
+        self.requests.entry(read_id).or_insert_with(|| {
+            let new = self
+                .reads
+                .iter_mut()
+                .filter_map(|(id, read)| (!std::mem::replace(&mut read.is_asked, true)).then_some(*id));
+            new.collect()
+        });
+        self.requests.retain(|_, reads| reads.iter().any(|read| self.reads.contains_key(read)));
+    }
+
+    pub(super) fn before_receipt(&mut self, raft: &Raft, message: &Message, now: Time) {
         match message.body {
             // It may come several times, and each answer may belong to any of them.
             Body::ReadIndex { read_id } => {
-                self.forwarded.entry((message.from, read_id)).or_insert(now);
+                self.forwarded.entry((message.from, read_id)).or_insert(Read::new(raft, now));
                 limit(&mut self.forwarded);
             }
-            Body::ReadIndexReply { index: Some(_), .. } => self.told = Some(now),
+            Body::ReadIndexReply { read_id, index: Some(index) } => {
+                for request in self.requests.get(&read_id).into_iter().flatten() {
+                    if let Some(read) = self.reads.get_mut(request) {
+                        read.index = Some(read.index.map_or(index, |known| known.min(index)));
+                    }
+                }
+            }
             _ => {}
         }
-    }
-
-    /// A follower asks the leader before it answers a read (dissertation, 6.4).
-    pub(super) fn check_follower_read(&self, arrived: Time, raft: &Raft) -> Check {
-        ensure(self.told.is_some_and(|told| told >= arrived), || {
-            format!("{} answers a read without asking a leader", raft.id())
-        })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Before, Cause, Check, Kind, Received, Settings, ensure, limit};
-use crate::raft::{Body, EntryId, Message, NodeId, Raft, Role, Term, Time};
+use crate::raft::{Body, EntryId, Message, NodeId, Output, Raft, Role, Term, Time};
 
 /// Equal timeouts in a row that cannot be an accident.
 const EQUAL_TIMEOUTS: u32 = 3;
@@ -106,6 +106,7 @@ impl Elections {
                 (message.term, false, Answer::Yes)
             }
             Body::RequestVote { last, transfer: false } => (message.term, false, answer(message.term, last)),
+            Body::RequestVote { last, .. } if last < own => (message.term, false, answer(message.term, last)),
             Body::RequestVote { .. } => (message.term, false, Answer::Either),
             _ => return,
         };
@@ -144,7 +145,9 @@ impl Elections {
         let (me, status) = (raft.id(), raft.status());
         if let Cause::Message(message) = &before.cause {
             check_term(before, message, raft)?;
+            check_leader(before, message, raft, settings)?;
         }
+        check_vote(before, raft)?;
         // From now on, it repeats its vote if it is asked again.
         let hard_state = raft.hard_state();
         if let Some(new) = self.new.take()
@@ -179,19 +182,28 @@ impl Elections {
         let (me, now, deadline) = (raft.id(), before.now, raft.election_deadline());
         let (shortest, longest) = settings.election_timeout;
         ensure(deadline <= now + longest + settings.heartbeat, || format!("{me} has no election timer"))?;
+        if matches!(before.cause, Cause::Tick) && now >= before.deadline && before.status.role != Role::Leader
+        {
+            let has_begun =
+                raft.status().role != Role::Follower || !raft.configuration().voters.contains(&me);
+            ensure(has_begun && deadline > now, || {
+                format!("{me} does not begin an election after its timeout")
+            })?;
+        }
         if before.status.role == Role::Leader || deadline == before.deadline {
             return Ok(());
         }
         let has_voted_for = |node| raft.hard_state().vote == Some(node);
         let may_wait = match &before.cause {
             Cause::Message(message) => match message.kind {
-                Kind::Entries(_) | Kind::Snapshot(_) | Kind::TimeoutNow => true,
+                Kind::Entries(_) | Kind::Snapshot { .. } | Kind::TimeoutNow => true,
                 Kind::RequestVote(_) => has_voted_for(message.from),
-                Kind::PreVote | Kind::Other => false,
+                Kind::PreVote | Kind::PreVoteReply | Kind::Other => false,
             },
-            Cause::Tick | Cause::Other => true,
+            Cause::Tick => now >= before.deadline,
+            Cause::Other => false,
         };
-        let is_campaign = raft.status().role != Role::Follower;
+        let is_campaign = raft.status().role != Role::Follower && raft.status() != before.status;
         ensure(may_wait || is_campaign || deadline < before.deadline, || {
             format!("{me} resets its election timer, but has neither heard from a leader nor voted")
         })?;
@@ -210,14 +222,79 @@ fn count(votes: &mut Votes, term: Term, from: NodeId) {
     }
 }
 
-/// A node adopts every later term, except that of a candidate while it has a leader. A pre-vote changes nothing.
+/// A node adopts every later term, except that of a candidate while it has a leader. A pre-vote and an old message change nothing.
 fn check_term(before: &Before, message: &Received, raft: &Raft) -> Check {
     let (me, term, earlier) = (raft.id(), raft.status().term, before.status.term);
     if let Kind::PreVote = message.kind {
         return ensure(term == earlier, || format!("{me} begins term {term} because of a pre-vote"));
     }
+    // A node that grants a pre-vote may be in an earlier term.
+    if message.term < earlier && !matches!(message.kind, Kind::PreVoteReply) {
+        let state = (raft.status(), raft.last(), raft.commit(), raft.election_deadline());
+        return ensure(state == (before.status, before.last, before.commit, before.deadline), || {
+            format!(
+                "{me} is in term {earlier}, but accepts a message of term {} from {}",
+                message.term, message.from
+            )
+        });
+    }
     let may_ignore = matches!(message.kind, Kind::RequestVote(false));
     ensure(may_ignore || term >= message.term, || {
         format!("{me} stays in term {term} after a message of term {} from {}", message.term, message.from)
+    })
+}
+
+/// A node follows the leader of its term, and gives it a whole election timeout for the next message.
+fn check_leader(before: &Before, message: &Received, raft: &Raft, settings: &Settings) -> Check {
+    let (me, status, leader) = (raft.id(), raft.status(), message.from);
+    if message.term != status.term || !matches!(message.kind, Kind::Entries(_) | Kind::Snapshot { .. }) {
+        return Ok(());
+    }
+    ensure(status.role == Role::Follower && status.leader == Some(leader), || {
+        format!("{me} does not follow {leader}, the leader of term {}", status.term)
+    })?;
+    ensure(raft.election_deadline() >= before.now + settings.election_timeout.0, || {
+        format!("{me} hears from its leader {leader}, but does not reset its election timer")
+    })
+}
+
+/// A node has one vote in each term. It gives it to itself as a candidate, or to the candidate that asks.
+fn check_vote(before: &Before, raft: &Raft) -> Check {
+    let (me, old, new) = (raft.id(), before.hard_state, raft.hard_state());
+    let term = new.term;
+    ensure(term >= old.term, || format!("{me} goes back from term {} to term {term}", old.term))?;
+    if let Some(vote) = old.vote.filter(|_| term == old.term) {
+        ensure(new.vote == old.vote, || format!("{me} forgets its vote for {vote} in term {term}"))?;
+    }
+    if matches!(raft.status().role, Role::Candidate | Role::Leader) {
+        return ensure(new.vote == Some(me), || {
+            format!("{me} is a candidate in term {term}, but has not voted for itself")
+        });
+    }
+    let Some(vote) = new.vote.filter(|_| new != old) else { return Ok(()) };
+    let has_asked = matches!(before.cause, Cause::Message(Received { from, kind: Kind::RequestVote(_), term: asked }) if (from, asked) == (vote, term));
+    ensure(has_asked, || format!("{me} votes for {vote} in term {term}, which has not asked for it"))
+}
+
+/// In each round of pre-votes, a node asks every voter again. One that refused before may agree now.
+pub(super) fn check_round(before: &Before, raft: &Raft, outputs: &[Output]) -> Check {
+    let me = raft.id();
+    if !matches!(before.cause, Cause::Tick)
+        || before.now < before.deadline
+        || raft.status().role != Role::PreCandidate
+    {
+        return Ok(());
+    }
+    let request = Body::PreVote { next: raft.status().term.next(), last: raft.last() };
+    let is_asked = |node| {
+        outputs
+            .iter()
+            .any(|output| matches!(output, Output::Send(sent) if sent.to == node && sent.body == request))
+    };
+    let configuration = raft.configuration();
+    configuration.voters.union(&configuration.outgoing).try_for_each(|&node| {
+        ensure(node == me || is_asked(node), || {
+            format!("{me} begins an election, but does not send {node} a correct request for its pre-vote")
+        })
     })
 }

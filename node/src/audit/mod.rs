@@ -3,28 +3,35 @@
 //! The audit remembers what a node was asked and told: votes, entries, replies, and when. After each step it decides whether the step was
 //! right. A wrong step is found at once, even if it does no harm this time.
 //!
-//! It shares the data types with the core and the counting of majorities, and reads the core's state. It makes every decision itself. It does not compare
+//! It shares the data types with the core, and reads the core's state. It makes every decision itself. It does not compare
 //! nodes: the simulator and the checker of traces do that.
 //!
 //! - `elections`: terms, timers and votes.
 //! - `replication`: entries, commits, heartbeats and the contact to a majority.
+//! - `persistence`: what must be written and synced, and when.
+//! - `members`: configurations and majorities.
 //! - `clients`: when reads and writes may be answered.
 
 mod clients;
 mod elections;
+mod members;
+mod persistence;
 mod replication;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::raft::{
-    Body, Config, Configuration, EntryId, Index, Input, Message, NodeId, Output, Raft, Refusal, RequestId,
-    Role, Status, Term, Time,
+    Body, Config, Configuration, EntryId, HardState, Index, Input, Message, NodeId, Output, Raft, Recovered,
+    Refusal, RequestId, Role, Snapshot, Status, Term, Time,
 };
+use crate::resp::Reply;
 use clients::Clients;
 use elections::Elections;
-use replication::{Followers, Unsynced};
+use members::{Members, is_quorum};
+use persistence::Persistence;
+use replication::Followers;
 
 /// The result of a check: an error is a sentence that says what the node did wrong.
 type Check = Result<(), String>;
@@ -35,8 +42,11 @@ pub(crate) struct Audit {
     settings: Settings,
     elections: Elections,
     followers: Followers,
-    unsynced: Unsynced,
+    persistence: Persistence,
+    members: Members,
     clients: Clients,
+    /// The leaders, also of earlier terms, that wait for a reply.
+    unanswered: BTreeSet<NodeId>,
 }
 
 /// The settings of the core that matter here.
@@ -55,7 +65,9 @@ pub(crate) struct Before {
     status: Status,
     commit: Index,
     /// The end of its log.
-    last: Index,
+    last: EntryId,
+    durable: Index,
+    hard_state: HardState,
     deadline: Time,
     configuration: Arc<Configuration>,
     cause: Cause,
@@ -77,9 +89,13 @@ struct Received {
 enum Kind {
     /// From a leader, with entries or without.
     Entries(Entries),
-    /// From a leader, with a part of a snapshot that ends here.
-    Snapshot(Index),
+    /// From a leader, with a part of a snapshot that ends at `last`. The node may already have that entry.
+    Snapshot {
+        last: Index,
+        is_known: bool,
+    },
     PreVote,
+    PreVoteReply,
     /// Whether the leader asked for this election.
     RequestVote(bool),
     TimeoutNow,
@@ -107,13 +123,13 @@ impl Before {
 
     /// Whether the members for which `agree` is true decide, before the step or after it: the step may have changed the members.
     fn is_quorum(&self, raft: &Raft, agree: impl Fn(NodeId) -> bool) -> bool {
-        self.configuration.is_quorum(&agree) || raft.configuration().is_quorum(&agree)
+        is_quorum(&self.configuration, &agree) || is_quorum(raft.configuration(), &agree)
     }
 }
 
 impl Audit {
     /// Begins with a node that has just started.
-    pub(crate) fn new(config: &Config, now: Time) -> Audit {
+    pub(crate) fn new(config: &Config, recovered: &Recovered, now: Time) -> Audit {
         let lease =
             config.lease_drift.map(|drift| config.election_timeout.0.mul_f64((1.0 - drift) / (1.0 + drift)));
         Audit {
@@ -125,8 +141,10 @@ impl Audit {
             },
             elections: Elections::new(now),
             followers: Followers::default(),
-            unsynced: Unsynced::default(),
+            persistence: Persistence::new(recovered),
+            members: Members::new(&config.configuration, recovered),
             clients: Clients::default(),
+            unanswered: BTreeSet::new(),
         }
     }
 
@@ -146,23 +164,29 @@ impl Audit {
             Input::Receive(message) => {
                 self.elections.before_receipt(raft, message, now, &self.settings);
                 self.followers.before_receipt(raft, message, now);
-                self.clients.before_receipt(message, now);
+                self.clients.before_receipt(raft, message, now);
                 let received = Received::of(message, raft);
                 if let Kind::Entries(Entries { is_known: true, end, .. }) = received.kind {
                     // What is before the base is committed.
-                    self.unsynced.note_match(message.term, end.max(raft.base().index));
+                    self.persistence.note_match(message.term, end.max(raft.base().index));
+                }
+                if matches!(received.kind, Kind::Entries(_) | Kind::Snapshot { .. }) {
+                    self.unanswered.insert(message.from);
                 }
                 Cause::Message(received)
             }
             Input::Read(requests) | Input::FollowerRead(requests) => {
-                self.clients.asked(requests, now);
+                self.clients.asked(requests, raft, now);
                 Cause::Other
             }
             Input::Written(id) => {
-                self.unsynced.end(*id);
+                self.persistence.note_sync(*id);
                 Cause::Other
             }
             Input::Reconfigure(..) | Input::Transfer(..) => {
+                if let Input::Reconfigure(request, _) = input {
+                    self.members.requests.insert(*request);
+                }
                 self.followers.asked(input, now);
                 Cause::Other
             }
@@ -172,7 +196,9 @@ impl Audit {
             now,
             status: raft.status(),
             commit: raft.commit(),
-            last: raft.last().index,
+            last: raft.last(),
+            durable: raft.durable(),
+            hard_state: raft.hard_state(),
             deadline: raft.election_deadline(),
             configuration: Arc::clone(raft.configuration()),
             cause,
@@ -184,80 +210,131 @@ impl Audit {
     /// # Errors
     /// What the node did wrong.
     pub(crate) fn after(&mut self, before: &Before, raft: &Raft, outputs: &[Output]) -> Check {
+        // Each part must see the whole step, also after a mistake. Otherwise it would report correct steps later.
+        let elections = self.elections.after_step(before, raft, &self.settings);
+        let elections = elections.and(elections::check_round(before, raft, outputs));
+        let persistence = self.persistence.after_step(before, raft, outputs);
+        let mut checked = elections.and(persistence).and(self.members.after_step(before, raft, outputs));
         let status = raft.status();
         let leads = status.role == Role::Leader;
-        self.elections.after_step(before, raft, &self.settings)?;
         if leads && !before.led(status.term) {
             self.followers = Followers::since(before.now);
         }
         if leads && self.settings.lease.is_some() {
             self.followers.note_lease(raft);
         }
-        // A leader that has removed itself steps down in the step in which it commits that.
-        let has_led = before.led(status.term);
         for output in outputs {
-            match output {
-                Output::Send(message) => {
-                    self.elections.before_send(message)?;
-                    self.unsynced.before_send(message, raft)?;
-                    self.followers.before_send(message, before, raft)?;
-                    if let Body::ReadIndexReply { read_id, index: Some(_) } = message.body {
-                        let read = self.clients.forwarded.get(&(message.to, read_id)).copied();
-                        read.map_or(Ok(()), |at| {
-                            self.followers.check_read(at, before, raft, &self.settings)
-                        })?;
-                    }
-                }
-                Output::Write(write) => {
-                    let snapshot = write.chunk.as_ref().map(|chunk| chunk.snapshot.last.index);
-                    ensure(snapshot.is_none_or(|last| last > before.commit), || {
-                        let last = snapshot.unwrap_or_default();
-                        let (me, own) = (raft.id(), before.commit);
-                        format!(
-                            "{me} accepts a snapshot at entry {last}, although its state is at entry {own}"
-                        )
-                    })?;
-                    self.unsynced.begin(write);
-                }
-                Output::ConfigurationChanged(configuration) => {
-                    self.followers.members_changed(configuration, before.now);
-                }
-                Output::Proposed(request, id) => drop(self.clients.writes.insert(*request, id.index)),
-                Output::ReadReady(request, _) => match self.clients.reads.remove(request) {
-                    Some(at) if leads || has_led => {
-                        self.followers.check_read(at, before, raft, &self.settings)?;
-                    }
-                    Some(at) => self.clients.check_follower_read(at, raft)?,
-                    None => {}
-                },
-                Output::Done(request) => self.followers.ended(*request),
-                Output::Refused(request, why) => {
-                    self.followers.ended(*request);
-                    self.clients.reads.remove(request);
-                    let is_idle = raft.commit().min(raft.durable()) == raft.last().index;
-                    ensure(!(*why == Refusal::Busy && is_idle), || {
-                        format!("{} refuses a write because others wait, but none does", raft.id())
-                    })?;
-                }
-                _ => {}
-            }
+            checked = checked.and(self.check_output(output, before, raft));
         }
-        match leads {
+        // A reply may wait for the disk.
+        if self.persistence.is_idle()
+            && let Some(leader) = self.unanswered.pop_first()
+        {
+            checked = checked.and(Err(format!("{} does not answer a message from {leader}", raft.id())));
+        }
+        checked.and(match leads {
             true => self.followers.after_step(before, raft, &self.settings),
-            false => replication::check_follower(before, raft, self.unsynced.is_installing(), outputs),
+            false => replication::check_follower(before, raft, self.persistence.is_installing(), outputs),
+        })
+    }
+
+    fn check_output(&mut self, output: &Output, before: &Before, raft: &Raft) -> Check {
+        match output {
+            Output::Send(message) => self.check_message(message, before, raft)?,
+            Output::ConfigurationChanged(configuration) => {
+                self.followers.members_changed(configuration, before.now);
+            }
+            Output::Proposed(request, id) => drop(self.clients.writes.insert(*request, id.index)),
+            Output::ReadReady(request, _) => match self.clients.reads.remove(request) {
+                // A leader that has removed itself steps down in the step in which it commits that.
+                Some(read) if raft.status().role == Role::Leader || before.led(raft.status().term) => {
+                    self.followers.check_read(read.arrived, before, raft, &self.settings)?;
+                }
+                Some(read) => read.check_at_follower(raft)?,
+                None => {}
+            },
+            Output::Done(request) => self.followers.ended(*request),
+            Output::Refused(request, why) => {
+                self.followers.ended(*request);
+                self.clients.reads.remove(request);
+                let false_reason = match why {
+                    Refusal::Busy if raft.commit().min(raft.durable()) == raft.last().index => "other writes",
+                    Refusal::ChangeInProgress if self.members.is_settled(raft) => "a membership change",
+                    _ => return Ok(()),
+                };
+                return Err(format!(
+                    "{} refuses a request because of {false_reason}, but nothing is in progress",
+                    raft.id()
+                ));
+            }
+            _ => {}
         }
+        Ok(())
+    }
+
+    fn check_message(&mut self, message: &Message, before: &Before, raft: &Raft) -> Check {
+        let &Message { from: me, to, term, .. } = message;
+        if matches!(message.body, Body::AppendEntriesReply { .. } | Body::InstallSnapshotReply { .. }) {
+            self.unanswered.remove(&to);
+        }
+        self.followers.before_send(message, before, raft)?;
+        self.elections.before_send(message)?;
+        self.persistence.before_send(message, raft)?;
+        match message.body {
+            Body::ReadIndex { read_id } => self.clients.asks_leader(read_id),
+            Body::ReadIndexReply { read_id, index: Some(index) } => {
+                let Some(read) = self.clients.forwarded.get(&(to, read_id)) else { return Ok(()) };
+                self.followers.check_read(read.arrived, before, raft, &self.settings)?;
+                ensure(index >= read.commit && has_entry(raft, EntryId { term, index }), || {
+                    format!(
+                        "{me} gives {to} the read index {index}, although later entries may be acknowledged"
+                    )
+                })?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Notes that the disk is full until the next write is synced.
+    pub(crate) fn disk_is_full(&mut self) {
+        self.persistence.is_full = true;
+    }
+
+    /// Notes that the snapshots before `last` are removed, except those `in_use`.
+    pub(crate) fn compacts(&mut self, last: EntryId, in_use: &BTreeSet<EntryId>) {
+        self.persistence.note_compaction(last, in_use);
+    }
+
+    /// Checks a snapshot that the node begins to make.
+    ///
+    /// # Errors
+    /// If it does not describe the state machine as it is now.
+    pub(crate) fn snapshot(&self, snapshot: &Snapshot, raft: &Raft) -> Check {
+        let (me, last, commit) = (raft.id(), snapshot.last, raft.commit());
+        ensure(
+            last.index == commit && raft.term_and_chain_at(commit) == Some((last.term, snapshot.chain)),
+            || format!("{me} makes a snapshot at {last}, which is not its last applied entry"),
+        )?;
+        self.members.check_snapshot(me, snapshot)
     }
 
     /// Checks a reply to a client.
     ///
     /// # Errors
-    /// If a write is acknowledged that is not committed.
-    pub(crate) fn answered(&mut self, request: RequestId, is_success: bool, raft: &Raft) -> Check {
-        let written = self.clients.writes.remove(&request);
-        let is_committed = written.is_none_or(|index| index <= raft.commit());
-        ensure(is_committed || !is_success, || {
-            format!("{} acknowledges a write before it is committed", raft.id())
-        })
+    /// If it has a certain result for a write that is in the log, but not committed. Or if it refuses a write without a reason.
+    pub(crate) fn answered(&mut self, request: RequestId, reply: &Reply, raft: &Raft) -> Check {
+        let (me, written) = (raft.id(), self.clients.writes.remove(&request));
+        match reply {
+            Reply::Error(text) if text.starts_with("FULL") => ensure(self.persistence.is_full, || {
+                format!("{me} refuses a write because its disk is full, but the disk has room again")
+            }),
+            _ if written.is_none_or(|index| index <= raft.commit()) => Ok(()),
+            Reply::Error(text) => ensure(text.starts_with("UNKNOWN"), || {
+                format!("{me} refuses a write that may still be committed")
+            }),
+            _ => Err(format!("{me} acknowledges a write before it is committed")),
+        }
     }
 
     /// Checks what the node tells its clients, after all effects of a step. `leader` is the node to which it sends them.
@@ -298,7 +375,10 @@ impl Received {
                     commit: (*commit).min(Index(previous.index.0 + entries.len() as u64)),
                 })
             }
-            Body::InstallSnapshot { snapshot, .. } => Kind::Snapshot(snapshot.last.index),
+            Body::InstallSnapshot { snapshot, .. } => {
+                Kind::Snapshot { last: snapshot.last.index, is_known: has_entry(raft, snapshot.last) }
+            }
+            Body::PreVoteReply { .. } => Kind::PreVoteReply,
             Body::PreVote { .. } => Kind::PreVote,
             Body::RequestVote { transfer, .. } => Kind::RequestVote(*transfer),
             Body::TimeoutNow => Kind::TimeoutNow,
@@ -306,6 +386,17 @@ impl Received {
         };
         Received { from: message.from, term: message.term, kind }
     }
+}
+
+/// Whether the node has this entry in its log or in its snapshot.
+fn has_entry(raft: &Raft, entry: EntryId) -> bool {
+    entry.index < raft.base().index
+        || raft.term_and_chain_at(entry.index).is_some_and(|(term, _)| term == entry.term)
+}
+
+/// Whether the node has committed an entry of its term.
+fn has_committed(raft: &Raft) -> bool {
+    has_entry(raft, EntryId { term: raft.status().term, index: raft.commit() })
 }
 
 fn ensure(holds: bool, sentence: impl FnOnce() -> String) -> Check {

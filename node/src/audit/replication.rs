@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{Before, Cause, Check, Kind, Settings, ensure};
+use super::members::reached_by;
+use super::{Before, Cause, Check, Kind, Settings, ensure, has_committed, has_entry};
 use crate::raft::{
-    AppendResult, Body, Configuration, Index, Input, Message, NodeId, Output, Raft, RequestId, Role, Term,
-    Time, Write, WriteId,
+    AppendResult, Body, Configuration, Index, Input, Message, NodeId, Output, Raft, RequestId, Time,
 };
+
+/// A leader aborts a membership change if a new member is silent for so many election timeouts. The dissertation suggests ten (4.2.1).
+const CATCH_UP_TIMEOUTS: u32 = 12;
 
 /// What a leader has sent to its followers and heard from them in this term.
 #[derive(Debug, Default)]
@@ -30,62 +33,12 @@ pub(super) struct Followers {
 #[derive(Debug, Default, Clone)]
 struct Requests {
     /// The request of the present step, if it is one for a change. It may be refused.
-    new_change: Option<RequestId>,
+    new_change: Option<(RequestId, Vec<NodeId>)>,
+    /// The change that was accepted, and the nodes that it makes voters.
+    change: Option<(RequestId, Vec<NodeId>)>,
     /// The end of the log when the latest change was accepted. New voters must have all entries up to there.
     goal: Index,
     transfer: Option<(RequestId, Time)>,
-}
-
-/// The writes that are not synced.
-#[derive(Debug, Default)]
-pub(super) struct Unsynced {
-    /// The write that installs a snapshot.
-    installing: Option<WriteId>,
-    /// The first entry of each write that has entries.
-    entries: BTreeMap<WriteId, Index>,
-    /// How far the log certainly matches that of the leader of a term.
-    matches: (Term, Index),
-}
-
-impl Unsynced {
-    pub(super) fn begin(&mut self, write: &Write) {
-        if write.chunk.as_ref().is_some_and(crate::raft::Chunk::is_last) {
-            self.installing = Some(write.id);
-        }
-        self.entries.extend(write.entries.first().map(|first| (write.id, first.id.index)));
-    }
-
-    pub(super) fn end(&mut self, id: WriteId) {
-        self.installing.take_if(|installing| *installing <= id);
-        self.entries.retain(|write, _| *write > id);
-    }
-
-    /// Notes that the log matches that of the leader of `term` up to `index`.
-    pub(super) fn note_match(&mut self, term: Term, index: Index) {
-        self.matches = self.matches.max((term, index));
-    }
-
-    pub(super) fn is_installing(&self) -> bool {
-        self.installing.is_some()
-    }
-
-    /// A follower acknowledges only what is synced, and will not be replaced by a write on its way (paper, Figure 2).
-    pub(super) fn before_send(&self, message: &Message, raft: &Raft) -> Check {
-        let Body::AppendEntriesReply { result: AppendResult::Accepted { matched }, .. } = message.body else {
-            return Ok(());
-        };
-        let (term, known) = self.matches;
-        ensure(term != message.term || matched <= known, || {
-            format!(
-                "{} acknowledges entry {matched}, but its log is known to match its leader's only up to {known}",
-                message.from
-            )
-        })?;
-        let first = self.entries.values().min().filter(|_| message.term == raft.status().term);
-        ensure(first.is_none_or(|first| matched < *first), || {
-            format!("{} acknowledges entry {matched} before it is synced", message.from)
-        })
-    }
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -102,6 +55,8 @@ struct Follower {
     offered: Offered,
     /// The entry before those in the latest message.
     previous: Index,
+    /// The bytes of the offered snapshot that it had in its latest reply.
+    received: u64,
     /// Since when it needs entries, and none are on the way.
     neglected: Option<Time>,
 }
@@ -160,6 +115,12 @@ impl Followers {
         follower.replied = now;
         follower.round = follower.round.max(round);
         follower.stored = follower.stored.max(stored);
+        if let (&Body::InstallSnapshotReply { last, received, .. }, Offered::Snapshot(end, _)) =
+            (&message.body, follower.offered)
+            && last.index == end
+        {
+            follower.received = received;
+        }
         if round < self.changed_at.0 {
             // It may be from a time before the follower was removed and added again, and then the leader ignores it.
             return;
@@ -183,22 +144,31 @@ impl Followers {
     pub(super) fn before_send(&mut self, message: &Message, before: &Before, raft: &Raft) -> Check {
         let (me, to) = (message.from, message.to);
         match &message.body {
-            Body::AppendEntries { previous, entries, .. } => {
+            Body::AppendEntries { previous, entries, commit, .. } => {
                 let follower = self.followers.entry(to).or_default();
                 follower.sent = before.now;
                 follower.previous = previous.index;
                 if let Some(last) = entries.last() {
                     follower.offered = Offered::Entries(last.id.index);
                 }
+                ensure(*commit <= raft.commit(), || {
+                    format!("{me} tells {to} that entry {commit} is committed before it is")
+                })?;
                 let end = Index(previous.index.0 + entries.len() as u64);
                 let is_whole = entries.last().is_none_or(|last| last.id.index == end);
                 ensure(is_whole, || format!("{me} sends entries with a gap after {previous}"))
             }
-            Body::InstallSnapshot { snapshot, .. } => {
+            Body::InstallSnapshot { snapshot, offset, .. } => {
                 let follower = self.followers.entry(to).or_default();
                 follower.sent = before.now;
                 follower.offered = Offered::Snapshot(snapshot.last.index, before.now);
-                Ok(())
+                // The reply may be a late one. But the follower may also have restarted.
+                ensure(!matches!(before.cause, Cause::Tick) || *offset <= follower.received, || {
+                    format!(
+                        "{me} sends its snapshot again from byte {offset}, but {to} has only {} bytes",
+                        follower.received
+                    )
+                })
             }
             Body::TimeoutNow => {
                 self.has_transferred = true;
@@ -216,7 +186,9 @@ impl Followers {
     /// Notes a request of an administrator, which the node handles next.
     pub(super) fn asked(&mut self, input: &Input, now: Time) {
         match input {
-            Input::Reconfigure(request, _) => self.requests.new_change = Some(*request),
+            Input::Reconfigure(request, change) => {
+                self.requests.new_change = Some((*request, change.voters.keys().copied().collect()));
+            }
             Input::Transfer(request, _) => {
                 self.requests.transfer.get_or_insert((*request, now));
             }
@@ -226,15 +198,17 @@ impl Followers {
 
     /// Notes that a request of an administrator has ended.
     pub(super) fn ended(&mut self, request: RequestId) {
-        self.requests.new_change.take_if(|change| *change == request);
+        self.requests.new_change.take_if(|(change, _)| *change == request);
+        self.requests.change.take_if(|(change, _)| *change == request);
         self.requests.transfer.take_if(|(transfer, _)| *transfer == request);
     }
 
     /// A leader does what administrators have asked for, and ends it.
     fn check_requests(&mut self, before: &Before, raft: &Raft, settings: &Settings) -> Check {
         let (me, configuration) = (raft.id(), raft.configuration());
-        if self.requests.new_change.take().is_some() {
-            self.requests.goal = before.last;
+        if let Some(change) = self.requests.new_change.take() {
+            self.requests.change = Some(change);
+            self.requests.goal = before.last.index;
         }
         let goal = self.requests.goal;
         let fresh = configuration.voters.difference(&before.configuration.voters);
@@ -244,11 +218,23 @@ impl Followers {
             })?;
         }
         let is_done = configuration.is_joint() && raft.configurations_after(raft.commit()) == 0;
-        let own = raft.term_and_chain_at(raft.commit()).is_some_and(|(term, _)| term == raft.status().term);
-        ensure(!(is_done && own), || {
+        ensure(!(is_done && has_committed(raft)), || {
             format!("{me} has committed the first half of a membership change, and does not begin the second")
         })?;
         let longest = settings.election_timeout.1;
+        let joining = self
+            .requests
+            .change
+            .iter()
+            .flat_map(|(_, voters)| voters)
+            .filter(|node| configuration.learners.contains(node));
+        for node in joining.filter(|_| matches!(before.cause, Cause::Tick)) {
+            let replied =
+                self.followers.get(node).map_or(self.changed_at, |one| one.replied.max(self.changed_at));
+            ensure(before.now <= replied + CATCH_UP_TIMEOUTS * longest, || {
+                format!("{me} waits without end for the new member {node}, and refuses other changes")
+            })?;
+        }
         ensure(self.requests.transfer.is_none_or(|(_, began)| raft.deadline() <= began + longest), || {
             format!("{me} waits without end for another node to take over")
         })
@@ -271,8 +257,7 @@ impl Followers {
         settings: &Settings,
     ) -> Check {
         let (me, term, now) = (raft.id(), raft.status().term, before.now);
-        let commit = raft.term_and_chain_at(raft.commit());
-        ensure(commit.is_some_and(|(own, _)| own == term), || {
+        ensure(has_committed(raft), || {
             format!("{me} answers a read before it has committed an entry of term {term}")
         })?;
         let has_confirmed = before.is_quorum(raft, |node| node == me || self.round(node) >= arrived.0);
@@ -286,7 +271,7 @@ impl Followers {
     /// Notes how long the lease of a leader lasts.
     pub(super) fn note_lease(&mut self, raft: &Raft) {
         let round = |node| if node == raft.id() { u64::MAX } else { self.round(node) };
-        let confirmed = raft.configuration().reached_by(round).filter(|&round| round < u64::MAX);
+        let confirmed = reached_by(raft.configuration(), round).filter(|&round| round < u64::MAX);
         self.confirmed = self.confirmed.max(Time(confirmed.unwrap_or_default()));
     }
 
@@ -304,7 +289,15 @@ impl Followers {
                 format!("{me} commits entry {commit}, which no majority has stored")
             })?;
         }
-        let possible = raft.configuration().reached_by(stored).filter(|&index| is_own(index));
+        for (&node, progress) in raft.followers().into_iter().flatten() {
+            let (matched, stored) = (progress.matched, self.stored(node));
+            ensure(matched <= stored, || {
+                format!(
+                    "{me} believes that {node} has entry {matched}, but {node} has acknowledged only {stored}"
+                )
+            })?;
+        }
+        let possible = reached_by(raft.configuration(), stored).filter(|&index| is_own(index));
         // The members may have changed just now.
         let is_stable = *raft.configuration() == before.configuration;
         ensure(possible.is_none_or(|index| index <= commit) || !is_stable, || {
@@ -345,7 +338,7 @@ impl Followers {
             Some(follower) => follower.replied.max(self.changed_at),
             None => self.changed_at,
         };
-        let contact = raft.configuration().reached_by(replied).unwrap_or(now);
+        let contact = reached_by(raft.configuration(), replied).unwrap_or(now);
         ensure(now <= contact + 2 * settings.election_timeout.1, || {
             format!("{me} leads although no majority has answered for {:?}", now - contact)
         })?;
@@ -365,26 +358,35 @@ impl Followers {
 /// Checks a step of a node that does not lead.
 pub(super) fn check_follower(before: &Before, raft: &Raft, is_installing: bool, outputs: &[Output]) -> Check {
     let (me, commit) = (raft.id(), raft.commit());
+    let has_restored = outputs.iter().any(|output| matches!(output, Output::Restore(_)));
+    let has_new_entries = matches!(&before.cause, Cause::Message(message)
+        if matches!(&message.kind, Kind::Entries(entries) if entries.last.is_some() && !entries.was_stored));
+    ensure(has_restored || has_new_entries || has_entry(raft, before.last), || {
+        format!("{me} removes entry {} from its log without a conflict", before.last.index)
+    })?;
     // A leader that has removed itself steps down when it commits that.
-    let may_commit = before.status.role == Role::Leader
-        || outputs.iter().any(|output| matches!(output, Output::Restore(_)));
+    let may_commit = before.led(raft.status().term) || has_restored;
     let Cause::Message(message) = &before.cause else {
         return ensure(commit == before.commit || may_commit, || {
             format!("{me} commits entry {commit}, but no leader has told it to")
         });
     };
     let limit = match &message.kind {
-        Kind::Entries(entries) => entries.commit,
-        Kind::Snapshot(last) => *last,
+        Kind::Entries(entries) if entries.is_known => entries.commit,
+        Kind::Snapshot { last, is_known: true } => *last,
         _ => before.commit,
     };
     ensure(commit == before.commit || may_commit || commit <= limit, || {
         format!("{me} commits entry {commit}, but its log is known to match its leader's only up to {limit}")
     })?;
     let Kind::Entries(entries) = &message.kind else { return Ok(()) };
-    let Some((last, chain)) = entries.last.filter(|_| message.term == raft.status().term) else {
+    if message.term != raft.status().term {
         return Ok(());
-    };
+    }
+    ensure(is_installing || commit >= limit.min(raft.durable()), || {
+        format!("{me} has committed only entry {commit}, although its leader has told it to commit {limit}")
+    })?;
+    let Some((last, chain)) = entries.last else { return Ok(()) };
     let is_stored = raft.term_and_chain_at(last.index) == Some((last.term, chain));
     ensure(entries.is_known || entries.was_stored || !is_stored, || {
         format!("{me} stores entries up to {last}, but does not have the entry before them")

@@ -46,7 +46,7 @@ struct Slot {
 impl Machine {
     /// A hash of the whole state. Equal states have equal digests, whatever their history.
     pub fn digest(&self) -> u64 {
-        self.digest.wrapping_add(self.sessions.digest())
+        self.digest.wrapping_add(self.sessions.digest()).wrapping_add(self.time_ms)
     }
 
     /// The number of keys.

@@ -70,7 +70,8 @@ pub struct Config {
     /// Limits for messages, writes and memory.
     pub limits: Limits,
     /// If set, leaders answer reads from a lease (dissertation, 6.4.1). The value is the largest clock drift: with 0.1,
-    /// clocks run up to a tenth too fast or too slow. All members need the same value.
+    /// clocks run up to a tenth too fast or too slow. All members need a value. With 1, the node has no lease itself, but
+    /// respects those of the others.
     pub lease_drift: Option<f64>,
     /// Seed of the election timeouts.
     pub seed: u64,

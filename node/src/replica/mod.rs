@@ -128,7 +128,7 @@ impl Replica {
         let restore = recovered.snapshot.clone().filter(|_| options.traced);
         let rules = config.rules;
         let snapshot_due = options.snapshot_bytes;
-        let audit = options.audited.then(|| Box::new(Audit::new(&config, clock.now)));
+        let audit = options.audited.then(|| Box::new(Audit::new(&config, &recovered, clock.now)));
         let mut replica = Replica {
             raft: Raft::new(config, recovered, clock.time(rules)),
             machine,
@@ -269,9 +269,17 @@ impl Replica {
     pub fn disk_is_full(&mut self, clock: Clock) {
         self.clock = clock;
         self.is_full = true;
+        if let Some(audit) = &mut self.audit {
+            audit.disk_is_full();
+        }
         if self.raft.status().role == Role::Leader {
             self.step(Input::Transfer(OWN_REQUEST, None));
         }
+    }
+
+    /// Begins a snapshot, unless one is in progress or the latest one has all applied entries.
+    pub fn make_snapshot(&mut self) {
+        self.save(None);
     }
 
     /// The snapshot was saved, or saving it failed.
@@ -286,7 +294,11 @@ impl Replica {
                 let last = snapshot.last;
                 self.snapshot_due = self.options.snapshot_bytes;
                 self.step(Input::Compact(snapshot));
-                self.effects.push(Effect::Compact(last, self.raft.snapshots_in_use()));
+                let in_use = self.raft.snapshots_in_use();
+                if let Some(audit) = &mut self.audit {
+                    audit.compacts(last, &in_use);
+                }
+                self.effects.push(Effect::Compact(last, in_use));
                 Reply::Simple("OK")
             }
             Err(why) => {
@@ -450,6 +462,9 @@ impl Replica {
             // A new snapshot would be the same as the last one.
             return request.into_iter().for_each(|request| self.answer(request, Reply::Simple("OK")));
         }
+        if let Some(audit) = &self.audit {
+            self.report_mistake(audit.snapshot(&snapshot, &self.raft));
+        }
         self.saving = Some(request.into_iter().collect());
         self.trace(|_| TraceRecord::snapshot(&snapshot));
         self.effects.push(Effect::SaveSnapshot(Box::new((snapshot, self.machine.clone()))));
@@ -457,7 +472,7 @@ impl Replica {
 
     fn answer(&mut self, request: RequestId, reply: Reply) {
         if let Some(audit) = &mut self.audit {
-            let checked = audit.answered(request, !matches!(reply, Reply::Error(_)), &self.raft);
+            let checked = audit.answered(request, &reply, &self.raft);
             self.report_mistake(checked);
         }
         if request < OWN_REQUEST {

@@ -13,10 +13,12 @@ use tokio::sync::mpsc::UnboundedSender;
 use super::node::DiskEvent;
 use crate::machine::Machine;
 use crate::raft::{EntryId, NodeId, Snapshot, Write};
-use crate::storage::{self, Disk, Folder, Storage, StorageError};
+use crate::storage::{self, Folder, Storage, StorageError, Watched};
 
 /// Pause before another attempt to write to a full disk.
 const FULL_PAUSE: Duration = Duration::from_millis(200);
+
+type NodeStorage = Storage<Watched<Folder>>;
 
 /// A job for the log thread.
 pub(super) enum Job {
@@ -45,43 +47,50 @@ impl Jobs {
 
 /// Starts the log thread. It writes all jobs that arrived during one sync together (group commit). Jobs that can wait
 /// are collected for up to `lazy_sync`. `done` receives an event for each batch, in order. After an error, the thread
-/// ends.
-pub(super) fn spawn<D: Disk + 'static>(
-    mut storage: Storage<D>,
+/// ends. For an `audited` node, it reports what a power loss would destroy.
+pub(super) fn spawn(
+    mut storage: NodeStorage,
+    audited: Option<NodeId>,
     lazy_sync: Duration,
     done: UnboundedSender<DiskEvent>,
 ) -> io::Result<Jobs> {
     let (sender, jobs) = channel();
     let thread = std::thread::Builder::new().name("storage".into()).spawn(move || {
         // If there is no receiver, the node is stopping.
-        if let Err(error) = work(&mut storage, &jobs, lazy_sync, &done) {
+        if let Err(error) = work(&mut storage, audited, &jobs, lazy_sync, &done) {
             let _ = done.send(DiskEvent::Failed(error));
         }
     })?;
     Ok(Jobs { sender, thread: thread.thread().clone() })
 }
 
-fn work<D: Disk>(
-    storage: &mut Storage<D>,
+fn work(
+    storage: &mut NodeStorage,
+    mut audited: Option<NodeId>,
     jobs: &Receiver<(Job, bool)>,
     lazy_sync: Duration,
     done: &UnboundedSender<DiskEvent>,
 ) -> Result<(), StorageError> {
-    let mut next = jobs.recv().ok();
-    while let Some((job, can_wait)) = next.take() {
+    let mut next = None;
+    loop {
+        if let Some(sentence) = audited.and_then(|node| storage.disk().mistake(node)) {
+            let _ = done.send(DiskEvent::Mistake(sentence));
+            // The same mistake would follow after every write.
+            audited = None;
+        }
+        let Some((job, can_wait)) = next.take().or_else(|| jobs.recv().ok()) else { return Ok(()) };
         match job {
-            Job::Compact(last, in_use) => storage.compact(last, &in_use)?,
+            Job::Compact(last, in_use) => {
+                storage.disk().note_snapshot(last);
+                storage.compact(last, &in_use)?;
+            }
             Job::Write(first) => {
                 let mut batch = vec![first];
                 next = gather(jobs, &mut batch, can_wait.then(|| Instant::now() + lazy_sync));
                 write(storage, batch, done)?;
             }
         }
-        if next.is_none() {
-            next = jobs.recv().ok();
-        }
     }
-    Ok(())
 }
 
 /// Adds all waiting writes to the batch, and further ones until `end` as long as all of them can wait. Returns the
@@ -109,8 +118,8 @@ fn gather(
 }
 
 /// Writes a batch. If the disk is full, tries again until there is room.
-fn write<D: Disk>(
-    storage: &mut Storage<D>,
+fn write(
+    storage: &mut NodeStorage,
     batch: Vec<Write>,
     done: &UnboundedSender<DiskEvent>,
 ) -> Result<(), StorageError> {
@@ -118,6 +127,7 @@ fn write<D: Disk>(
         let began = Instant::now();
         let result = match storage.write(&batch) {
             Ok(restored) => {
+                storage.disk().note_writes(&batch);
                 let _ = done.send(DiskEvent::Written(batch, restored, began.elapsed()));
                 return Ok(());
             }
@@ -137,14 +147,19 @@ pub(super) fn save(
     node: NodeId,
     snapshot: Snapshot,
     machine: Machine,
+    is_audited: bool,
     done: UnboundedSender<DiskEvent>,
 ) {
-    let mut folder = Folder::open(folder);
+    let mut folder = Watched::new(Folder::open(folder));
     let failed = done.clone();
     let make = move || {
         let image = machine.image();
         drop(machine);
-        let _ = done.send(DiskEvent::SnapshotSaved(storage::save(&mut folder, node, snapshot, &image)));
+        let saved = storage::save(&mut folder, node, snapshot, &image);
+        if let Some(sentence) = folder.mistake(node).filter(|_| is_audited && saved.is_ok()) {
+            let _ = done.send(DiskEvent::Mistake(sentence));
+        }
+        let _ = done.send(DiskEvent::SnapshotSaved(saved));
     };
     if let Err(source) = std::thread::Builder::new().name("snapshot".into()).spawn(make) {
         let error = StorageError::Io { action: "start a thread for", file: "a snapshot".into(), source };

@@ -2,11 +2,13 @@
 //!
 //! In reading order: [`run`] starts everything. `node` is the task that owns the state, and the events that it receives.
 //! `clients` and `peers` are the connections, `disk` the threads that write to disk. `inbox` and `timer` wait for events.
-//! `wire` is the encoding of messages between nodes. `trace` and `report` describe the node's state.
+//! `wire` is the encoding of messages between nodes. `trace` and `report` describe the node's state. `late` delivers
+//! messages late or twice, for tests.
 
 mod clients;
 mod disk;
 mod inbox;
+mod late;
 mod node;
 mod peers;
 mod report;
@@ -30,8 +32,9 @@ use tokio::time::sleep;
 use crate::raft::{Config, Configuration, NodeId, Time};
 use crate::replica::{Clock, Replica, ReplicaOptions};
 use crate::rules::Rule;
-use crate::storage::{Folder, Lock, Storage, StorageError, StorageOptions};
+use crate::storage::{Folder, Lock, Storage, StorageError, StorageOptions, Watched};
 use inbox::Inbox;
+use late::LateMessages;
 use node::{Node, PendingRequests};
 use peers::Peer;
 use report::DiskMetrics;
@@ -65,6 +68,8 @@ pub struct Options {
     pub config: Config,
     /// A snapshot is made after this many bytes of entries since the last one.
     pub snapshot_bytes: u64,
+    /// A snapshot is also made this often, if there are new entries.
+    pub snapshot_interval: Option<Duration>,
     /// Size of a log segment in bytes. Segments are filled with zeros in advance.
     pub segment_bytes: u64,
     /// How long the node polls for events before it sleeps, while they arrive quickly. Zero: sleep at once.
@@ -73,6 +78,10 @@ pub struct Options {
     pub lazy_sync: Duration,
     /// The trace file, if any.
     pub trace: Option<PathBuf>,
+    /// Whether the node checks that it would survive a power loss. It reports mistakes in its trace.
+    pub audits_disk: bool,
+    /// Whether some messages of other nodes arrive late or twice.
+    pub has_late_messages: bool,
 }
 
 /// A node and the members of its cluster.
@@ -139,7 +148,10 @@ async fn serve(options: Options) -> Result<(), NodeError> {
         .map_err(failed("start a thread"))?;
     let storage_options =
         StorageOptions { node: id, segment_bytes: options.segment_bytes, rules: options.config.rules };
-    let (storage, opened) = Storage::open(folder, storage_options)?;
+    let (mut storage, opened) = Storage::open(Watched::at_start(folder), storage_options)?;
+    if options.audits_disk {
+        storage.disk().try_crashes(storage_options, &opened.recovered);
+    }
     if opened.torn_bytes > 0 {
         tracing::warn!("{id}: cleared {} bytes of a write that a crash interrupted", opened.torn_bytes);
     }
@@ -161,7 +173,8 @@ async fn serve(options: Options) -> Result<(), NodeError> {
     let (event_sender, events) = mpsc::channel(EVENTS_MAX);
     let (done_sender, done) = mpsc::unbounded_channel();
     let jobs =
-        disk::spawn(storage, options.lazy_sync, done_sender.clone()).map_err(failed("start a thread"))?;
+        disk::spawn(storage, options.audits_disk.then_some(id), options.lazy_sync, done_sender.clone())
+            .map_err(failed("start a thread"))?;
     let others = options.membership.members.iter().filter(|&(&member, _)| member != id);
     let peers =
         others.map(|(&to, member)| (to, Peer::open(Hello { cluster, from: id, to }, member.peer))).collect();
@@ -175,10 +188,16 @@ async fn serve(options: Options) -> Result<(), NodeError> {
     }));
     tokio::spawn(accept(clients, move |stream| clients::serve(stream, event_sender.clone())));
 
+    // A node should not make the same choices after each restart.
+    let seed = options.config.seed ^ (replica.raft().hard_state().term.0 << 32);
     let node = Node {
         replica,
         membership: options.membership,
         data: options.data,
+        chunk_bytes: options.config.limits.chunk_bytes,
+        snapshot_timer: options.snapshot_interval.map(|interval| (interval, now() + interval)),
+        audits_disk: options.audits_disk,
+        late: options.has_late_messages.then(|| LateMessages::new(seed)),
         trace,
         jobs,
         done: done_sender,

@@ -16,15 +16,19 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::disk::{self, Job, Jobs};
 use super::inbox::Inbox;
+use super::late::LateMessages;
 use super::peers::Peer;
 use super::report::DiskMetrics;
 use super::trace::Trace;
 use super::wire::{Frame, Hello};
 use super::{Membership, clock, now, report};
-use crate::raft::{Body, Configuration, Limits, Message, NodeId, RequestId, Snapshot, Write};
-use crate::replica::{Effect, Replica, ReportFormat, Request};
+use crate::raft::{Body, Configuration, Limits, Message, NodeId, RequestId, Snapshot, Time, Write};
+use crate::replica::{Effect, Replica, ReportFormat, Request, TraceRecord};
 use crate::resp::Reply;
 use crate::storage::{Folder, StorageError, read_chunk};
+
+/// Each chunk takes a round trip. So small chunks become larger if a snapshot would need more of them.
+const CHUNKS_MAX: u64 = 16;
 
 /// Receives the replies to the requests of one event, in the order of the requests.
 pub(super) type Replies = oneshot::Sender<Vec<Reply>>;
@@ -47,6 +51,8 @@ pub(super) enum DiskEvent {
     Written(Vec<Write>, Option<Bytes>, Duration),
     /// The disk is full. The write is repeated until there is room.
     Full(StorageError),
+    /// A power loss would destroy data. The sentence says why.
+    Mistake(String),
     /// The disk failed.
     Failed(StorageError),
     /// A snapshot was saved, or saving it failed.
@@ -58,6 +64,12 @@ pub(super) struct Node {
     pub(super) replica: Replica,
     pub(super) membership: Membership,
     pub(super) data: PathBuf,
+    /// Bytes of one snapshot chunk.
+    pub(super) chunk_bytes: u64,
+    /// The time between snapshots, if it is limited, and when the next one is due.
+    pub(super) snapshot_timer: Option<(Duration, Time)>,
+    pub(super) audits_disk: bool,
+    pub(super) late: Option<LateMessages>,
     pub(super) trace: Trace,
     pub(super) jobs: Jobs,
     pub(super) done: mpsc::UnboundedSender<DiskEvent>,
@@ -105,6 +117,10 @@ impl Node {
             for event in inbox.disk_events.drain(..) {
                 self.handle_disk_event(event)?;
             }
+            if let Some((interval, due)) = self.snapshot_timer.as_mut().filter(|(_, due)| *due <= now()) {
+                *due = now() + *interval;
+                self.replica.make_snapshot();
+            }
             self.apply_effects();
             self.send_all();
         }
@@ -118,7 +134,7 @@ impl Node {
             match event {
                 Event::Message(Frame { message, can_wait }) => {
                     self.can_wait &= can_wait;
-                    self.replica.receive(message, clock());
+                    self.receive(message);
                 }
                 Event::Requests(group, sender) => {
                     self.can_wait = false;
@@ -133,6 +149,19 @@ impl Node {
         for (format, replies) in reports {
             // The receiver may be gone.
             let _ = replies.send(vec![Reply::Bulk(self.report(format).into())]);
+        }
+    }
+
+    fn receive(&mut self, message: Message) {
+        let Some(late) = &mut self.late else {
+            return self.replica.receive(message, clock());
+        };
+        if late.holds(&message, now()) {
+            return;
+        }
+        self.replica.receive(message.clone(), clock());
+        for copy in late.after(&message, self.replica.raft().status(), now()) {
+            self.replica.receive(copy, clock());
         }
     }
 
@@ -158,6 +187,10 @@ impl Node {
                 self.replica.disk_is_full(clock());
                 return Ok(());
             }
+            DiskEvent::Mistake(sentence) => {
+                self.trace.write(now(), &TraceRecord::Mistake { sentence });
+                return Ok(());
+            }
             DiskEvent::Failed(error) => return Err(error),
             DiskEvent::SnapshotSaved(Err(error @ StorageError::Full { .. })) => {
                 tracing::warn!("{}: {error}", self.membership.id);
@@ -180,7 +213,14 @@ impl Node {
                 Effect::Compact(last, in_use) => self.next_jobs.push(Job::Compact(last, in_use)),
                 Effect::SaveSnapshot(save) => {
                     let (snapshot, machine) = *save;
-                    disk::save(&self.data, self.membership.id, snapshot, machine, self.done.clone());
+                    disk::save(
+                        &self.data,
+                        self.membership.id,
+                        snapshot,
+                        machine,
+                        self.audits_disk,
+                        self.done.clone(),
+                    );
                 }
                 Effect::Reply(request, reply) => self.pending.answer(request, reply),
                 Effect::ConfigurationChanged(configuration) => self.update_peers(&configuration),
@@ -191,6 +231,9 @@ impl Node {
 
     /// Connects to new members, and disconnects from removed ones.
     fn update_peers(&mut self, configuration: &Arc<Configuration>) {
+        if let Some(late) = &mut self.late {
+            late.clear();
+        }
         let Membership { id, cluster, members } = &self.membership;
         let known = |node: &NodeId| members.contains_key(node) || configuration.addresses.contains_key(node);
         self.peers.retain(|node, _| known(node));
@@ -251,8 +294,9 @@ impl Node {
         let Body::InstallSnapshot { snapshot, offset, data, .. } = &mut message.body else {
             return true;
         };
+        let length = (snapshot.size / CHUNKS_MAX).min(Limits::DEFAULT.chunk_bytes).max(self.chunk_bytes);
         // The data are probably in the page cache, since the snapshot is recent.
-        match read_chunk(&Folder::open(&self.data), snapshot, *offset, Limits::DEFAULT.chunk_bytes) {
+        match read_chunk(&Folder::open(&self.data), snapshot, *offset, length) {
             Ok(content) => {
                 *data = content;
                 true

@@ -2,11 +2,14 @@
 //!
 //! In reading order: `disk` is what storage needs of a disk. `record` is the format of the log's records, `segments` the
 //! log. `snapshots` are files that replace the start of the log. This file combines them. `inspect` reads the data of a stopped node.
+//! `audit` and `crashes` check that a running node would survive a power loss.
 //!
 //! A failed write or sync is final for the process. Nobody knows what the disk holds after it, and a second sync may
 //! report success although data are lost ("fsyncgate", 2018). A full disk is the exception: storage continues where it
 //! stopped as soon as there is room.
 
+mod audit;
+mod crashes;
 mod disk;
 mod inspect;
 mod record;
@@ -23,6 +26,7 @@ use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use thiserror::Error;
 
+pub(crate) use audit::Watched;
 pub use disk::{Disk, Folder};
 pub use inspect::inspect;
 pub use snapshots::{read_chunk, save};

@@ -46,7 +46,8 @@ fn name(sequence: u64) -> String {
     format!("log-{sequence:016x}")
 }
 
-fn sequence(name: &str) -> Option<u64> {
+/// The number of the segment with this name; `None` for other files.
+pub(super) fn sequence(name: &str) -> Option<u64> {
     u64::from_str_radix(name.strip_prefix("log-")?, 16).ok()
 }
 

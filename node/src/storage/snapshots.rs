@@ -25,6 +25,16 @@ pub(super) const SUM: usize = 4;
 /// Bytes of one write. Short writes let the log use the disk in between.
 const WRITE_BYTES: usize = 1 << 20;
 
+/// Whether this file is an incomplete snapshot, which recovery removes.
+pub(super) fn is_temporary(name: &str) -> bool {
+    [RECEIVING, MAKING].contains(&name)
+}
+
+/// Whether this file is a complete snapshot.
+pub(super) fn is_complete(name: &str) -> bool {
+    name.starts_with("snapshot-")
+}
+
 fn name(last: EntryId) -> String {
     format!("snapshot-{:016x}-{:016x}", last.index.0, last.term.0)
 }
@@ -141,7 +151,7 @@ pub(super) fn open(disk: &mut dyn Disk, node: NodeId) -> Result<Option<(Snapshot
     for file in [RECEIVING, MAKING].into_iter().filter(|file| names.iter().any(|name| name == file)) {
         disk.remove(file).map_err(failed("remove", file))?;
     }
-    let mut snapshots: Vec<&String> = names.iter().filter(|name| name.starts_with("snapshot-")).collect();
+    let mut snapshots: Vec<&String> = names.iter().filter(|name| is_complete(name)).collect();
     let Some(latest) = snapshots.pop() else {
         return Ok(None);
     };
@@ -169,7 +179,7 @@ pub(super) fn drop_before(
     let keep: Vec<String> = in_use.iter().copied().map(name).collect();
     let last = name(last);
     let names = disk.list().map_err(failed("list", "snapshots"))?;
-    let is_old = |name: &&String| name.starts_with("snapshot-") && **name < last && !keep.contains(name);
+    let is_old = |name: &&String| is_complete(name) && **name < last && !keep.contains(name);
     for old in names.iter().filter(is_old) {
         disk.remove(old).map_err(failed("remove", old))?;
     }

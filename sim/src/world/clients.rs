@@ -136,13 +136,29 @@ impl World {
             (_, Reply::Array(replies)) if replies.len() == 1 => {
                 return self.session_replied(client, &replies[0]);
             }
-            (None, Reply::Integer(session)) => own.session = Some(session.cast_unsigned()),
+            (None, Reply::Integer(session)) => {
+                if own.opened.contains(session) {
+                    let sentence = format!("a new session has the id {session} of an earlier one");
+                    self.broken = Some(Broken { number: 14, sentence });
+                }
+                own.opened.push(*session);
+                own.session = Some(session.cast_unsigned());
+            }
             (Some(session), Reply::Integer(length)) => {
                 let serial = own.serial;
                 if length.cast_unsigned() != serial {
                     let sentence =
                         format!("session {session} has appended {serial} values, but the list has {length}");
                     self.broken = Some(Broken { number: 14, sentence });
+                }
+                if self.plan.has_late_messages && serial.is_multiple_of(3) {
+                    // No attempt has the number 0, so the client ignores the reply.
+                    let (request, requester) =
+                        (Box::new(own.append(session, serial - 1)), Requester::Client { client, attempt: 0 });
+                    self.schedule(
+                        self.now,
+                        SimEvent::Request { node: self.clients[client].node, requester, request },
+                    );
                 }
             }
             (Some(_), Reply::Error(text)) if text.starts_with("NOSESSION") => {

@@ -147,7 +147,7 @@ impl World {
             now: 0,
             random,
             nodes,
-            network: Network::new(plan.network),
+            network: Network::new(plan.network, plan.has_late_messages),
             moving: None,
             clients: Vec::new(),
             trace: Trace::new(traced),

@@ -55,7 +55,7 @@ enum DefectsCommand {
 
 #[derive(Debug, Args)]
 struct MeasureArguments {
-    /// Planted bugs, legal changes, or `correct` for the node without a change [default: all bugs]
+    /// Planted bugs, legal changes, `ok-all` for all legal changes at once, or `correct` for the node without a change [default: all bugs]
     #[arg(value_name = "ID")]
     ids: Vec<String>,
     /// Search for the bugs of these tiers; 0 stands for the legal changes and the correct node
@@ -79,6 +79,9 @@ struct MeasureArguments {
     /// Longest search: processor time in simulation, or the time with faults of all its runs
     #[arg(long, default_value = "1m", value_name = "DURATION", value_parser = time_limit)]
     budget: Span,
+    /// With real processes: search this long for fewer faults that show each finding. Simulation always does
+    #[arg(long, value_name = "DURATION", value_parser = time_limit)]
+    shrink: Option<Span>,
     /// Searches at the same time [default: one for each processor, or 1 with --real]
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
@@ -130,7 +133,13 @@ impl MeasureArguments {
         }
         let is_chosen =
             |defect: &&Defect| self.tier.contains(&defect.tier) || self.tier.is_empty() && defect.is_bug();
-        Ok(Defect::ALL.iter().chain(Defect::LEGAL).chain([&CORRECT]).filter(is_chosen).copied().collect())
+        Ok(Defect::ALL
+            .iter()
+            .chain(Defect::LEGAL)
+            .chain([&Defect::ALL_LEGAL, &CORRECT])
+            .filter(is_chosen)
+            .copied()
+            .collect())
     }
 
     fn method(&self) -> Method {
@@ -183,7 +192,7 @@ fn search_missing(tasks: &[(&Defect, Task)], file: &Path, arguments: &MeasureArg
     let commit = super::commit_before("now");
     let work = || {
         while let Some((defect, task)) = { missing.lock().expect(NO_PANIC).next() } {
-            let trial = Trial::make(defect, task, &arguments.store, commit.clone())?;
+            let trial = Trial::make(defect, task, &arguments.store, arguments.shrink, commit.clone())?;
             let found = trial.finding.as_ref().map_or("nothing found", |found| &found.sentence);
             tracing::info!("{defect}, search {}, after {:.2} s: {found}", task.seed, trial.seconds);
             append(&format!("{}\n", json!(trial)))?;

@@ -36,7 +36,7 @@ impl<'t> Row<'t> {
             trials.sort_by_key(|trial| trial.task.seed);
             (!trials.is_empty()).then_some(Row { defect, trials })
         };
-        Defect::listed().chain([&CORRECT]).filter_map(row).collect()
+        Defect::listed().chain([&Defect::ALL_LEGAL, &CORRECT]).filter_map(row).collect()
     }
 
     /// `invalid` after a false alarm, and `vacuous` if no run proved anything. A bug that was missed is only a figure.

@@ -1,10 +1,12 @@
 //! One search for one planted bug, and its result. The search only passes the bug on to the nodes.
 
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use nix::time::{ClockId, clock_gettime};
 use rafture_checker::verdict::Verdict;
+use rafture_nemesis::schedule::PlannedFault;
 use rafture_node::rules::{Defect, Rules};
 use rafture_reports::Results;
 use rafture_reports::results::CheckerResult;
@@ -76,18 +78,20 @@ pub(super) struct Found {
     /// The check that found it first.
     pub(super) oracle: String,
     pub(super) sentence: String,
-    /// The faults that are enough to show it. With real processes, all that began before the violation.
+    /// The faults that are enough to show it. If they were not made fewer, all that began before the violation.
     pub(super) faults: Vec<String>,
     /// The command that repeats it.
     pub(super) command: String,
 }
 
 impl Trial {
-    /// Searches until a run is invalid, or the budget is used. Runs with real processes go into `store`.
+    /// Searches until a run is invalid, or the budget is used. Runs with real processes go into `store`, and their finding is
+    /// made smaller for the time `shrink`.
     pub(super) fn make(
         defect: &Defect,
         task: &Task,
         store: &Path,
+        shrink: Option<Span>,
         commit: Option<String>,
     ) -> Result<Trial, Error> {
         let date = UtcTime::from(SystemTime::now()).to_string().chars().take("YYYY-MM-DD".len()).collect();
@@ -104,7 +108,7 @@ impl Trial {
         match task.method {
             Method::Sim => trial.simulate(defect, Strategy::Guided),
             Method::Plain => trial.simulate(defect, Strategy::Plain),
-            Method::Real | Method::Exact => trial.run_processes(defect, store)?,
+            Method::Real | Method::Exact => trial.run_processes(defect, store, shrink)?,
         }
         Ok(trial)
     }
@@ -135,7 +139,7 @@ impl Trial {
         }
     }
 
-    fn run_processes(&mut self, defect: &Defect, store: &Path) -> Result<(), Error> {
+    fn run_processes(&mut self, defect: &Defect, store: &Path, shrink: Option<Span>) -> Result<(), Error> {
         let exact = self.task.method == Method::Exact;
         let search = Search::new(RunArguments {
             seed: self.task.seed * SEEDS_APART,
@@ -163,8 +167,19 @@ impl Trial {
                 let at = fault.applied_ns? as f64 / 1e9;
                 (at <= seconds).then(|| format!("at {at:.3} s: {}", fault.label))
             });
-            self.finding =
-                Some(Found { oracle, sentence, faults: faults.collect(), command: results.command });
+            let found = self.finding.insert(Found {
+                oracle,
+                sentence,
+                faults: faults.collect(),
+                command: results.command,
+            });
+            if let Some(shrunk) =
+                shrink.filter(|_| !found.faults.is_empty()).and_then(|limit| Shrunk::of(folder.path(), limit))
+                && shrunk.episodes.len() < found.faults.len()
+            {
+                found.faults = shrunk.episodes.iter().map(PlannedFault::describe).collect();
+                found.command = shrunk.command;
+            }
         }
         Ok(())
     }
@@ -178,6 +193,28 @@ impl Trial {
     /// The rest of the budget.
     fn left(&self) -> Duration {
         self.task.budget.0.saturating_sub(Duration::from_millis((self.seconds * 1e3) as u64))
+    }
+}
+
+/// The result of `rafture shrink --json`.
+#[derive(Deserialize)]
+struct Shrunk {
+    episodes: Vec<PlannedFault>,
+    command: String,
+}
+
+impl Shrunk {
+    /// Shrinks the schedule of a run; `None` if its failure does not come again. It needs a process of its own for its namespaces.
+    fn of(run: &Path, limit: Span) -> Option<Shrunk> {
+        let mut shrink = Command::new(std::env::current_exe().ok()?);
+        let ended =
+            shrink.args(["shrink", "--json", "--time-limit", &limit.to_string()]).arg(run).output().ok()?;
+        let shrunk = serde_json::from_slice(&ended.stdout);
+        shrunk
+            .inspect_err(|_| {
+                tracing::warn!("cannot make the schedule smaller (hint: rafture shrink {})", run.display());
+            })
+            .ok()
     }
 }
 

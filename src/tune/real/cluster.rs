@@ -121,6 +121,8 @@ impl TestCluster {
             is_emulated: false,
             varies: false,
             has_correct_clocks: true,
+            audits_disks: false,
+            has_late_messages: false,
         };
         let specs: Vec<NodeSpec> =
             (0..plan.nodes).map(|node| node_spec(&*system, node, &layout, &settings)).collect();

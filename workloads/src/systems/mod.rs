@@ -293,6 +293,10 @@ pub struct Settings {
     pub varies: bool,
     /// No fault changes clocks, so nodes may rely on them.
     pub has_correct_clocks: bool,
+    /// The built-in node checks that its data would survive a power loss.
+    pub audits_disks: bool,
+    /// The built-in node handles some messages late or twice.
+    pub has_late_messages: bool,
 }
 
 /// How to start a node.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
@@ -30,11 +31,19 @@ const TRACE: &str = "trace.jsonl";
 /// Size of log segments of a node that is started again and again, or emulated. Each start fills a segment with zeros. Segments
 /// of the usual size would keep the disk busy, and other nodes would wait for it.
 const SMALL_SEGMENT_BYTES: u64 = 1 << 20;
+/// A node with this limit makes no snapshot in a short run.
+const USUAL_SNAPSHOT_BYTES: u64 = 64 << 20;
+/// How fast a log grows under full load on a small machine, roughly.
+const BYTES_PER_MS: u64 = 256;
 /// Distance between the seeds of two starts of a node. It is odd, so no seed comes again for very long.
 const SEED_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A client opens another session after so many operations, as programs do that do not run for long.
 const SESSION_OPERATIONS: u64 = 50;
+/// An unused session expires after so many milliseconds, so that a short run sees it.
+const SESSION_TIMEOUT_MS: &str = "5000";
+/// One in so many operations of a session is sent again although it has succeeded. Faults alone cause few repeats.
+const REPEAT_EVERY: u64 = 7;
 
 pub(super) struct Rafture;
 
@@ -47,17 +56,31 @@ fn varied(node: usize, settings: &Settings) -> Vec<(&'static str, String)> {
     let mut random = ChaCha8Rng::seed_from_u64(settings.seed);
     // Leases are safe only if all nodes know of them.
     let has_leases = settings.has_correct_clocks && random.random_bool(0.5);
-    random.set_stream(1 + node as u64);
-    let mut choose = |values: [u64; 4]| values[random.random_range(0..values.len())].to_string();
-    let mut flags = vec![
+    // A lease hides the reads that ask a majority. So every second node has none itself.
+    let drift = if node.is_multiple_of(2) == random.random_bool(0.5) { "0.05" } else { "1" };
+    // Each value comes once among four nodes.
+    let mut choose = |mut values: [u64; 4]| {
+        values.shuffle(&mut random);
+        values[node % values.len()]
+    };
+    let snapshot_bytes = choose([32 << 10, 128 << 10, 256 << 10, USUAL_SNAPSHOT_BYTES]);
+    let limits = [
+        ("--snapshot-bytes", snapshot_bytes),
         ("--uncommitted-bytes", choose([256 << 10, 1 << 20, 16 << 20, 16 << 20])),
-        ("--snapshot-bytes", choose([32 << 10, 128 << 10, 256 << 10, 64 << 20])),
-        ("--keep-bytes", choose([0, 0, 32 << 10, 256 << 10])),
-        ("--message-bytes", choose([4 << 10, 64 << 10, 256 << 10, 256 << 10])),
+        ("--keep-bytes", choose([0, 0, 0, 128 << 10])),
+        ("--message-bytes", choose([4 << 10, 4 << 10, 64 << 10, 256 << 10])),
         ("--in-flight", choose([2, 16, 128, 128])),
+        ("--in-flight-bytes", choose([8 << 10, 64 << 10, 4 << 20, 4 << 20])),
+        ("--chunk-bytes", choose([256, 4 << 10, 16 << 10, 256 << 10])),
+        ("--segment-bytes", choose([16 << 10, 32 << 10, 256 << 10, SMALL_SEGMENT_BYTES])),
     ];
+    let mut flags = Vec::from(limits.map(|(flag, value)| (flag, value.to_string())));
+    // A slow machine writes few bytes, but its runs need snapshots, too.
+    if snapshot_bytes < USUAL_SNAPSHOT_BYTES && !settings.is_emulated {
+        flags.push(("--snapshot-interval", format!("{}ms", snapshot_bytes / BYTES_PER_MS)));
+    }
     if has_leases {
-        flags.push(("--lease", "0.05".into()));
+        flags.push(("--lease", drift.into()));
     }
     flags
 }
@@ -100,11 +123,10 @@ impl System for Rafture {
             ("--cluster", settings.seed.to_string()),
             ("--seed", seed.to_string()),
         ];
-        if settings.restarts.is_some() || settings.is_emulated || settings.varies {
-            flags.push(("--segment-bytes", SMALL_SEGMENT_BYTES.to_string()));
-        }
         if settings.varies {
             flags.extend(varied(node, settings));
+        } else if settings.restarts.is_some() || settings.is_emulated {
+            flags.push(("--segment-bytes", SMALL_SEGMENT_BYTES.to_string()));
         }
         if settings.is_emulated {
             flags.push(("--busy-poll", "0ms".into()));
@@ -120,9 +142,13 @@ impl System for Rafture {
         }
         let mut arguments = vec!["node".to_owned()];
         arguments.extend(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]));
-        if joins {
-            arguments.push("--join".into());
-        }
+        let switches = [
+            ("--join", joins),
+            ("--audit-disk", settings.audits_disks),
+            ("--late-messages", settings.has_late_messages),
+        ];
+        arguments
+            .extend(switches.into_iter().filter(|(_, is_on)| *is_on).map(|(switch, _)| switch.to_owned()));
         // Reports quote the last lines of a node that panicked: they should be the message, not a backtrace.
         let environment = BTreeMap::from([("RUST_BACKTRACE".to_owned(), "0".to_owned())]);
         Launch { program: settings.rafture.clone(), arguments, environment, ..Launch::default() }
@@ -293,7 +319,11 @@ fn field<'i>(info: &'i str, name: &str) -> Option<&'i str> {
 /// old answers then.
 pub(super) fn client(layout: Arc<Layout>, route: Route, reads_at_follower: bool) -> Box<dyn Client> {
     let count = layout.nodes.len();
-    client::new(RespProtocol { layout, reads_at_follower, session: None, serial: 0 }, count, route)
+    client::new(
+        RespProtocol { layout, reads_at_follower, session: None, serial: 0, earlier: None },
+        count,
+        route,
+    )
 }
 
 struct RespProtocol {
@@ -304,6 +334,8 @@ struct RespProtocol {
     session: Option<i64>,
     /// The number of the latest operation. A session applies each number once.
     serial: u64,
+    /// The commands of an earlier operation that succeeded in a session.
+    earlier: Option<Vec<Vec<String>>>,
 }
 
 impl RespProtocol {
@@ -311,7 +343,7 @@ impl RespProtocol {
     async fn call_in_session(&mut self, connection: &Connection, operation: &Operation) -> io::Result<Reply> {
         let id = match self.session {
             Some(id) => id,
-            None => match connection.call(&["RAFT.SESSION", "OPEN"]).await? {
+            None => match connection.call(&["RAFT.SESSION", "OPEN", SESSION_TIMEOUT_MS]).await? {
                 Reply::Integer(id) => *self.session.insert(id),
                 // It names the leader, or the outcome is unknown. Then another session is opened.
                 Reply::Error(text) => return Ok(Reply::Error(text.replace("UNKNOWN", "AGAIN"))),
@@ -322,7 +354,21 @@ impl RespProtocol {
         let prefix = ["RAFT.SESSION".to_owned(), "DO".into(), id.to_string(), self.serial.to_string()];
         let last = commands.pop().expect("an operation has commands");
         commands.push(prefix.into_iter().chain(last).collect());
-        connection.call_together(&commands).await
+        let reply = connection.call_together(&commands).await?;
+        if matches!(reply, Reply::Error(_)) || !self.serial.is_multiple_of(REPEAT_EVERY) {
+            return Ok(reply);
+        }
+        // Neither repeat may change anything, and the second must get the same reply.
+        if let Some(earlier) = self.earlier.replace(commands.clone()) {
+            connection.call_together(&earlier).await?;
+        }
+        let again = connection.call_together(&commands).await?;
+        if self.serial.is_multiple_of(REPEAT_EVERY * REPEAT_EVERY) {
+            // The next repeat then belongs to a session that does not exist. Until the reply, this operation may be repeated in it.
+            connection.call(&["RAFT.SESSION", "CLOSE", &id.to_string()]).await?;
+            self.session = None;
+        }
+        Ok(if matches!(again, Reply::Error(_)) { reply } else { again })
     }
 }
 

@@ -1,0 +1,189 @@
+//! Tries crashes on copies of the files of a running node, as crash testers of file systems do (Pillai and others, OSDI 2014).
+//!
+//! A trial recovers the copy, appends an entry, and recovers it again. The second recovery shows whether the first one has repaired the files.
+//! In some trials the append fails, or a bit of the synced data is flipped after it.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::inspect::{DiskCopy, Failure};
+use super::{Disk, Opened, Storage, StorageError, StorageOptions};
+use crate::raft::{Entry, EntryId, HardState, Index, Payload, Recovered, Write, WriteId};
+
+/// To read a longer log would delay the next write too much.
+const ENTRIES_MAX: u64 = 5000;
+/// After a trial, the node works so many times as long before the next one at the same point.
+const WORK_PER_TRIAL: u32 = 200;
+/// A pause of the process can make a trial very long.
+const INTERVAL_MAX: Duration = Duration::from_secs(5);
+
+/// What may happen to the first write after a recovery, and the words for it.
+const FAILURES: [(Failure, &str); 3] = [
+    (Failure::Write(ErrorKind::StorageFull), "a full disk"),
+    (Failure::Write(ErrorKind::Other), "a failed write"),
+    (Failure::Sync, "a failed sync"),
+];
+
+/// When the node crashes. Each point has its own share of the time, so that rare ones are tried nearly always.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Point {
+    TornHeader,
+    TornBatch,
+    Renamed,
+    Removed,
+    /// All writes are complete, and the last ones had only entries.
+    Appended,
+    /// All writes are complete, and the last ones had a vote, a snapshot, or entries that replace others.
+    Changed,
+}
+
+/// What a node must find in its folder after a crash.
+#[derive(Debug)]
+pub(super) struct Crashes {
+    options: StorageOptions,
+    hard_state: HardState,
+    last: EntryId,
+    /// The end of the latest snapshot.
+    covered: Index,
+    /// When the next trial at each point may begin.
+    due: BTreeMap<Point, Instant>,
+}
+
+impl Crashes {
+    pub(super) fn new(options: StorageOptions, recovered: &Recovered) -> Crashes {
+        let (hard_state, covered) = (recovered.hard_state, recovered.log.base.index);
+        Crashes { options, hard_state, last: last_entry(recovered).0, covered, due: BTreeMap::new() }
+    }
+
+    /// Notes a write that is synced. Returns the point after it.
+    pub(super) fn note_write(&mut self, write: &Write) -> Point {
+        let appends = write.entries.first().is_some_and(|first| first.id.index > self.last.index);
+        self.hard_state = write.hard_state.unwrap_or(self.hard_state);
+        self.last = write.entries.last().map_or(self.last, |entry| entry.id);
+        if let Some(chunk) = write.chunk.as_ref().filter(|chunk| chunk.is_last()) {
+            self.last = chunk.snapshot.last;
+            self.note_snapshot(self.last);
+        }
+        if appends && write.hard_state.is_none() { Point::Appended } else { Point::Changed }
+    }
+
+    pub(super) fn note_snapshot(&mut self, last: EntryId) {
+        self.covered = self.covered.max(last.index);
+    }
+
+    /// Makes a trial if one is due, and says what the node does wrong. `torn` is the part of a write that reaches the disk.
+    pub(super) fn try_at(
+        &mut self,
+        point: Point,
+        disk: &dyn Disk,
+        torn: Option<(&str, u64, &[u8])>,
+    ) -> Option<String> {
+        let began = Instant::now();
+        if self.last.index.0 > self.covered.0 + ENTRIES_MAX
+            || self.due.get(&point).is_some_and(|due| began < *due)
+        {
+            return None;
+        }
+        // An error of the disk is no mistake of the node.
+        let mut copy = DiskCopy::of(disk).ok()?;
+        if let Some((name, offset, bytes)) = torn {
+            copy.write_at(name, offset, bytes).ok()?;
+        }
+        let moment = match point {
+            Point::TornHeader => "while it begins a log segment",
+            Point::TornBatch => "in the middle of a write",
+            Point::Renamed => "while it installs a snapshot",
+            Point::Removed => "while it removes old files",
+            Point::Appended | Point::Changed => "after a sync",
+        };
+        let survived = self.recover(copy, point).map_err(|problem| format!("a crash {moment}: {problem}"));
+        let survived =
+            survived.and_then(|copy| if point == Point::Appended { self.try_bad_disk(copy) } else { Ok(()) });
+        self.due.insert(point, Instant::now() + INTERVAL_MAX.min(WORK_PER_TRIAL * began.elapsed()));
+        survived.err().map(|what| format!("would not survive {what}"))
+    }
+
+    /// Returns the files after the second recovery.
+    fn recover(&self, copy: DiskCopy, point: Point) -> Result<DiskCopy, String> {
+        let (storage, opened) = Storage::open(copy, self.options).map_err(|error| error.to_string())?;
+        let (recovered, is_idle) = (opened.recovered, matches!(point, Point::Appended | Point::Changed));
+        let (hard_state, (last, _)) = (recovered.hard_state, last_entry(&recovered));
+        if hard_state.term < self.hard_state.term || is_idle && hard_state != self.hard_state {
+            return Err(format!("it loses its term or vote of term {}", self.hard_state.term));
+        }
+        // A snapshot of committed entries can reach the disk before these entries do. Then it replaces the log.
+        let is_replaced = recovered.snapshot.as_ref().is_some_and(|snapshot| snapshot.last == last)
+            && (last.index > self.last.index || last.term != self.last.term);
+        if is_idle && last != self.last && !is_replaced {
+            return Err(format!("it has synced its log up to {}, but recovers it up to {last}", self.last));
+        }
+        let (copy, _) = self
+            .append(storage, &recovered)
+            .map_err(|problem| format!("at the second restart, {problem}"))?;
+        Ok(copy)
+    }
+
+    /// Appends an entry, and recovers the files. The entry must be there if its write has succeeded.
+    fn append(
+        &self,
+        mut storage: Storage<DiskCopy>,
+        before: &Recovered,
+    ) -> Result<(DiskCopy, Opened), String> {
+        let (last, chain) = last_entry(before);
+        let next = EntryId { index: last.index.next(), ..last };
+        let entries = vec![Entry::new(next, Payload::Noop, chain)];
+        let writes = [Write { id: WriteId(0), hard_state: None, entries, chunk: None }];
+        let written = match storage.write(&writes) {
+            Err(StorageError::Full { .. }) => storage.write(&writes),
+            written => written,
+        };
+        storage.disk().failure = None;
+        let (storage, opened) =
+            Storage::open(storage.into_disk(), self.options).map_err(|error| error.to_string())?;
+        let expected = (before.hard_state, if written.is_ok() { next } else { last });
+        match (opened.recovered.hard_state, last_entry(&opened.recovered).0) == expected {
+            true => Ok((storage.into_disk(), opened)),
+            false => Err("it loses synced data".into()),
+        }
+    }
+
+    /// Lets one write fail, or flips one bit. The node may stop, but it must not continue with other data.
+    fn try_bad_disk(&self, copy: DiskCopy) -> Result<(), String> {
+        let mut random = ChaCha8Rng::seed_from_u64(self.last.index.0);
+        let flip = flipped_byte(&copy, &mut random);
+        let (mut storage, opened) =
+            Storage::open(copy, self.options).map_err(|error| format!("a restart: {error}"))?;
+        let (failure, words) = FAILURES.get(random.random_range(0..=FAILURES.len())).copied().unzip();
+        storage.disk().failure = failure;
+        let appended = self.append(storage, &opened.recovered);
+        let (mut copy, intact) =
+            appended.map_err(|problem| format!("{}: {problem}", words.unwrap_or("a restart")))?;
+        // Without a later write, the damage could be that of a torn write.
+        let Some((name, offset, byte)) = flip.filter(|_| failure.is_none()) else { return Ok(()) };
+        copy.write_at(&name, offset, &[byte]).expect("an append removes no file");
+        match Storage::open(copy, self.options) {
+            Ok((_, damaged)) if damaged != intact => Err(format!(
+                "a flipped bit in byte {offset} of `{name}`: it starts with other data than it has synced"
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A byte that is in use, with one bit flipped: its file, its offset and its new value.
+fn flipped_byte(copy: &DiskCopy, random: &mut ChaCha8Rng) -> Option<(String, u64, u8)> {
+    let name = copy.list().ok()?.choose(random)?.clone();
+    let content = copy.read(&name).ok()?;
+    let offset = random.random_range(0..=content.iter().rposition(|&byte| byte != 0)?);
+    Some((name, offset as u64, content[offset] ^ (1 << random.random_range(0..8))))
+}
+
+/// The end of the log, and its chained checksum.
+fn last_entry(Recovered { log, .. }: &Recovered) -> (EntryId, u32) {
+    log.entries.last().map_or((log.base, log.chain), |entry| (entry.id, entry.chain))
+}
