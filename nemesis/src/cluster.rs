@@ -134,6 +134,21 @@ impl Cluster {
         }
     }
 
+    /// Kills those of the nodes that cannot end by themselves now, because they are paused or wait for a sync. They count as ended by a fault.
+    pub(crate) fn end_blocked(&mut self, nodes: &[usize]) -> Result<(), ClusterError> {
+        for &node in nodes {
+            if self.nodes[node]
+                .process
+                .as_ref()
+                .is_some_and(|process| process.is_paused() || process.is_ending())
+            {
+                self.kill(&[node])?;
+                self.nodes[node].ended_by_fault = true;
+            }
+        }
+        Ok(())
+    }
+
     /// Whether a node has no data and must not be started yet.
     pub fn is_wiped(&self, node: usize) -> bool {
         self.nodes[node].is_wiped
@@ -149,7 +164,7 @@ impl Cluster {
         if self.nodes[node].process.is_some() || self.nodes[node].is_wiped {
             return Ok(());
         }
-        if let Some(disks) = &self.disks {
+        if let Some(disks) = &mut self.disks {
             let prepared = disks.before_start(node).map_err(io::Error::other);
             prepared.map_err(failed(format!("start {}", self.name(node))))?;
         }

@@ -209,6 +209,11 @@ impl Process {
         self.clocks.as_mut()
     }
 
+    /// Whether its main thread has ended. The process stays until its other threads have left their system calls.
+    pub(crate) fn is_ending(&self) -> bool {
+        thread_states(self.id()).contains(&'Z')
+    }
+
     /// Whether it was stopped by a signal, and not continued since.
     pub fn is_paused(&self) -> bool {
         self.is_paused

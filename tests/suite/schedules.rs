@@ -209,3 +209,20 @@ fn a_fault_that_found_no_leader_is_injected_when_all_nodes_are_healthy_again() {
     assert_eq!((&late["kind"], &late["id"]), (&"partition".into(), &2.into()), "{late:#}");
     assert!(late["time"].as_u64() >= Some(3_000_000_000), "after the schedule: {late:#}");
 }
+
+/// The node is paused in the middle of a slow sync. That sync fails, but the node can end only after the disk is repaired.
+#[test]
+fn a_paused_node_may_end_because_of_an_earlier_io_error() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let text = r#"
+        fault = [
+            { fault = "slow-disk=300ms@n1", at = "500ms", for = "4s" },
+            { fault = "pause@n1", at = "2s", for = "3s" },
+            { fault = "io-error:sync@n1", at = "2s", for = "1s" },
+        ]
+    "#;
+    let schedule = write_schedule(folder.path(), text);
+    if let Some((_, results)) = run(&folder.path().join("runs"), &schedule, "--seed 1") {
+        assert_eq!(results["checkers"]["crashes"]["verdict"], "valid", "{results:#}");
+    }
+}

@@ -138,7 +138,9 @@ impl Disks {
 
     /// Makes sure that a node that is about to start reads wrong data from the disk, not correct data from the kernel's cache, or the other
     /// way round.
-    pub fn before_start(&self, node: usize) -> Result<(), ClusterError> {
+    pub fn before_start(&mut self, node: usize) -> Result<(), ClusterError> {
+        let probe = &mut self.disks[node].probe;
+        probe.counts_at_start = probe.mount.counts();
         self.disks[node].run("drop the cached data of", |mount, _| mount.drop_wrong_caches())
     }
 

@@ -31,6 +31,8 @@ pub struct DiskProbe {
     pub(super) replacement: Option<Replacement>,
     /// What programs had met before the current condition.
     pub(super) counts_before: DiskCounts,
+    /// What they had met before the latest start of the node.
+    pub(super) counts_at_start: DiskCounts,
 }
 
 /// Data that has replaced a node's own data.
@@ -49,7 +51,14 @@ pub(super) const MARKER: u8 = b'e';
 impl DiskProbe {
     pub(super) fn new(mount: Arc<Mount>) -> DiskProbe {
         let (lost, counts_before) = (LostData::default(), DiskCounts::default());
-        DiskProbe { mount, is_marked: Arc::default(), lost, replacement: None, counts_before }
+        DiskProbe {
+            mount,
+            is_marked: Arc::default(),
+            lost,
+            replacement: None,
+            counts_before,
+            counts_at_start: DiskCounts::default(),
+        }
     }
 
     /// Writes unsynced data to the file for probes, so that its loss can be seen. Another fault may prevent that.
@@ -60,9 +69,10 @@ impl DiskProbe {
         self.is_marked.store(is_marked, Ordering::Relaxed);
     }
 
-    /// Whether a program has met an error or wrong data, which may end it.
+    /// Whether the node has met an error or wrong data since its start, which may end it.
     pub fn has_failed(&self) -> bool {
-        self.since(|counts| counts.failed + counts.refused + counts.corrupted) > 0
+        let count = |counts: &DiskCounts| counts.failed + counts.refused + counts.corrupted;
+        count(&self.mount.counts()) > count(&self.counts_at_start)
     }
 
     /// How often programs have met it under the current condition.

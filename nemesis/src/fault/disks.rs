@@ -404,6 +404,8 @@ async fn repair(
         sleep(POLL_INTERVAL).await;
         context.cluster.notice_crashes();
     }
+    // These would end later, and that would look like a crash.
+    context.cluster.end_blocked(&hit)?;
     Ok(context.restart_ended()?)
 }
 
