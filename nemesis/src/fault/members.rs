@@ -16,6 +16,8 @@ use crate::injector::{Action, Context, Facts, Injection, InjectionError, Pending
 
 /// How long a cluster under faults may take to execute a command.
 const COMMAND_TIMEOUT: Duration = Duration::from_millis(600);
+/// How long it may take to add a member, which needs all data first. After that, the member starts again without data.
+const ADD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a healthy cluster may take to add a member again. A working one needs far less.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time before a refused command is sent again.
@@ -189,7 +191,7 @@ impl Joining {
                 }
             }
             Joining::Add => {
-                execute(context, id, AdminCommand::Add, &[node], within).await?;
+                execute(context, id, AdminCommand::Add, &[node], within.max(ADD_TIMEOUT)).await?;
                 context.cluster.allow_start(node);
             }
             Joining::CatchUp => start_until_up_to_date(context, node, within).await?,
