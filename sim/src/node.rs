@@ -69,6 +69,14 @@ pub(crate) struct Running {
     pub(crate) tick_at: u64,
 }
 
+impl Running {
+    /// Whether there are old files to remove now. As in the server, the writes of the entries in a snapshot come first.
+    pub(crate) fn may_compact(&self) -> bool {
+        let mut unwritten = self.writing.iter().chain(&self.queue).filter_map(|write| write.entries.first());
+        self.obsolete.as_ref().is_some_and(|(last, _)| unwritten.all(|entry| entry.id.index > last.index))
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Requester {
     Client {
@@ -235,7 +243,9 @@ impl Node {
             let (snapshot, machine) = *save;
             let _ = rafture_node::storage::save(running.storage.disk(), self.id, snapshot, &machine.image());
         }
-        if let Some((last, in_use)) = running.obsolete.take() {
+        if running.may_compact()
+            && let Some((last, in_use)) = running.obsolete.take()
+        {
             let _ = running.storage.compact(last, &in_use);
         }
         let mut disk = running.storage.into_disk();

@@ -70,7 +70,8 @@ pub enum Effect {
     Write(Write),
     /// Make a snapshot of this state in the background, then call [`Replica::saved`].
     SaveSnapshot(Box<(Snapshot, Machine)>),
-    /// Remove the log and the snapshots before this entry, except the listed snapshots, which are in use.
+    /// Remove the log and the snapshots before this entry, except the listed snapshots, which are in use. Earlier writes of
+    /// entries up to this one must be complete.
     Compact(EntryId, BTreeSet<EntryId>),
     /// Reply to a client.
     Reply(RequestId, Reply),

@@ -207,7 +207,7 @@ impl World {
 
     fn remove_old_files(&mut self, node: usize) {
         let own = &mut self.nodes[node];
-        let Some(running) = own.running.as_mut().filter(|running| running.obsolete.is_some()) else {
+        let Some(running) = own.running.as_mut().filter(|running| running.may_compact()) else {
             return;
         };
         if let Some((crash, operations)) = own.crashes_in_removal.take() {
