@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rafture_node::raft::{
     Body, Config, Configuration, Entry, EntryId, Index, Input, Limits, Message, NodeId, Output, Payload,
-    Raft, Recovered, Term, Time,
+    Raft, Recovered, Role, Snapshot, Term, Time, WriteId,
 };
 use rafture_node::rules::Rules;
 
@@ -61,4 +61,34 @@ fn a_configuration_that_replaces_another_at_the_same_index_is_noticed() {
         let outputs = receive(raft, 1000, (leader, term), append(vec![entry]));
         assert!(outputs.contains(&Output::ConfigurationChanged(configuration)), "term {term}: {outputs:?}");
     }
+}
+
+/// One byte of a snapshot of two bytes. Its members do not include `n2`.
+fn chunk(index: u64, offset: u64) -> Body {
+    let last = EntryId { term: Term(1), index: Index(index) };
+    let snapshot = Snapshot { last, chain: 0, configuration: Arc::new(members([1, 3, 4])), size: 2 };
+    Body::InstallSnapshot { snapshot, offset, data: vec![0].into(), round: 1 }
+}
+
+#[test]
+fn only_a_new_leader_interrupts_a_snapshot_with_an_older_one() {
+    let raft = &mut follower();
+    receive(raft, 1000, (1, 1), chunk(9, 0));
+    for (sender, is_accepted) in [((1, 1), false), ((3, 2), true)] {
+        let outputs = receive(raft, 1000, sender, chunk(5, 0));
+        let has_chunk =
+            outputs.iter().any(|output| matches!(output, Output::Write(write) if write.chunk.is_some()));
+        assert_eq!(has_chunk, is_accepted, "{outputs:?}");
+    }
+}
+
+#[test]
+fn an_election_ends_if_a_snapshot_says_that_the_node_is_not_a_voter() {
+    let (raft, later) = (&mut follower(), Time(2_000_000_000));
+    receive(raft, 1000, (1, 1), chunk(9, 0));
+    receive(raft, 1000, (1, 1), chunk(9, 1));
+    raft.step(Input::Tick, later);
+    assert_eq!(raft.status().role, Role::PreCandidate);
+    raft.step(Input::Written(WriteId(2)), later);
+    assert_eq!(raft.status().role, Role::Follower);
 }

@@ -61,6 +61,11 @@ impl Clients {
         self.requests.retain(|_, reads| reads.iter().any(|read| self.reads.contains_key(read)));
     }
 
+    /// Whether a read waits, although no leader was asked for it.
+    pub(super) fn has_own_reads(&self) -> bool {
+        self.reads.values().any(|read| !read.is_asked)
+    }
+
     pub(super) fn before_receipt(&mut self, raft: &Raft, message: &Message, now: Time) {
         match message.body {
             // It may come several times, and each answer may belong to any of them.

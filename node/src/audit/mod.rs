@@ -226,6 +226,10 @@ impl Audit {
         for output in outputs {
             checked = checked.and(self.check_output(output, before, raft));
         }
+        if !leads && before.status.role == Role::Leader && self.clients.has_own_reads() {
+            checked = checked
+                .and(Err(format!("{} no longer leads, but clients still wait for their reads", raft.id())));
+        }
         // A reply may wait for the disk.
         if self.persistence.is_idle()
             && let Some(leader) = self.unanswered.pop_first()

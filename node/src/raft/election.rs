@@ -48,7 +48,7 @@ impl Raft {
 
     /// A voter that was removed may be the only node with the entry that says so. It must be able to lead until that entry is committed,
     /// or no node can (dissertation, 4.2.2). Its own vote does not count.
-    fn may_campaign(&self) -> bool {
+    pub(super) fn may_campaign(&self) -> bool {
         let since = self.log.configuration_index();
         self.is_voter()
             || since > self.commit && self.log.configuration_at(since.previous()).is_voter(self.config.id)

@@ -273,6 +273,8 @@ pub struct Raft {
     snapshot: Option<Snapshot>,
     /// The snapshot that the leader is sending, and how many bytes of it were passed to the disk.
     receiving: Option<(Snapshot, u64)>,
+    /// The term in which its first chunk arrived.
+    receiving_since: Term,
     commit: Index,
     state: State,
     leader: Option<NodeId>,
@@ -360,6 +362,7 @@ impl Raft {
             peers: Vec::new(),
             snapshot,
             receiving: None,
+            receiving_since: Term(0),
             commit,
             state: State::Follower,
             leader: None,

@@ -67,8 +67,12 @@ impl Raft {
         }
         // A late chunk of another snapshot must not interrupt this one. Only a first chunk starts a new snapshot.
         let is_known = self.receiving.as_ref().is_some_and(|(current, _)| *current == snapshot);
-        if !is_known && offset == 0 || !self.follows(Rule::FirstChunksBeginSnapshots) {
+        // A leader never goes back to an older snapshot. Only the next leader may have one.
+        let is_late = self.receiving_since == self.term()
+            && self.receiving.as_ref().is_some_and(|(current, _)| snapshot.last < current.last);
+        if !is_known && offset == 0 && !is_late || !self.follows(Rule::FirstChunksBeginSnapshots) {
             self.receiving = Some((snapshot.clone(), offset));
+            self.receiving_since = self.term();
         } else if !is_known {
             return 0;
         }
@@ -100,6 +104,10 @@ impl Raft {
         self.configuration_changed();
         self.ready.outputs.push(Output::Restore(snapshot));
         self.release_forwarded_reads();
+        // The node may have begun an election meanwhile, and the snapshot may say that it is not a voter.
+        if matches!(self.state, State::PreCandidate(_) | State::Candidate(_)) && !self.may_campaign() {
+            self.become_follower(self.term(), None);
+        }
     }
 
     /// The leader's side of a reply.
@@ -123,6 +131,7 @@ impl Raft {
         // completed first.
         if let (Some(current), Some(latest)) = (follower.snapshot(), latest)
             && received == 0
+            && last == current.last
             && current.last.index < latest.last.index
         {
             follower.become_snapshot(latest);
