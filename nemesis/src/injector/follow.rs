@@ -15,8 +15,8 @@ use crate::trigger::{TriggerMatch, TriggerWatch};
 /// How often files are read for a trigger.
 const TRIGGER_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Faults that wait for a leader or a proof delay the next ones. Those that are so long after the end are skipped.
-const OVERTIME_MAX: Duration = Duration::from_secs(5);
+/// Faults that wait for a leader or a proof delay the next ones. Those that are so long after the time limit are skipped.
+const OVERTIME_MAX: Duration = Duration::from_secs(10);
 
 impl Injector<'_> {
     pub(super) async fn follow(
@@ -52,18 +52,17 @@ impl Injector<'_> {
                 self.begin(&mut agenda, &schedule.faults[id as usize], Some(&found)).await?;
                 continue;
             }
+            let is_too_late = Duration::from_nanos(self.clock.now()) > limit + OVERTIME_MAX;
+            if !is_too_late && let Some(due) = agenda.due(self.now_ms()) {
+                self.handle(due, &mut agenda, &mut watches).await?;
+                continue;
+            }
             let end = match schedule.end {
                 Some(_) => agenda.end_ms().map(Duration::from_millis),
                 None => Some(limit),
             };
             let now = Duration::from_nanos(self.clock.now());
-            if end.is_none_or(|end| now < end + OVERTIME_MAX)
-                && let Some(due) = agenda.due(self.now_ms())
-            {
-                self.handle(due, &mut agenda, &mut watches).await?;
-                continue;
-            }
-            if end.is_some_and(|end| end <= now) {
+            if is_too_late || end.is_some_and(|end| end <= now) {
                 for planned in agenda.not_begun() {
                     self.skip(planned, "the time of the run was over".into())?;
                 }
