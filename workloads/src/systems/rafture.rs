@@ -75,8 +75,9 @@ fn varied(node: usize, settings: &Settings) -> Vec<(&'static str, String)> {
         ("--segment-bytes", choose([16 << 10, 32 << 10, 256 << 10, SMALL_SEGMENT_BYTES])),
     ];
     let mut flags = Vec::from(limits.map(|(flag, value)| (flag, value.to_string())));
-    // A slow machine writes few bytes, but its runs need snapshots, too.
-    if snapshot_bytes < USUAL_SNAPSHOT_BYTES && !settings.is_emulated {
+    // A slow machine writes few bytes, but its runs need snapshots, too. Runs with simple faults keep their exact latencies.
+    let is_harsh = settings.audits_disks || settings.has_late_messages;
+    if snapshot_bytes < USUAL_SNAPSHOT_BYTES && is_harsh && !settings.is_emulated {
         flags.push(("--snapshot-interval", format!("{}ms", snapshot_bytes / BYTES_PER_MS)));
     }
     if has_leases {
