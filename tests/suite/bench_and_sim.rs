@@ -107,7 +107,7 @@ fn a_measured_bug_has_a_command_that_repeats_it() {
     let mut measure = rafture("defects measure single-change --sim --seeds 1 --json --store");
     let row = json_lines(&end(measure.arg(folder.path()))).remove(0);
     assert!(row["found"] == 1 && row["seeds"] == 1 && row["median_s"].is_f64(), "{row}");
-    assert!(row["oracle"] == "invariants" && row["schedule"][0].is_string(), "{row}");
+    assert!(row["oracle"] == "steps" && row["schedule"][0].is_string(), "{row}");
     let command = row["command"].as_str().and_then(|command| command.strip_prefix("rafture "));
     let again = end(&mut rafture(command.expect("a command")));
     assert!(

@@ -147,7 +147,10 @@ impl Followers {
             Body::AppendEntries { previous, entries, commit, .. } => {
                 let follower = self.followers.entry(to).or_default();
                 follower.sent = before.now;
-                follower.previous = previous.index;
+                // A heartbeat names the base if the entry that the leader asks about was compacted.
+                let is_substitute = entries.is_empty() && *previous == raft.base();
+                follower.previous =
+                    if is_substitute { follower.previous.min(previous.index) } else { previous.index };
                 if let Some(last) = entries.last() {
                     follower.offered = Offered::Entries(last.id.index);
                 }
