@@ -131,7 +131,7 @@ async fn execute_load(
     let clock = record.clock;
     // An emulated machine has its own time, and nobody else uses its processor.
     let lateness = (!plan.arguments.exact).then(LatenessMonitor::start).transpose()?;
-    // Only for the built-in node do we know how soon it must recover.
+    // We do not know how soon other systems must recover.
     let compares_outages = cluster.system.writes_traces()
         && lateness.is_some()
         && plan.arguments.hosts.is_none()

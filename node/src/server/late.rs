@@ -14,7 +14,7 @@ use crate::raft::{AppendResult, Body, Message, Status, Time};
 const COPIES_MAX: usize = 256;
 /// Time between two copies of frequent messages.
 const INTERVAL: Duration = Duration::from_millis(20);
-/// Shortest time between two messages that are held back. Several in a row would look like a partition.
+/// No frequent message is held back so soon after another message. Several in a row would look like a partition.
 const HOLD_INTERVAL: Duration = Duration::from_millis(300);
 /// A copy waits up to 2 to the power of this, in milliseconds.
 const DELAY_EXPONENT_MAX: u32 = 13;

@@ -1,7 +1,8 @@
 //! Checks that a node would survive a power loss now, without waiting for one.
 //!
-//! A run has a few dozen restarts, and most bugs of storage need one at a certain moment. [`Watched`] knows at every moment what is not
-//! synced, and lets `crashes` try restarts on copies of the files.
+//! Most storage bugs need a crash at a certain moment. A run has only a few dozen crashes.
+//!
+//! The disk wrapper [`Watched`] tracks what is not synced. It also starts the trials in `crashes`.
 
 use std::collections::BTreeSet;
 use std::io;

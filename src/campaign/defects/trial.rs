@@ -78,7 +78,7 @@ pub(super) struct Found {
     /// The check that found it first.
     pub(super) oracle: String,
     pub(super) sentence: String,
-    /// The faults that are enough to show it. If they were not made fewer, all that began before the violation.
+    /// The faults that are enough to show it. Without shrinking, all that began before the violation.
     pub(super) faults: Vec<String>,
     /// The command that repeats it.
     pub(super) command: String,
