@@ -147,6 +147,7 @@ const DISK: FaultInfo = FaultInfo {
 
 /// Faults that end the process, and take what it had not synced.
 const POWER: FaultInfo = FaultInfo {
+    stops_nodes: true,
     conflict: needs_another_node,
     candidates: &[NodeState::Up, NodeState::Paused],
     undo: "start the nodes again",

@@ -35,6 +35,8 @@ pub struct FaultInfo {
     pub(crate) simulated_shapes: &'static [Shape],
     /// Whether an affected node loses data that it had synced. Such a node may break Raft's rules without a bug.
     pub loses_synced_data: bool,
+    /// Whether it stops its nodes, and leaves the others alone. Then one election ends the outage.
+    pub stops_nodes: bool,
     /// States in which a node can be a target.
     pub(crate) candidates: &'static [NodeState],
     /// How it is undone, in one line for the ledger.
@@ -128,6 +130,7 @@ impl FaultInfo {
         simulated: None,
         simulated_shapes: &[],
         loses_synced_data: false,
+        stops_nodes: false,
         candidates: &[NodeState::Up],
         undo: "",
         prepare: |_, _| unreachable!("each entry of a table says how its fault is prepared"),

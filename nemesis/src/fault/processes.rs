@@ -42,6 +42,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
         conflict: needs_another_node,
         is_remote: true,
         simulated: Some(Simulated::Kill),
+        stops_nodes: true,
         candidates: &[NodeState::Up, NodeState::Paused],
         undo: "start the nodes again",
         prepare: |injection, _| Rc::new(ProcessAction::Kill(injection.fault.shape)),
@@ -53,6 +54,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
         conflict: needs_another_node,
         is_remote: true,
         simulated: Some(Simulated::Pause),
+        stops_nodes: true,
         undo: "kill -CONT",
         prepare: |_, _| Rc::new(ProcessAction::Pause),
         ..FaultInfo::DEFAULT
