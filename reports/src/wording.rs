@@ -53,7 +53,11 @@ fn checker_sentence(results: &Results) -> Option<String> {
     worst.flat_map(CheckerResult::sentences).next()
 }
 
+/// The text as the start of a sentence. A name such as `n2` stays as it is.
 pub(crate) fn capitalized(text: &str) -> String {
+    if text.chars().nth(1).is_some_and(|second| second.is_ascii_digit()) {
+        return text.to_owned();
+    }
     let mut rest = text.chars();
     rest.next().map_or_else(String::new, |first| first.to_uppercase().chain(rest).collect())
 }
@@ -223,6 +227,11 @@ fn is_invisible(character: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_name_of_a_node_is_not_capitalized() {
+        assert_eq!(["no leader", "n2 leads", ""].map(capitalized), ["No leader", "n2 leads", ""]);
+    }
 
     #[test]
     fn invisible_characters_are_written_as_codes() {
