@@ -128,13 +128,11 @@ pub struct RunArguments {
     #[serde(default)]
     pub fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
-    #[arg(long)]
-    #[serde(default)]
-    pub audit_disks: bool,
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    pub audit_disks: Option<bool>,
     /// The built-in nodes get some messages late or twice [default: with `loss`, `duplicate` or `reorder` in --faults]
-    #[arg(long)]
-    #[serde(default)]
-    pub late_messages: bool,
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    pub late_messages: Option<bool>,
     /// Longest outage while a majority is healthy [default: 10s; for the built-in node less, if it was fast before the faults]
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
     pub serve_within: Option<Span>,

@@ -153,8 +153,8 @@ pub(super) fn settings(plan: &Plan, rafture: &Path) -> Settings {
         restarts: None,
         is_emulated: plan.arguments.exact,
         varies: true,
-        audits_disks: plan.arguments.audit_disks,
-        has_late_messages: plan.arguments.late_messages,
+        audits_disks: plan.arguments.audit_disks == Some(true),
+        has_late_messages: plan.arguments.late_messages == Some(true),
         has_correct_clocks: !plan.schedule.changes_clocks(),
     }
 }

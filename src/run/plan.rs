@@ -143,7 +143,7 @@ impl Plan {
         };
         check_upgrade(&arguments, &schedule)?;
         require(
-            !arguments.audit_disks || !schedule.loses_synced_data(),
+            arguments.audit_disks != Some(true) || !schedule.loses_synced_data(),
             "`--audit-disks` does not work with faults that destroy synced data (hint: leave it out)",
         )?;
         Ok(Plan {
@@ -211,12 +211,13 @@ fn default_faults(arguments: &RunArguments, system: &dyn System) -> String {
     faults.split(',').filter(is_possible).chain(more).collect::<Vec<_>>().join(",")
 }
 
-/// Sets the flags that let the built-in node show more with these faults. They stay when the schedule is made smaller.
+/// Sets the flags that let the built-in node show more with these faults, unless the user has set them. They stay when the schedule is made smaller.
 fn add_node_flags(arguments: &mut RunArguments, schedule: &Schedule, system: &dyn System) {
     use Simulated::{Duplicate, Loss, PowerLoss, Reorder};
     if system.writes_traces() && arguments.hosts.is_none() && !schedule.loses_synced_data() {
-        arguments.audit_disks |= schedule.has(PowerLoss);
-        arguments.late_messages |= [Loss, Duplicate, Reorder].into_iter().any(|what| schedule.has(what));
+        let needed_by = |faults: &[Simulated]| faults.iter().any(|&what| schedule.has(what)).then_some(true);
+        arguments.audit_disks = arguments.audit_disks.or(needed_by(&[PowerLoss]));
+        arguments.late_messages = arguments.late_messages.or(needed_by(&[Loss, Duplicate, Reorder]));
     }
 }
 
@@ -251,8 +252,8 @@ fn check_abilities(arguments: &RunArguments, system: &dyn System) -> Result<(), 
     }
     for (flag, is_given) in [
         ("fail-fast", arguments.fail_fast),
-        ("audit-disks", arguments.audit_disks),
-        ("late-messages", arguments.late_messages),
+        ("audit-disks", arguments.audit_disks == Some(true)),
+        ("late-messages", arguments.late_messages == Some(true)),
     ] {
         require(
             !is_given || system.writes_traces() && arguments.hosts.is_none(),
@@ -409,6 +410,7 @@ mod tests {
         for flags in [
             "",
             "--nodes 3 --seed 7",
+            "--faults power-loss,loss --audit-disks false",
             "--system etcd --option read=serializable",
             "--rate 500 --faults kill@leader --time-limit 90s --name nightly",
         ] {
@@ -416,6 +418,22 @@ mod tests {
             let other = plan(one.command.strip_prefix("rafture run").expect("a command")).expect("a plan");
             let text = |plan: &Plan| serde_json::to_string(plan).expect("plain data");
             assert_eq!(text(&one), text(&other), "{flags}");
+        }
+    }
+
+    #[test]
+    fn faults_turn_flags_of_the_node_on_unless_the_user_turns_them_off() {
+        for (flags, expected) in [
+            ("--faults kill", (None, None)),
+            ("--faults kill --audit-disks", (Some(true), None)),
+            ("--faults power-loss,loss", (Some(true), Some(true))),
+            (
+                "--faults power-loss,loss --audit-disks false --late-messages false",
+                (Some(false), Some(false)),
+            ),
+        ] {
+            let arguments = plan(flags).expect("a plan").arguments;
+            assert_eq!((arguments.audit_disks, arguments.late_messages), expected, "{flags}");
         }
     }
 
