@@ -12,6 +12,9 @@ use rafture_workloads::resp;
 use rafture_workloads::systems::{Attempt, Route};
 use rafture_workloads::workload::{Chooser, Generator, Workload};
 
+/// One in so many requests of a session changes nothing. The session must remember its reply, too.
+const FAILS_EVERY: u64 = 5;
+
 /// A client, with at most one open request.
 pub(crate) struct Client {
     pub(crate) kind: ClientKind,
@@ -38,14 +41,14 @@ pub(crate) struct Worker {
     pub(crate) generator: Box<dyn Generator>,
 }
 
-/// Appends 1, 2, 3, … to a list of its own, and repeats each append in its session until it is acknowledged. Then the length of
+/// Appends numbers to a list of its own, and repeats each append in its session until it is acknowledged. Then the length of
 /// the list shows whether each append took effect once. Every second one is a transaction.
 pub(crate) struct SessionClient {
     /// How long a session lasts without use, if not as long as usual.
     timeout_ms: Option<u64>,
     /// The number of its session, once it has one.
     pub(crate) session: Option<u64>,
-    /// The number of the latest append in the session.
+    /// The number of the latest request in the session.
     pub(crate) serial: u64,
     /// The number of the list. A session that expires may leave an append open, so the next session uses another list.
     pub(crate) list: u64,
@@ -113,17 +116,27 @@ impl SessionClient {
             return request(&[words.collect::<Vec<&str>>()], false);
         };
         self.serial += 1;
-        self.append(session, self.serial)
+        self.write(session, self.serial)
     }
 
-    /// The request for the append with this serial number.
-    pub(crate) fn append(&self, session: u64, number: u64) -> Request {
+    /// The only correct result of the latest request in the session.
+    pub(crate) fn expected(&self) -> Reply {
+        match self.serial.is_multiple_of(FAILS_EVERY) {
+            true => Reply::Null,
+            false => Reply::Integer((self.serial - self.serial / FAILS_EVERY).cast_signed()),
+        }
+    }
+
+    /// The request with this serial number.
+    pub(crate) fn write(&self, session: u64, number: u64) -> Request {
         let (session, serial) = (session.to_string(), number.to_string());
         let list = format!("log{}", self.list);
-        let (prefix, append) = (["RAFT.SESSION", "DO", &session, &serial], ["RPUSH", &list, &serial]);
+        let prefix = ["RAFT.SESSION", "DO", &session, &serial];
+        let write: &[&str] =
+            if number.is_multiple_of(FAILS_EVERY) { &["LPOP", "empty"] } else { &["RPUSH", &list, &serial] };
         match number.is_multiple_of(2) {
-            true => request(&[&["MULTI"][..], &append, &[&prefix[..], &["EXEC"]].concat()], false),
-            false => request(&[[&prefix[..], &append].concat()], false),
+            true => request(&[&["MULTI"][..], write, &[&prefix[..], &["EXEC"]].concat()], false),
+            false => request(&[[&prefix[..], write].concat()], false),
         }
     }
 }

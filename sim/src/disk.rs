@@ -79,14 +79,19 @@ impl SimDisk {
         self.names = names;
     }
 
-    /// Flips a random bit of the latest log file. Later records prove that it was synced. Returns whether there was such a bit.
+    /// Flips a random bit of the latest snapshot or log file. The node can know that it was synced. Returns whether there was such a bit.
     pub(crate) fn flip(&mut self, random: &mut ChaCha8Rng) -> bool {
-        let latest = self.names.iter().rfind(|(name, _)| name.starts_with("log-")).map(|(_, file)| *file);
-        let Some(file) = latest.and_then(|file| self.files.get_mut(&file)) else { return false };
-        if file.proven == 0 {
+        let latest =
+            |prefix| self.names.iter().rfind(|(name, _)| name.starts_with(prefix)).map(|(_, file)| *file);
+        let snapshot = latest("snapshot-").filter(|_| random.random_bool(0.3));
+        let Some(file) = snapshot.or(latest("log-")).and_then(|file| self.files.get_mut(&file)) else {
+            return false;
+        };
+        let proven = if snapshot.is_some() { file.synced.len() } else { file.proven };
+        if proven == 0 {
             return false;
         }
-        let (at, bit) = (random.random_range(0..file.proven), random.random_range(0..8));
+        let (at, bit) = (random.random_range(0..proven), random.random_range(0..8));
         file.content[at] ^= 1 << bit;
         file.synced[at] ^= 1 << bit;
         true

@@ -272,7 +272,7 @@ impl Node {
         self.running.as_ref().map_or(0, |running| running.requesters.len())
     }
 
-    /// Flips a bit of the log on the disk of a node that is down. Returns whether there was a bit that was certainly synced. If
+    /// Flips a bit on the disk of a node that is down. Returns whether there was a bit that was certainly synced. If
     /// the node does not start with it, [`Node::repair`] takes it back.
     pub(crate) fn damage(&mut self, random: &mut ChaCha8Rng) -> bool {
         let Some(disk) = &mut self.disk else { return false };

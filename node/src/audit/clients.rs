@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Check, ensure, limit};
+use super::{Before, Cause, Check, Entries, Kind, Received, Settings, ensure, limit};
 use crate::raft::{Body, Index, Message, NodeId, Raft, RequestId, Time};
 
 #[derive(Debug, Default)]
@@ -22,15 +22,15 @@ pub(super) struct Read {
     pub(super) arrived: Time,
     /// The commit index at that time.
     pub(super) commit: Index,
-    /// Whether the node has asked its leader since then.
-    is_asked: bool,
+    /// When the node last asked its leader about it.
+    asked: Option<Time>,
     /// The read index in the reply.
     index: Option<Index>,
 }
 
 impl Read {
     fn new(raft: &Raft, now: Time) -> Read {
-        Read { arrived: now, commit: raft.commit(), is_asked: false, index: None }
+        Read { arrived: now, commit: raft.commit(), asked: None, index: None }
     }
 
     /// A follower asks the leader for a read index, and waits until it has applied that entry (dissertation, 6.4).
@@ -50,20 +50,31 @@ impl Clients {
     }
 
     /// Notes a request to the leader. If it is a repeated one, its reply may be too old for the reads that arrived in between.
-    pub(super) fn asks_leader(&mut self, read_id: u128) {
-        self.requests.entry(read_id).or_insert_with(|| {
-            let new = self
-                .reads
-                .iter_mut()
-                .filter_map(|(id, read)| (!std::mem::replace(&mut read.is_asked, true)).then_some(*id));
-            new.collect()
-        });
+    pub(super) fn asks_leader(&mut self, read_id: u128, now: Time) {
+        let new = self.reads.iter().filter(|(_, read)| read.asked.is_none()).map(|(id, _)| *id);
+        for &mut request in self.requests.entry(read_id).or_insert_with(|| new.collect()) {
+            self.reads.entry(request).and_modify(|read| read.asked = Some(now));
+        }
         self.requests.retain(|_, reads| reads.iter().any(|read| self.reads.contains_key(read)));
+    }
+
+    /// A follower that is in contact with its leader repeats a request that has no reply (paper, 5.1).
+    pub(super) fn check_repeats(&self, before: &Before, raft: &Raft, settings: &Settings) -> Check {
+        let Cause::Message(Received { from, term, kind: Kind::Entries(Entries { is_known: true, .. }) }) =
+            before.cause
+        else {
+            return Ok(());
+        };
+        let is_old = term != raft.status().term;
+        let mut asked = self.reads.values().filter(|read| read.index.is_none()).filter_map(|read| read.asked);
+        ensure(is_old || asked.all(|asked| before.now <= asked + settings.election_timeout.0), || {
+            format!("{} gets no read index from {from}, but does not ask again", raft.id())
+        })
     }
 
     /// Whether a read waits, although no leader was asked for it.
     pub(super) fn has_own_reads(&self) -> bool {
-        self.reads.values().any(|read| !read.is_asked)
+        self.reads.values().any(|read| read.asked.is_none())
     }
 
     pub(super) fn before_receipt(&mut self, raft: &Raft, message: &Message, now: Time) {

@@ -226,6 +226,12 @@ impl Audit {
         for output in outputs {
             checked = checked.and(self.check_output(output, before, raft));
         }
+        if !leads && before.led(status.term) {
+            checked = checked.and(self.followers.check_step_down(before, raft, &self.settings));
+        }
+        if !leads && !self.persistence.is_installing() {
+            checked = checked.and(self.clients.check_repeats(before, raft, &self.settings));
+        }
         if !leads && before.status.role == Role::Leader && self.clients.has_own_reads() {
             checked = checked
                 .and(Err(format!("{} no longer leads, but clients still wait for their reads", raft.id())));
@@ -285,7 +291,7 @@ impl Audit {
         self.elections.before_send(message)?;
         self.persistence.before_send(message, raft)?;
         match message.body {
-            Body::ReadIndex { read_id } => self.clients.asks_leader(read_id),
+            Body::ReadIndex { read_id } => self.clients.asks_leader(read_id, before.now),
             Body::ReadIndexReply { read_id, index: Some(index) } => {
                 let Some(read) = self.clients.forwarded.get(&(to, read_id)) else { return Ok(()) };
                 self.followers.check_read(read.arrived, before, raft, &self.settings)?;

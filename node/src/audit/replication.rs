@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::members::reached_by;
+use super::members::{is_quorum, reached_by};
 use super::{Before, Cause, Check, Kind, Settings, ensure, has_committed, has_entry};
 use crate::raft::{
     AppendResult, Body, Configuration, Index, Input, Message, NodeId, Output, Raft, RequestId, Time,
@@ -276,6 +276,18 @@ impl Followers {
         let round = |node| if node == raft.id() { u64::MAX } else { self.round(node) };
         let confirmed = reached_by(raft.configuration(), round).filter(|&round| round < u64::MAX);
         self.confirmed = self.confirmed.max(Time(confirmed.unwrap_or_default()));
+    }
+
+    /// A leader steps down in its own term only if it was removed, or if no majority answers (dissertation, 4.2.2 and 6.2).
+    pub(super) fn check_step_down(&self, before: &Before, raft: &Raft, settings: &Settings) -> Check {
+        let (me, configuration) = (raft.id(), raft.configuration());
+        let has_answered = |node| {
+            let asked = Time(self.round(node));
+            node == me || asked > self.changed_at && before.now < asked + settings.election_timeout.0
+        };
+        ensure(!configuration.voters.contains(&me) || !is_quorum(configuration, has_answered), || {
+            format!("{me} steps down in term {}, although a majority answers", before.status.term)
+        })
     }
 
     /// Checks a step of a leader.

@@ -144,17 +144,21 @@ impl World {
                 own.opened.push(*session);
                 own.session = Some(session.cast_unsigned());
             }
-            (Some(session), Reply::Integer(length)) => {
-                let serial = own.serial;
-                if length.cast_unsigned() != serial {
+            (Some(session), Reply::Integer(_) | Reply::Null) => {
+                let (serial, expected) = (own.serial, own.expected());
+                if *reply != expected {
+                    let [found, expected] = [reply, &expected].map(|reply| match reply {
+                        Reply::Integer(length) => format!("a list of {length} values"),
+                        _ => "no change".to_owned(),
+                    });
                     let sentence =
-                        format!("session {session} has appended {serial} values, but the list has {length}");
+                        format!("write {serial} of session {session} reports {found} instead of {expected}");
                     self.broken = Some(Broken { number: 14, sentence });
                 }
                 if self.plan.has_late_messages && serial.is_multiple_of(3) {
                     // No attempt has the number 0, so the client ignores the reply.
                     let (request, requester) =
-                        (Box::new(own.append(session, serial - 1)), Requester::Client { client, attempt: 0 });
+                        (Box::new(own.write(session, serial - 1)), Requester::Client { client, attempt: 0 });
                     self.schedule(
                         self.now,
                         SimEvent::Request { node: self.clients[client].node, requester, request },
