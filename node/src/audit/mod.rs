@@ -422,3 +422,103 @@ fn limit<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>) {
         *map = map.split_off(&middle);
     }
 }
+
+/// Planted bugs test most checks. These tests make other mistakes from outside of a correct core.
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{AppendResult, Entry, Limits, Payload};
+    use crate::rules::Rules;
+
+    const MS: u64 = 1_000_000;
+
+    /// Whether a node leaves out an output at this millisecond.
+    type Omits = fn(&Output, u64) -> bool;
+
+    /// `n2` of three nodes.
+    fn config(timeout_ms: u64) -> Config {
+        let ms = Duration::from_millis;
+        Config {
+            id: NodeId(2),
+            configuration: Configuration::of([1, 2, 3].map(|id| (NodeId(id), String::new())).into()),
+            election_timeout: (ms(timeout_ms), ms(2 * timeout_ms)),
+            heartbeat: ms(50),
+            pre_vote: true,
+            limits: Limits::DEFAULT,
+            lease_drift: None,
+            seed: 1,
+            life: 1,
+            rules: Rules::ALL,
+        }
+    }
+
+    /// The node follows `n1`, and gets no reply for a read. Then it is elected, and loses contact.
+    fn script() -> Vec<(u64, Input)> {
+        let receive =
+            |term, body| Input::Receive(Message { from: NodeId(1), to: NodeId(2), term: Term(term), body });
+        let append = |previous, entries| {
+            receive(1, Body::AppendEntries { previous, entries, commit: Index(1), round: 1 })
+        };
+        let first = EntryId { term: Term(1), index: Index(1) };
+        let result = AppendResult::Accepted { matched: Index(2) };
+        vec![
+            (10, append(EntryId::default(), vec![Entry::new(first, Payload::Noop, 0)])),
+            (20, Input::FollowerRead(vec![RequestId(1)])),
+            (100, append(first, Vec::new())),
+            (200, append(first, Vec::new())),
+            (600, Input::Tick),
+            (601, receive(1, Body::PreVoteReply { next: Term(2), granted: true })),
+            (602, receive(2, Body::RequestVoteReply { granted: true })),
+            (660, Input::Tick),
+            (661, receive(2, Body::AppendEntriesReply { round: 660 * MS, result })),
+            (1000, Input::Tick),
+        ]
+    }
+
+    /// What an audit finds that expects this election timeout. The node has one of 150 ms.
+    fn findings(timeout_ms: u64, omits: Omits) -> String {
+        let mut audit = Audit::new(&config(timeout_ms), &Recovered::default(), Time(0));
+        let mut raft = Raft::new(config(150), Recovered::default(), Time(0));
+        let (mut inputs, mut found) = (Vec::from_iter(script().into_iter().rev()), Vec::new());
+        while let Some((at_ms, input)) = inputs.pop() {
+            let before = audit.before(&raft, &input, Time(at_ms * MS));
+            let mut outputs = raft.step(input, Time(at_ms * MS));
+            inputs.extend(outputs.iter().rev().find_map(|output| match output {
+                Output::Write(write) => Some((at_ms, Input::Written(write.id))),
+                _ => None,
+            }));
+            outputs.retain(|output| !omits(output, at_ms));
+            found.extend(audit.after(&before, &raft, &outputs).err());
+        }
+        found.join("\n")
+    }
+
+    #[test]
+    fn each_missing_output_is_found() {
+        fn sent(output: &Output) -> Option<&Body> {
+            if let Output::Send(message) = output { Some(&message.body) } else { None }
+        }
+        assert_eq!(findings(150, |_, _| false), "");
+        let cases: [(Omits, &str); 6] = [
+            (|output, _| matches!(output, Output::Write(_)), "does not write its term"),
+            (|output, _| matches!(output, Output::Commit(_)), "has applied the entries up to 0"),
+            (|output, _| matches!(sent(output), Some(Body::AppendEntriesReply { .. })), "does not answer"),
+            (
+                |output, at_ms| at_ms > 20 && matches!(sent(output), Some(Body::ReadIndex { .. })),
+                "does not ask again",
+            ),
+            (|output, _| matches!(sent(output), Some(Body::PreVote { .. })), "request for its pre-vote"),
+            (|output, _| matches!(sent(output), Some(Body::AppendEntries { .. })), "sends no heartbeat"),
+        ];
+        for (omits, expected) in cases {
+            let found = findings(150, omits);
+            assert!(found.contains(expected), "`{expected}` is not in: {found}");
+        }
+    }
+
+    #[test]
+    fn a_leader_that_steps_down_too_early_is_found() {
+        let found = findings(500, |_, _| false);
+        assert!(found.contains("n2 steps down in term 2, although a majority answers"), "{found}");
+    }
+}
