@@ -16,6 +16,8 @@ use crate::injector::{Action, Context, Facts, Injection, InjectionError, Pending
 
 /// How long a cluster under faults may take to execute a command.
 const COMMAND_TIMEOUT: Duration = Duration::from_millis(600);
+/// How long it may take to remove a member. If that is the leader, the answer may come only after an election.
+const REMOVE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long it may take to add a member, which needs all data first. After that, the member starts again without data.
 const ADD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a healthy cluster may take to add a member again. A working one needs far less.
@@ -129,7 +131,8 @@ impl Action for MemberAction {
                 // It may not notice, and go on. It must not disturb the others.
                 injection.nodes.iter().for_each(|&node| context.cluster.expect_end(node, true));
             }
-            execute(context, injection.id, command, &injection.nodes, COMMAND_TIMEOUT).await
+            let within = if self.removes_members() { REMOVE_TIMEOUT } else { COMMAND_TIMEOUT };
+            execute(context, injection.id, command, &injection.nodes, within).await
         })
     }
 

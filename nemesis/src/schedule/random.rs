@@ -48,10 +48,12 @@ const PAIR_MS: u64 = 100;
 const MANY_KINDS: usize = 8;
 /// A long schedule has periods of about this length, and the last fifth of each leaves the leader alone.
 const PERIOD_MS: u64 = 60_000;
-/// Before that, the members change for so long. Among many other faults, a cluster declines most changes.
-const MEMBERS_MS: u64 = 6000;
-/// Before that, each new leader is cut off for so long.
-const LEADERS_MS: u64 = 4000;
+/// A long schedule begins with faults that need a healthy cluster. The others come so much later.
+const OPENING_MS: u64 = 9000;
+/// When each new leader is cut off in the opening.
+const MOVING_MS: Range<u64> = LEAD_MS..4000;
+/// When a member is missing in the opening. Before that, TCP needs some time to use the healed links.
+const MISSING_MS: Range<u64> = 5500..7000;
 /// Time that each kind of fault needs in the shortest run.
 const ROOM_MS: u64 = 500;
 
@@ -132,8 +134,8 @@ impl Schedule {
     ///   The old leader comes back in the middle of the next election, so the candidates have different logs.
     /// - While disks or links are bad, the leader is struck, so there is an election under these conditions.
     /// - In the middle of a membership change, the leader is struck, and in a transfer, the next one.
-    /// - A schedule with many kinds of faults gets more partitions of the leader. Each minute of it ends with three phases: each new
-    ///   leader is cut off, members change, and only followers fail.
+    /// - A schedule with many kinds of faults gets more partitions of the leader, and times in which only followers fail. It begins
+    ///   with a partition that moves to each new leader, and with a membership change.
     /// - Some transfers go to a node that was just paused.
     /// - When other nodes come back, they are struck while they start, or as soon as they have installed a snapshot.
     ///
@@ -172,14 +174,11 @@ impl Schedule {
         self.add_failing_transfers(5 * interval_ms, room);
         if specs.len() >= MANY_KINDS && nodes > 2 {
             let periods = (room.limit_ms + PERIOD_MS / 4) / PERIOD_MS;
+            if periods > 0 {
+                self.add_opening(room);
+            }
             for end_ms in (1..=periods).map(|period| room.limit_ms * period / periods) {
-                let followers_ms = end_ms - room.limit_ms / periods / 5;
-                let (leaders_ms, members_ms) =
-                    (followers_ms - MEMBERS_MS - LEADERS_MS, followers_ms - MEMBERS_MS);
-                self.clear(leaders_ms..end_ms);
-                self.cut_off_leaders(leaders_ms);
-                self.change_members(members_ms, nodes);
-                self.spare_leader(followers_ms..end_ms);
+                self.spare_leader(end_ms - room.limit_ms / periods / 5..end_ms);
             }
         }
         self.in_order()
@@ -262,64 +261,48 @@ impl Schedule {
         }
     }
 
-    /// Removes the faults in this time. The first fault of each kind stays.
-    fn clear(&mut self, time_ms: Range<u64>) {
+    /// Begins with faults that often have no effect among many others, because a leader or a member is missing:
+    ///
+    /// 1. Each new leader is cut off. The logs in these elections conflict in many ways (paper, Figures 7 and 8).
+    /// 2. A member is removed while it is cut off, so it does not know of that. The leader is struck when the member joins again.
+    ///
+    /// The last faults make room for it. Nothing changes if the schedule would lose a kind of fault.
+    fn add_opening(&mut self, room: Room) {
+        let Some(partition) = self.first(Simulated::Partition) else { return };
+        let fits = |planned: &PlannedFault| planned.latest_end() + OPENING_MS <= room.limit_ms;
         let mut kinds = BTreeSet::new();
+        if !self.faults.iter().filter(|planned| kinds.insert(planned.fault.kind)).all(fits) {
+            return;
+        }
+        self.faults.retain(fits);
+        self.faults.iter_mut().for_each(|planned| planned.at_ms += OPENING_MS);
+
+        let mut random = ChaCha8Rng::seed_from_u64(!partition.seed);
+        let target = Target::Node(NodeNumber(random.random_range(1..=room.nodes)));
+        let mut during =
+            |Range { start, end }, fault| PlannedFault::at(0, start, end - start, fault, random.random());
+        self.faults.push(during(
+            MOVING_MS,
+            Fault { shape: Some(MOVING), target: Target::Leader, ..partition.fault },
+        ));
+        let Some(membership) = self.first(Simulated::Membership) else { return };
+        let cut_ms = MISSING_MS.start - PAIR_MS..MISSING_MS.start + ROOM_MS;
+        self.faults.push(during(cut_ms, Fault { shape: Some(ISOLATE), target, ..partition.fault }));
+        self.faults.push(during(MISSING_MS, Fault { target, ..membership.fault }));
+        let joins = Moment { at_ms: MISSING_MS.end - 1, event: Some(RaftEvent::ConfigurationChanged) };
+        self.faults.extend(self.strike(joins, &mut random));
+    }
+
+    /// Replaces the faults in this time by ones that take one follower away at a time. Each new leader forgets what the old one knew about its
+    /// followers. So frequent elections hide the bugs that keep a follower from catching up.
+    fn spare_leader(&mut self, time_ms: Range<u64>) {
+        let mut kinds = BTreeSet::new();
+        // The first fault of each kind stays.
         self.faults.retain(|planned| {
             kinds.insert(planned.fault.kind)
                 || planned.latest_end() < time_ms.start
                 || planned.at_ms >= time_ms.end
         });
-    }
-
-    /// Adds a fault, unless another one of its kind can be active then.
-    fn add_if_free(&mut self, planned: PlannedFault) {
-        if self.is_free(planned.fault.kind, planned.at_ms..planned.latest_end() + SHORTEST_MS) {
-            self.faults.push(planned);
-        }
-    }
-
-    /// Adds a partition that moves to each new leader. The logs in these elections conflict in many ways (paper, Figures 7 and 8).
-    fn cut_off_leaders(&mut self, from_ms: u64) {
-        let Some(partition) = self.first(Simulated::Partition) else { return };
-        let fault = Fault { shape: Some(MOVING), target: Target::Leader, ..partition.fault };
-        self.add_if_free(PlannedFault::at(
-            0,
-            from_ms + ROOM_MS,
-            LEADERS_MS - ROOM_MS,
-            fault,
-            partition.seed ^ from_ms,
-        ));
-    }
-
-    /// Adds two membership changes. In the first, the leader is struck while a member joins. The second removes a member that is cut off,
-    /// and so does not know of it.
-    fn change_members(&mut self, from_ms: u64, nodes: usize) {
-        let Some(membership) = self.first(Simulated::Membership) else { return };
-        let mut random = ChaCha8Rng::seed_from_u64(membership.seed ^ from_ms);
-        let (joins_ms, cut_ms) = (from_ms + 2 * ROOM_MS, from_ms + MEMBERS_MS - 5 * ROOM_MS);
-        let remove = |target| Fault { target, ..membership.fault };
-        self.add_if_free(PlannedFault::at(
-            0,
-            joins_ms - ROOM_MS,
-            ROOM_MS,
-            remove(Target::Follower),
-            random.random(),
-        ));
-        let joins = Moment { at_ms: joins_ms - 1, event: Some(RaftEvent::ConfigurationChanged) };
-        self.faults.extend(self.strike(joins, &mut random));
-
-        let Some(partition) = self.first(Simulated::Partition) else { return };
-        let target = Target::Node(NodeNumber(random.random_range(1..=nodes)));
-        let cut = Fault { shape: Some(ISOLATE), target, ..partition.fault };
-        self.add_if_free(PlannedFault::at(0, cut_ms, ROOM_MS, cut, random.random()));
-        self.add_if_free(PlannedFault::at(0, cut_ms + PAIR_MS, 3 * ROOM_MS, remove(target), random.random()));
-    }
-
-    /// Adds faults that take one follower away at a time. Each new leader forgets what the old one knew about its
-    /// followers. So frequent elections hide the bugs that keep a follower from catching up.
-    fn spare_leader(&mut self, time_ms: Range<u64>) {
-        let kinds: BTreeSet<FaultKind> = self.faults.iter().map(|planned| planned.fault.kind).collect();
         let is_partition = |kind: FaultKind| kind.simulated == Some(Simulated::Partition);
         let kinds: Vec<FaultKind> =
             kinds.into_iter().filter(|&kind| kind.takes_nodes() || is_partition(kind)).collect();
@@ -333,7 +316,9 @@ impl Schedule {
             }
             let shape = is_partition(kind).then_some(ISOLATE);
             let fault = Fault { kind, shape, strength: None, target: Target::Follower };
-            self.add_if_free(PlannedFault::at(0, at_ms, lasts_ms, fault, random.random()));
+            if self.is_free(kind, at_ms..end_ms) {
+                self.faults.push(PlannedFault::at(0, at_ms, lasts_ms, fault, random.random()));
+            }
             at_ms = end_ms;
         }
     }
@@ -541,25 +526,20 @@ mod tests {
     }
 
     #[test]
-    fn a_long_schedule_ends_with_faults_of_leaders_members_and_followers() {
+    fn a_long_schedule_has_an_opening_and_ends_with_faults_of_followers() {
         let specs =
             parse("kill,pause,partition,power-loss,slow-disk,transfer,membership,loss").expect("faults");
         let (interval, limit) = (Duration::from_secs(2), Duration::from_secs(60));
         for seed in 0..100 {
             let chosen = Schedule::random(seed, &specs, interval, limit, 5).expect("a schedule");
             let mut faults = chosen.with_strikes(&specs, Duration::from_millis(300), limit, 5).faults;
-            faults.retain(|planned| planned.latest_end() >= 38_000);
-            let [moving, leaves, strike, cut, removed, ..] = &faults[..] else {
+            let [moving, cut, removed, strike, next, ..] = &faults[..] else {
                 panic!("seed {seed}: {faults:?}")
             };
-            assert_eq!(
-                [moving.text(), leaves.text()],
-                ["partition:moving@leader", "membership@follower"],
-                "seed {seed}"
-            );
-            assert!(strike.when.is_some() && strike.at_ms < leaves.latest_end(), "seed {seed}");
+            assert_eq!(moving.text(), "partition:moving@leader", "seed {seed}");
             assert_eq!(cut.text().replace("partition:isolate", "membership"), removed.text(), "seed {seed}");
             assert!((removed.at_ms..removed.latest_end()).contains(&cut.latest_end()), "seed {seed}");
+            assert!(strike.when.is_some() && next.at_ms > OPENING_MS, "seed {seed}");
             faults.retain(|planned| planned.latest_end() >= 48_000);
             assert!(faults.len() >= 6, "seed {seed}: {faults:?}");
             assert!(faults.iter().all(|planned| planned.fault.target == Target::Follower), "seed {seed}");
