@@ -221,7 +221,7 @@ impl Audit {
             self.followers = Followers::since(before.now);
         }
         if leads && self.settings.lease.is_some() {
-            self.followers.note_lease(raft);
+            self.followers.note_lease(raft.id(), before.now, [&before.configuration, raft.configuration()]);
         }
         for output in outputs {
             checked = checked.and(self.check_output(output, before, raft));

@@ -271,11 +271,12 @@ impl Followers {
         })
     }
 
-    /// Notes how long the lease of a leader lasts.
-    pub(super) fn note_lease(&mut self, raft: &Raft) {
-        let round = |node| if node == raft.id() { u64::MAX } else { self.round(node) };
-        let confirmed = reached_by(raft.configuration(), round).filter(|&round| round < u64::MAX);
-        self.confirmed = self.confirmed.max(Time(confirmed.unwrap_or_default()));
+    /// Notes how long the lease of a leader lasts. A reply can extend it, and then change the members. That is safe: the new members
+    /// decide alone only after a majority of them has heard from this leader again.
+    pub(super) fn note_lease(&mut self, me: NodeId, now: Time, before_and_after: [&Configuration; 2]) {
+        let round = |node| if node == me { now } else { Time(self.round(node)) };
+        let confirmed = before_and_after.into_iter().filter_map(|members| reached_by(members, round));
+        self.confirmed = confirmed.fold(self.confirmed, Time::max);
     }
 
     /// A leader steps down in its own term only if it was removed, or if no majority answers (dissertation, 4.2.2 and 6.2).
@@ -409,4 +410,20 @@ pub(super) fn check_follower(before: &Before, raft: &Raft, is_installing: bool, 
     ensure(!entries.is_known || is_stored || is_installing || last.index <= raft.base().index, || {
         format!("{me} does not store the entries of its leader up to {last}")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_members_before_a_change_can_extend_a_lease() {
+        let members = |count| Configuration::of((1..=count).map(|id| (NodeId(id), String::new())).collect());
+        for (before, after, expected) in [(4, 4, 0), (3, 4, 70), (4, 3, 70), (1, 2, 90)] {
+            let mut followers = Followers::default();
+            followers.followers.insert(NodeId(2), Follower { round: 70, ..Follower::default() });
+            followers.note_lease(NodeId(1), Time(90), [&members(before), &members(after)]);
+            assert_eq!(followers.confirmed, Time(expected), "from {before} to {after} members");
+        }
+    }
 }
