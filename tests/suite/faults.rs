@@ -94,10 +94,15 @@ faults! {
     cpu: "cpu=1%@leader",
     memory: "memory@follower",
     twin: "twin",
-    swap_addresses: "swap-addresses",
     membership: "membership",
     wipe: "wipe",
     transfer: "transfer",
+}
+
+/// etcd 3.4.23 accepts messages that are meant for another member, and sometimes crashes (etcd issue 17081).
+#[test]
+fn swap_addresses() {
+    run_etcd_with_any_verdict("swap-addresses", &[]);
 }
 
 /// Built-in nodes detect corrupted messages with checksums. Nodes of etcd do not, and can crash.
