@@ -339,6 +339,18 @@ fn a_batch_that_found_the_disk_full_can_be_tried_again() {
     }
 }
 
+/// The last batch may be only in the page cache. Later batches would then follow a hole.
+#[test]
+fn a_node_does_not_start_until_it_has_written_its_last_batch_again() {
+    let (mut storage, _) = Storage::open(MemoryDisk::default(), options(ME, Rules::ALL)).expect("room");
+    storage.write(&[write(1, entries(1..=2, 1, &[]))]).expect("room");
+    let disk = storage.into_disk();
+    let full = MemoryDisk { operations: 0, full_at: [0].into(), ..disk.clone() };
+    assert!(matches!(Storage::open(full, options(ME, Rules::ALL)), Err(StorageError::Full { .. })));
+    let (_, opened) = Storage::open(disk, options(ME, Rules::ALL)).expect("room");
+    assert_eq!(opened.recovered.log.entries.len(), 2);
+}
+
 #[test]
 fn an_incomplete_snapshot_is_removed_and_a_damaged_one_is_refused() {
     let folder = tempfile::tempdir().expect("a folder");

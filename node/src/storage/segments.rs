@@ -77,14 +77,12 @@ impl Segments {
         let file = sequences.last().map(|&sequence| name(sequence)).unwrap_or_default();
         match tail {
             // A killed process may have written the last batch without syncing it. Now it counts as durable. If a sync has failed before,
-            // the kernel saves the batch only if it is written again (Rebello and others, USENIX ATC 2020).
+            // the kernel saves the batch only if it is written again (Rebello and others, USENIX ATC 2020). So the node must not start
+            // if that write fails, even if the disk is only full.
             Tail::Clean if !file.is_empty() => {
                 let (from, to) = (reader.last_batch as u64, reader.segments.position);
                 let batch = disk.read_at(&file, from, to - from).map_err(failed("read", &file))?;
-                match disk.write_at(&file, from, &batch).map_err(failed_or_full("write to", &file)) {
-                    Ok(()) | Err(StorageError::Full { .. }) => {}
-                    Err(error) => return Err(error),
-                }
+                disk.write_at(&file, from, &batch).map_err(failed_or_full("write to", &file))?;
                 disk.sync(&file).map_err(failed("sync", &file))?;
                 disk.sync_folder().map_err(failed("sync the folder of", &file))?;
             }
