@@ -328,7 +328,8 @@ impl Files {
         let length = data.len() as u64;
         {
             let inode = self.inode(number)?;
-            self.before_write(&inode, offset + length)?;
+            self.before_write(&inode, offset + length)
+                .inspect_err(|_| inode.has_failed_write.store(true, Ordering::Relaxed))?;
             let _pass = self.pass();
             let outcome = self.write_outcome(&inode, offset, length);
             inode.change(

@@ -27,6 +27,8 @@ pub(super) struct Inode {
     overlay: Mutex<Overlay>,
     /// Whether the overlay has any bytes. If not, reads need no lock.
     has_overlay: AtomicBool,
+    /// Whether the page cache may have the data of a write that failed. Some kernels keep it for FUSE, but not for a local file system.
+    pub(super) has_failed_write: AtomicBool,
 }
 
 impl Inode {
@@ -39,6 +41,7 @@ impl Inode {
             unsynced: Mutex::default(),
             overlay: Mutex::default(),
             has_overlay: AtomicBool::new(false),
+            has_failed_write: AtomicBool::new(false),
         }
     }
 

@@ -167,10 +167,13 @@ impl Mount {
         let _ = probe_call::drop_caches(&paths);
     }
 
-    /// Drops the kernel's cache of all files that have, or had, wrong data. No program may use the folder meanwhile.
+    /// Drops the kernel's cache of all files that have, or had, wrong data or a failed write. No program may use the folder meanwhile.
     pub fn drop_wrong_caches(&self) -> io::Result<()> {
         let mut numbers = std::mem::take(&mut locked(&self.corruption).cached);
         numbers.extend(self.files.corrupted().iter().map(|inode| inode.id));
+        let mut failed = self.files.inodes();
+        failed.retain(|inode| inode.has_failed_write.swap(false, Ordering::Relaxed));
+        numbers.extend(failed.iter().map(|inode| inode.id));
         self.invalidate(numbers)
     }
 

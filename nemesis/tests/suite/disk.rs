@@ -346,6 +346,20 @@ fn syncs_and_writes_fail_as_often_as_requested() {
 }
 
 #[test]
+fn a_restarted_program_does_not_read_a_write_that_failed() {
+    with_mount(|mounted, _, mount| {
+        let path = mounted.join("file");
+        let file = File::create(&path).expect("a file");
+        file.write_all_at(&[1; 8192], 0).expect("a write");
+        mount.set(DiskCondition { full: Full::Writes, ..DiskCondition::default() }, 1);
+        file.write_all_at(&[2; 10], 100).expect_err("the disk is full");
+        drop(file);
+        mount.drop_wrong_caches().expect("a mount");
+        assert_eq!(fs::read(&path).expect("a file")[100..110], [1; 10]);
+    });
+}
+
+#[test]
 fn a_full_disk_has_no_room_and_a_slow_disk_is_slow() {
     with_mount(|mounted, _, mount| {
         let errno = |result: io::Result<()>| result.err().and_then(|error| error.raw_os_error());
