@@ -153,6 +153,7 @@ pub(crate) fn node(arguments: NodeArguments) -> Result<(), Error> {
                 in_flight_messages_max: arguments.in_flight.max(1),
                 in_flight_bytes_max: arguments.in_flight_bytes,
                 chunk_bytes: arguments.chunk_bytes,
+                ..Limits::DEFAULT
             },
             lease_drift: arguments.lease,
             // Nodes with equal timeouts would split every vote.

@@ -97,6 +97,8 @@ pub struct Limits {
     pub chunk_bytes: u64,
     /// Bytes of entries that compaction keeps for slow followers.
     pub keep_bytes: u64,
+    /// Most bytes of entries that compaction keeps for a follower that is receiving an earlier snapshot.
+    pub catch_up_bytes_max: u64,
 }
 
 impl Limits {
@@ -108,6 +110,7 @@ impl Limits {
         uncommitted_bytes_max: 16 << 20,
         chunk_bytes: 256 << 10,
         keep_bytes: 8 << 20,
+        catch_up_bytes_max: 256 << 20,
     };
 }
 

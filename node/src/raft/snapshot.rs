@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::message::Body;
-use super::types::{EntryId, HardState, NodeId, Snapshot};
+use super::types::{EntryId, HardState, Index, NodeId, Snapshot};
 use super::{Chunk, Output, Raft, State};
 use crate::rules::Rule;
 
@@ -16,9 +16,19 @@ impl Raft {
         assert!(snapshot.last.index <= self.commit, "a snapshot of entries that are not committed");
         let is_newer = |known: &Snapshot| snapshot.last.index > known.last.index;
         if self.snapshot.as_ref().is_none_or(is_newer) {
-            self.log.compact(snapshot.last.index, self.config.limits.keep_bytes);
+            let index = self.oldest_transfer().unwrap_or(snapshot.last.index);
+            self.log.compact(index, self.config.limits.keep_bytes);
             self.snapshot = Some(snapshot);
         }
+    }
+
+    /// The end of the oldest snapshot that a follower is receiving. The entries after it must stay, as in etcd. Otherwise a follower
+    /// that is slower than compaction needs one snapshot after the other. Followers that are silent or too far behind do not count.
+    fn oldest_transfer(&self) -> Option<Index> {
+        let (timeout, bytes_max) = (self.config.election_timeout.1, self.config.limits.catch_up_bytes_max);
+        let active = self.followers()?.values().filter(|follower| self.now < follower.last_reply + timeout);
+        let ends = active.filter_map(|follower| Some(follower.snapshot()?.last.index));
+        ends.filter(|&end| end >= self.log.base().index && self.log.bytes_after(end) <= bytes_max).min()
     }
 
     pub(super) fn send_chunk(&mut self, peer: NodeId, snapshot: Snapshot, offset: u64) {

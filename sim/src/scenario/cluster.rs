@@ -38,6 +38,7 @@ pub(super) const LIMITS: Limits = Limits {
     uncommitted_bytes_max: 32 << 10,
     chunk_bytes: 1 << 10,
     keep_bytes: 2 << 10,
+    catch_up_bytes_max: 2 << 10,
 };
 
 type Checked = Result<(), String>;
