@@ -108,6 +108,10 @@ impl FaultSpan {
             State::Applied => (self.applied_ns, self.took_us) = (Some(line.time), line.took_us),
             State::Proven => self.proven_ns = Some(line.time),
             State::Undone => self.undone_ns = Some(line.time),
+            // A cluster may still carry out what it has declined. If that cannot be undone, the fault was active.
+            State::Failed if self.is_declined => {
+                (self.is_declined, self.applied_ns) = (false, Some(self.planned_ns))
+            }
             State::Failed | State::Skipped => {}
             State::Declined => self.is_declined = true,
         }
@@ -224,6 +228,16 @@ mod tests {
         );
         assert_eq!((spans[1].active(100), spans[1].loses_synced_data), (None, true));
         assert_eq!(spans[1].error.as_deref(), Some("no such process"));
+    }
+
+    #[test]
+    fn a_declined_fault_that_cannot_be_undone_is_active_until_the_end() {
+        for (last, active) in [("undone", None), ("failed", Some((10, 100)))] {
+            let line =
+                |state| format!("{{\"time\":10,\"id\":0,\"state\":\"{state}\",\"kind\":\"membership\"}}\n");
+            let spans = parse_ledger(&["planned", "declined", last].map(line).concat()).expect("a ledger");
+            assert_eq!(spans[0].active(100), active, "{last}");
+        }
     }
 
     #[test]

@@ -36,7 +36,7 @@ use crate::error::Error;
 /// How often the progress line asks for the leader.
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 /// How long faults may stay active after the time limit. The cluster is stopped in any case, which ends them all.
-const HEAL_TIMEOUT: Duration = Duration::from_secs(30);
+const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the last operations of a workload may take after that.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the free space and memory of the machine are checked.

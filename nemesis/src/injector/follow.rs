@@ -64,6 +64,9 @@ impl Injector<'_> {
             let now = Duration::from_nanos(self.clock.now());
             if is_too_late || end.is_some_and(|end| end <= now) {
                 for planned in agenda.not_begun() {
+                    if is_too_late && planned.when.is_none() {
+                        self.note_missing(planned);
+                    }
                     self.skip(planned, "the time of the run was over".into())?;
                 }
                 return Ok(());

@@ -43,6 +43,10 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 const HEALTHY_LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest duration of a fault that is injected after the schedule.
 const LATE_FAULT_MAX: Duration = Duration::from_secs(1);
+/// How often such a fault is tried. Just after the healing, its target may still be catching up.
+const LATE_ATTEMPTS: usize = 3;
+/// No such fault begins later than this after the healing.
+const LATE_FAULTS_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time between applying a fault and its first step.
 const FIRST_STEP_AFTER: Duration = Duration::from_millis(100);
 
@@ -113,25 +117,29 @@ impl<'a> Injector<'a> {
         self.catch_up(schedule, &stop).await
     }
 
-    /// Injects one fault of each kind that never took effect: there was no leader, the cluster declined it, or the node was idle at
-    /// that moment. Now all nodes are healthy. Without this, such a run would prove nothing about the kind.
+    /// Injects one fault of each kind that never took effect: there was no leader, the cluster declined it, the node was idle at
+    /// that moment, or the run was behind its schedule. Now all nodes are healthy. Without this, such a run would prove nothing about the kind.
     async fn catch_up(
         &mut self,
         schedule: &Schedule,
         stop: &watch::Receiver<bool>,
     ) -> Result<(), InjectorError> {
-        let missing = std::mem::take(&mut self.missing).into_values().flatten();
-        for (planned, id) in missing.zip(schedule.faults.len() as u64..) {
+        let kinds: Vec<FaultKind> = self.missing.keys().copied().collect();
+        let last_start = Instant::now() + LATE_FAULTS_TIMEOUT;
+        let mut id = schedule.faults.len() as u64;
+        for kind in kinds.repeat(LATE_ATTEMPTS) {
+            let Some(planned) = self.missing[&kind].clone() else { continue };
             let deadline = Instant::now() + HEALTHY_LEADER_TIMEOUT;
             while self.context.admin.roles().await.leader.is_none() && Instant::now() < deadline {
                 sleep(POLL_INTERVAL).await;
             }
-            if *stop.borrow() {
+            if *stop.borrow() || Instant::now() > last_start {
                 break;
             }
             self.context.is_healing = false;
             let lasts = Duration::from_millis(planned.lasts_ms).min(LATE_FAULT_MAX);
             self.inject(&PlannedFault { id, ..planned }, None).await?;
+            id += 1;
             let end = Instant::now() + lasts;
             while Instant::now() < end && !*stop.borrow() {
                 self.take_steps().await?;
@@ -140,6 +148,11 @@ impl<'a> Injector<'a> {
             self.heal().await?;
         }
         Ok(())
+    }
+
+    /// Remembers a fault for [`Injector::catch_up`], unless its kind has taken effect.
+    fn note_missing(&mut self, planned: &PlannedFault) {
+        self.missing.entry(planned.fault.kind).or_insert_with(|| Some(planned.clone()));
     }
 
     /// Takes the steps that are due, and tries again to undo faults that could not be undone.
@@ -239,14 +252,14 @@ impl<'a> Injector<'a> {
         };
         if let Some((state, reason)) = refusal {
             if !is_aimed {
-                self.missing.entry(fault.kind).or_insert_with(|| Some(planned.clone()));
+                self.note_missing(planned);
             }
             let line = LedgerLine::of(self.clock.now(), id, state, fault);
             return self.write(&LedgerLine { error: Some(reason.into()), ..line });
         }
 
         // It is missing until it is proven.
-        self.missing.entry(fault.kind).or_insert_with(|| Some(planned.clone()));
+        self.note_missing(planned);
         let active = Active {
             injection,
             action,

@@ -144,3 +144,12 @@ fn a_fault_that_still_waits_at_the_end_of_the_run_is_skipped() {
     });
     assert_eq!(lines, [(State::Skipped, Some("the time of the run was over".into()))]);
 }
+
+/// The time limit is zero, so the run is behind its schedule from the start.
+#[test]
+fn a_kind_that_a_late_run_skipped_is_injected_after_the_healing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let lines = carry_out(folder.path(), "[[fault]]\nfault = 'pause@n1'\nat = '1m'\nfor = '100ms'");
+    assert!(line(&lines, 0, State::Skipped).time < line(&lines, 1, State::Proven).time);
+    assert!(lines.iter().all(|line| line.id <= 1), "a proven fault is not repeated: {lines:#?}");
+}
