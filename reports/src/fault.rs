@@ -110,7 +110,7 @@ impl FaultSpan {
             State::Undone => self.undone_ns = Some(line.time),
             // A cluster may still carry out what it has declined. If that cannot be undone, the fault was active.
             State::Failed if self.is_declined => {
-                (self.is_declined, self.applied_ns) = (false, Some(self.planned_ns))
+                (self.is_declined, self.applied_ns) = (false, Some(self.planned_ns));
             }
             State::Failed | State::Skipped => {}
             State::Declined => self.is_declined = true,

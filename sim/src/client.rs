@@ -13,7 +13,7 @@ use rafture_workloads::systems::{Attempt, Route};
 use rafture_workloads::workload::{Chooser, Generator, Workload};
 
 /// One in so many requests of a session changes nothing. The session must remember its reply, too.
-const FAILS_EVERY: u64 = 5;
+const NO_CHANGE_EVERY: u64 = 5;
 
 /// A client, with at most one open request.
 pub(crate) struct Client {
@@ -121,9 +121,9 @@ impl SessionClient {
 
     /// The only correct result of the latest request in the session.
     pub(crate) fn expected(&self) -> Reply {
-        match self.serial.is_multiple_of(FAILS_EVERY) {
+        match self.serial.is_multiple_of(NO_CHANGE_EVERY) {
             true => Reply::Null,
-            false => Reply::Integer((self.serial - self.serial / FAILS_EVERY).cast_signed()),
+            false => Reply::Integer((self.serial - self.serial / NO_CHANGE_EVERY).cast_signed()),
         }
     }
 
@@ -132,8 +132,11 @@ impl SessionClient {
         let (session, serial) = (session.to_string(), number.to_string());
         let list = format!("log{}", self.list);
         let prefix = ["RAFT.SESSION", "DO", &session, &serial];
-        let write: &[&str] =
-            if number.is_multiple_of(FAILS_EVERY) { &["LPOP", "empty"] } else { &["RPUSH", &list, &serial] };
+        let write: &[&str] = if number.is_multiple_of(NO_CHANGE_EVERY) {
+            &["LPOP", "empty"]
+        } else {
+            &["RPUSH", &list, &serial]
+        };
         match number.is_multiple_of(2) {
             true => request(&[&["MULTI"][..], write, &[&prefix[..], &["EXEC"]].concat()], false),
             false => request(&[[&prefix[..], write].concat()], false),

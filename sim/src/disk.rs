@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
+use rafture_nemesis::disk::Full;
 use rafture_node::storage::Disk;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -27,8 +28,8 @@ pub(crate) struct SimDisk {
     pub(crate) operations_left: Option<u32>,
     /// The next sync of a file fails.
     pub(crate) fails: bool,
-    /// There is no room for new files, and no file can grow.
-    pub(crate) is_full: bool,
+    /// Which writes find no room.
+    pub(crate) full: Full,
 }
 
 #[derive(Debug, Default, Clone)]
@@ -188,7 +189,7 @@ impl Disk for SimDisk {
 
     fn create(&mut self, name: &str, size: u64) -> io::Result<()> {
         self.count_operation()?;
-        if self.is_full {
+        if self.full != Full::No {
             return Err(ErrorKind::StorageFull.into());
         }
         self.next_file += 1;
@@ -202,14 +203,15 @@ impl Disk for SimDisk {
 
     fn write_at(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.count_operation()?;
-        let is_full = self.is_full;
+        let full = self.full;
         let file = self.file_mut(name)?;
         let start = offset as usize;
         let end = start + bytes.len();
-        if file.content.len() < end {
-            if is_full {
-                return Err(ErrorKind::StorageFull.into());
-            }
+        let grows = file.content.len() < end;
+        if full == Full::Writes || full == Full::Growth && grows {
+            return Err(ErrorKind::StorageFull.into());
+        }
+        if grows {
             file.content.resize(end, 0);
         }
         file.content[start..end].copy_from_slice(bytes);

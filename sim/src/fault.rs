@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rafture_nemesis::disk::Full;
 use rafture_nemesis::fault::{HALVES, ISOLATE, MOVING, Simulated, Target};
 use rafture_nemesis::grudge::{Roles, choose, describe, grudge, largest_whole};
 use rafture_nemesis::hosts::Link;
@@ -123,8 +124,9 @@ impl World {
                 }
             }
             Simulated::DiskFull => {
+                let full = if random.random_bool(0.5) { Full::Growth } else { Full::Writes };
                 for &node in &nodes {
-                    self.nodes[node].filled_by.insert(id);
+                    self.nodes[node].filled_by.insert(id, full);
                     self.nodes[node].update_disk_space();
                 }
             }

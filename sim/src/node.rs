@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rafture_checker::situations::{Membership, NodeState, Writing};
 use rafture_checker::trace;
+use rafture_nemesis::disk::Full;
 use rafture_node::machine::Machine;
 use rafture_node::raft::{
     Config, Configuration, EntryId, Index, NodeId, RequestId, Role, Snapshot, Term, Write,
@@ -42,8 +43,8 @@ pub(crate) struct Node {
     pub(crate) disk_hangs_until: u64,
     /// The ids of faults that keep the node down.
     pub(crate) downed_by: BTreeSet<u64>,
-    /// The ids of faults that keep its disk full.
-    pub(crate) filled_by: BTreeSet<u64>,
+    /// The faults that keep its disk full, by their ids.
+    pub(crate) filled_by: BTreeMap<u64, Full>,
     /// What its disk certainly has.
     pub(crate) synced: Synced,
 }
@@ -166,7 +167,7 @@ impl Node {
             disk_delay_us: 0,
             disk_hangs_until: 0,
             downed_by: BTreeSet::new(),
-            filled_by: BTreeSet::new(),
+            filled_by: BTreeMap::new(),
             synced: Synced::default(),
         }
     }
@@ -180,12 +181,12 @@ impl Node {
             return Ok(());
         };
         self.incarnation += 1;
-        (disk.is_full, disk.fails) = (false, false);
+        (disk.full, disk.fails) = (Full::No, false);
         self.failing = None;
         let rules = plan.options.rules;
         let options = StorageOptions { node: self.id, segment_bytes: plan.segment_bytes, rules };
         let (mut storage, opened) = Storage::open(disk, options)?;
-        storage.disk().is_full = !self.filled_by.is_empty();
+        storage.disk().full = self.full();
         self.synced = Synced::of(&opened);
         let founders = 1..=plan.options.nodes as u32;
         let configuration = match founders.contains(&self.id.0) && !self.was_wiped {
@@ -259,11 +260,15 @@ impl Node {
         self.running.as_mut().filter(|_| self.incarnation == incarnation)
     }
 
+    fn full(&self) -> Full {
+        self.filled_by.values().copied().max().unwrap_or(Full::No)
+    }
+
     /// Makes the disk full, or gives it room again, as the active faults say.
     pub(crate) fn update_disk_space(&mut self) {
-        let is_full = !self.filled_by.is_empty();
+        let full = self.full();
         if let Some(running) = &mut self.running {
-            running.storage.disk().is_full = is_full;
+            running.storage.disk().full = full;
         }
     }
 

@@ -137,8 +137,7 @@ fn limits(random: &mut ChaCha8Rng) -> Limits {
         uncommitted_bytes_max: 32 << 10,
         chunk_bytes: choose([64, 256, 2 << 10]),
         keep_bytes: choose([0, 1 << 10, 8 << 10]),
-        // The harder case: the log is compacted while a follower receives a snapshot.
-        catch_up_bytes_max: 0,
+        catch_up_bytes_max: choose([0, 2 << 10, 1 << 20]),
     }
 }
 

@@ -24,13 +24,15 @@ pub(super) struct Read {
     pub(super) commit: Index,
     /// When the node last asked its leader about it.
     asked: Option<Time>,
-    /// The read index in the reply.
+    /// The lowest read index in the replies.
     index: Option<Index>,
+    /// The read index in the first reply of the current leader.
+    due: Option<Index>,
 }
 
 impl Read {
     fn new(raft: &Raft, now: Time) -> Read {
-        Read { arrived: now, commit: raft.commit(), asked: None, index: None }
+        Read { arrived: now, commit: raft.commit(), asked: None, index: None, due: None }
     }
 
     /// A follower asks the leader for a read index, and waits until it has applied that entry (dissertation, 6.4).
@@ -72,6 +74,17 @@ impl Clients {
         })
     }
 
+    /// A follower answers a read as soon as it has committed the read index.
+    pub(super) fn check_waiting(&self, raft: &Raft) -> Check {
+        let overdue = self.reads.values().filter_map(|read| read.due).find(|&due| due <= raft.commit());
+        overdue.map_or(Ok(()), |due| {
+            Err(format!(
+                "{} has committed entry {due}, but does not answer a read that waits for it",
+                raft.id()
+            ))
+        })
+    }
+
     /// Whether a read waits, although no leader was asked for it.
     pub(super) fn has_own_reads(&self) -> bool {
         self.reads.values().any(|read| read.asked.is_none())
@@ -88,6 +101,7 @@ impl Clients {
                 for request in self.requests.get(&read_id).into_iter().flatten() {
                     if let Some(read) = self.reads.get_mut(request) {
                         read.index = Some(read.index.map_or(index, |known| known.min(index)));
+                        read.due = read.due.or((message.term == raft.status().term).then_some(index));
                     }
                 }
             }

@@ -184,8 +184,9 @@ impl Elections {
         ensure(deadline <= now + longest + settings.heartbeat, || format!("{me} has no election timer"))?;
         if matches!(before.cause, Cause::Tick) && now >= before.deadline && before.status.role != Role::Leader
         {
-            let has_begun =
-                raft.status().role != Role::Follower || !raft.configuration().voters.contains(&me);
+            // A candidate must give up its term, or a split vote never ends (paper, 5.2).
+            let is_new = raft.status().role == Role::PreCandidate || raft.status().term > before.status.term;
+            let has_begun = is_new || !raft.configuration().voters.contains(&me);
             ensure(has_begun && deadline > now, || {
                 format!("{me} does not begin an election after its timeout")
             })?;

@@ -47,6 +47,8 @@ pub(crate) struct Audit {
     clients: Clients,
     /// The leaders, also of earlier terms, that wait for a reply.
     unanswered: BTreeSet<NodeId>,
+    /// The end of the latest snapshot of which a chunk has arrived.
+    offered: Index,
 }
 
 /// The settings of the core that matter here.
@@ -93,6 +95,7 @@ enum Kind {
     Snapshot {
         last: Index,
         is_known: bool,
+        is_first_chunk: bool,
     },
     PreVote,
     PreVoteReply,
@@ -145,6 +148,7 @@ impl Audit {
             members: Members::new(&config.configuration, recovered),
             clients: Clients::default(),
             unanswered: BTreeSet::new(),
+            offered: Index(0),
         }
     }
 
@@ -231,11 +235,13 @@ impl Audit {
         }
         if !leads && !self.persistence.is_installing() {
             checked = checked.and(self.clients.check_repeats(before, raft, &self.settings));
+            checked = checked.and(self.clients.check_waiting(raft));
         }
         if !leads && before.status.role == Role::Leader && self.clients.has_own_reads() {
             checked = checked
                 .and(Err(format!("{} no longer leads, but clients still wait for their reads", raft.id())));
         }
+        checked = checked.and(self.check_chunk(before, raft, outputs));
         // A reply may wait for the disk.
         if self.persistence.is_idle()
             && let Some(leader) = self.unanswered.pop_first()
@@ -245,6 +251,22 @@ impl Audit {
         checked.and(match leads {
             true => self.followers.after_step(before, raft, &self.settings),
             false => replication::check_follower(before, raft, self.persistence.is_installing(), outputs),
+        })
+    }
+
+    /// A follower begins to receive each newer snapshot that it needs. The sender of an older one may be gone (paper, Figure 13, step 2).
+    fn check_chunk(&mut self, before: &Before, raft: &Raft, outputs: &[Output]) -> Check {
+        let Cause::Message(Received { from, term, kind: Kind::Snapshot { last, is_known, is_first_chunk } }) =
+            before.cause
+        else {
+            return Ok(());
+        };
+        let is_needed = last > self.offered && !is_known && term == raft.status().term;
+        self.offered = self.offered.max(last);
+        let is_written =
+            outputs.iter().any(|output| matches!(output, Output::Write(write) if write.chunk.is_some()));
+        ensure(!(is_needed && is_first_chunk) || is_written || self.persistence.is_installing(), || {
+            format!("{} needs the snapshot of {from} at entry {last}, but refuses its first chunk", raft.id())
         })
     }
 
@@ -385,9 +407,11 @@ impl Received {
                     commit: (*commit).min(Index(previous.index.0 + entries.len() as u64)),
                 })
             }
-            Body::InstallSnapshot { snapshot, .. } => {
-                Kind::Snapshot { last: snapshot.last.index, is_known: has_entry(raft, snapshot.last) }
-            }
+            Body::InstallSnapshot { snapshot, offset, data, .. } => Kind::Snapshot {
+                last: snapshot.last.index,
+                is_known: has_entry(raft, snapshot.last),
+                is_first_chunk: *offset == 0 && !data.is_empty(),
+            },
             Body::PreVoteReply { .. } => Kind::PreVoteReply,
             Body::PreVote { .. } => Kind::PreVote,
             Body::RequestVote { transfer, .. } => Kind::RequestVote(*transfer),
@@ -431,6 +455,8 @@ mod tests {
     use crate::rules::Rules;
 
     const MS: u64 = 1_000_000;
+    /// The id of the first request for a read index in the first life of a node.
+    const FIRST_READ_ID: u128 = 1 << 64 | 1;
 
     /// Whether a node leaves out an output at this millisecond.
     type Omits = fn(&Output, u64) -> bool;
@@ -452,7 +478,7 @@ mod tests {
         }
     }
 
-    /// The node follows `n1`, and gets no reply for a read. Then it is elected, and loses contact.
+    /// The node follows `n1`, and gets a late reply for a read. Then it is elected, loses contact, and needs a snapshot.
     fn script() -> Vec<(u64, Input)> {
         let receive =
             |term, body| Input::Receive(Message { from: NodeId(1), to: NodeId(2), term: Term(term), body });
@@ -461,17 +487,22 @@ mod tests {
         };
         let first = EntryId { term: Term(1), index: Index(1) };
         let result = AppendResult::Accepted { matched: Index(2) };
+        let last = EntryId { term: Term(3), index: Index(9) };
+        let snapshot = Snapshot { last, chain: 0, configuration: Arc::default(), size: 2 };
         vec![
             (10, append(EntryId::default(), vec![Entry::new(first, Payload::Noop, 0)])),
             (20, Input::FollowerRead(vec![RequestId(1)])),
             (100, append(first, Vec::new())),
             (200, append(first, Vec::new())),
+            (210, receive(1, Body::ReadIndexReply { read_id: FIRST_READ_ID, index: Some(Index(1)) })),
             (600, Input::Tick),
             (601, receive(1, Body::PreVoteReply { next: Term(2), granted: true })),
             (602, receive(2, Body::RequestVoteReply { granted: true })),
             (660, Input::Tick),
             (661, receive(2, Body::AppendEntriesReply { round: 660 * MS, result })),
             (1000, Input::Tick),
+            (1010, receive(3, Body::ReadIndexReply { read_id: 0, index: None })),
+            (1020, receive(3, Body::InstallSnapshot { snapshot, offset: 0, data: vec![0].into(), round: 1 })),
         ]
     }
 
@@ -499,7 +530,8 @@ mod tests {
             if let Output::Send(message) = output { Some(&message.body) } else { None }
         }
         assert_eq!(findings(150, |_, _| false), "");
-        let cases: [(Omits, &str); 6] = [
+        let cases: [(Omits, &str); 8] = [
+            (|output, _| matches!(output, Output::ReadReady(..)), "does not answer a read"),
             (|output, _| matches!(output, Output::Write(_)), "does not write its term"),
             (|output, _| matches!(output, Output::Commit(_)), "has applied the entries up to 0"),
             (|output, _| matches!(sent(output), Some(Body::AppendEntriesReply { .. })), "does not answer"),
@@ -509,6 +541,7 @@ mod tests {
             ),
             (|output, _| matches!(sent(output), Some(Body::PreVote { .. })), "request for its pre-vote"),
             (|output, _| matches!(sent(output), Some(Body::AppendEntries { .. })), "sends no heartbeat"),
+            (|output, at_ms| at_ms > 1010 && matches!(output, Output::Write(_)), "refuses its first chunk"),
         ];
         for (omits, expected) in cases {
             let found = findings(150, omits);

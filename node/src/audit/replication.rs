@@ -389,7 +389,7 @@ pub(super) fn check_follower(before: &Before, raft: &Raft, is_installing: bool, 
     };
     let limit = match &message.kind {
         Kind::Entries(entries) if entries.is_known => entries.commit,
-        Kind::Snapshot { last, is_known: true } => *last,
+        Kind::Snapshot { last, is_known: true, .. } => *last,
         _ => before.commit,
     };
     ensure(commit == before.commit || may_commit || commit <= limit, || {

@@ -63,7 +63,14 @@ fn varied(node: usize, settings: &Settings) -> Vec<(&'static str, String)> {
         values.shuffle(&mut random);
         values[node % values.len()]
     };
-    let snapshot_bytes = choose([32 << 10, 128 << 10, 256 << 10, USUAL_SNAPSHOT_BYTES]);
+    // A slow machine writes few bytes, but its runs need snapshots, too: by size and by time. Runs with simple faults keep their
+    // exact latencies.
+    let is_harsh = (settings.audits_disks || settings.has_late_messages) && !settings.is_emulated;
+    let (snapshot_bytes, interval_ms) = match choose([32 << 10, 128 << 10, 256 << 10, USUAL_SNAPSHOT_BYTES]) {
+        bytes if !is_harsh || bytes == USUAL_SNAPSHOT_BYTES => (bytes, None),
+        bytes if bytes <= 128 << 10 => (bytes, Some(bytes / BYTES_PER_MS)),
+        _ => (16 << 10, None),
+    };
     let limits = [
         ("--snapshot-bytes", snapshot_bytes),
         ("--uncommitted-bytes", choose([256 << 10, 1 << 20, 16 << 20, 16 << 20])),
@@ -75,11 +82,7 @@ fn varied(node: usize, settings: &Settings) -> Vec<(&'static str, String)> {
         ("--segment-bytes", choose([16 << 10, 32 << 10, 256 << 10, SMALL_SEGMENT_BYTES])),
     ];
     let mut flags = Vec::from(limits.map(|(flag, value)| (flag, value.to_string())));
-    // A slow machine writes few bytes, but its runs need snapshots, too. Runs with simple faults keep their exact latencies.
-    let is_harsh = settings.audits_disks || settings.has_late_messages;
-    if snapshot_bytes < USUAL_SNAPSHOT_BYTES && is_harsh && !settings.is_emulated {
-        flags.push(("--snapshot-interval", format!("{}ms", snapshot_bytes / BYTES_PER_MS)));
-    }
+    flags.extend(interval_ms.map(|ms| ("--snapshot-interval", format!("{ms}ms"))));
     if has_leases {
         flags.push(("--lease", drift.into()));
     }
