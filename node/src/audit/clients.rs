@@ -1,12 +1,14 @@
 //! Open requests of clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Before, Cause, Check, Entries, Kind, Received, Settings, ensure, limit};
 use crate::raft::{Body, Index, Message, NodeId, Raft, RequestId, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct Clients {
+    /// Writes that are not in the log yet, and reads that the core has not allowed yet.
+    pub(super) unconfirmed: BTreeSet<RequestId>,
     /// Writes that are in the log and have no answer.
     pub(super) writes: BTreeMap<RequestId, Index>,
     /// The open reads of its own clients.

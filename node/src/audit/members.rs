@@ -60,6 +60,11 @@ impl Members {
         ensure(raft.configuration() == latest, || {
             format!("{me} does not use the latest configuration in its log")
         })?;
+        let is_announced =
+            outputs.iter().any(|output| matches!(output, Output::ConfigurationChanged(new) if new == latest));
+        ensure(is_announced || *latest == before.configuration, || {
+            format!("{me} has a new configuration, but does not update its peers")
+        })?;
         let is_committed = since <= raft.commit();
         ensure(!is_done || is_committed && !latest.is_joint(), || {
             format!("{me} acknowledges a membership change before it is committed")

@@ -49,6 +49,8 @@ pub(crate) struct Audit {
     unanswered: BTreeSet<NodeId>,
     /// The end of the latest snapshot of which a chunk has arrived.
     offered: Index,
+    /// The bytes of its log when it ended its last attempt to save a snapshot; `None` during an attempt.
+    log_bytes: Option<u64>,
 }
 
 /// The settings of the core that matter here.
@@ -149,6 +151,7 @@ impl Audit {
             clients: Clients::default(),
             unanswered: BTreeSet::new(),
             offered: Index(0),
+            log_bytes: Some(0),
         }
     }
 
@@ -271,6 +274,9 @@ impl Audit {
     }
 
     fn check_output(&mut self, output: &Output, before: &Before, raft: &Raft) -> Check {
+        if let Output::Proposed(request, _) | Output::ReadReady(request, _) = output {
+            self.clients.unconfirmed.remove(request);
+        }
         match output {
             Output::Send(message) => self.check_message(message, before, raft)?,
             Output::ConfigurationChanged(configuration) => {
@@ -328,6 +334,11 @@ impl Audit {
         Ok(())
     }
 
+    /// Notes a read or a write of a client.
+    pub(crate) fn submitted(&mut self, request: RequestId) {
+        self.clients.unconfirmed.insert(request);
+    }
+
     /// Notes that the disk is full until the next write is synced.
     pub(crate) fn disk_is_full(&mut self) {
         self.persistence.is_full = true;
@@ -342,7 +353,8 @@ impl Audit {
     ///
     /// # Errors
     /// If it does not describe the state machine as it is now.
-    pub(crate) fn snapshot(&self, snapshot: &Snapshot, raft: &Raft) -> Check {
+    pub(crate) fn snapshot(&mut self, snapshot: &Snapshot, raft: &Raft) -> Check {
+        self.log_bytes = None;
         let (me, last, commit) = (raft.id(), snapshot.last, raft.commit());
         ensure(
             last.index == commit && raft.term_and_chain_at(commit) == Some((last.term, snapshot.chain)),
@@ -351,21 +363,45 @@ impl Audit {
         self.members.check_snapshot(me, snapshot)
     }
 
+    /// Notes that a snapshot was saved, or that this failed.
+    pub(crate) fn snapshot_ended(&mut self, raft: &Raft) {
+        self.log_bytes = Some(raft.bytes_after_snapshot());
+    }
+
+    /// Checks the size of the log of a node that should make a snapshot every `snapshot_bytes`.
+    ///
+    /// # Errors
+    /// If the log has grown by more, and no snapshot is in progress.
+    pub(crate) fn log_size(&self, snapshot_bytes: u64, raft: &Raft) -> Check {
+        let grown = self.log_bytes.map_or(0, |earlier| raft.bytes_after_snapshot().saturating_sub(earlier));
+        ensure(grown <= snapshot_bytes, || {
+            format!(
+                "{} makes no snapshot, although its log has grown by more than {snapshot_bytes} bytes",
+                raft.id()
+            )
+        })
+    }
+
     /// Checks a reply to a client.
     ///
     /// # Errors
-    /// If it has a certain result for a write that is in the log, but not committed. Or if it refuses a write without a reason.
+    /// If it has a certain result for a write that is not committed, or for a read that the core has not allowed.
+    /// Or if it refuses a write without a reason.
     pub(crate) fn answered(&mut self, request: RequestId, reply: &Reply, raft: &Raft) -> Check {
         let (me, written) = (raft.id(), self.clients.writes.remove(&request));
+        let is_unconfirmed = self.clients.unconfirmed.remove(&request);
+        let is_uncommitted = written.is_some_and(|index| index > raft.commit());
         match reply {
-            Reply::Error(text) if text.starts_with("FULL") => ensure(self.persistence.is_full, || {
-                format!("{me} refuses a write because its disk is full, but the disk has room again")
-            }),
-            _ if written.is_none_or(|index| index <= raft.commit()) => Ok(()),
-            Reply::Error(text) => ensure(text.starts_with("UNKNOWN"), || {
+            Reply::Error(text) if is_uncommitted => ensure(text.starts_with("UNKNOWN"), || {
                 format!("{me} refuses a write that may still be committed")
             }),
-            _ => Err(format!("{me} acknowledges a write before it is committed")),
+            Reply::Error(text) => ensure(self.persistence.is_full || !text.starts_with("FULL"), || {
+                format!("{me} refuses a write because its disk is full, but the disk has room again")
+            }),
+            _ if is_uncommitted => Err(format!("{me} acknowledges a write before it is committed")),
+            _ => ensure(!is_unconfirmed, || {
+                format!("{me} answers a client from its own state, without asking other nodes")
+            }),
         }
     }
 
@@ -546,6 +582,16 @@ mod tests {
         for (omits, expected) in cases {
             let found = findings(150, omits);
             assert!(found.contains(expected), "`{expected}` is not in: {found}");
+        }
+    }
+
+    #[test]
+    fn a_request_that_the_core_has_not_seen_can_only_be_refused() {
+        let raft = Raft::new(config(150), Recovered::default(), Time(0));
+        let mut audit = Audit::new(&config(150), &Recovered::default(), Time(0));
+        for (reply, is_correct) in [(Reply::Error("BUSY".into()), true), (Reply::Null, false)] {
+            audit.submitted(RequestId(1));
+            assert_eq!(audit.answered(RequestId(1), &reply, &raft).is_ok(), is_correct, "{reply:?}");
         }
     }
 

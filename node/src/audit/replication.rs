@@ -55,6 +55,8 @@ struct Follower {
     offered: Offered,
     /// The entry before those in the latest message.
     previous: Index,
+    /// Whether it has answered that it does not have this entry.
+    lacks_previous: bool,
     /// The bytes of the offered snapshot that it had in its latest reply.
     received: u64,
     /// Since when it needs entries, and none are on the way.
@@ -87,6 +89,7 @@ impl Follower {
     fn refuses(&mut self, previous: Index) {
         let is_news = previous > self.stored && previous <= self.previous;
         if is_news && !matches!(self.offered, Offered::Snapshot(..)) {
+            self.lacks_previous |= previous == self.previous;
             self.offered = Offered::Nothing;
         }
     }
@@ -147,6 +150,8 @@ impl Followers {
             Body::AppendEntries { previous, entries, commit, .. } => {
                 let follower = self.followers.entry(to).or_default();
                 follower.sent = before.now;
+                follower.lacks_previous &=
+                    previous.index == follower.previous && previous.index > follower.stored;
                 // A heartbeat names the base if the entry that the leader asks about was compacted.
                 let is_substitute = entries.is_empty() && *previous == raft.base();
                 follower.previous =
@@ -154,6 +159,11 @@ impl Followers {
                 if let Some(last) = entries.last() {
                     follower.offered = Offered::Entries(last.id.index);
                 }
+                ensure(entries.is_empty() || !follower.lacks_previous, || {
+                    format!(
+                        "{me} sends the entries after {previous} again, although {to} does not have that entry"
+                    )
+                })?;
                 ensure(*commit <= raft.commit(), || {
                     format!("{me} tells {to} that entry {commit} is committed before it is")
                 })?;

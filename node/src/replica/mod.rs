@@ -222,6 +222,9 @@ impl Replica {
         self.clock = clock;
         let (mut proposals, mut reads, mut follower_reads) = (Vec::new(), Vec::new(), Vec::new());
         for (id, request) in requests {
+            if let (Some(audit), Request::Write(_) | Request::Read { .. }) = (&mut self.audit, &request) {
+                audit.submitted(id);
+            }
             match request {
                 Request::Write(_) if self.is_full => {
                     let text = "FULL the disk is full, so writes are refused (hint: make room)";
@@ -290,6 +293,9 @@ impl Replica {
     pub fn saved(&mut self, result: Result<Snapshot, String>, clock: Clock) {
         self.clock = clock;
         let waiting = self.saving.take().expect("a snapshot was in progress");
+        if let Some(audit) = &mut self.audit {
+            audit.snapshot_ended(&self.raft);
+        }
         let reply = match result {
             Ok(snapshot) => {
                 let last = snapshot.last;
@@ -341,8 +347,10 @@ impl Replica {
         if self.raft.bytes_after_snapshot() >= self.snapshot_due && self.saving.is_none() {
             self.save(None);
         }
-        let checked = self.audit.as_ref().map(|audit| audit.clients(self.leader, &self.raft));
-        self.report_mistake(checked.unwrap_or(Ok(())));
+        if let Some(audit) = &self.audit {
+            let log_size = audit.log_size(self.options.snapshot_bytes, &self.raft);
+            self.report_mistake(audit.clients(self.leader, &self.raft).and(log_size));
+        }
     }
 
     fn report_mistake(&mut self, checked: Result<(), String>) {
@@ -463,8 +471,9 @@ impl Replica {
             // A new snapshot would be the same as the last one.
             return request.into_iter().for_each(|request| self.answer(request, Reply::Simple("OK")));
         }
-        if let Some(audit) = &self.audit {
-            self.report_mistake(audit.snapshot(&snapshot, &self.raft));
+        if let Some(audit) = &mut self.audit {
+            let checked = audit.snapshot(&snapshot, &self.raft);
+            self.report_mistake(checked);
         }
         self.saving = Some(request.into_iter().collect());
         self.trace(|_| TraceRecord::snapshot(&snapshot));

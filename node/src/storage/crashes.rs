@@ -1,10 +1,11 @@
 //! Tries crashes on copies of the files of a running node, as crash testers of file systems do (Pillai and others, OSDI 2014).
 //!
 //! A trial recovers the copy, appends an entry, and recovers it again. The second recovery shows whether the first one has repaired the files.
-//! In some trials the append fails, or a bit of the synced data is flipped after it.
+//! In some trials the append fails, or a bit of the synced data is flipped after it. In others, snapshots arrive.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rand::seq::IndexedRandom;
@@ -13,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::inspect::{DiskCopy, Failure};
 use super::{Disk, Opened, Storage, StorageError, StorageOptions};
-use crate::raft::{Entry, EntryId, HardState, Index, Payload, Recovered, Write, WriteId};
+use crate::raft::{Chunk, Entry, EntryId, HardState, Index, Payload, Recovered, Snapshot, Write, WriteId};
 
 /// To read a longer log would delay the next write too much.
 const ENTRIES_MAX: u64 = 5000;
@@ -102,8 +103,13 @@ impl Crashes {
             Point::Appended | Point::Changed => "after a sync",
         };
         let survived = self.recover(copy, point).map_err(|problem| format!("a crash {moment}: {problem}"));
-        let survived =
-            survived.and_then(|copy| if point == Point::Appended { self.try_bad_disk(copy) } else { Ok(()) });
+        let survived = survived.and_then(|copy| match point {
+            Point::Appended => self.try_bad_disk(copy),
+            Point::Changed => self
+                .try_transfers(copy)
+                .map_err(|problem| format!("an interrupted snapshot transfer: {problem}")),
+            _ => Ok(()),
+        });
         self.due.insert(point, Instant::now() + INTERVAL_MAX.min(WORK_PER_TRIAL * began.elapsed()));
         survived.err().map(|what| format!("would not survive {what}"))
     }
@@ -149,6 +155,29 @@ impl Crashes {
         match (opened.recovered.hard_state, last_entry(&opened.recovered).0) == expected {
             true => Ok((storage.into_disk(), opened)),
             false => Err("it loses synced data".into()),
+        }
+    }
+
+    /// Receives a part of one snapshot, and then the whole of another, as after a change of the leader. Recovery must find the second.
+    fn try_transfers(&self, copy: DiskCopy) -> Result<(), String> {
+        let (mut storage, opened) = Storage::open(copy, self.options).map_err(|error| error.to_string())?;
+        let (end, _) = last_entry(&opened.recovered);
+        let snapshot = |ahead, size| {
+            let last = EntryId { index: Index(end.index.0 + ahead), ..end };
+            Snapshot { last, chain: 0, configuration: Arc::default(), size }
+        };
+        let (state, sum) = (&b"data"[..], crc32c::crc32c(b"data").to_le_bytes());
+        let (old, new) = (snapshot(1, 100), snapshot(2, 8));
+        for (snapshot, offset, data) in [(&old, 0, &[1; 50][..]), (&new, 0, state), (&new, 4, &sum)] {
+            let chunk = Some(Chunk { snapshot: snapshot.clone(), offset, data: data.to_vec().into() });
+            let write = Write { id: WriteId(0), hard_state: None, entries: Vec::new(), chunk };
+            storage.write(&[write]).map_err(|error| error.to_string())?;
+        }
+        let (_, opened) =
+            Storage::open(storage.into_disk(), self.options).map_err(|error| error.to_string())?;
+        match (opened.recovered.snapshot, opened.content) == (Some(new), Some(state.into())) {
+            true => Ok(()),
+            false => Err("it loses the snapshot that it installs next".into()),
         }
     }
 
