@@ -191,14 +191,16 @@ mod tests {
     fn work_that_uses_too_much_memory_stops_or_is_abandoned() {
         let budget = || Arc::new(Budget::with_slack(Duration::from_secs(60), 200 << 20, 128 << 20));
         let asks = |budget: &Budget| {
-            let memory = vec![1u8; 360 << 20];
-            while !budget.is_spent() {
+            let mut memory = Vec::with_capacity(1 << 30);
+            while !budget.is_spent() && memory.len() < memory.capacity() {
+                memory.resize(memory.len() + (256 << 10), 1u8);
                 std::thread::sleep(Duration::from_millis(1));
             }
-            memory[5]
+            // The caller frees it. On a busy machine, that can take longer than a search has to stop.
+            memory
         };
         let stopped = budget();
-        assert_eq!(stopped.run(asks).ok(), Some(1));
+        assert_eq!(stopped.run(asks).ok().map(|memory| memory[5]), Some(1));
         let reason = stopped.correct_reason("the time limit was reached (hint: a higher `--time-limit`)");
         assert_eq!(reason, "the memory limit was reached (hint: a higher `--memory-limit`)");
 
