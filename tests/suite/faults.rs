@@ -156,7 +156,18 @@ fn a_partition_moves_to_each_new_leader() {
             line["state"] == "undone"
                 && !lines.iter().any(|other| other["state"] == "applied" && is_same(other))
         };
-        assert!(lines.iter().any(moves), "{system}: {ledger}");
+        // It may end at its first node again. Then there were more elections than the first one and one for each partition.
+        let (log, elected) = match *system {
+            "etcd" => ("stderr.log", "became leader"),
+            _ => ("trace.jsonl", r#""role":"leader""#),
+        };
+        let read = |node| fs::read_to_string(store.path().join(format!("latest/nodes/n{node}/{log}")));
+        let elections: usize = (1..=3).map(|node| read(node).expect("a log").matches(elected).count()).sum();
+        let partitions = lines.iter().filter(|line| line["state"] == "applied").count();
+        assert!(
+            lines.iter().any(moves) || elections > 1 + partitions,
+            "{system}: {elections} elections: {ledger}"
+        );
     });
 }
 
