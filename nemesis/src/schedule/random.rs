@@ -539,7 +539,13 @@ mod tests {
             assert_eq!(moving.text(), "partition:moving@leader", "seed {seed}");
             assert_eq!(cut.text().replace("partition:isolate", "membership"), removed.text(), "seed {seed}");
             assert!((removed.at_ms..removed.latest_end()).contains(&cut.latest_end()), "seed {seed}");
-            assert!(strike.when.is_some() && next.at_ms > OPENING_MS, "seed {seed}");
+            // There is no room for the strike if a kill, a pause and a power loss all begin before it may end.
+            let end_ms = MISSING_MS.end + EVENT_MS + STRIKE_MS.end + SHORTEST_MS;
+            let is_in_the_way =
+                |planned: &&PlannedFault| planned.fault.kind.takes_nodes() && planned.at_ms < end_ms;
+            let has_room = faults.iter().filter(is_in_the_way).count() < 3;
+            assert!(strike.when.is_some() && strike.at_ms < OPENING_MS || !has_room, "seed {seed}");
+            assert!(next.at_ms > OPENING_MS, "seed {seed}");
             faults.retain(|planned| planned.latest_end() >= 48_000);
             assert!(faults.len() >= 6, "seed {seed}: {faults:?}");
             assert!(faults.iter().all(|planned| planned.fault.target == Target::Follower), "seed {seed}");
