@@ -81,8 +81,8 @@ pub fn interpret(operation: &Operation, reply: Reply, node_at: impl Fn(&str) -> 
                 false => Err(Reply::Array(replies)),
             }
         }
-        // Nobody watches keys, so a transaction always has results.
-        (_, Reply::Null) if operation.steps.len() > 1 => Err(Reply::Null),
+        // Nobody watches keys, so a transaction always has results. A compare-and-set has two steps, but is one command.
+        (first, other) if operation.steps.len() > 1 && !matches!(first, Access::Expect(_)) => Err(other),
         (_, other) => result(other).map(|result| vec![result]),
     };
     Attempt::Completed(match results {
@@ -119,4 +119,20 @@ pub fn interpret_error(text: &str, node_at: impl Fn(&str) -> Option<usize>) -> A
 /// A stored value: JSON, or any other text.
 pub(crate) fn value(text: &[u8]) -> Value {
     serde_json::from_slice(text).unwrap_or_else(|_| json!(String::from_utf8_lossy(text)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::{Chooser, find};
+
+    /// A history with such a result could not be checked at all.
+    #[test]
+    fn one_value_is_not_the_result_of_a_transaction() {
+        let mut generator = find("append").expect("a workload").generator(Chooser::new(0, false, 1));
+        let mut operations = std::iter::repeat_with(|| generator.next());
+        let transaction = operations.find(|operation| operation.steps.len() > 1).expect("a transaction");
+        let attempt = interpret(&transaction, Reply::Integer(1), |_| None);
+        assert!(matches!(attempt, Attempt::Completed(Completion::Info(_))), "{attempt:?}");
+    }
 }
