@@ -194,6 +194,7 @@ impl NodeState {
             TraceBody::Install { index, term, .. } => {
                 NodeState { last_index: index, last_term: term, writing: Writing::ReceivedSnapshot, ..state }
             }
+            TraceBody::Receive { .. } => NodeState { writing: Writing::ReceivedSnapshot, ..state },
             TraceBody::Restore { term, .. } => NodeState { commit_term: term, ..state },
             TraceBody::Snapshot { .. } => NodeState { writing: Writing::OwnSnapshot, ..state },
             TraceBody::Configuration { ref voters, ref outgoing, ref learners } => {

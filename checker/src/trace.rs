@@ -72,6 +72,13 @@ pub enum TraceBody {
         /// `[term, chain, digest]` for each entry; `digest` is a hash of the state machine after it.
         entries: Vec<(u64, u32, u64)>,
     },
+    /// The first part of a snapshot from another node has arrived, and more must follow.
+    Receive {
+        /// Index of the last entry that the snapshot covers.
+        index: u64,
+        /// Term of that entry.
+        term: u64,
+    },
     /// A snapshot from another node was synced to disk. It replaced the whole log.
     Install {
         /// Index of the last entry that the snapshot covers.

@@ -6,7 +6,7 @@
 //! - [`raft`]: the consensus core, without IO;
 //! - [`storage`]: the data on disk;
 //! - [`machine`]: the replicated state machine;
-//! - [`resp`]: the protocol of clients;
+//! - [`resp`]: the protocol of clients; [`wire`]: that of nodes;
 //! - [`replica`]: core and state machine together, still without IO;
 //! - `audit`: checks each step of a replica;
 //! - [`server`]: a replica as a process.
@@ -20,3 +20,4 @@ pub mod resp;
 pub mod rules;
 pub mod server;
 pub mod storage;
+pub mod wire;

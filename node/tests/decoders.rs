@@ -16,8 +16,8 @@ use rafture_node::raft::{
 };
 use rafture_node::resp;
 use rafture_node::rules::Rules;
-use rafture_node::server::{Hello, decode_message, encode_message};
 use rafture_node::storage::{Storage, StorageOptions, save};
+use rafture_node::wire::{self, Hello};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -129,7 +129,7 @@ fn messages_of_members() {
     ];
     let frame = |body| {
         let mut buffer = BytesMut::new();
-        encode_message(&Message { from: hello.from, to: hello.to, term: Term(1), body }, false, &mut buffer);
+        wire::encode(&Message { from: hello.from, to: hello.to, term: Term(1), body }, false, &mut buffer);
         buffer.to_vec()
     };
     let seeds: Vec<Vec<u8>> = bodies.into_iter().map(frame).collect();
@@ -143,7 +143,7 @@ fn messages_of_members() {
             fitting[4..8].copy_from_slice(&sum.to_le_bytes());
         }
         let mut buffer = BytesMut::from(&fitting[..]);
-        while let Ok(Some(_)) = decode_message(&mut buffer, hello) {}
+        while let Ok(Some(_)) = wire::decode(&mut buffer, hello) {}
     });
 }
 

@@ -178,7 +178,8 @@ fn trace_line(event: &TraceEvent, start_ns: u64) -> Option<Line> {
         | TraceBody::Commit { .. }
         | TraceBody::Apply { .. }
         | TraceBody::Restore { .. }
-        | TraceBody::Snapshot { .. } => return None,
+        | TraceBody::Snapshot { .. }
+        | TraceBody::Receive { .. } => return None,
     };
     Some(Line {
         time_ns: Some(since(event.time, start_ns)),

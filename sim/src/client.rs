@@ -14,6 +14,8 @@ use rafture_workloads::workload::{Chooser, Generator, Workload};
 
 /// One in so many requests of a session changes nothing. The session must remember its reply, too.
 const NO_CHANGE_EVERY: u64 = 5;
+/// A session with late requests is closed after so many writes.
+const CLOSED_AFTER: u64 = 12;
 
 /// A client, with at most one open request.
 pub(crate) struct Client {
@@ -110,13 +112,30 @@ impl Client {
 
 impl SessionClient {
     fn next(&mut self) -> Request {
-        let Some(session) = self.session else {
-            let timeout_ms = self.timeout_ms.map(|timeout_ms| timeout_ms.to_string());
-            let words = ["RAFT.SESSION", "OPEN"].into_iter().chain(timeout_ms.as_deref());
-            return request(&[words.collect::<Vec<&str>>()], false);
-        };
+        let Some(session) = self.session else { return self.open() };
         self.serial += 1;
         self.write(session, self.serial)
+    }
+
+    fn open(&self) -> Request {
+        let timeout_ms = self.timeout_ms.map(|timeout_ms| timeout_ms.to_string());
+        let words = ["RAFT.SESSION", "OPEN"].into_iter().chain(timeout_ms.as_deref());
+        request(&[words.collect::<Vec<&str>>()], false)
+    }
+
+    /// Requests for whose replies nobody waits: a late copy of an earlier write. Sometimes the session is closed before that, and two
+    /// others are opened at the same moment.
+    pub(crate) fn extra_requests(&self, session: u64) -> Vec<Request> {
+        let late = self.write(session, self.serial - 1);
+        match self.serial.is_multiple_of(CLOSED_AFTER) {
+            true => vec![
+                request(&[["RAFT.SESSION", "CLOSE", &session.to_string()]], false),
+                self.open(),
+                self.open(),
+                late,
+            ],
+            false => vec![late],
+        }
     }
 
     /// The only correct result of the latest request in the session.
@@ -128,7 +147,7 @@ impl SessionClient {
     }
 
     /// The request with this serial number.
-    pub(crate) fn write(&self, session: u64, number: u64) -> Request {
+    fn write(&self, session: u64, number: u64) -> Request {
         let (session, serial) = (session.to_string(), number.to_string());
         let list = format!("log{}", self.list);
         let prefix = ["RAFT.SESSION", "DO", &session, &serial];

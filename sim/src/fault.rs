@@ -118,7 +118,7 @@ impl World {
             Simulated::IoError => {
                 for &node in &nodes {
                     if let Some(running) = &mut self.nodes[node].running {
-                        running.storage.disk().fails = true;
+                        running.storage.disk().inner().fails = true;
                         self.nodes[node].failing = Some(id);
                     }
                 }
@@ -221,7 +221,7 @@ impl World {
                     if self.nodes[node].failing.take_if(|failing| *failing == id).is_some()
                         && let Some(running) = &mut self.nodes[node].running
                     {
-                        running.storage.disk().fails = false;
+                        running.storage.disk().inner().fails = false;
                     }
                     if self.nodes[node].downed_by.remove(&id) && self.nodes[node].downed_by.is_empty() {
                         self.nodes[node].crashes_in_write = None;

@@ -10,7 +10,7 @@ use rafture_node::raft::{
     Config, Configuration, EntryId, Index, NodeId, RequestId, Role, Snapshot, Term, Write,
 };
 use rafture_node::replica::{Replica, ReplicaOptions};
-use rafture_node::storage::{Opened, Storage, StorageError, StorageOptions};
+use rafture_node::storage::{Opened, Pace, Storage, StorageError, StorageOptions, Watched};
 use rand_chacha::ChaCha8Rng;
 
 use crate::clock::NodeClock;
@@ -52,7 +52,7 @@ pub(crate) struct Node {
 /// The process of a node.
 pub(crate) struct Running {
     pub(crate) replica: Replica,
-    pub(crate) storage: Storage<SimDisk>,
+    pub(crate) storage: Storage<Watched<SimDisk>>,
     /// Writes that have not been started.
     pub(crate) queue: Vec<Write>,
     /// Writes that the disk is working on.
@@ -185,8 +185,11 @@ impl Node {
         self.failing = None;
         let rules = plan.options.rules;
         let options = StorageOptions { node: self.id, segment_bytes: plan.segment_bytes, rules };
-        let (mut storage, opened) = Storage::open(disk, options)?;
-        storage.disk().full = self.full();
+        let (mut storage, opened) = Storage::open(Watched::at_start(disk), options)?;
+        if plan.audits_disks {
+            storage.disk().try_crashes(options, &opened.recovered, Pace::Count);
+        }
+        storage.disk().inner().full = self.full();
         self.synced = Synced::of(&opened);
         let founders = 1..=plan.options.nodes as u32;
         let configuration = match founders.contains(&self.id.0) && !self.was_wiped {
@@ -237,7 +240,7 @@ impl Node {
         let Some(mut running) = self.running.take() else {
             return;
         };
-        running.storage.disk().operations_left = Some(operations);
+        running.storage.disk().inner().operations_left = Some(operations);
         // Complete or not: the node has not acknowledged this write to any other.
         let _ = running.storage.write(&running.writing);
         if let Some(save) = running.saving.take() {
@@ -249,7 +252,7 @@ impl Node {
         {
             let _ = running.storage.compact(last, &in_use);
         }
-        let mut disk = running.storage.into_disk();
+        let mut disk = running.storage.into_disk().into_inner();
         disk.crash(crash, random);
         self.disk = Some(disk);
         self.is_paused = false;
@@ -268,7 +271,7 @@ impl Node {
     pub(crate) fn update_disk_space(&mut self) {
         let full = self.full();
         if let Some(running) = &mut self.running {
-            running.storage.disk().full = full;
+            running.storage.disk().inner().full = full;
         }
     }
 

@@ -125,6 +125,12 @@ pub struct Plan {
     pub has_late_messages: bool,
     /// Whether a node is cut off at the end, and must catch up when nobody writes any more.
     pub leaves_behind: bool,
+    /// Whether nodes try crashes on copies of their files, as with `rafture run --audit-disks`.
+    #[serde(default)]
+    pub audits_disks: bool,
+    /// Whether the healed cluster must add a member and remove it again.
+    #[serde(default)]
+    pub ends_with_change: bool,
 }
 
 /// Random limits. Each is often so small that it matters.
@@ -134,7 +140,7 @@ fn limits(random: &mut ChaCha8Rng) -> Limits {
         message_bytes_max: choose([1, 1, 2 << 10]) as usize,
         in_flight_messages_max: choose([1, 3, 8]) as usize,
         in_flight_bytes_max: choose([512, 4 << 10, 16 << 10]) as usize,
-        uncommitted_bytes_max: 32 << 10,
+        uncommitted_bytes_max: choose([256, 32 << 10, 32 << 10]),
         chunk_bytes: choose([64, 256, 2 << 10]),
         keep_bytes: choose([0, 1 << 10, 8 << 10]),
         catch_up_bytes_max: choose([0, 2 << 10, 1 << 20]),
@@ -202,6 +208,8 @@ impl Plan {
             variations: Vec::new(),
             holds_messages: random.random_bool(0.3),
             has_late_messages: random.random_bool(0.3),
+            audits_disks: random.random_bool(0.2),
+            ends_with_change: random.random_bool(0.15),
         })
     }
 

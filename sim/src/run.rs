@@ -12,19 +12,23 @@ use rafture_nemesis::fault::Simulated;
 use rafture_nemesis::hosts::Link;
 use rafture_nemesis::schedule::reduce::reduce;
 use rafture_nemesis::schedule::{PlannedFault, Schedule};
-use rafture_node::raft::{Index, NodeId};
+use rafture_node::raft::{Change, Index, NodeId};
 use rafture_node::replica::Request;
+use rafture_node::resp::Reply;
 use rand::RngExt;
 
 use crate::disk::Crash;
 use crate::fault::LONGEST_SYNC_US;
 use crate::invariants::{Broken, Leadership, STEPS};
+use crate::node::address;
 use crate::panics;
 use crate::plan::Plan;
 use crate::world::World;
 
-/// Attempts to transfer the leadership. Messages may be lost even in a healthy cluster.
-const TRANSFERS: u32 = 4;
+/// Attempts to transfer the leadership or to change the members. Messages may be lost even in a healthy cluster.
+const ATTEMPTS: u32 = 4;
+/// A leader must answer an administrator within this many of the longest election timeouts.
+const ANSWER_TIMEOUTS: u32 = 30;
 /// The id of the cut that leaves a node behind at the end.
 const LAST_CUT: u64 = u64::MAX;
 /// A node that catches up at the end crashes within this time, if it does.
@@ -154,6 +158,9 @@ pub fn run(plan: &Plan, traced: bool) -> Outcome {
                 catch_up(&mut world, behind);
             }
             check_convergence(&mut world);
+            if plan.ends_with_change {
+                check_changes(&mut world);
+            }
             check_transfer(&mut world);
             check_final_logs(&mut world);
         }
@@ -212,10 +219,50 @@ fn catch_up(world: &mut World, behind: usize) {
     }
 }
 
+/// A healthy cluster adds a member and removes it again. In half of the runs, the new member is down at first.
+fn check_changes(world: &mut World) {
+    let Some(leader) = world.leader().filter(|_| world.broken.is_none()) else { return };
+    let members = world.nodes[leader].replica().expect("it leads").raft().configuration().members();
+    let Some(new) = world.nodes.iter().position(|node| !members.contains(&node.id)) else { return };
+    let id = world.nodes[new].id;
+    let add = Change { voters: [(id, address(id))].into(), ..Change::default() };
+    if world.random.random_bool(0.5) {
+        world.crash(new, Crash::Process, u32::MAX);
+        is_made(world, &add);
+        world.start(new);
+    }
+    for (change, what) in [(add, "add"), (Change { remove: [id].into(), ..Change::default() }, "remove")] {
+        if !(0..ATTEMPTS).any(|_| is_made(world, &change)) {
+            let sentence = format!("a healthy cluster did not {what} the member {id} in {ATTEMPTS} attempts");
+            world.broken.get_or_insert(Broken { number: 13, sentence });
+        }
+        check_convergence(world);
+    }
+}
+
+/// Asks the leader for a change, and returns whether it has acknowledged it. If not, the cluster gets time for an election.
+fn is_made(world: &mut World, change: &Change) -> bool {
+    let timeout = nanoseconds(world.plan.options.election_timeout.1);
+    if let Some(leader) = world.leader().filter(|_| world.broken.is_none()) {
+        let (request, end) = (
+            world.submit(leader, Request::Change(change.clone())),
+            world.now + u64::from(ANSWER_TIMEOUTS) * timeout,
+        );
+        while !world.replies.contains_key(&request) && world.broken.is_none() && world.now < end {
+            world.run_until(world.now + timeout / 10);
+        }
+        if world.replies.get(&request) == Some(&Reply::Simple("OK")) {
+            return true;
+        }
+    }
+    world.run_until(world.now + u64::from(CALM_TIMEOUTS) * timeout);
+    false
+}
+
 /// A healthy cluster transfers its leadership at once, without waiting for an election timeout.
 fn check_transfer(world: &mut World) {
     let options = world.plan.options.clone();
-    for _ in 0..TRANSFERS {
+    for _ in 0..ATTEMPTS {
         let Some(leader) = world.leader().filter(|_| world.broken.is_none() && options.nodes > 1) else {
             return;
         };
@@ -230,7 +277,7 @@ fn check_transfer(world: &mut World) {
         }
         world.run_until(world.now + nanoseconds(CALM_TIMEOUTS * options.election_timeout.1));
     }
-    let sentence = format!("a healthy cluster did not transfer its leadership in {TRANSFERS} attempts");
+    let sentence = format!("a healthy cluster did not transfer its leadership in {ATTEMPTS} attempts");
     world.broken = world.broken.take().or(Some(Broken { number: 13, sentence }));
 }
 

@@ -128,6 +128,7 @@ pub(crate) fn record(record: &TraceRecord) -> String {
         TraceRecord::Apply { first, entries } => {
             format!("has applied {first} to {}", first + entries.len() as u64 - 1)
         }
+        TraceRecord::Receive { index, .. } => format!("begins to receive a snapshot at {index}"),
         TraceRecord::Install { index, .. } => format!("has installed a snapshot at {index}"),
         TraceRecord::Restore { index, .. } => format!("has restored the state of a snapshot at {index}"),
         TraceRecord::Mistake { sentence } => format!("makes a mistake: {sentence}"),

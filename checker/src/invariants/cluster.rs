@@ -87,7 +87,10 @@ impl<'t> Cluster<'t> {
                     self.add_entry(source, (*last_index, *last_term), *last_chain, violations);
                 }
             }
-            TraceBody::Save { .. } | TraceBody::Snapshot { .. } | TraceBody::Configuration { .. } => {}
+            TraceBody::Save { .. }
+            | TraceBody::Snapshot { .. }
+            | TraceBody::Receive { .. }
+            | TraceBody::Configuration { .. } => {}
             TraceBody::Mistake { sentence } => {
                 violations.add(Invariant::CorrectSteps, &[source], sentence.clone());
             }

@@ -59,6 +59,7 @@ pub(super) fn replay<'t>(
             }
             TraceBody::Commit { .. }
             | TraceBody::Snapshot { .. }
+            | TraceBody::Receive { .. }
             | TraceBody::Configuration { .. }
             | TraceBody::Mistake { .. } => {}
             TraceBody::Apply { first, entries } => {

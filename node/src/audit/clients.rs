@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Before, Cause, Check, Entries, Kind, Received, Settings, ensure, limit};
-use crate::raft::{Body, Index, Message, NodeId, Raft, RequestId, Time};
+use super::replication::Followers;
+use super::{Before, Cause, Check, Entries, Kind, Received, Settings, ensure, has_committed, limit};
+use crate::raft::{Body, Index, Message, NodeId, Raft, RequestId, Role, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct Clients {
@@ -17,6 +18,22 @@ pub(super) struct Clients {
     pub(super) forwarded: BTreeMap<(NodeId, u128), Read>,
     /// The reads that belong to each open request to the leader.
     requests: BTreeMap<u128, Vec<RequestId>>,
+    /// One of the reads that wait at the leader. They all wait for the same replies.
+    sample: Option<Sample>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    reader: Reader,
+    /// When it arrived, and later when a majority had replied for the first time.
+    since: Time,
+    is_confirmed: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Reader {
+    Client(RequestId),
+    Follower(NodeId, u128),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -51,6 +68,44 @@ impl Clients {
     pub(super) fn asked(&mut self, requests: &[RequestId], raft: &Raft, now: Time) {
         self.reads.extend(requests.iter().map(|&request| (request, Read::new(raft, now))));
         limit(&mut self.reads);
+        requests.first().into_iter().for_each(|&request| self.watch(Reader::Client(request), raft, now));
+    }
+
+    fn watch(&mut self, reader: Reader, raft: &Raft, since: Time) {
+        if raft.status().role == Role::Leader {
+            self.sample.get_or_insert(Sample { reader, since, is_confirmed: false });
+        }
+    }
+
+    /// Notes the reply to a follower that has asked for a read index.
+    pub(super) fn answers(&mut self, follower: NodeId, read_id: u128) {
+        self.sample.take_if(|sample| sample.reader == Reader::Follower(follower, read_id));
+    }
+
+    /// A leader answers a read when a majority has replied. It may first wait for the replies to earlier reads, so a majority must
+    /// have replied twice.
+    pub(super) fn check_leader(
+        &mut self,
+        before: &Before,
+        raft: &Raft,
+        followers: &Followers,
+        settings: &Settings,
+    ) -> Check {
+        let is_answered =
+            |reader| matches!(reader, Reader::Client(request) if !self.reads.contains_key(&request));
+        let has_changed = *raft.configuration() != before.configuration || !before.led(raft.status().term);
+        self.sample.take_if(|sample| has_changed || is_answered(sample.reader));
+        let Some(sample) = &mut self.sample else { return Ok(()) };
+        if !has_committed(raft) || !followers.is_confirmed(sample.since + settings.heartbeat, raft) {
+            return Ok(());
+        }
+        sample.since = before.now;
+        ensure(!std::mem::replace(&mut sample.is_confirmed, true), || {
+            format!(
+                "{} does not answer a read, although a majority has confirmed that it still leads",
+                raft.id()
+            )
+        })
     }
 
     /// Notes a request to the leader. If it is a repeated one, its reply may be too old for the reads that arrived in between.
@@ -76,8 +131,11 @@ impl Clients {
         })
     }
 
-    /// A follower answers a read as soon as it has committed the read index.
+    /// A follower answers a read as soon as it has committed the read index. It refuses the read if it loses its leader.
     pub(super) fn check_waiting(&self, raft: &Raft) -> Check {
+        ensure(raft.status().leader.is_some() || self.reads.is_empty(), || {
+            format!("{} knows no leader, but clients still wait for their reads", raft.id())
+        })?;
         let overdue = self.reads.values().filter_map(|read| read.due).find(|&due| due <= raft.commit());
         overdue.map_or(Ok(()), |due| {
             Err(format!(
@@ -98,6 +156,7 @@ impl Clients {
             Body::ReadIndex { read_id } => {
                 self.forwarded.entry((message.from, read_id)).or_insert(Read::new(raft, now));
                 limit(&mut self.forwarded);
+                self.watch(Reader::Follower(message.from, read_id), raft, now);
             }
             Body::ReadIndexReply { read_id, index: Some(index) } => {
                 for request in self.requests.get(&read_id).into_iter().flatten() {

@@ -26,6 +26,8 @@ pub(super) struct Elections {
     votes: Votes,
     /// The last election timeout, and how often it came in a row.
     timeout: (Duration, u32),
+    /// Whether a timer was still due after the latest tick.
+    is_overdue: bool,
 }
 
 /// Votes by their term. A late one may be for a later term than the next election, if the node has restarted.
@@ -59,6 +61,7 @@ impl Elections {
             pre_votes: Default::default(),
             votes: Default::default(),
             timeout: Default::default(),
+            is_overdue: false,
         }
     }
 
@@ -148,12 +151,28 @@ impl Elections {
             check_leader(before, message, raft, settings)?;
         }
         check_vote(before, raft)?;
-        // From now on, it repeats its vote if it is asked again.
         let hard_state = raft.hard_state();
-        if let Some(new) = self.new.take()
-            && (hard_state.term, hard_state.vote) == (new.term, Some(new.candidate))
-        {
-            self.answers.insert(new, Answer::Yes);
+        if let Some(new) = self.new.take() {
+            let (candidate, has_voted) =
+                (new.candidate, (hard_state.term, hard_state.vote) == (new.term, Some(new.candidate)));
+            ensure(has_voted || self.answers.get(&new) != Some(&Answer::Yes), || {
+                format!("{me} refuses to vote for {candidate} in term {} without a reason", new.term)
+            })?;
+            if has_voted {
+                // From now on, it repeats its vote if it is asked again.
+                self.answers.insert(new, Answer::Yes);
+            }
+        }
+        let is_new_vote = hard_state.vote.is_some() && hard_state != before.hard_state;
+        ensure(!is_new_vote || raft.election_deadline() >= before.now + settings.election_timeout.0, || {
+            format!("{me} votes in term {}, but does not reset its election timer", status.term)
+        })?;
+        if matches!(before.cause, Cause::Tick) {
+            // One timer may make another one due.
+            let was_overdue = std::mem::replace(&mut self.is_overdue, raft.deadline() <= before.now);
+            ensure(!(was_overdue && self.is_overdue), || {
+                format!("{me} has a timer that has expired, but does not handle it")
+            })?;
         }
         let has = |votes: &Votes| {
             let voters = votes.get(&status.term);
@@ -202,7 +221,7 @@ impl Elections {
                 Kind::PreVote | Kind::PreVoteReply | Kind::Other => false,
             },
             Cause::Tick => now >= before.deadline,
-            Cause::Other => false,
+            Cause::Proposals | Cause::Saved(_) | Cause::Other => false,
         };
         let is_campaign = raft.status().role != Role::Follower && raft.status() != before.status;
         ensure(may_wait || is_campaign || deadline < before.deadline, || {

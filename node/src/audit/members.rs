@@ -4,16 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{Before, Check, ensure, has_committed};
-use crate::raft::{
-    Configuration, Entry, Index, NodeId, Output, Payload, Raft, Recovered, RequestId, Role, Snapshot,
-};
+use crate::raft::{Configuration, Entry, Index, NodeId, Output, Payload, Raft, Recovered, Role, Snapshot};
 
 #[derive(Debug)]
 pub(super) struct Members {
     /// The configurations in the log that the node has written. The one before that log has index 0.
     log: BTreeMap<Index, Arc<Configuration>>,
-    /// Requests for a change that have no answer.
-    pub(super) requests: BTreeSet<RequestId>,
 }
 
 impl Members {
@@ -23,7 +19,7 @@ impl Members {
             None => (Index(0), Arc::new(initial.clone())),
         };
         let later = configurations(&recovered.log.entries).filter(|(index, _)| *index > covered);
-        Members { log: later.chain([(Index(0), first)]).collect(), requests: BTreeSet::new() }
+        Members { log: later.chain([(Index(0), first)]).collect() }
     }
 
     /// The configuration that is in force at `index`, and its own index.
@@ -34,7 +30,7 @@ impl Members {
 
     pub(super) fn after_step(&mut self, before: &Before, raft: &Raft, outputs: &[Output]) -> Check {
         let (me, status) = (raft.id(), raft.status());
-        let (mut checked, mut is_done) = (Ok(()), false);
+        let mut checked = Ok(());
         for output in outputs {
             match output {
                 Output::Write(write) => {
@@ -50,8 +46,6 @@ impl Members {
                 Output::Restore(snapshot) => {
                     self.log = [(Index(0), Arc::clone(&snapshot.configuration))].into();
                 }
-                Output::Done(request) => is_done |= self.requests.remove(request),
-                Output::Refused(request, _) => drop(self.requests.remove(request)),
                 _ => {}
             }
         }
@@ -66,9 +60,6 @@ impl Members {
             format!("{me} has a new configuration, but does not update its peers")
         })?;
         let is_committed = since <= raft.commit();
-        ensure(!is_done || is_committed && !latest.is_joint(), || {
-            format!("{me} acknowledges a membership change before it is committed")
-        })?;
         match status.role {
             _ if votes(latest, me) => Ok(()),
             Role::Leader => ensure(!is_committed || !has_committed(raft), || {
@@ -84,10 +75,10 @@ impl Members {
         }
     }
 
-    /// Whether a leader may begin a change.
-    pub(super) fn is_settled(&self, raft: &Raft) -> bool {
+    /// Whether all changes in the log are complete and committed.
+    pub(super) fn is_committed(&self, raft: &Raft) -> bool {
         let (since, latest) = self.at(raft.last().index);
-        self.requests.is_empty() && since <= raft.commit() && !latest.is_joint() && has_committed(raft)
+        since <= raft.commit() && !latest.is_joint()
     }
 
     /// A leader makes one change at a time. Each majority of the old members must overlap each majority of the new ones.
@@ -95,6 +86,9 @@ impl Members {
         let (me, (since, old)) = (raft.id(), self.at(index));
         ensure(since <= raft.commit(), || {
             format!("{me} changes the members before the previous change is committed")
+        })?;
+        ensure(new.members().iter().all(|node| new.addresses.contains_key(node)), || {
+            format!("{me} has no address for a member in entry {index}")
         })?;
         let changed = old.voters.symmetric_difference(&new.voters).count();
         let overlaps = match (old.is_joint(), new.is_joint()) {

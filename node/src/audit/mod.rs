@@ -11,27 +11,37 @@
 //! - `persistence`: what must be written and synced, and when.
 //! - `members`: configurations and majorities.
 //! - `clients`: when reads and writes may be answered.
+//! - `requests`: membership changes, transfers, and the reasons for refusals.
+//! - `sessions`: writes that clients repeat.
 
 mod clients;
 mod elections;
 mod members;
 mod persistence;
 mod replication;
+mod requests;
+mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::{Bytes, BytesMut};
+
+use crate::machine::Machine;
 use crate::raft::{
     Body, Config, Configuration, EntryId, HardState, Index, Input, Message, NodeId, Output, Raft, Recovered,
-    Refusal, RequestId, Role, Snapshot, Status, Term, Time,
+    RequestId, Role, Snapshot, Status, Term, Time,
 };
 use crate::resp::Reply;
+use crate::wire::{self, Hello};
 use clients::Clients;
 use elections::Elections;
 use members::{Members, is_quorum};
 use persistence::Persistence;
 use replication::Followers;
+use requests::Requests;
+use sessions::Sessions;
 
 /// The result of a check: an error is a sentence that says what the node did wrong.
 type Check = Result<(), String>;
@@ -45,6 +55,10 @@ pub(crate) struct Audit {
     persistence: Persistence,
     members: Members,
     clients: Clients,
+    requests: Requests,
+    sessions: Sessions,
+    /// Room for the encoding of a message.
+    encoded: BytesMut,
     /// The leaders, also of earlier terms, that wait for a reply.
     unanswered: BTreeSet<NodeId>,
     /// The end of the latest snapshot of which a chunk has arrived.
@@ -61,6 +75,7 @@ struct Settings {
     pre_vote: bool,
     /// How long a lease lasts by this node's clock, if leaders use leases.
     lease: Option<Duration>,
+    uncommitted_bytes_max: u64,
 }
 
 /// The state before a step, and what caused the step.
@@ -80,6 +95,10 @@ pub(crate) struct Before {
 enum Cause {
     Tick,
     Message(Received),
+    /// Writes of clients.
+    Proposals,
+    /// A snapshot up to this entry was saved.
+    Saved(Index),
     Other,
 }
 
@@ -143,12 +162,16 @@ impl Audit {
                 heartbeat: config.heartbeat,
                 pre_vote: config.pre_vote,
                 lease,
+                uncommitted_bytes_max: config.limits.uncommitted_bytes_max,
             },
             elections: Elections::new(now),
             followers: Followers::default(),
             persistence: Persistence::new(recovered),
             members: Members::new(&config.configuration, recovered),
             clients: Clients::default(),
+            requests: Requests::new(recovered),
+            sessions: Sessions::default(),
+            encoded: BytesMut::new(),
             unanswered: BTreeSet::new(),
             offered: Index(0),
             log_bytes: Some(0),
@@ -166,6 +189,7 @@ impl Audit {
 
     /// Notes what a step is about to do.
     pub(crate) fn before(&mut self, raft: &Raft, input: &Input, now: Time) -> Before {
+        self.requests.asked(input, raft, now);
         let cause = match input {
             Input::Tick => Cause::Tick,
             Input::Receive(message) => {
@@ -190,14 +214,9 @@ impl Audit {
                 self.persistence.note_sync(*id);
                 Cause::Other
             }
-            Input::Reconfigure(..) | Input::Transfer(..) => {
-                if let Input::Reconfigure(request, _) = input {
-                    self.members.requests.insert(*request);
-                }
-                self.followers.asked(input, now);
-                Cause::Other
-            }
-            _ => Cause::Other,
+            Input::Propose(_) => Cause::Proposals,
+            Input::Compact(snapshot) => Cause::Saved(snapshot.last.index),
+            Input::Reconfigure(..) | Input::Transfer(..) => Cause::Other,
         };
         Before {
             now,
@@ -232,6 +251,13 @@ impl Audit {
         }
         for output in outputs {
             checked = checked.and(self.check_output(output, before, raft));
+            checked = checked.and(self.requests.check_output(
+                output,
+                before,
+                raft,
+                (&self.members, &self.followers),
+                &self.settings,
+            ));
         }
         if !leads && before.led(status.term) {
             checked = checked.and(self.followers.check_step_down(before, raft, &self.settings));
@@ -251,10 +277,21 @@ impl Audit {
         {
             checked = checked.and(Err(format!("{} does not answer a message from {leader}", raft.id())));
         }
-        checked.and(match leads {
-            true => self.followers.after_step(before, raft, &self.settings),
-            false => replication::check_follower(before, raft, self.persistence.is_installing(), outputs),
-        })
+        if !leads {
+            checked = checked.and(self.requests.check_follower(before, raft));
+            return checked.and(replication::check_follower(
+                before,
+                raft,
+                self.persistence.is_installing(),
+                outputs,
+            ));
+        }
+        checked = checked.and(self.followers.after_step(before, raft, &self.settings));
+        checked = checked.and(self.clients.check_leader(before, raft, &self.followers, &self.settings));
+        match before.led(status.term) {
+            true => checked.and(self.requests.check_leader(before, raft, &self.followers, &self.settings)),
+            false => checked,
+        }
     }
 
     /// A follower begins to receive each newer snapshot that it needs. The sender of an older one may be gone (paper, Figure 13, step 2).
@@ -291,20 +328,7 @@ impl Audit {
                 Some(read) => read.check_at_follower(raft)?,
                 None => {}
             },
-            Output::Done(request) => self.followers.ended(*request),
-            Output::Refused(request, why) => {
-                self.followers.ended(*request);
-                self.clients.reads.remove(request);
-                let false_reason = match why {
-                    Refusal::Busy if raft.commit().min(raft.durable()) == raft.last().index => "other writes",
-                    Refusal::ChangeInProgress if self.members.is_settled(raft) => "a membership change",
-                    _ => return Ok(()),
-                };
-                return Err(format!(
-                    "{} refuses a request because of {false_reason}, but nothing is in progress",
-                    raft.id()
-                ));
-            }
+            Output::Refused(request, _) => drop(self.clients.reads.remove(request)),
             _ => {}
         }
         Ok(())
@@ -315,7 +339,11 @@ impl Audit {
         if matches!(message.body, Body::AppendEntriesReply { .. } | Body::InstallSnapshotReply { .. }) {
             self.unanswered.remove(&to);
         }
+        if let Body::ReadIndexReply { read_id, .. } = message.body {
+            self.clients.answers(to, read_id);
+        }
         self.followers.before_send(message, before, raft)?;
+        self.check_encoding(message)?;
         self.elections.before_send(message)?;
         self.persistence.before_send(message, raft)?;
         match message.body {
@@ -332,6 +360,37 @@ impl Audit {
             _ => {}
         }
         Ok(())
+    }
+
+    /// The receiver must get the message that the node sends.
+    fn check_encoding(&mut self, message: &Message) -> Check {
+        let &Message { from, to, .. } = message;
+        wire::encode(message, false, &mut self.encoded);
+        let decoded = wire::decode(&mut self.encoded, Hello { cluster: 0, from, to });
+        self.encoded.clear();
+        ensure(matches!(decoded, Ok(Some(frame)) if frame.message == *message), || {
+            format!("{from} sends {to} a message that is different after it was encoded and decoded")
+        })
+    }
+
+    /// Checks an entry that `me` has just applied to `machine`. `keys` is the digest of the keys before that.
+    ///
+    /// # Errors
+    /// If a session has not kept its promise.
+    pub(crate) fn applied(
+        &mut self,
+        me: NodeId,
+        entry: &Bytes,
+        reply: &Reply,
+        machine: &Machine,
+        keys: u64,
+    ) -> Check {
+        self.sessions.applied(me, entry, reply, machine, machine.keys_digest() != keys)
+    }
+
+    /// Notes that a snapshot replaces the state machine.
+    pub(crate) fn restores(&mut self) {
+        self.sessions = Sessions::default();
     }
 
     /// Notes a read or a write of a client.
@@ -487,7 +546,7 @@ fn limit<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{AppendResult, Entry, Limits, Payload};
+    use crate::raft::{AppendResult, Change, Entry, Limits, Payload, Refusal, WriteId};
     use crate::rules::Rules;
 
     const MS: u64 = 1_000_000;
@@ -583,6 +642,49 @@ mod tests {
             let found = findings(150, omits);
             assert!(found.contains(expected), "`{expected}` is not in: {found}");
         }
+    }
+
+    /// What the audit says if the only voter of a cluster gives this answer to a request.
+    fn wrong_answer(input: Input, answer: Output) -> String {
+        let config =
+            Config { configuration: Configuration::of([(NodeId(2), String::new())].into()), ..config(150) };
+        let mut audit = Audit::new(&config, &Recovered::default(), Time(0));
+        let (mut raft, now) = (Raft::new(config, Recovered::default(), Time(0)), Time(400 * MS));
+        for input in [Input::Tick, Input::Written(WriteId(1)), Input::Written(WriteId(2))] {
+            let before = audit.before(&raft, &input, now);
+            let outputs = raft.step(input, now);
+            assert_eq!(audit.after(&before, &raft, &outputs), Ok(()));
+        }
+        let before = audit.before(&raft, &input, now);
+        audit.after(&before, &raft, &[answer]).err().unwrap_or_default()
+    }
+
+    #[test]
+    fn each_wrong_answer_to_a_request_is_found() {
+        let request = RequestId(1);
+        let add = || {
+            Input::Reconfigure(
+                request,
+                Change { voters: [(NodeId(3), String::new())].into(), ..Change::default() },
+            )
+        };
+        let transfer = |target| Input::Transfer(request, Some(NodeId(target)));
+        let write = || Input::Propose(vec![(request, Bytes::new())]);
+        for (input, why) in [
+            (write(), Refusal::Busy),
+            (write(), Refusal::Transferring),
+            (add(), Refusal::ChangeInProgress),
+            (add(), Refusal::NoVoters),
+            (transfer(2), Refusal::NotAVoter),
+            (transfer(3), Refusal::TransferTimeout),
+        ] {
+            let found = wrong_answer(input, Output::Refused(request, why));
+            assert!(found.ends_with("but that is not true"), "{why:?}: {found}");
+        }
+        assert_eq!(wrong_answer(transfer(3), Output::Refused(request, Refusal::NotAVoter)), "");
+        assert!(wrong_answer(add(), Output::Done(request)).ends_with("that it has not made"));
+        let accepted = Output::Proposed(request, EntryId::default());
+        assert!(wrong_answer(transfer(3), accepted).contains("accepts a write while it transfers"));
     }
 
     #[test]

@@ -128,6 +128,11 @@ impl Persistence {
         ensure(base <= covered, || {
             format!("{me} has removed the entries up to {base}, but its snapshot ends at {covered}")
         })?;
+        if let Cause::Saved(saved) = before.cause {
+            ensure(covered >= saved, || {
+                format!("{me} has saved a snapshot at entry {saved}, but does not use it")
+            })?;
+        }
         ensure(last.term <= hard_state.term, || {
             format!("{me} has {last}, but is in term {}", hard_state.term)
         })?;

@@ -4,12 +4,7 @@ use std::collections::BTreeMap;
 
 use super::members::{is_quorum, reached_by};
 use super::{Before, Cause, Check, Kind, Settings, ensure, has_committed, has_entry};
-use crate::raft::{
-    AppendResult, Body, Configuration, Index, Input, Message, NodeId, Output, Raft, RequestId, Time,
-};
-
-/// A leader aborts a membership change if a new member is silent for so many election timeouts. The dissertation suggests ten (4.2.1).
-const CATCH_UP_TIMEOUTS: u32 = 12;
+use crate::raft::{AppendResult, Body, Configuration, Index, Message, NodeId, Output, Raft, Time};
 
 /// What a leader has sent to its followers and heard from them in this term.
 #[derive(Debug, Default)]
@@ -25,20 +20,6 @@ pub(super) struct Followers {
     beat: Time,
     /// The follower that has just acknowledged entries. The leader sends it the next ones at once.
     acknowledged: Option<NodeId>,
-    /// What administrators have asked for.
-    requests: Requests,
-}
-
-/// Open requests of administrators: a change of the members, and a transfer of the leadership.
-#[derive(Debug, Default, Clone)]
-struct Requests {
-    /// The request of the present step, if it is one for a change. It may be refused.
-    new_change: Option<(RequestId, Vec<NodeId>)>,
-    /// The change that was accepted, and the nodes that it makes voters.
-    change: Option<(RequestId, Vec<NodeId>)>,
-    /// The end of the log when the latest change was accepted. New voters must have all entries up to there.
-    goal: Index,
-    transfer: Option<(RequestId, Time)>,
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -196,68 +177,26 @@ impl Followers {
         }
     }
 
-    /// Notes a request of an administrator, which the node handles next.
-    pub(super) fn asked(&mut self, input: &Input, now: Time) {
-        match input {
-            Input::Reconfigure(request, change) => {
-                self.requests.new_change = Some((*request, change.voters.keys().copied().collect()));
-            }
-            Input::Transfer(request, _) => {
-                self.requests.transfer.get_or_insert((*request, now));
-            }
-            _ => {}
-        }
+    /// When a node last replied in this term.
+    pub(super) fn replied(&self, node: NodeId) -> Time {
+        self.followers.get(&node).map_or(Time(0), |follower| follower.replied)
     }
 
-    /// Notes that a request of an administrator has ended.
-    pub(super) fn ended(&mut self, request: RequestId) {
-        self.requests.new_change.take_if(|(change, _)| *change == request);
-        self.requests.change.take_if(|(change, _)| *change == request);
-        self.requests.transfer.take_if(|(transfer, _)| *transfer == request);
+    /// When a node last replied, or the members changed.
+    pub(super) fn silent_since(&self, node: NodeId) -> Time {
+        self.replied(node).max(self.changed_at)
     }
 
-    /// A leader does what administrators have asked for, and ends it.
-    fn check_requests(&mut self, before: &Before, raft: &Raft, settings: &Settings) -> Check {
-        let (me, configuration) = (raft.id(), raft.configuration());
-        if let Some(change) = self.requests.new_change.take() {
-            self.requests.change = Some(change);
-            self.requests.goal = before.last.index;
-        }
-        let goal = self.requests.goal;
-        let fresh = configuration.voters.difference(&before.configuration.voters);
-        for (voter, stored) in fresh.map(|&voter| (voter, self.stored(voter))) {
-            ensure(stored >= goal, || {
-                format!("{me} makes {voter} a voter, which has only {stored} of {goal} entries")
-            })?;
-        }
-        let is_done = configuration.is_joint() && raft.configurations_after(raft.commit()) == 0;
-        ensure(!(is_done && has_committed(raft)), || {
-            format!("{me} has committed the first half of a membership change, and does not begin the second")
-        })?;
-        let longest = settings.election_timeout.1;
-        let joining = self
-            .requests
-            .change
-            .iter()
-            .flat_map(|(_, voters)| voters)
-            .filter(|node| configuration.learners.contains(node));
-        for node in joining.filter(|_| matches!(before.cause, Cause::Tick)) {
-            let replied =
-                self.followers.get(node).map_or(self.changed_at, |one| one.replied.max(self.changed_at));
-            ensure(before.now <= replied + CATCH_UP_TIMEOUTS * longest, || {
-                format!("{me} waits without end for the new member {node}, and refuses other changes")
-            })?;
-        }
-        ensure(self.requests.transfer.is_none_or(|(_, began)| raft.deadline() <= began + longest), || {
-            format!("{me} waits without end for another node to take over")
-        })
+    /// Whether a majority has answered a message that was sent at `since` or later.
+    pub(super) fn is_confirmed(&self, since: Time, raft: &Raft) -> bool {
+        is_quorum(raft.configuration(), |node| node == raft.id() || self.round(node) >= since.0)
     }
 
     fn round(&self, node: NodeId) -> u64 {
         self.followers.get(&node).map_or(0, |follower| follower.round)
     }
 
-    fn stored(&self, node: NodeId) -> Index {
+    pub(super) fn stored(&self, node: NodeId) -> Index {
         self.followers.get(&node).map_or(Index(0), |follower| follower.stored)
     }
 
@@ -336,6 +275,7 @@ impl Followers {
             follower.neglected = follower.neglected.or(Some(now)).filter(|_| is_neglected);
             let is_late = match before.cause {
                 Cause::Tick => follower.neglected.is_some_and(|since| now > since + settings.heartbeat),
+                Cause::Proposals => is_neglected && follower.stored == before.last.index,
                 _ => is_neglected && acknowledged == Some(*node),
             };
             if let (Cause::Tick, Offered::Snapshot(end, sent)) = (&before.cause, follower.offered) {
@@ -348,9 +288,6 @@ impl Followers {
                 format!("{me} sends no entries to {node}, which has only {stored} of {last}")
             })?;
         }
-        if before.led(raft.status().term) {
-            self.check_requests(before, raft, settings)?;
-        }
         let oldest = self.followers.iter().map(|(node, one)| (one.sent.max(self.changed_at), node)).min();
         ensure(oldest.is_none_or(|(sent, _)| raft.deadline() <= sent + settings.heartbeat), || {
             let node = oldest.map_or(me, |(_, node)| *node);
@@ -359,11 +296,7 @@ impl Followers {
         if !matches!(before.cause, Cause::Tick) {
             return Ok(());
         }
-        let replied = |node| match self.followers.get(&node) {
-            _ if node == me => now,
-            Some(follower) => follower.replied.max(self.changed_at),
-            None => self.changed_at,
-        };
+        let replied = |node| if node == me { now } else { self.silent_since(node) };
         let contact = reached_by(raft.configuration(), replied).unwrap_or(now);
         ensure(now <= contact + 2 * settings.election_timeout.1, || {
             format!("{me} leads although no majority has answered for {:?}", now - contact)

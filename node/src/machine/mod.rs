@@ -49,6 +49,16 @@ impl Machine {
         self.digest.wrapping_add(self.sessions.digest()).wrapping_add(self.time_ms)
     }
 
+    /// A hash of the keys and their values, without sessions and time.
+    pub(crate) fn keys_digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// The latest time of any entry, in milliseconds.
+    pub(crate) fn time_ms(&self) -> u64 {
+        self.time_ms
+    }
+
     /// The number of keys.
     pub fn len(&self) -> usize {
         self.keys.len()

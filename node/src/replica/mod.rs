@@ -368,7 +368,7 @@ impl Replica {
                     if !self.rules.has(Rule::StateDependsOnLog) {
                         self.machine.advance(self.clock.wall_ms);
                     }
-                    self.machine.apply_entry(entry.id.index.0, command)
+                    self.apply_command(entry.id.index, command)
                 }
             };
             if self.options.traced {
@@ -390,7 +390,20 @@ impl Replica {
         }
     }
 
+    fn apply_command(&mut self, index: Index, command: &Bytes) -> Reply {
+        let keys = self.machine.keys_digest();
+        let reply = self.machine.apply_entry(index.0, command);
+        if let Some(audit) = &mut self.audit {
+            let checked = audit.applied(self.raft.id(), command, &reply, &self.machine, keys);
+            self.report_mistake(checked);
+        }
+        reply
+    }
+
     fn restore(&mut self, snapshot: &Snapshot) {
+        if let Some(audit) = &mut self.audit {
+            audit.restores();
+        }
         let content = self.restored.take().expect("storage returned the snapshot's content");
         self.machine =
             Machine::from_image(content).expect("a snapshot with a valid checksum holds a state machine");

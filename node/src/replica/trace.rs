@@ -27,6 +27,8 @@ pub enum TraceRecord {
     Commit { term: u64, index: u64 },
     /// Entries were applied: term, chained checksum, and digest of the state machine after each.
     Apply { first: u64, entries: Vec<(u64, u32, u64)> },
+    /// The first of several chunks of a snapshot from the leader is written.
+    Receive { index: u64, term: u64 },
     /// A snapshot from the leader is installed on disk, and the log continues after it.
     Install { index: u64, term: u64, chain: u32 },
     /// The state machine was replaced by a snapshot.
@@ -63,9 +65,14 @@ impl TraceRecord {
             let entries = write.entries.iter().map(|entry| (entry.id.term.0, entry.chain)).collect();
             records.push(TraceRecord::Append { first: first.id.index.0, entries });
         }
-        if let Some(chunk) = write.chunk.as_ref().filter(|chunk| chunk.is_last()) {
+        if let Some(chunk) = &write.chunk {
             let Snapshot { last, chain, .. } = chunk.snapshot;
-            records.push(TraceRecord::Install { index: last.index.0, term: last.term.0, chain });
+            let (index, term) = (last.index.0, last.term.0);
+            match chunk.offset {
+                _ if chunk.is_last() => records.push(TraceRecord::Install { index, term, chain }),
+                0 => records.push(TraceRecord::Receive { index, term }),
+                _ => {}
+            }
         }
         records
     }

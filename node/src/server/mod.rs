@@ -2,8 +2,7 @@
 //!
 //! In reading order: [`run`] starts everything. `node` is the task that owns the state, and the events that it receives.
 //! `clients` and `peers` are the connections, `disk` the threads that write to disk. `inbox` and `timer` wait for events.
-//! `wire` is the encoding of messages between nodes. `trace` and `report` describe the node's state. `late` delivers
-//! messages late or twice, for tests.
+//! `trace` and `report` describe the node's state. `late` delivers messages late or twice, for tests.
 
 mod clients;
 mod disk;
@@ -14,7 +13,6 @@ mod peers;
 mod report;
 mod timer;
 mod trace;
-mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,7 +30,8 @@ use tokio::time::sleep;
 use crate::raft::{Config, Configuration, NodeId, Time};
 use crate::replica::{Clock, Replica, ReplicaOptions};
 use crate::rules::Rule;
-use crate::storage::{Folder, Lock, Storage, StorageError, StorageOptions, Watched};
+use crate::storage::{Folder, Lock, Pace, Storage, StorageError, StorageOptions, Watched};
+use crate::wire::Hello;
 use inbox::Inbox;
 use late::LateMessages;
 use node::{Node, PendingRequests};
@@ -40,7 +39,6 @@ use peers::Peer;
 use report::DiskMetrics;
 use timer::Timer;
 use trace::Trace;
-pub use wire::{Frame, Hello, WireError, decode as decode_message, encode as encode_message};
 
 /// Most events that wait for the node. Beyond it, connections wait.
 const EVENTS_MAX: usize = 4096;
@@ -150,7 +148,7 @@ async fn serve(options: Options) -> Result<(), NodeError> {
         StorageOptions { node: id, segment_bytes: options.segment_bytes, rules: options.config.rules };
     let (mut storage, opened) = Storage::open(Watched::at_start(folder), storage_options)?;
     if options.audits_disk {
-        storage.disk().try_crashes(storage_options, &opened.recovered);
+        storage.disk().try_crashes(storage_options, &opened.recovered, Pace::Time(now));
     }
     if opened.torn_bytes > 0 {
         tracing::warn!("{id}: cleared {} bytes of a write that a crash interrupted", opened.torn_bytes);

@@ -6,6 +6,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::mem::take;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,12 +21,12 @@ use super::late::LateMessages;
 use super::peers::Peer;
 use super::report::DiskMetrics;
 use super::trace::Trace;
-use super::wire::{Frame, Hello};
 use super::{Membership, clock, now, report};
 use crate::raft::{Body, Configuration, Limits, Message, NodeId, RequestId, Snapshot, Time, Write};
 use crate::replica::{Effect, Replica, ReportFormat, Request, TraceRecord};
 use crate::resp::Reply;
 use crate::storage::{Folder, StorageError, read_chunk};
+use crate::wire::{Frame, Hello};
 
 /// Each chunk takes a round trip. So small chunks become larger if a snapshot would need more of them.
 const CHUNKS_MAX: u64 = 16;
@@ -290,7 +291,7 @@ impl Node {
     }
 
     /// Adds the data to a snapshot chunk. Returns whether the message can be sent.
-    fn add_chunk_data(&self, message: &mut Message) -> bool {
+    fn add_chunk_data(&mut self, message: &mut Message) -> bool {
         let Body::InstallSnapshot { snapshot, offset, data, .. } = &mut message.body else {
             return true;
         };
@@ -302,11 +303,17 @@ impl Node {
                 true
             }
             Err(error) => {
-                tracing::warn!(
-                    "{}: cannot read the snapshot at {}: {error}",
-                    self.membership.id,
-                    snapshot.last
-                );
+                let (id, last) = (self.membership.id, snapshot.last);
+                tracing::warn!("{id}: cannot read the snapshot at {last}: {error}");
+                let is_needed = self.replica.raft().followers().is_some()
+                    && self.replica.raft().snapshots_in_use().contains(&last);
+                if self.audits_disk && is_needed && error.kind() == ErrorKind::NotFound {
+                    let sentence = format!(
+                        "{id} has removed the snapshot at entry {}, but still sends it to {}",
+                        last.index, message.to
+                    );
+                    self.trace.write(now(), &TraceRecord::Mistake { sentence });
+                }
                 false
             }
         }

@@ -18,9 +18,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::node::Event;
-use super::wire::{self, HELLO_BYTES, Hello};
 use crate::raft::{Message, NodeId};
 use crate::rules::{Rule, Rules};
+use crate::wire::{self, HELLO_BYTES, Hello};
 
 /// Most bytes that wait for one node. Beyond it, messages are dropped. The core will notice and send the entries again.
 const BACKLOG_MAX: usize = 8 << 20;

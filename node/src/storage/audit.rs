@@ -9,13 +9,13 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::crashes::{Crashes, Point};
+use super::crashes::{Crashes, Pace, Point};
 use super::{Disk, StorageOptions, segments, snapshots};
 use crate::raft::{EntryId, NodeId, Recovered, Write};
 
 /// A disk that remembers what is not synced.
 #[derive(Debug)]
-pub(crate) struct Watched<D> {
+pub struct Watched<D> {
     disk: D,
     /// Files with writes that are not synced.
     contents: BTreeSet<String>,
@@ -27,12 +27,13 @@ pub(crate) struct Watched<D> {
 }
 
 impl<D: Disk> Watched<D> {
-    pub(crate) fn new(disk: D) -> Watched<D> {
+    /// A disk on which everything is synced.
+    pub fn new(disk: D) -> Watched<D> {
         Watched { disk, contents: BTreeSet::new(), names: BTreeSet::new(), crashes: None, mistake: None }
     }
 
     /// The disk of a node that starts. The process before it may not have synced its last write to the log.
-    pub(crate) fn at_start(disk: D) -> Watched<D> {
+    pub fn at_start(disk: D) -> Watched<D> {
         let last = disk
             .list()
             .unwrap_or_default()
@@ -43,12 +44,22 @@ impl<D: Disk> Watched<D> {
     }
 
     /// From now on, tries crashes. The node has just recovered this state.
-    pub(crate) fn try_crashes(&mut self, options: StorageOptions, recovered: &Recovered) {
-        self.crashes = Some(Crashes::new(options, recovered));
+    pub fn try_crashes(&mut self, options: StorageOptions, recovered: &Recovered, pace: Pace) {
+        self.crashes = Some(Crashes::new(options, recovered, pace));
+    }
+
+    /// The disk itself.
+    pub fn inner(&mut self) -> &mut D {
+        &mut self.disk
+    }
+
+    /// Returns the disk.
+    pub fn into_inner(self) -> D {
+        self.disk
     }
 
     /// Notes that the node counts these writes as synced.
-    pub(crate) fn note_writes(&mut self, writes: &[Write]) {
+    pub fn note_writes(&mut self, writes: &[Write]) {
         if let Some(crashes) = &mut self.crashes
             && let Some(point) = writes.iter().map(|write| crashes.note_write(write)).max()
         {
@@ -57,14 +68,14 @@ impl<D: Disk> Watched<D> {
     }
 
     /// Notes that the node has saved a snapshot up to this entry.
-    pub(crate) fn note_snapshot(&mut self, last: EntryId) {
+    pub fn note_snapshot(&mut self, last: EntryId) {
         if let Some(crashes) = &mut self.crashes {
             crashes.note_snapshot(last);
         }
     }
 
     /// What `node` did wrong since the last call, if it relies on all its files now.
-    pub(crate) fn mistake(&mut self, node: NodeId) -> Option<String> {
+    pub fn mistake(&mut self, node: NodeId) -> Option<String> {
         let unsynced = self.unsynced().map(|unsynced| format!("continues before {unsynced} is synced"));
         self.mistake.take().or(unsynced).map(|mistake| format!("{node} {mistake}"))
     }
@@ -161,7 +172,7 @@ mod tests {
         let options = StorageOptions { node: NODE, segment_bytes: 4096, rules };
         let (mut storage, opened) =
             Storage::open(Watched::at_start(Folder::open(folder.path())), options).expect("a disk");
-        storage.disk().try_crashes(options, &opened.recovered);
+        storage.disk().try_crashes(options, &opened.recovered, Pace::Count);
         let mut entries: Vec<Entry> = Vec::new();
         for index in (1..=count).map(Index) {
             let chain = entries.last().map_or(0, |last| last.chain);

@@ -6,15 +6,17 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::inspect::{DiskCopy, Failure};
-use super::{Disk, Opened, Storage, StorageError, StorageOptions};
-use crate::raft::{Chunk, Entry, EntryId, HardState, Index, Payload, Recovered, Snapshot, Write, WriteId};
+use super::{Disk, Opened, Storage, StorageError, StorageOptions, save};
+use crate::raft::{
+    Chunk, Entry, EntryId, HardState, Index, Payload, Recovered, Snapshot, Time, Write, WriteId,
+};
 
 /// To read a longer log would delay the next write too much.
 const ENTRIES_MAX: u64 = 5000;
@@ -22,6 +24,17 @@ const ENTRIES_MAX: u64 = 5000;
 const WORK_PER_TRIAL: u32 = 200;
 /// A pause of the process can make a trial very long.
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// Without a clock, one in so many frequent writes has a trial.
+const WRITES_PER_TRIAL: u64 = 64;
+
+/// How often a node makes trials.
+#[derive(Debug, Clone, Copy)]
+pub enum Pace {
+    /// They take a small share of the time, by this clock.
+    Time(fn() -> Time),
+    /// At all rare points, and after a fixed share of the writes. A simulation then repeats exactly.
+    Count,
+}
 
 /// What may happen to the first write after a recovery, and the words for it.
 const FAILURES: [(Failure, &str); 3] = [
@@ -51,18 +64,29 @@ pub(super) struct Crashes {
     last: EntryId,
     /// The end of the latest snapshot.
     covered: Index,
-    /// When the next trial at each point may begin.
-    due: BTreeMap<Point, Instant>,
+    pace: Pace,
+    /// When the next trial at each point may begin: the time, or the number of writes.
+    due: BTreeMap<Point, u64>,
+    writes: u64,
 }
 
 impl Crashes {
-    pub(super) fn new(options: StorageOptions, recovered: &Recovered) -> Crashes {
+    pub(super) fn new(options: StorageOptions, recovered: &Recovered, pace: Pace) -> Crashes {
         let (hard_state, covered) = (recovered.hard_state, recovered.log.base.index);
-        Crashes { options, hard_state, last: last_entry(recovered).0, covered, due: BTreeMap::new() }
+        Crashes {
+            options,
+            hard_state,
+            last: last_entry(recovered).0,
+            covered,
+            pace,
+            due: BTreeMap::new(),
+            writes: 0,
+        }
     }
 
     /// Notes a write that is synced. Returns the point after it.
     pub(super) fn note_write(&mut self, write: &Write) -> Point {
+        self.writes += 1;
         let appends = write.entries.first().is_some_and(|first| first.id.index > self.last.index);
         self.hard_state = write.hard_state.unwrap_or(self.hard_state);
         self.last = write.entries.last().map_or(self.last, |entry| entry.id);
@@ -84,7 +108,10 @@ impl Crashes {
         disk: &dyn Disk,
         torn: Option<(&str, u64, &[u8])>,
     ) -> Option<String> {
-        let began = Instant::now();
+        let began = match self.pace {
+            Pace::Time(now) => now().0,
+            Pace::Count => self.writes,
+        };
         if self.last.index.0 > self.covered.0 + ENTRIES_MAX
             || self.due.get(&point).is_some_and(|due| began < *due)
         {
@@ -106,17 +133,26 @@ impl Crashes {
         let survived = survived.and_then(|copy| match point {
             Point::Appended => self.try_bad_disk(copy),
             Point::Changed => self
-                .try_transfers(copy)
+                .try_transfers(copy.clone())
+                .and_then(|()| self.try_installation(copy))
                 .map_err(|problem| format!("an interrupted snapshot transfer: {problem}")),
             _ => Ok(()),
         });
-        self.due.insert(point, Instant::now() + INTERVAL_MAX.min(WORK_PER_TRIAL * began.elapsed()));
+        let due = match (self.pace, point) {
+            (Pace::Time(now), _) => (now() + INTERVAL_MAX.min(WORK_PER_TRIAL * (now() - Time(began)))).0,
+            (Pace::Count, Point::TornHeader | Point::Renamed | Point::Removed) => began,
+            (Pace::Count, Point::Changed) => began + WRITES_PER_TRIAL / 8,
+            (Pace::Count, Point::TornBatch | Point::Appended) => began + WRITES_PER_TRIAL,
+        };
+        self.due.insert(point, due);
         survived.err().map(|what| format!("would not survive {what}"))
     }
 
     /// Returns the files after the second recovery.
     fn recover(&self, copy: DiskCopy, point: Point) -> Result<DiskCopy, String> {
-        let (storage, opened) = Storage::open(copy, self.options).map_err(|error| error.to_string())?;
+        // Every second append begins a segment. What the recovery has left in the old one is then in the middle of the log.
+        let segment_bytes = if self.writes.is_multiple_of(2) { self.options.segment_bytes } else { 0 };
+        let (storage, opened) = open(copy, StorageOptions { segment_bytes, ..self.options })?;
         let (recovered, is_idle) = (opened.recovered, matches!(point, Point::Appended | Point::Changed));
         let (hard_state, (last, _)) = (recovered.hard_state, last_entry(&recovered));
         if hard_state.term < self.hard_state.term || is_idle && hard_state != self.hard_state {
@@ -149,8 +185,7 @@ impl Crashes {
             written => written,
         };
         storage.disk().failure = None;
-        let (storage, opened) =
-            Storage::open(storage.into_disk(), self.options).map_err(|error| error.to_string())?;
+        let (storage, opened) = open(storage.into_disk(), self.options)?;
         let expected = (before.hard_state, if written.is_ok() { next } else { last });
         match (opened.recovered.hard_state, last_entry(&opened.recovered).0) == expected {
             true => Ok((storage.into_disk(), opened)),
@@ -160,7 +195,7 @@ impl Crashes {
 
     /// Receives a part of one snapshot, and then the whole of another, as after a change of the leader. Recovery must find the second.
     fn try_transfers(&self, copy: DiskCopy) -> Result<(), String> {
-        let (mut storage, opened) = Storage::open(copy, self.options).map_err(|error| error.to_string())?;
+        let (mut storage, opened) = open(copy, self.options)?;
         let (end, _) = last_entry(&opened.recovered);
         let snapshot = |ahead, size| {
             let last = EntryId { index: Index(end.index.0 + ahead), ..end };
@@ -173,12 +208,22 @@ impl Crashes {
             let write = Write { id: WriteId(0), hard_state: None, entries: Vec::new(), chunk };
             storage.write(&[write]).map_err(|error| error.to_string())?;
         }
-        let (_, opened) =
-            Storage::open(storage.into_disk(), self.options).map_err(|error| error.to_string())?;
+        let (_, opened) = open(storage.into_disk(), self.options)?;
         match (opened.recovered.snapshot, opened.content) == (Some(new), Some(state.into())) {
             true => Ok(()),
             false => Err("it loses the snapshot that it installs next".into()),
         }
+    }
+
+    /// Crashes after a snapshot is complete, and before it has replaced the log. The snapshot ends after the log, or with another
+    /// entry at the same index.
+    fn try_installation(&self, mut copy: DiskCopy) -> Result<(), String> {
+        let (end, _) = last_entry(&open(copy.clone(), self.options)?.1.recovered);
+        let last = EntryId { term: end.term.next(), index: Index(end.index.0 + self.writes % 2) };
+        let snapshot = Snapshot { last, chain: 0, configuration: Arc::default(), size: 0 };
+        save(&mut copy, self.options.node, snapshot, &[]).map_err(|error| error.to_string())?;
+        let (storage, opened) = open(copy, self.options)?;
+        self.append(storage, &opened.recovered).map(drop)
     }
 
     /// Lets one write fail, or flips one bit. The node may stop, but it must not continue with other data.
@@ -201,6 +246,17 @@ impl Crashes {
             )),
             _ => Ok(()),
         }
+    }
+}
+
+/// Recovers a copy. Its log must continue its snapshot.
+fn open(copy: DiskCopy, options: StorageOptions) -> Result<(Storage<DiskCopy>, Opened), String> {
+    let (storage, opened) = Storage::open(copy, options).map_err(|error| error.to_string())?;
+    let Recovered { snapshot, log, .. } = &opened.recovered;
+    let last = snapshot.as_ref().map_or(EntryId::default(), |snapshot| snapshot.last);
+    match log.base == last || log.entries.iter().any(|entry| entry.id == last) {
+        true => Ok((storage, opened)),
+        false => Err(format!("its snapshot ends with {last}, but its log does not have that entry")),
     }
 }
 

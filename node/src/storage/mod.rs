@@ -26,7 +26,8 @@ use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use thiserror::Error;
 
-pub(crate) use audit::Watched;
+pub use audit::Watched;
+pub use crashes::Pace;
 pub use disk::{Disk, Folder};
 pub use inspect::inspect;
 pub use snapshots::{read_chunk, save};

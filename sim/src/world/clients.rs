@@ -156,17 +156,20 @@ impl World {
                     self.broken = Some(Broken { number: 14, sentence });
                 }
                 if self.plan.has_late_messages && serial.is_multiple_of(3) {
-                    // No attempt has the number 0, so the client ignores the reply.
-                    let (request, requester) =
-                        (Box::new(own.write(session, serial - 1)), Requester::Client { client, attempt: 0 });
-                    self.schedule(
-                        self.now,
-                        SimEvent::Request { node: self.clients[client].node, requester, request },
-                    );
+                    let requests = own.extra_requests(session);
+                    // No attempt has the number 0, so the client ignores the replies.
+                    let (node, requester) =
+                        (self.clients[client].node, Requester::Client { client, attempt: 0 });
+                    for request in requests {
+                        self.schedule(
+                            self.now,
+                            SimEvent::Request { node, requester, request: Box::new(request) },
+                        );
+                    }
                 }
             }
             (Some(_), Reply::Error(text)) if text.starts_with("NOSESSION") => {
-                // The session has expired, because the clock of a leader has jumped.
+                // The session was closed, or it has expired because the clock of a leader has jumped.
                 (own.session, own.serial) = (None, 0);
                 own.list += 1;
             }

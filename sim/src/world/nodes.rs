@@ -185,9 +185,11 @@ impl World {
         match running.storage.write(&running.writing) {
             Ok(restored) => {
                 let writes = std::mem::take(&mut running.writing);
+                running.storage.disk().note_writes(&writes);
                 running.replica.written(&writes, restored, clock);
                 writes.iter().for_each(|write| self.nodes[node].synced.written(write));
                 self.remove_old_files(node);
+                self.check_disk(node);
                 self.after_event(node);
             }
             Err(StorageError::Full { .. }) => {
@@ -202,6 +204,15 @@ impl World {
                 }
                 None => self.fail(node, "cannot write", &error),
             },
+        }
+    }
+
+    /// A node must survive a power loss whenever its disk is idle.
+    fn check_disk(&mut self, node: usize) {
+        let own = &mut self.nodes[node];
+        let running = own.running.as_mut().filter(|_| self.plan.audits_disks);
+        if let Some(sentence) = running.and_then(|running| running.storage.disk().mistake(own.id)) {
+            self.broken.get_or_insert(Broken { number: invariants::STEPS, sentence });
         }
     }
 

@@ -73,7 +73,10 @@ fn varied(node: usize, settings: &Settings) -> Vec<(&'static str, String)> {
     };
     let limits = [
         ("--snapshot-bytes", snapshot_bytes),
-        ("--uncommitted-bytes", choose([256 << 10, 1 << 20, 16 << 20, 16 << 20])),
+        (
+            "--uncommitted-bytes",
+            choose([if is_harsh { 512 } else { 256 << 10 }, 1 << 20, 16 << 20, 16 << 20]),
+        ),
         ("--keep-bytes", choose([0, 0, 0, 128 << 10])),
         ("--message-bytes", choose([4 << 10, 4 << 10, 64 << 10, 256 << 10])),
         ("--in-flight", choose([2, 16, 128, 128])),

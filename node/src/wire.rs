@@ -15,7 +15,7 @@ use crate::codec::{Codec, encode_fields};
 use crate::raft::{AppendResult, Body, Entry, EntryId, Index, Message, NodeId, Payload, Term};
 
 /// Length of a hello in bytes.
-pub(super) const HELLO_BYTES: usize = 20;
+pub(crate) const HELLO_BYTES: usize = 20;
 /// Longest accepted body in bytes.
 const BODY_BYTES_MAX: usize = 64 << 20;
 const MAGIC: &[u8; 4] = b"RFT2";
@@ -102,13 +102,13 @@ encode_fields! {
 }
 
 impl Hello {
-    pub(super) fn encode(self) -> Bytes {
+    pub(crate) fn encode(self) -> Bytes {
         let mut buffer = BytesMut::from(&MAGIC[..]);
         self.write_to(&mut buffer);
         buffer.freeze()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Hello, WireError> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Hello, WireError> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(WireError::Magic)?;
         Hello::read_from(&mut Bytes::copy_from_slice(rest)).ok_or(WireError::Content)
     }
