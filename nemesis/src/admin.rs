@@ -31,6 +31,9 @@ pub trait ClusterAdmin {
     /// How many operations the cluster has carried out, roughly. `None` if no node says so soon.
     fn progress(&self) -> Boxed<'_, Option<u64>>;
 
+    /// The least [`progress`](ClusterAdmin::progress) among these nodes. `None` unless one of them leads, and all answer in its term.
+    fn common_progress<'a>(&'a self, nodes: &'a [usize]) -> Boxed<'a, Option<u64>>;
+
     /// Whether a node's log has nearly reached that of the leader.
     fn is_up_to_date(&self, node: usize) -> Boxed<'_, bool>;
 

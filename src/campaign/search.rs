@@ -124,7 +124,8 @@ impl Search {
 
 impl Earlier {
     fn read(folder: &RunFolder) -> Result<Earlier, Error> {
-        let Plan { arguments, schedule, .. } = Plan::read(folder)?;
+        let plan = Plan::read(folder)?;
+        let (schedule, arguments) = (plan.postponed_schedule(folder)?, plan.arguments);
         let faults =
             arguments.faults.as_ref().and_then(|faults| fault::parse(faults).ok()).unwrap_or_default();
         Ok(Earlier { arguments, schedule, faults })
@@ -135,7 +136,7 @@ impl Earlier {
 fn event(state: &NodeState) -> Option<RaftEvent> {
     match (state.writing, state.role) {
         (Writing::OwnSnapshot, _) => Some(RaftEvent::SnapshotBegun),
-        (Writing::ReceivedSnapshot, _) => Some(RaftEvent::SnapshotInstalled),
+        (Writing::ReceivedSnapshot, _) => Some(RaftEvent::SnapshotArriving),
         (_, Role::Candidate) => Some(RaftEvent::ElectionBegun),
         (_, Role::Leader) if state.commit_term < state.term => Some(RaftEvent::LeaderElected),
         _ => (state.membership != Membership::Stable).then_some(RaftEvent::ConfigurationChanged),

@@ -148,7 +148,7 @@ fn read_failed_run(folder: &RunFolder) -> Result<(Plan, Schedule, Vec<Failure>),
     require(verdict == Verdict::Invalid, &message)?;
     let injected: Vec<u64> =
         folder.faults()?.iter().filter(|fault| fault.planned_ns > 0).map(|fault| fault.id).collect();
-    let mut start = plan.schedule.without(|planned| !injected.contains(&planned.id));
+    let mut start = plan.postponed_schedule(folder)?.without(|planned| !injected.contains(&planned.id));
     // The time after the violation is not needed either. If its time is not known, it was found at the end of the run.
     let mut found =
         results.checkers.values().filter_map(|checker| checker.details.get("found_at_s")?.as_f64());

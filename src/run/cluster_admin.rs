@@ -91,6 +91,15 @@ impl ClusterAdmin for SystemAdmin {
         Box::pin(async move { self.statuses().await.iter().flatten().map(|status| status.progress).max() })
     }
 
+    fn common_progress<'a>(&'a self, nodes: &'a [usize]) -> Boxed<'a, Option<u64>> {
+        Box::pin(async move {
+            let statuses = self.statuses().await;
+            let (_, leader) = systems::leader_of(&statuses).filter(|(leader, _)| nodes.contains(leader))?;
+            let follows = |&node: &usize| statuses[node].as_ref().filter(|status| status.term == leader.term);
+            nodes.iter().map(|node| follows(node).map(|status| status.progress)).min()?
+        })
+    }
+
     fn is_up_to_date(&self, node: usize) -> Boxed<'_, bool> {
         Box::pin(async move {
             let statuses = self.statuses().await;

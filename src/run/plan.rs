@@ -162,6 +162,13 @@ impl Plan {
         serde_json::from_str(&folder.read("plan.json")?).map_err(invalid)
     }
 
+    /// The schedule of the stored run in `folder`, with the times that its faults had after all waits for the recovery.
+    pub(crate) fn postponed_schedule(&self, folder: &RunFolder) -> Result<Schedule, Error> {
+        let faults = folder.faults()?;
+        let injected = |id| faults.iter().find(|fault| fault.id == id && fault.planned_ns > 0);
+        Ok(self.schedule.as_postponed(|id| injected(id).map(|fault| fault.planned_ns / 1_000_000)))
+    }
+
     /// How long faults are injected.
     pub fn time_limit(&self) -> Duration {
         Duration::from_millis(latest_ms(&self.schedule))
@@ -325,13 +332,13 @@ fn check_numbers(arguments: &RunArguments) -> Result<(), Error> {
 fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) -> Result<Schedule, Error> {
     let specs = fault::parse(faults).map_err(|error| Error::Argument(error.to_string()))?;
     let limit = arguments.time_limit.unwrap_or(TIME_LIMIT).0;
-    let schedule = Schedule::random(arguments.seed, &specs, arguments.interval.0, limit, arguments.nodes)
-        .map_err(|error| Error::Argument(error.to_string()))?;
+    let RunArguments { seed, interval: Span(interval), nodes, election_timeout, .. } = *arguments;
     // The traces of other machines are not read here.
     let schedule = match system.writes_traces() && arguments.hosts.is_none() {
-        true => schedule.with_strikes(&specs, arguments.election_timeout.high, limit, arguments.nodes),
-        false => schedule,
+        true => Schedule::targeted(seed, &specs, interval, limit, nodes, election_timeout.high),
+        false => Schedule::random(seed, &specs, interval, limit, nodes),
     };
+    let schedule = schedule.map_err(|error| Error::Argument(error.to_string()))?;
     match missing_requirement(&schedule, arguments, system) {
         Some((_, reason)) => Err(Error::Argument(reason)),
         None => Ok(Schedule { end: Some(end_at(limit)), ..schedule }),

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use thiserror::Error;
 
+use super::DECLINED;
 use crate::admin::{Boxed, ClusterAdmin};
 use crate::cluster::Cluster;
 use crate::error::ClusterError;
@@ -135,7 +136,7 @@ pub(crate) trait Action: Any + fmt::Debug {
 pub(crate) enum InjectionError {
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    #[error("the cluster did not do it: {0}")]
+    #[error("{DECLINED}{0}")]
     Declined(String),
     #[error("the cluster has not finished it")]
     Unfinished,

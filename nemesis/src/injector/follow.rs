@@ -1,6 +1,6 @@
 //! Follows a schedule: injects and undoes faults when it is time, waits for triggers, and watches the nodes meanwhile.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
@@ -27,20 +27,11 @@ impl Injector<'_> {
     ) -> Result<(), InjectorError> {
         let mut agenda = Agenda::new(schedule);
         let mut watches: BTreeMap<u64, TriggerWatch> = BTreeMap::new();
+        let mut waited = BTreeSet::new();
         let mut checked: Option<Instant> = None;
         while !*stop.borrow() {
             if checked.is_none_or(|checked| checked.elapsed() >= POLL_INTERVAL) {
-                self.context.cluster.notice_crashes();
-                if let Some(disturbance) = self.context.cluster.disturbance() {
-                    return Err(InjectorError::Disturbed(disturbance.to_owned()));
-                }
-                if let Some(crashed) = &self.on_crash
-                    && !self.context.cluster.crashes().is_empty()
-                {
-                    crashed.send_replace(true);
-                }
-                self.context.cluster.settle_clocks();
-                self.take_steps().await?;
+                self.watch_nodes().await?;
                 for id in self.reached().await {
                     self.undo(id).await?;
                     agenda.set_over(&schedule.faults[id as usize], self.now_ms());
@@ -52,8 +43,19 @@ impl Injector<'_> {
                 self.begin(&mut agenda, &schedule.faults[id as usize], Some(&found)).await?;
                 continue;
             }
-            let is_too_late = Duration::from_nanos(self.clock.now()) > limit + OVERTIME_MAX;
+            let overtime = if self.postponed_ms == 0 { OVERTIME_MAX } else { Duration::ZERO };
+            let is_too_late = Duration::from_nanos(self.clock.now()) > limit + overtime;
             if !is_too_late && let Some(due) = agenda.due(self.now_ms()) {
+                if let Due::Inject(planned) | Due::Await(planned, _) = due
+                    && let Some(within_ms) = planned.recovery_ms
+                    && waited.insert(planned.id)
+                {
+                    let due_ms = agenda.next_ms().expect("a fault is due");
+                    let until = Duration::from_nanos(self.clock.now()) + Duration::from_millis(within_ms);
+                    self.await_recovery(until.min(limit), stop).await?;
+                    self.postponed_ms += self.now_ms() - due_ms;
+                    continue;
+                }
                 self.handle(due, &mut agenda, &mut watches).await?;
                 continue;
             }
@@ -72,13 +74,63 @@ impl Injector<'_> {
                 return Ok(());
             }
             let interval = if watches.is_empty() { POLL_INTERVAL } else { TRIGGER_INTERVAL };
-            let next = agenda.next_ms().map(Duration::from_millis).into_iter().chain(end);
+            let next = agenda
+                .next_ms()
+                .map(|next_ms| Duration::from_millis(next_ms + self.postponed_ms))
+                .into_iter()
+                .chain(end);
             let left = next.map(|next| next.saturating_sub(now)).chain([interval]).min().unwrap_or(interval);
             tokio::select! {
                 () = sleep(left) => {}
                 // If the sender is gone, it returns an error at once, and only the time counts.
                 Ok(()) = stop.changed() => {}
             }
+        }
+        Ok(())
+    }
+
+    /// Notices nodes that have ended, and takes the steps of faults that are due.
+    async fn watch_nodes(&mut self) -> Result<(), InjectorError> {
+        self.context.cluster.notice_crashes();
+        if let Some(disturbance) = self.context.cluster.disturbance() {
+            return Err(InjectorError::Disturbed(disturbance.to_owned()));
+        }
+        if let Some(crashed) = &self.on_crash
+            && !self.context.cluster.crashes().is_empty()
+        {
+            crashed.send_replace(true);
+        }
+        self.context.cluster.settle_clocks();
+        self.take_steps().await
+    }
+
+    /// Waits until all nodes that no fault affects follow one leader, and have a new entry of it. It does not wait beyond the time `until`
+    /// of the run, or without a healthy majority.
+    async fn await_recovery(
+        &mut self,
+        until: Duration,
+        stop: &watch::Receiver<bool>,
+    ) -> Result<(), InjectorError> {
+        let mut goal = None;
+        while Duration::from_nanos(self.clock.now()) < until && !*stop.borrow() {
+            self.watch_nodes().await?;
+            let active = || self.context.active.values();
+            // A member is still joining, or a command is still running.
+            if !active().any(|active| active.is_overdue) {
+                let affected: Vec<usize> =
+                    active().flat_map(|active| active.action.affected(&active.injection)).collect();
+                let count = self.context.cluster.len();
+                let healthy: Vec<usize> = (0..count).filter(|node| !affected.contains(node)).collect();
+                if healthy.len() <= count / 2 {
+                    break;
+                }
+                match (self.context.admin.common_progress(&healthy).await, goal) {
+                    (Some(reached), Some(goal)) if reached > goal => break,
+                    (Some(_), None) => goal = self.context.admin.progress().await,
+                    _ => {}
+                }
+            }
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -136,8 +188,9 @@ impl Injector<'_> {
         self.write(&LedgerLine { error: Some(reason), ..line })
     }
 
+    /// The time in the schedule. It stands still during a wait for the recovery.
     fn now_ms(&self) -> u64 {
-        self.clock.now() / 1_000_000
+        self.clock.now() / 1_000_000 - self.postponed_ms
     }
 }
 

@@ -33,6 +33,8 @@ use crate::trigger::{RaftEvent, TriggerEvent, TriggerMatch};
 use action::Active;
 pub(crate) use action::{Action, Context, Facts, Injection, InjectionError, Pending, Proof};
 
+/// In the ledger, an error begins with these words if the cluster has refused a command or has not finished it.
+pub const DECLINED: &str = "the cluster did not do it: ";
 /// How often the state of nodes is checked.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Time before another attempt to undo a fault that could not be undone yet.
@@ -69,6 +71,8 @@ pub struct Injector<'a> {
     context: Context<'a>,
     ledger: Ledger,
     clock: RunClock,
+    /// How much later than planned the faults are, because the run has waited for the recovery of the cluster.
+    postponed_ms: u64,
     /// For each kind that was due: a fault that did not take effect, or `None` if one did.
     missing: BTreeMap<FaultKind, Option<PlannedFault>>,
     /// Receives each line of the ledger.
@@ -93,6 +97,7 @@ impl<'a> Injector<'a> {
             context,
             ledger,
             clock,
+            postponed_ms: 0,
             missing: BTreeMap::new(),
             on_line: Box::new(on_line),
             on_crash: None,
@@ -202,17 +207,17 @@ impl<'a> Injector<'a> {
         self.context.is_healing = true;
         let mut healed = Ok(());
         // Members come last: a cluster can add them when everything else is healed.
-        let active = self.context.active.iter();
-        let mut ids: Vec<(bool, u64)> =
-            active.map(|(&id, active)| (active.action.removes_members(), id)).collect();
-        ids.sort_unstable();
-        for (_, id) in ids {
-            healed = healed.and(self.undo(id).await);
+        let (members, others): (Vec<u64>, Vec<u64>) =
+            self.context.active.keys().partition(|id| self.context.active[id].action.removes_members());
+        for ids in [others, members] {
+            for id in ids {
+                healed = healed.and(self.undo(id).await);
+            }
+            // A node may have noticed only now that it lost data.
+            self.context.cluster.notice_crashes();
+            let started = self.context.start(&self.context.cluster.ended_by_fault());
+            healed = healed.and(started.map_err(|error| InjectorError::Heal(error.to_string())));
         }
-        // A node may have noticed only now that it lost data.
-        self.context.cluster.notice_crashes();
-        let started = self.context.start(&self.context.cluster.ended_by_fault());
-        healed = healed.and(started.map_err(|error| InjectorError::Heal(error.to_string())));
         healed.and(prove_cuts(&self.context).await.map(drop).map_err(InjectorError::Heal))
     }
 

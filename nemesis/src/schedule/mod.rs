@@ -3,6 +3,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`random`] | makes a schedule from a seed |
+//! | `sequences` | adds short sequences of faults that lead to rare situations |
 //! | [`mod@file`] | reads one from a file: `syntax` has its keys, `phases` what they mean |
 //! | [`record`] | writes any schedule as such a file |
 //! | [`window`] | the earliest and latest times of each fault, and which faults exclude each other |
@@ -17,6 +18,7 @@ mod phases;
 pub mod random;
 pub mod record;
 pub mod reduce;
+mod sequences;
 mod syntax;
 pub mod window;
 
@@ -69,6 +71,10 @@ pub struct PlannedFault {
     /// Its target is the node that reports the event, whatever the target of `fault` is.
     #[serde(default, skip_serializing_if = "is_false")]
     pub there: bool,
+    /// Before it begins, the run waits at most so many milliseconds until the cluster has recovered. The wait postpones all later times of
+    /// the schedule, but not the end of the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_ms: Option<u64>,
 }
 
 /// A point in time, such as the end of a run.
@@ -100,11 +106,40 @@ impl PlannedFault {
             when: None,
             until_ms: None,
             there: false,
+            recovery_ms: None,
         }
     }
 }
 
 impl Schedule {
+    /// The schedule with the times that it had in a run, and without waits for the recovery. `began_ms` says when a fault was injected, if
+    /// it was. Faults that were postponed beyond a fixed end are left out.
+    #[must_use]
+    pub fn as_postponed(&self, began_ms: impl Fn(u64) -> Option<u64>) -> Schedule {
+        let is_fixed = |planned: &PlannedFault| planned.after.is_none();
+        // From each of these times on, the schedule was so much later.
+        let mut delays: BTreeMap<u64, u64> = BTreeMap::new();
+        for planned in self.faults.iter().filter(|planned| planned.recovery_ms.is_some() && is_fixed(planned))
+        {
+            delays.extend(
+                began_ms(planned.id).map(|began_ms| (planned.at_ms, began_ms.saturating_sub(planned.at_ms))),
+            );
+        }
+        let delay = |until_ms: u64| delays.range(..=until_ms).map(|(_, &delay)| delay).max().unwrap_or(0);
+        let mut postponed = self.clone();
+        for planned in postponed.faults.iter_mut().filter(|planned| is_fixed(planned)) {
+            let (first, last) =
+                (delay(planned.at_ms), delay(planned.at_ms + planned.lasts_ms.saturating_sub(1)));
+            (planned.at_ms, planned.lasts_ms, planned.recovery_ms) =
+                (planned.at_ms + first, planned.lasts_ms + last - first, None);
+        }
+        let end_ms = self
+            .end
+            .filter(|end| end.after.is_none() && !delays.is_empty())
+            .map_or(u64::MAX, |end| end.at_ms);
+        postponed.without(|planned| is_fixed(planned) && planned.latest_end() > end_ms)
+    }
+
     /// The schedule without some of its faults. The others keep their times: what counted from the end of a removed fault counts from
     /// the same point as that one did, plus the time that it would have taken.
     pub fn without(&self, is_removed: impl Fn(&PlannedFault) -> bool) -> Schedule {
@@ -147,6 +182,25 @@ mod tests {
         let schedule: Schedule = serde_json::from_str(text).expect("a schedule");
         assert_eq!((schedule.faults[0].at_ms, schedule.end), (1000, None));
         assert_eq!(serde_json::to_string(&schedule).expect("plain data"), text.replace("episodes", "faults"));
+    }
+
+    #[test]
+    fn a_wait_for_the_recovery_postpones_later_starts_and_ends() {
+        let planned = |id, at_ms, recovery_ms| PlannedFault {
+            recovery_ms,
+            ..PlannedFault::at(id, at_ms, 100, fault(), id)
+        };
+        let faults = vec![
+            planned(0, 0, None),
+            planned(1, 50, Some(900)),
+            planned(2, 200, None),
+            planned(3, 800, None),
+        ];
+        let schedule = Schedule { faults, end: Some(Anchor { at_ms: 1000, after: None }) };
+        let postponed = schedule.as_postponed(|id| (id == 1).then_some(350));
+        let times =
+            postponed.faults.iter().map(|planned| (planned.at_ms, planned.lasts_ms, planned.recovery_ms));
+        assert_eq!(times.collect::<Vec<_>>(), [(0, 400, None), (350, 100, None), (500, 100, None)]);
     }
 
     #[test]

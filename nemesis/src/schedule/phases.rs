@@ -206,8 +206,15 @@ impl Draft<'_> {
         let seed = entry.and_then(|entry| entry.seed).unwrap_or(chosen);
         let when = entry.and_then(|entry| entry.when.clone());
         let lasts_ms = spec.length_ms().map_or(lasts_ms, |length_ms| length_ms.min(lasts_ms));
-        let planned =
-            PlannedFault { id: 0, at_ms, lasts_ms, fault, seed, after, when, until_ms, there: *there };
+        let recovery_ms = entry.and_then(|entry| entry.recovery_ms);
+        let planned = PlannedFault {
+            after,
+            when,
+            until_ms,
+            there: *there,
+            recovery_ms,
+            ..PlannedFault::at(0, at_ms, lasts_ms, fault, seed)
+        };
         self.push(planned, *at)
     }
 

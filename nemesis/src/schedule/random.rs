@@ -11,9 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use thiserror::Error;
 
 use super::{PlannedFault, Schedule};
-use crate::fault::{
-    Fault, FaultError, FaultKind, FaultSpec, HALVES, ISOLATE, MOVING, NodeNumber, Simulated, Target,
-};
+use crate::fault::{Fault, FaultError, FaultKind, FaultSpec, HALVES, ISOLATE, NodeNumber, Simulated, Target};
 use crate::trigger::{RaftEvent, Trigger, TriggerEvent};
 
 /// Why the faults do not fit into a run.
@@ -35,7 +33,7 @@ pub enum ScheduleError {
 }
 
 /// Time without faults at the start, so that every run has some healthy seconds.
-const LEAD_MS: u64 = 1000;
+pub(super) const LEAD_MS: u64 = 1000;
 /// Shortest duration of a fault, and shortest time between two of one kind.
 pub(super) const SHORTEST_MS: u64 = 150;
 /// How long a fault waits for an event, such as the next leader.
@@ -45,15 +43,7 @@ const STRIKE_MS: Range<u64> = 300..1500;
 /// Longest time between the starts of two faults that belong together.
 const PAIR_MS: u64 = 100;
 /// Among so many kinds of faults, partitions would be too rare.
-const MANY_KINDS: usize = 8;
-/// A long schedule has periods of about this length, and the last fifth of each leaves the leader alone.
-const PERIOD_MS: u64 = 60_000;
-/// A long schedule begins with faults that need a healthy cluster. The others come so much later.
-const OPENING_MS: u64 = 9000;
-/// When each new leader is cut off in the opening.
-const MOVING_MS: Range<u64> = LEAD_MS..4000;
-/// When a member is missing in the opening. Before that, TCP needs some time to use the healed links.
-const MISSING_MS: Range<u64> = 5500..7000;
+pub(super) const MANY_KINDS: usize = 8;
 /// Time that each kind of fault needs in the shortest run.
 const ROOM_MS: u64 = 500;
 
@@ -134,22 +124,21 @@ impl Schedule {
     ///   The old leader comes back in the middle of the next election, so the candidates have different logs.
     /// - While disks or links are bad, the leader is struck, so there is an election under these conditions.
     /// - In the middle of a membership change, the leader is struck, and in a transfer, the next one.
-    /// - A schedule with many kinds of faults gets more partitions of the leader, and times in which only followers fail. It begins
-    ///   with a partition that moves to each new leader, and with a membership change.
+    /// - A schedule with many kinds of faults gets more partitions of the leader.
     /// - Some transfers go to a node that was just paused.
     /// - When other nodes come back, they are struck while they start, or as soon as they have installed a snapshot.
     ///
     /// `specs` are the faults that the schedule was made from, and the added ones have the same kinds. If a person has chosen a target, a
     /// variant or a strength, nothing is added. `election` is the longest election timeout. The nodes must write traces.
     #[must_use]
-    pub fn with_strikes(
+    pub(super) fn with_strikes(
         mut self,
         specs: &[FaultSpec],
         election: Duration,
         limit: Duration,
         nodes: usize,
     ) -> Schedule {
-        if specs.iter().any(|spec| *spec != FaultSpec::of(spec.kind)) {
+        if !are_open(specs) {
             return self;
         }
         let room =
@@ -172,15 +161,6 @@ impl Schedule {
             self.faults.push(strike);
         }
         self.add_failing_transfers(5 * interval_ms, room);
-        if specs.len() >= MANY_KINDS && nodes > 2 {
-            let periods = (room.limit_ms + PERIOD_MS / 4) / PERIOD_MS;
-            if periods > 0 {
-                self.add_opening(room);
-            }
-            for end_ms in (1..=periods).map(|period| room.limit_ms * period / periods) {
-                self.spare_leader(end_ms - room.limit_ms / periods / 5..end_ms);
-            }
-        }
         self.in_order()
     }
 
@@ -258,68 +238,6 @@ impl Schedule {
             let fault = Fault { shape, target: Target::Leader, ..partition.fault };
             let lasts_ms = random.random_range(room.lasts_ms / 5..=room.lasts_ms / 2).max(1);
             self.faults.push(PlannedFault::at(0, at_ms, lasts_ms, fault, random.random()));
-        }
-    }
-
-    /// Begins with faults that often have no effect among many others, because a leader or a member is missing:
-    ///
-    /// 1. Each new leader is cut off. The logs in these elections conflict in many ways (paper, Figures 7 and 8).
-    /// 2. A member is removed while it is cut off, so it does not know of that. The leader is struck when the member joins again.
-    ///
-    /// The last faults make room for it. Nothing changes if the schedule would lose a kind of fault.
-    fn add_opening(&mut self, room: Room) {
-        let Some(partition) = self.first(Simulated::Partition) else { return };
-        let fits = |planned: &PlannedFault| planned.latest_end() + OPENING_MS <= room.limit_ms;
-        let mut kinds = BTreeSet::new();
-        if !self.faults.iter().filter(|planned| kinds.insert(planned.fault.kind)).all(fits) {
-            return;
-        }
-        self.faults.retain(fits);
-        self.faults.iter_mut().for_each(|planned| planned.at_ms += OPENING_MS);
-
-        let mut random = ChaCha8Rng::seed_from_u64(!partition.seed);
-        let target = Target::Node(NodeNumber(random.random_range(1..=room.nodes)));
-        let mut during =
-            |Range { start, end }, fault| PlannedFault::at(0, start, end - start, fault, random.random());
-        self.faults.push(during(
-            MOVING_MS,
-            Fault { shape: Some(MOVING), target: Target::Leader, ..partition.fault },
-        ));
-        let Some(membership) = self.first(Simulated::Membership) else { return };
-        let cut_ms = MISSING_MS.start - PAIR_MS..MISSING_MS.start + ROOM_MS;
-        self.faults.push(during(cut_ms, Fault { shape: Some(ISOLATE), target, ..partition.fault }));
-        self.faults.push(during(MISSING_MS, Fault { target, ..membership.fault }));
-        let joins = Moment { at_ms: MISSING_MS.end - 1, event: Some(RaftEvent::ConfigurationChanged) };
-        self.faults.extend(self.strike(joins, &mut random));
-    }
-
-    /// Replaces the faults in this time by ones that take one follower away at a time. Each new leader forgets what the old one knew about its
-    /// followers. So frequent elections hide the bugs that keep a follower from catching up.
-    fn spare_leader(&mut self, time_ms: Range<u64>) {
-        let mut kinds = BTreeSet::new();
-        // The first fault of each kind stays.
-        self.faults.retain(|planned| {
-            kinds.insert(planned.fault.kind)
-                || planned.latest_end() < time_ms.start
-                || planned.at_ms >= time_ms.end
-        });
-        let is_partition = |kind: FaultKind| kind.simulated == Some(Simulated::Partition);
-        let kinds: Vec<FaultKind> =
-            kinds.into_iter().filter(|&kind| kind.takes_nodes() || is_partition(kind)).collect();
-        let mut random = ChaCha8Rng::seed_from_u64(self.faults[0].seed ^ time_ms.start);
-        let mut at_ms = time_ms.start + ROOM_MS;
-        for &kind in kinds.iter().cycle() {
-            let lasts_ms = random.random_range(STRIKE_MS);
-            let end_ms = at_ms + lasts_ms + SHORTEST_MS;
-            if end_ms > time_ms.end {
-                return;
-            }
-            let shape = is_partition(kind).then_some(ISOLATE);
-            let fault = Fault { kind, shape, strength: None, target: Target::Follower };
-            if self.is_free(kind, at_ms..end_ms) {
-                self.faults.push(PlannedFault::at(0, at_ms, lasts_ms, fault, random.random()));
-            }
-            at_ms = end_ms;
         }
     }
 
@@ -417,6 +335,11 @@ impl PlannedFault {
     pub(super) fn latest_end(&self) -> u64 {
         self.at_ms + self.when.as_ref().map_or(0, |trigger| trigger.within_ms) + self.lasts_ms
     }
+}
+
+/// Whether the seed decides all targets, variants and strengths.
+pub(super) fn are_open(specs: &[FaultSpec]) -> bool {
+    specs.iter().all(|spec| *spec == FaultSpec::of(spec.kind))
 }
 
 /// How long a fault lasts, in milliseconds. Some are shorter than an election timeout.
@@ -523,34 +446,6 @@ mod tests {
         let specs = parse("kill@follower,partition:isolate=8s@leader").expect("faults");
         let chosen = Schedule::random(1, &specs, interval, limit, 5).expect("a schedule");
         assert_eq!(chosen.clone().with_strikes(&specs, Duration::from_millis(300), limit, 5), chosen);
-    }
-
-    #[test]
-    fn a_long_schedule_has_an_opening_and_ends_with_faults_of_followers() {
-        let specs =
-            parse("kill,pause,partition,power-loss,slow-disk,transfer,membership,loss").expect("faults");
-        let (interval, limit) = (Duration::from_secs(2), Duration::from_secs(60));
-        for seed in 0..100 {
-            let chosen = Schedule::random(seed, &specs, interval, limit, 5).expect("a schedule");
-            let mut faults = chosen.with_strikes(&specs, Duration::from_millis(300), limit, 5).faults;
-            let [moving, cut, removed, strike, next, ..] = &faults[..] else {
-                panic!("seed {seed}: {faults:?}")
-            };
-            assert_eq!(moving.text(), "partition:moving@leader", "seed {seed}");
-            assert_eq!(cut.text().replace("partition:isolate", "membership"), removed.text(), "seed {seed}");
-            assert!((removed.at_ms..removed.latest_end()).contains(&cut.latest_end()), "seed {seed}");
-            // There is no room for the strike if a kill, a pause and a power loss all begin before it may end.
-            let end_ms = MISSING_MS.end + EVENT_MS + STRIKE_MS.end + SHORTEST_MS;
-            let is_in_the_way =
-                |planned: &&PlannedFault| planned.fault.kind.takes_nodes() && planned.at_ms < end_ms;
-            let has_room = faults.iter().filter(is_in_the_way).count() < 3;
-            assert!(strike.when.is_some() && strike.at_ms < OPENING_MS || !has_room, "seed {seed}");
-            assert!(next.at_ms > OPENING_MS, "seed {seed}");
-            faults.retain(|planned| planned.latest_end() >= 48_000);
-            assert!(faults.len() >= 6, "seed {seed}: {faults:?}");
-            assert!(faults.iter().all(|planned| planned.fault.target == Target::Follower), "seed {seed}");
-            assert!(faults.windows(2).all(|two| two[0].latest_end() < two[1].at_ms), "seed {seed}");
-        }
     }
 
     #[test]

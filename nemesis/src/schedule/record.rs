@@ -29,7 +29,7 @@ pub fn write(schedule: &Schedule, comment: &str) -> String {
 }
 
 fn write_fault(text: &mut String, planned: &PlannedFault, is_named: bool) {
-    let PlannedFault { id, at_ms, lasts_ms, seed, after, when, until_ms, .. } = planned;
+    let PlannedFault { id, at_ms, lasts_ms, seed, after, when, until_ms, recovery_ms, .. } = planned;
     let _ = writeln!(text, "\n[[fault]]");
     if is_named {
         let _ = writeln!(text, "name = \"{}\"", name(*id));
@@ -47,6 +47,9 @@ fn write_fault(text: &mut String, planned: &PlannedFault, is_named: bool) {
     }
     if let Some(until_ms) = until_ms {
         let _ = writeln!(text, "until = \"{}\"", span(*until_ms));
+    }
+    if let Some(recovery_ms) = recovery_ms {
+        let _ = writeln!(text, "recovery = \"{}\"", span(*recovery_ms));
     }
     // In quotes, because TOML has no numbers that large.
     let _ = writeln!(text, "for = \"{}\"\nseed = \"{seed}\"", span(*lasts_ms));

@@ -64,6 +64,7 @@ pub(super) struct FaultEntry {
     pub(super) when: Option<Trigger>,
     /// The position of `when`.
     pub(super) when_at: usize,
+    pub(super) recovery_ms: Option<u64>,
     pub(super) until_ms: Option<u64>,
     pub(super) seed: Option<u64>,
 }
@@ -89,7 +90,8 @@ const PHASE_KEYS: [&str; 10] =
     ["name", "lasts", "faults", "random", "interval", "sequence", "fault", "repeat", "until", "seed"];
 const SEQUENCE_KEYS: [&str; 6] = ["fault", "for", "when", "within", "until", "seed"];
 const PHASE_FAULT_KEYS: [&str; 7] = ["fault", "at", "for", "when", "within", "until", "seed"];
-const FAULT_KEYS: [&str; 9] = ["name", "fault", "at", "after", "for", "when", "within", "until", "seed"];
+const FAULT_KEYS: [&str; 10] =
+    ["name", "fault", "at", "after", "for", "when", "within", "until", "recovery", "seed"];
 
 /// Parses a schedule file.
 pub(super) fn parse(text: &str) -> Result<Document, TomlError> {
@@ -182,6 +184,7 @@ fn fault_entry(keys: &Keys<'_>) -> Result<FaultEntry, TomlError> {
         after: keys.name("after")?,
         when,
         when_at: keys.get("when").map_or(keys.at, start),
+        recovery_ms: keys.length("recovery")?,
         until_ms: keys.time("until")?,
         seed: keys.get("seed").map(seed).transpose()?,
     };

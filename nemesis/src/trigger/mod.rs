@@ -51,6 +51,8 @@ pub enum RaftEvent {
     TermBegun,
     /// A node begins to write a snapshot of its own state.
     SnapshotBegun,
+    /// A node has received the first of several parts of a snapshot.
+    SnapshotArriving,
     /// A node has persisted a snapshot from another node.
     SnapshotInstalled,
     /// A node has appended a configuration of the cluster to its log, committed or not.
@@ -61,11 +63,12 @@ pub enum RaftEvent {
     Mistake,
 }
 
-const EVENTS: [(RaftEvent, &str); 8] = [
+const EVENTS: [(RaftEvent, &str); 9] = [
     (RaftEvent::LeaderElected, "leader-elected"),
     (RaftEvent::ElectionBegun, "election-begun"),
     (RaftEvent::TermBegun, "term-begun"),
     (RaftEvent::SnapshotBegun, "snapshot-begun"),
+    (RaftEvent::SnapshotArriving, "snapshot-arriving"),
     (RaftEvent::SnapshotInstalled, "snapshot-installed"),
     (RaftEvent::ConfigurationChanged, "configuration-changed"),
     (RaftEvent::NodeStarted, "node-started"),
@@ -138,7 +141,7 @@ mod tests {
         assert_eq!(
             parse_event("full-moon").expect_err("no such event").to_string(),
             "unknown event `full-moon` (hint: one of leader-elected, election-begun, term-begun, snapshot-begun, \
-             snapshot-installed, configuration-changed, node-started, mistake, or { log = \"a line that matches\" })"
+             snapshot-arriving, snapshot-installed, configuration-changed, node-started, mistake, or { log = \"a line that matches\" })"
         );
         assert_eq!(
             parse_event("term-begun@n0").expect_err("no such node").to_string(),

@@ -129,6 +129,7 @@ impl Matcher {
                     RaftEvent::ElectionBegun => becomes("candidate"),
                     RaftEvent::TermBegun => line.event == "save" && line.term > Some(*highest),
                     RaftEvent::SnapshotBegun => line.event == "snapshot",
+                    RaftEvent::SnapshotArriving => line.event == "receive",
                     RaftEvent::SnapshotInstalled => line.event == "install",
                     RaftEvent::ConfigurationChanged => line.event == "configuration",
                     RaftEvent::NodeStarted => line.event == "start",
@@ -200,6 +201,7 @@ mod tests {
             ),
             (RaftEvent::TermBegun, r#"{"time":7,"event":"save","term":2,"vote":"n2"}"#),
             (RaftEvent::SnapshotBegun, r#"{"time":7,"event":"snapshot","index":10,"term":2}"#),
+            (RaftEvent::SnapshotArriving, r#"{"time":7,"event":"receive","index":10,"term":2}"#),
             (RaftEvent::SnapshotInstalled, r#"{"time":7,"event":"install","index":10,"term":2,"chain":1}"#),
             (
                 RaftEvent::ConfigurationChanged,

@@ -23,6 +23,10 @@ const SCRIPTS: [&str; 2] = [
 
 /// Carries out a schedule on these nodes; returns the ledger.
 fn carry_out(folder: &Path, text: &str) -> Vec<LedgerLine> {
+    carry_out_within(folder, text, Duration::ZERO)
+}
+
+fn carry_out_within(folder: &Path, text: &str, limit: Duration) -> Vec<LedgerLine> {
     let hosts = Hosts::open(NetworkChoice::Proxy, SCRIPTS.len()).expect("proxies need nothing");
     let spec = |(number, script): (usize, &&str)| NodeSpec {
         name: format!("n{}", number + 1),
@@ -46,7 +50,7 @@ fn carry_out(folder: &Path, text: &str) -> Vec<LedgerLine> {
     runtime.block_on(async {
         let admin = FixedLeader(None);
         let mut injector = Injector::new(&mut cluster, &admin, ledger, RunClock::start(), |_| {});
-        injector.run(&script.schedule, Duration::ZERO, stopped).await.expect("all is healed");
+        injector.run(&script.schedule, limit, stopped).await.expect("all is healed");
     });
     let text = fs::read_to_string(&path).expect("a ledger");
     text.lines().map(|line| serde_json::from_str(line).expect("a line")).collect()
@@ -143,6 +147,23 @@ fn a_fault_that_still_waits_at_the_end_of_the_run_is_skipped() {
         injector.run(&schedule, limit, stopped).await.expect("all is healed");
     });
     assert_eq!(lines, [(State::Skipped, Some("the time of the run was over".into()))]);
+}
+
+/// These nodes have no leader, so they never recover.
+#[test]
+fn a_wait_for_the_recovery_postpones_later_faults_but_not_the_end() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let text = r#"
+        fault = [
+            { fault = "pause@n1", for = "50ms", recovery = "400ms" },
+            { fault = "pause@n2", for = "50ms", at = "200ms" },
+            { fault = "pause@n1", for = "50ms", at = "300ms", recovery = "1m" },
+        ]
+    "#;
+    let lines = carry_out_within(folder.path(), text, Duration::from_secs(3));
+    assert!(line(&lines, 0, State::Planned).time >= 400_000_000);
+    assert!(line(&lines, 1, State::Planned).time >= 600_000_000);
+    assert!((3_000_000_000..30_000_000_000).contains(&line(&lines, 2, State::Skipped).time));
 }
 
 /// The time limit is zero, so the run is behind its schedule from the start.

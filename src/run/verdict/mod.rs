@@ -486,6 +486,29 @@ mod tests {
     }
 
     #[test]
+    fn a_member_that_cannot_join_a_healed_cluster_is_a_bug_of_the_built_in_node_only() {
+        let events = history(&(0..9000).step_by(10).collect::<Vec<u64>>());
+        let (declined, usual) = ("the cluster did not do it: too slow", Some(Duration::from_millis(300)));
+        for (error, usual_failover, is_overloaded, expected) in [
+            (declined, usual, false, Verdict::Invalid),
+            (declined, usual, true, Verdict::Harness),
+            (declined, None, false, Verdict::Harness),
+            ("cannot start n1", usual, false, Verdict::Harness),
+        ] {
+            let (planned_ns, error) = (2_000_000_000, Some(error.to_owned()));
+            let fault = FaultSpan { planned_ns, applied_ns: Some(planned_ns), error, ..FaultSpan::default() };
+            let (found, reasons) = verdict(|evidence| Evidence {
+                history: Box::leak(Box::new(RunHistory::of(&events))),
+                faults: vec![fault].leak(),
+                usual_failover,
+                is_overloaded,
+                ..evidence
+            });
+            assert_eq!(found, expected, "{reasons:?}");
+        }
+    }
+
+    #[test]
     fn a_run_that_proves_nothing_is_vacuous() {
         check(
             |evidence| Evidence { workloads: Box::leak(Box::new(workloads("cas-register"))), ..evidence },

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rafture_checker::liveness::{self, AffectedSpan, Stall};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::FaultKind;
+use rafture_nemesis::injector::DECLINED;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::operation_counts;
 use rafture_reports::results::CheckerResult;
@@ -103,6 +104,9 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
             json!({ "note": "the run ended before the cluster had time to recover" }),
         );
     };
+    if let Some(sentence) = missing_member(evidence) {
+        return violations(&[sentence]);
+    }
     if let Some(served_ns) = liveness::first_success_after(evidence.history.successes(), healed_ns) {
         let mut successes: Vec<u64> =
             evidence.history.successes().map(|(_, completed_ns)| completed_ns).collect();
@@ -132,6 +136,19 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
     let seconds = waited_ns as f64 / 1e9;
     let sentence = format!("no operation succeeded in the {seconds:.1} s after all faults were healed");
     not_served(evidence, &[sentence])
+}
+
+/// A healed cluster must add a member again. Only the built-in node is judged: another system may need longer, or other commands.
+fn missing_member(evidence: &Evidence<'_>) -> Option<String> {
+    evidence.outage_limit()?;
+    let mut active =
+        evidence.faults.iter().filter(|fault| fault.applied_ns.is_some() && fault.undone_ns.is_none());
+    active.find_map(|fault| {
+        let (nodes, reason) = (fault.nodes.join(" "), fault.error.as_ref()?.strip_prefix(DECLINED)?);
+        Some(format!(
+            "after all other faults were healed, {nodes} could not join the cluster again: {reason}"
+        ))
+    })
 }
 
 /// When a node was healthy for long enough to catch up, in nanoseconds of the monotonic clock.

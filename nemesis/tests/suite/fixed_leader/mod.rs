@@ -21,6 +21,10 @@ impl ClusterAdmin for FixedLeader {
         Box::pin(std::future::ready(None))
     }
 
+    fn common_progress<'a>(&'a self, _: &'a [usize]) -> Boxed<'a, Option<u64>> {
+        self.progress()
+    }
+
     fn is_up_to_date(&self, _: usize) -> Boxed<'_, bool> {
         Box::pin(async { true })
     }
