@@ -16,6 +16,8 @@ use crate::trace;
 
 /// A node with a full disk tries to write again after this time.
 const FULL_DISK_RETRY: u64 = 200 * MS;
+/// With late messages, the order to take over the leadership arrives up to so much later. The leader may have given up by then.
+const LATE_TRANSFER_MAX: u64 = 600 * MS;
 
 impl World {
     pub(crate) fn start(&mut self, node: usize) {
@@ -393,7 +395,11 @@ impl World {
         let to = message.to.0 as usize - 1;
         self.messages += 1;
         self.message_bytes += size(&message);
-        let arrivals = self.network.arrivals(node, to, self.now, &mut self.random);
+        let mut arrivals = self.network.arrivals(node, to, self.now, &mut self.random);
+        // A run has so few of these that no fault would hit one.
+        if message.body == Body::TimeoutNow && self.plan.has_late_messages && !self.is_closed {
+            arrivals.iter_mut().for_each(|at| *at += self.random.random_range(0..LATE_TRANSFER_MAX));
+        }
         if arrivals.is_empty() {
             self.trace_node(node, || format!("sends a message that is lost: {}", trace::message(&message)));
         }
