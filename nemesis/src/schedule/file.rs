@@ -273,7 +273,7 @@ mod tests {
             ("[[stage]]\n", "1:3: unknown key `stage` (hint: one of seed, end, phase, fault)"),
             (
                 &fault("untli = \"3s\"\n"),
-                "4:1: unknown key `untli` (hint: one of name, fault, at, after, for, when, within, until, seed)",
+                "4:1: unknown key `untli` (hint: one of name, fault, at, after, for, when, within, until, recovery, seed)",
             ),
             (
                 "[[phase]]\nsequence = [{ fault = \"kill\", for = \"1s\", at = \"1s\" }]",
@@ -316,7 +316,7 @@ mod tests {
             ("[[fault]]\nfault = \"kill\"\nfor = \"0s\"\n", "3:7: `for` must be longer than 0"),
             (
                 &fault("when = \"full-moon\"\n"),
-                "4:8: unknown event `full-moon` (hint: one of leader-elected, election-begun, term-begun, snapshot-begun, snapshot-installed, configuration-changed, node-started, mistake, or { log = \"a line that matches\" })",
+                "4:8: unknown event `full-moon` (hint: one of leader-elected, election-begun, term-begun, snapshot-begun, snapshot-arriving, snapshot-installed, configuration-changed, node-started, mistake, or { log = \"a line that matches\" })",
             ),
             (&fault("when = { log = \"(\" }\n"), "4:16: `(` is not a regular expression: unclosed group"),
             (
