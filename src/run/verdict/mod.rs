@@ -485,6 +485,26 @@ mod tests {
         }
     }
 
+    /// In the outage, the clients try 15 reads and 15 writes.
+    #[test]
+    fn an_outage_counts_if_the_clients_have_tried_enough_operations_of_any_kind() {
+        let outage = 20_000_000_000..25_000_000_000;
+        let times = (0..20_000).step_by(10).chain((20_000..30_000).step_by(350));
+        let mut events = history(&times.collect::<Vec<u64>>());
+        let refused = |event: &&mut Event| event.kind == EventKind::Ok && outage.contains(&event.time);
+        events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
+        let kill = FaultSpan { kind: "kill".into(), planned_ns: outage.start, ..FaultSpan::default() };
+        let (_, reasons) = verdict(|evidence| Evidence {
+            history: Box::leak(Box::new(RunHistory::of(&events))),
+            nodes: crate::run::traces::node_names(3).leak(),
+            faults: vec![kill].leak(),
+            fault_kinds: &[],
+            usual_failover: Some(Duration::from_millis(300)),
+            ..evidence
+        });
+        assert!(reasons.join("").starts_with("no operation succeeded for 5.3 s"), "{reasons:?}");
+    }
+
     #[test]
     fn a_member_that_cannot_join_a_healed_cluster_is_a_bug_of_the_built_in_node_only() {
         let events = history(&(0..9000).step_by(10).collect::<Vec<u64>>());

@@ -56,24 +56,31 @@ pub(super) fn liveness(evidence: &Evidence<'_>) -> CheckerResult {
     judged
 }
 
-/// The outages of each kind of operation. A system that answers reads may still refuse all writes.
+/// The outages of each kind of operation. A system that answers reads may still refuse all writes. If there are none, the outages of all
+/// kinds together: clients that wait for their timeouts try each kind only a few times.
 fn stalls_of_kinds(
     evidence: &Evidence<'_>,
     faults: &[AffectedSpan],
     limit: Duration,
     end_ns: u64,
 ) -> Vec<String> {
-    let mut sentences = Vec::new();
-    for f in operation_counts(evidence.history).keys() {
-        let attempts: Vec<(u64, Option<u64>)> = evidence.history.attempts(f).collect();
+    let unusual = |what: &str, attempts: Vec<(u64, Option<u64>)>| {
         let mut successes: Vec<u64> = attempts.iter().filter_map(|(_, completed_ns)| *completed_ns).collect();
         successes.sort_unstable();
         let end_ns = attempts.last().map_or(0, |&(invoked_ns, _)| invoked_ns).min(end_ns);
         let stalls = liveness::stalls(&successes, faults, evidence.nodes, limit, end_ns);
         let unusual = stalls.iter().filter(|stall| is_unusual(stall, &attempts));
-        sentences.extend(unusual.map(|stall| stall.describe(&format!("`{f}`"))));
+        unusual.map(|stall| stall.describe(what)).collect::<Vec<String>>()
+    };
+    let kinds = operation_counts(evidence.history);
+    let of_kind = |f: &String| unusual(&format!("`{f}`"), evidence.history.attempts(f).collect());
+    let sentences: Vec<String> = kinds.keys().flat_map(of_kind).collect();
+    if !sentences.is_empty() {
+        return sentences;
     }
-    sentences
+    let mut all: Vec<_> = kinds.keys().flat_map(|f| evidence.history.attempts(f)).collect();
+    all.sort_unstable();
+    unusual("operation", all)
 }
 
 /// Whether operations usually succeeded before a stall, and were tried during it. A compare-and-set may fail all the time, and an unlock
