@@ -146,9 +146,10 @@ impl SessionClient {
         }
     }
 
-    /// The request with this serial number.
+    /// The request with this number in its session.
     fn write(&self, session: u64, number: u64) -> Request {
-        let (session, serial) = (session.to_string(), number.to_string());
+        // A client may leave out serial numbers.
+        let (session, serial) = (session.to_string(), (number + number / 4).to_string());
         let list = format!("log{}", self.list);
         let prefix = ["RAFT.SESSION", "DO", &session, &serial];
         let write: &[&str] = if number.is_multiple_of(NO_CHANGE_EVERY) {

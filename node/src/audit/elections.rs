@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::members::is_quorum;
 use super::{Before, Cause, Check, Kind, Received, Settings, ensure, limit};
 use crate::raft::{Body, EntryId, Message, NodeId, Output, Raft, Role, Term, Time};
 
@@ -24,6 +25,8 @@ pub(super) struct Elections {
     /// The nodes that would vote for this one in a term, and those that did.
     pre_votes: Votes,
     votes: Votes,
+    /// The nodes whose latest reply in the present round of pre-votes or votes was a yes.
+    supporters: BTreeSet<NodeId>,
     /// The last election timeout, and how often it came in a row.
     timeout: (Duration, u32),
     /// Whether a timer was still due after the latest tick.
@@ -60,6 +63,7 @@ impl Elections {
             new: None,
             pre_votes: Default::default(),
             votes: Default::default(),
+            supporters: BTreeSet::new(),
             timeout: Default::default(),
             is_overdue: false,
         }
@@ -90,6 +94,20 @@ impl Elections {
                 _ => Answer::Either,
             }
         };
+        let granted = match (status.role, &message.body) {
+            (Role::PreCandidate, &Body::PreVoteReply { next, granted }) if next == status.term.next() => {
+                Some(granted)
+            }
+            (Role::Candidate, &Body::RequestVoteReply { granted }) if message.term == status.term => {
+                Some(granted)
+            }
+            _ => None,
+        };
+        match granted {
+            Some(true) => drop(self.supporters.insert(message.from)),
+            Some(false) => drop(self.supporters.remove(&message.from)),
+            None => {}
+        }
         let has_voted = message.term == status.term && raft.hard_state().vote == Some(message.from);
         let (term, is_pre_vote, answer) = match message.body {
             Body::AppendEntries { .. } | Body::InstallSnapshot { .. } if message.term >= status.term => {
@@ -195,6 +213,21 @@ impl Elections {
             });
         }
         self.check_timer(before, raft, settings)
+    }
+
+    /// A node with the support of a majority wins its round. Its own vote counts when its disk `is_idle`.
+    pub(super) fn check_victory(&mut self, before: &Before, raft: &Raft, is_idle: bool) -> Check {
+        let (me, status, members) = (raft.id(), raft.status(), raft.configuration());
+        if status != before.status
+            || raft.election_deadline() != before.deadline
+            || *members != before.configuration
+        {
+            self.supporters.clear();
+        }
+        let is_due = is_idle && !self.supporters.is_empty();
+        ensure(!is_due || !is_quorum(members, |node| node == me || self.supporters.contains(&node)), || {
+            format!("{me} has the support of a majority, but does not win its election")
+        })
     }
 
     fn check_timer(&mut self, before: &Before, raft: &Raft, settings: &Settings) -> Check {

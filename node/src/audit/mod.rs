@@ -241,6 +241,7 @@ impl Audit {
         let elections = elections.and(elections::check_round(before, raft, outputs));
         let persistence = self.persistence.after_step(before, raft, outputs);
         let mut checked = elections.and(persistence).and(self.members.after_step(before, raft, outputs));
+        checked = checked.and(self.elections.check_victory(before, raft, self.persistence.is_idle()));
         let status = raft.status();
         let leads = status.role == Role::Leader;
         if leads && !before.led(status.term) {

@@ -42,6 +42,8 @@ struct Follower {
     received: u64,
     /// Since when it needs entries, and none are on the way.
     neglected: Option<Time>,
+    /// When it last had all entries, or got a message that it must refuse if it lacks some.
+    probed: Time,
 }
 
 /// What a leader has sent to a follower, and not heard of again.
@@ -131,6 +133,12 @@ impl Followers {
             Body::AppendEntries { previous, entries, commit, .. } => {
                 let follower = self.followers.entry(to).or_default();
                 follower.sent = before.now;
+                if !entries.is_empty()
+                    || previous.index > follower.stored
+                    || follower.stored >= raft.last().index
+                {
+                    follower.probed = before.now;
+                }
                 follower.lacks_previous &=
                     previous.index == follower.previous && previous.index > follower.stored;
                 // A heartbeat names the base if the entry that the leader asks about was compacted.
@@ -155,6 +163,7 @@ impl Followers {
             Body::InstallSnapshot { snapshot, offset, .. } => {
                 let follower = self.followers.entry(to).or_default();
                 follower.sent = before.now;
+                follower.probed = before.now;
                 follower.offered = Offered::Snapshot(snapshot.last.index, before.now);
                 // The reply may be a late one. But the follower may also have restarted.
                 ensure(!matches!(before.cause, Cause::Tick) || *offset <= follower.received, || {
@@ -283,6 +292,12 @@ impl Followers {
                     format!("{me} has stopped sending its snapshot to {node}, which still needs it")
                 })?;
             }
+            let is_probed = now <= follower.probed.max(self.changed_at) + 2 * settings.heartbeat;
+            ensure(is_probed || follower.stored >= last || !matches!(before.cause, Cause::Tick), || {
+                format!(
+                    "{me} neither sends {node} its missing entries again, nor asks whether they have arrived"
+                )
+            })?;
             ensure(!is_late, || {
                 let stored = follower.stored;
                 format!("{me} sends no entries to {node}, which has only {stored} of {last}")
