@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Before, Check, ensure, has_committed};
+use super::{Before, Cause, Check, ensure, has_committed};
 use crate::raft::{Configuration, Entry, Index, NodeId, Output, Payload, Raft, Recovered, Role, Snapshot};
 
 #[derive(Debug)]
@@ -69,6 +69,12 @@ impl Members {
             Role::PreCandidate | Role::Candidate if before.status.role == Role::Follower => {
                 ensure(!is_committed && votes(self.at(since.previous()).1, me), || {
                     format!("{me} begins an election, but is not a voter")
+                })
+            }
+            Role::Follower if matches!(before.cause, Cause::Tick) && before.now >= before.deadline => {
+                let was_voter = !is_committed && votes(self.at(since.previous()).1, me);
+                ensure(!was_voter || before.status.role == Role::Leader, || {
+                    format!("{me} does not begin an election, although its removal is not committed")
                 })
             }
             _ => Ok(()),

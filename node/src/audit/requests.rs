@@ -61,7 +61,7 @@ impl Requests {
                 self.changes.push(OpenChange { request, change: change.clone(), arrived });
             }
             Input::Transfer(request, target) => {
-                self.transfers.push(OpenTransfer { request, target, arrived, is_sent: false })
+                self.transfers.push(OpenTransfer { request, target, arrived, is_sent: false });
             }
             Input::Propose(ref proposals) => {
                 let sizes = proposals.iter().map(|(_, command)| command.len() + ENTRY_HEAD_BYTES);
