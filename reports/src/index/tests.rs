@@ -242,11 +242,11 @@ fn trends_ignore_overloaded_machines_and_vacuous_runs() {
     assert_eq!(index.overloaded(&settings[0]).expect("a count"), 1);
 }
 
-/// Runs every query of docs/index.md and tests that all documented columns exist.
+/// Runs every query of docs/stored-runs.md and tests that all documented columns exist.
 #[test]
 fn the_documented_queries_run_and_the_documented_columns_exist() {
-    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/index.md");
-    let text = fs::read_to_string(document).expect("docs/index.md");
+    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/stored-runs.md");
+    let text = fs::read_to_string(document).expect("docs/stored-runs.md");
     let queries: Vec<&str> =
         text.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert!(queries.len() >= 5, "{} queries", queries.len());
@@ -269,7 +269,7 @@ fn the_documented_queries_run_and_the_documented_columns_exist() {
         for column in columns.map(|column| column.expect("a name")) {
             assert!(
                 text.contains(&format!("`{column}`")),
-                "docs/index.md does not describe {table}.{column}"
+                "docs/stored-runs.md does not describe {table}.{column}"
             );
         }
     }

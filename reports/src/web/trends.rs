@@ -227,7 +227,7 @@ fn method() -> Markup {
             "How it works: a rank test compares the last 3, 5 or 8 points with those before them. A change is reported if equal commits would differ this much at most once in "
             (once_in(trend::ALPHA)) " tests, and if it is at least " (format!("{:.0}", trend::EFFECT_MIN * 100.0)) " %. "
             "In " (trend::NIGHTS) " points of equal commits, this gives at most " (trend::FALSE_ALARMS) " false alarms on average for each figure. "
-            "A change of the machine looks like a change of the system. docs/index.md says how many runs are needed to find a slower recovery."
+            "A change of the machine looks like a change of the system. docs/stored-runs.md says how many runs are needed to find a slower recovery."
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The results of searches for each planted bug: for the terminal, as JSON, and as the page `docs/defects.md`.
+//! The results of searches for each planted bug: for the terminal, as JSON, and as the page `docs/planted-bugs-results.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -17,7 +17,7 @@ use crate::duration::Span;
 const INTRODUCTION: &str = "\
 # How soon planted bugs are found
 
-`rafture defects measure --output docs/defects.md` wrote this page. [The bug benchmark](benchmark.md) explains the searches and the columns.
+`rafture defects measure --output docs/planted-bugs-results.md` wrote this page. [The bug benchmark](planted-bugs.md) explains the searches and the columns.
 `rafture defects` describes each bug.
 ";
 
