@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn the_published_percentiles_are_those_of_the_figure() {
         let Ok(points) = std::fs::read_to_string("../shared/data/fig16_cdf.csv") else {
-            return eprintln!("skipped: the published curves are not here");
+            return skipped_tests::skip("the published curves are not in `../shared/data`");
         };
         for curve in &CURVES {
             let panel = ["randomness", "scale"][curve.panel];

@@ -13,6 +13,7 @@ use rafture_reports::{
     Counterexample, FaultSpan, LeaderChange, RunFolder, RunView, counterexample_html, write_reports,
 };
 use serde_json::{Value, json};
+use skipped_tests::skip;
 
 const OPERATIONS: u64 = 1000;
 const KEYS: u64 = 4;
@@ -158,9 +159,7 @@ fn elements(browser: &PathBuf, page: &str, width: u32) -> String {
 fn browser_or_skip() -> Option<PathBuf> {
     let browser = browser();
     if browser.is_none() {
-        let why = "no chromium is in the search path";
-        assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "{why}");
-        eprintln!("skipped: {why}");
+        skip("no chromium is in the search path");
     }
     browser
 }

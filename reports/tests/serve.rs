@@ -10,6 +10,7 @@ use std::process::Command;
 use flate2::read::GzDecoder;
 use rafture_reports::web::{self, ServeError, Settings};
 use serde_json::{Value, json};
+use skipped_tests::skip;
 
 const TOKEN: &str = "0123456789abcdef";
 const MARK: &str = "<img src=x onerror=alert(1)>";
@@ -188,8 +189,8 @@ fn live(store: &Path) {
 fn the_list_has_filters_and_shows_interrupted_and_unreadable_runs() {
     let served = Served::new(None);
     let all = served.get("/").text();
-    for word in ["9</b>", "valid", "invalid", "stale read", "unreadable", "vacuous"] {
-        assert!(all.contains(word) || word == "9</b>", "{word}: {all}");
+    for word in ["<b>9 runs</b>", "valid", "invalid", "stale read", "unreadable", "vacuous"] {
+        assert!(all.contains(word), "{word}: {all}");
     }
     // The controller of the one still runs, that of the other is gone.
     for state in ["running", "unfinished"] {
@@ -605,10 +606,7 @@ fn elements(browser: &PathBuf, url: &str) -> String {
 #[test]
 fn a_browser_shows_all_kinds_of_pages() {
     let Some(browser) = browser() else {
-        let why = "no chromium is in the search path";
-        assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "{why}");
-        eprintln!("skipped: {why}");
-        return;
+        return skip("no chromium is in the search path");
     };
     let served = Served::new(None);
     let see = |path: &str| elements(&browser, &format!("http://{}{path}", served.address));

@@ -2,8 +2,10 @@
 
 use std::path::Path;
 use std::process::{Command, Output};
+use std::thread;
 
 use serde_json::Value;
+pub(crate) use skipped_tests::skip;
 
 /// `rafture` with these arguments, separated by spaces.
 pub(crate) fn rafture(arguments: &str) -> Command {
@@ -54,12 +56,12 @@ fn results(ended: &Ended) -> (i32, Value) {
 
 /// Runs the task for all items at the same time, because a run mostly waits.
 pub(crate) fn at_once<T: Sync>(items: &[T], task: impl Fn(&T) + Sync) {
+    // The list of skipped tests has the names of their threads.
+    let named = || thread::Builder::new().name(thread::current().name().unwrap_or_default().into());
     // The scope panics if a task does.
-    std::thread::scope(|scope| items.iter().for_each(|item| drop(scope.spawn(|| task(item)))));
-}
-
-/// Reports why a test is skipped. Where no test may be skipped, it fails.
-pub(crate) fn skip(reason: &str) {
-    assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "{reason}");
-    eprintln!("skipped: {reason}");
+    thread::scope(|scope| {
+        for item in items {
+            named().spawn_scoped(scope, || task(item)).expect("a thread");
+        }
+    });
 }

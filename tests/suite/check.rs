@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::command::{Ended, end, rafture};
+use crate::command::{Ended, end, rafture, skip};
 
 const VALID: &str = r#"{"index":0,"time":10,"process":1,"type":"invoke","f":"write","key":"x","value":1,"node":"n1"}
 {"index":1,"time":20,"process":2,"type":"invoke","f":"read","key":"x","value":null}
@@ -312,8 +312,7 @@ fn a_closed_output_ends_the_command_without_a_message() {
 fn histories_of_public_reports_have_the_right_verdict() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/data/cases");
     let Ok(table) = fs::read_to_string(folder.join("expected.tsv")) else {
-        println!("skipped: {} is not there", folder.display());
-        return;
+        return skip("the recorded histories are not in `../shared/data`");
     };
     let mut wrong = Vec::new();
     for line in table.lines().skip(1) {

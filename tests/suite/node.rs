@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use rafture_nemesis::hosts::ports;
 
-use crate::command::{end, rafture};
+use crate::command::{end, rafture, skip};
 
 /// Timeout for everything that a test waits for.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -371,9 +371,7 @@ fn two_nodes_do_not_share_a_folder() {
 #[test]
 fn a_full_disk_refuses_writes_and_recovers() {
     let Some(disk) = SmallDisk::mount(60 << 20) else {
-        assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "no small disk can be mounted here");
-        println!("skipped: no small disk can be mounted here");
-        return;
+        return skip("only root can mount a small disk");
     };
     let mut cluster = Cluster::start(1, 0, "--snapshot-bytes 8000000000");
     cluster.down(0);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::command::{end, rafture};
+use crate::command::{end, rafture, skip};
 
 /// How long Slurm may take to find its only node.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -107,10 +107,7 @@ fn documented_script() -> String {
 fn an_array_job_of_slurm_divides_a_campaign() {
     let has = |program: &str| Command::new(program).arg("-V").output().is_ok();
     if !has("slurmctld") || !has("slurmd") || !nix::unistd::geteuid().is_root() {
-        let required = std::env::var_os("RAFTURE_REQUIRE_ALL").is_some();
-        assert!(!required, "Slurm or root is missing, and nothing may be skipped here");
-        eprintln!("skipped: there is no Slurm here, or this is not root (hint: apt install slurm-wlm)");
-        return;
+        return skip("there is no Slurm here, or this is not root (hint: apt install slurm-wlm)");
     }
     let folder = tempfile::tempdir().expect("a folder");
     let slurm = Slurm::start(folder.path());

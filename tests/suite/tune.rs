@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::command::{Ended, end, rafture};
+use crate::command::{Ended, end, rafture, skip};
 
 /// Runs `rafture tune` with a store of its own.
 fn tune(store: &Path, arguments: &str) -> Ended {
@@ -134,8 +134,8 @@ fn an_unmet_target_comes_with_the_nearest_setting() {
     let flag = hint.split(',').next().expect("a flag");
     let ended = tune(store.path(), &arguments.replace("--target-outage 50ms", flag));
     assert_eq!(ended.code, 0, "the hint helps: {}", ended.err);
-    // The simulation already shows it, so no real processes are started.
-    let arguments = "--failures kill --sync 1ms --candidates 150ms..300ms --target-outage 50ms";
+    // The simulation already shows it, so no real processes are started. With them, `--sync` would need FUSE.
+    let arguments = "--failures kill --candidates 150ms..300ms --target-outage 50ms";
     let ended = tune(store.path(), arguments);
     assert_eq!(ended.code, 254, "{}", ended.err);
     let record = fs::read_to_string(store.path().join("tunings/latest/tune.json")).expect("a record");
@@ -188,8 +188,7 @@ fn real_elections_are_as_simulated_ones() {
     println!("seed 11");
     let ended = tune(store.path(), &arguments);
     if ended.code == 4 && ended.err.contains("cannot run here") {
-        assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "{}", ended.err);
-        return eprintln!("skipped: {}", ended.err);
+        return skip(&ended.err);
     }
     assert_eq!(ended.code, 0, "{}", ended.err);
     let folder = store.path().join("tunings/latest");
@@ -238,8 +237,7 @@ fn a_killed_command_leaves_nothing_behind() {
     let deadline = Instant::now() + Duration::from_secs(60);
     while nodes() < 5 {
         if let Some(status) = child.try_wait().expect("a child") {
-            assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "{status}");
-            return eprintln!("skipped: no cluster comes up here");
+            return skip(&format!("no cluster comes up here: `rafture tune` ended with {status}"));
         }
         assert!(Instant::now() < deadline, "five nodes come up");
         std::thread::sleep(Duration::from_millis(20));

@@ -1,6 +1,6 @@
 //! ParsedHistory histories of real systems with known verdicts.
 //!
-//! They are expected next to the repository, in `../shared/data`. Without them, the tests print that they are skipped.
+//! They are expected next to the repository, in `../shared/data`. Without them, the tests are skipped.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,12 +12,13 @@ use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
 use rafture_checker::witness::verify;
 use serde_json::Value;
+use skipped_tests::skip;
 
 fn folder(name: &str) -> Option<PathBuf> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data").join(name);
     let is_there = path.is_dir();
     if !is_there {
-        println!("skipped: {} is not there", path.display());
+        skip("the recorded histories are not in `../shared/data`");
     }
     is_there.then_some(path)
 }

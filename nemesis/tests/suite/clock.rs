@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
+use nix::sys::ptrace;
+use nix::unistd::Pid;
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::clocks::{ClockChange, Deviation, EXACT_NS, ProcessClocks};
 use rafture_nemesis::cluster::Cluster;
@@ -16,6 +19,7 @@ use rafture_nemesis::injector::Injector;
 use rafture_nemesis::ledger::{Ledger, LedgerLine, State};
 use rafture_nemesis::process::NodeSpec;
 use rafture_nemesis::schedule::Schedule;
+use skipped_tests::skip;
 use tokio::sync::watch;
 
 use crate::fixed_leader::FixedLeader;
@@ -209,6 +213,14 @@ impl Readers {
     }
 }
 
+/// Whether this machine forbids `ptrace`, so that a test must be skipped. It does not ask the code under test.
+fn is_skipped() -> bool {
+    let mut child = Command::new("sleep").arg("60").spawn().expect("a process");
+    let traced = ptrace::seize(Pid::from_raw(child.id().cast_signed()), ptrace::Options::empty());
+    child.kill().and_then(|()| child.wait()).expect("it ends");
+    traced.inspect_err(|error| skip(&format!("processes cannot be traced here: {error}"))).is_err()
+}
+
 fn cluster(specs: Vec<NodeSpec>) -> Cluster {
     let hosts = Hosts::open(NetworkChoice::Proxy, specs.len()).expect("proxies need nothing");
     Cluster::new(hosts, specs).expect("a cluster")
@@ -221,6 +233,9 @@ fn median_and_max(mut times: Vec<i64>) -> (f64, f64) {
 
 #[test]
 fn a_jump_is_exact_and_all_functions_show_it() {
+    if is_skipped() {
+        return;
+    }
     let mut readers = Readers::start(2);
     let (mut applied, mut seen, mut off) = (Vec::new(), Vec::new(), Vec::new());
     for round in 1..=25 {
@@ -260,6 +275,9 @@ fn a_jump_is_exact_and_all_functions_show_it() {
 
 #[test]
 fn a_clock_runs_too_fast_or_too_slowly_and_the_monotonic_one_never_goes_back() {
+    if is_skipped() {
+        return;
+    }
     let mut readers = Readers::start(1);
     let (began, done) = readers.change(Deviation::Skew(-0.25), Deviation::Skew(0.5));
     readers.since(0, done + 200 * MS);
@@ -291,6 +309,9 @@ fn a_clock_runs_too_fast_or_too_slowly_and_the_monotonic_one_never_goes_back() {
 
 #[test]
 fn a_strobe_jumps_back_and_forth_and_a_sway_runs_fast_and_slow() {
+    if is_skipped() {
+        return;
+    }
     let mut readers = Readers::start(1);
     let (began, done) = readers.change(Deviation::Strobe(40 * S, 24), Deviation::Sway(-0.4, 26));
     let (by, sway) = (40 * S, (1 << 26) * 4 / 10);
@@ -310,6 +331,9 @@ fn a_strobe_jumps_back_and_forth_and_a_sway_runs_fast_and_slow() {
 
 #[test]
 fn clocks_of_paused_restarted_and_dead_processes() {
+    if is_skipped() {
+        return;
+    }
     let mut readers = Readers::start(1);
     let (_, done) = readers.change(Deviation::Jump(7 * S), Deviation::None);
     readers.check(done, |_| [7 * S, 0]);
@@ -330,6 +354,9 @@ fn clocks_of_paused_restarted_and_dead_processes() {
 /// A thread of the process reads the clocks. The process is not disturbed, whatever it does, and the result is what it would read itself.
 #[test]
 fn a_process_is_made_to_read_its_clocks() {
+    if is_skipped() {
+        return;
+    }
     let mut readers = Readers::start(1);
     for round in 1..=50 {
         let change = ClockChange::new(Deviation::Jump(round * S), Deviation::None);
@@ -360,13 +387,15 @@ fn a_process_is_made_to_read_its_clocks() {
 /// Programs in Go do not use the C library. Their threads are often in a signal handler, or have a small stack.
 #[test]
 fn the_clocks_of_a_running_etcd_are_changed() {
+    if is_skipped() {
+        return;
+    }
     let folder = tempfile::tempdir().expect("a folder");
     let found = std::env::var_os("PATH")
         .into_iter()
         .flat_map(|path| std::env::split_paths(&path).collect::<Vec<_>>());
     let Some(program) = found.map(|folder| folder.join("etcd")).find(|program| program.exists()) else {
-        assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "there is no etcd");
-        return eprintln!("skipped: there is no etcd");
+        return skip("there is no etcd");
     };
     let mut cluster = cluster(vec![etcd(program, folder.path())]);
     cluster.start(0).expect("a start");
@@ -422,6 +451,9 @@ fn etcd(program: PathBuf, folder: &Path) -> NodeSpec {
 /// Carries out a whole schedule: each fault is planned, applied, proven and undone.
 #[test]
 fn clock_faults_are_carried_out_and_undone() {
+    if is_skipped() {
+        return;
+    }
     let mut readers = Readers::start(3);
     let specs = parse("clock").expect("faults");
     let limit = Duration::from_secs(5);

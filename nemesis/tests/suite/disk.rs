@@ -13,15 +13,11 @@ use rafture_nemesis::disk::{
 };
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use skipped_tests::skip;
 
 /// Whether this machine cannot mount our file system, so that a test must be skipped.
 fn is_skipped() -> bool {
-    let missing = missing_requirement();
-    if let Some(missing) = &missing {
-        assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "{missing}");
-        eprintln!("skipped: {missing}");
-    }
-    missing.is_some()
+    missing_requirement().inspect(|missing| skip(missing)).is_some()
 }
 
 /// Runs a test with a mount point, its backing folder, and the mount, in a mount namespace of its own.

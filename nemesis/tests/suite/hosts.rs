@@ -8,21 +8,17 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, setns};
-use rafture_nemesis::error::ClusterError;
 use rafture_nemesis::hosts::{Condition, DATAGRAMS, Hosts, Link, Measurement, NetworkChoice};
+use skipped_tests::skip;
 
 /// Runs `test` on a thread of its own, which may change namespaces. Skips it if the machine does not allow such hosts.
 fn with_hosts(choice: NetworkChoice, count: usize, test: impl FnOnce(Hosts) + Send + 'static) {
-    let ran = std::thread::spawn(move || match Hosts::open(choice, count) {
+    let named = std::thread::Builder::new().name(std::thread::current().name().unwrap_or_default().into());
+    let ran = named.spawn(move || match Hosts::open(choice, count) {
         Ok(hosts) => test(hosts),
-        Err(error) => skip(&error),
+        Err(error) => skip(&error.to_string()),
     });
-    ran.join().expect("the test passes");
-}
-
-fn skip(error: &ClusterError) {
-    assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "{error}");
-    eprintln!("skipped: {error}");
+    ran.expect("a thread").join().expect("the test passes");
 }
 
 fn probe(hosts: &Hosts, expected: &BTreeSet<Link>) -> BTreeSet<Link> {

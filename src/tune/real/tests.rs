@@ -1,6 +1,7 @@
 //! Trials with a few real processes: their times are plausible, and nothing is left behind.
 
 use rafture_nemesis::hosts::{Hosts, NetworkChoice};
+use skipped_tests::skip;
 
 use super::*;
 
@@ -9,12 +10,6 @@ const TIMING: Timing = Timing { heartbeat_ms: 50.0, election_timeout_ms: [150.0,
 const SLACK_MS: f64 = 1000.0;
 
 fn nothing(_: u64, _: u64) {}
-
-/// Skips a test that is not possible here. In CI it must be possible.
-fn skip(why: &str) {
-    assert!(std::env::var_os("RAFTURE_REQUIRE_ALL").is_none(), "{why}");
-    eprintln!("skipped: {why}");
-}
 
 /// The program is built in the same folder as the tests.
 fn program() -> PathBuf {
