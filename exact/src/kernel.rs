@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::error::{MachineError, at};
-use crate::files::in_search_path;
 use crate::work_folder::WorkFolder;
 
 /// The package with a kernel for virtual machines, in Debian.
@@ -44,23 +43,30 @@ pub fn find(chosen: Option<&Path>, cache: &Path) -> Result<Kernel, MachineError>
                 .into(),
         });
     }
-    let unpacked = cache.join(UNPACKED);
-    if let Some(kernel) = in_folder(Path::new("/boot")).or_else(|| in_folder(&unpacked.join("boot"))) {
-        return Ok(kernel);
+    if installed(cache).is_none() {
+        unpack_package(cache)?;
     }
-    unpack_package(cache)?;
-    in_folder(&unpacked.join("boot")).ok_or_else(no_kernel)
+    installed(cache).ok_or_else(no_kernel)
 }
 
-/// Whether [`find`] has a kernel here already.
-pub(crate) fn is_here(cache: &Path) -> bool {
-    in_folder(Path::new("/boot")).or_else(|| in_folder(&cache.join(UNPACKED).join("boot"))).is_some()
+/// A kernel that this user can read, of the machine or in `cache`.
+pub(crate) fn installed(cache: &Path) -> Option<Kernel> {
+    in_folder(Path::new("/boot")).or_else(|| in_folder(&cache.join(UNPACKED).join("boot")))
 }
 
-/// The name of the package that [`find`] would unpack, if this machine can do that.
-pub(crate) fn can_be_unpacked() -> Result<&'static str, MachineError> {
-    let has = |program: &str| in_search_path(program).is_some();
-    if has("apt-get") && has("dpkg-deb") { Ok(PACKAGE) } else { Err(no_kernel()) }
+/// The package that [`find`] would unpack. It is an error if the distribution does not have it.
+pub(crate) fn package() -> Result<String, MachineError> {
+    // `PACKAGE` itself is empty, and names the package of the current version.
+    let named = run("apt-cache", &["depends", "--important", PACKAGE], Path::new("/"))?;
+    let package = named.lines().find_map(|line| line.trim().strip_prefix("Depends: "));
+    package.map(str::to_owned).ok_or_else(no_kernel)
+}
+
+/// Runs a tool of the distribution in `folder`, and returns what it prints.
+fn run(program: &str, arguments: &[&str], folder: &Path) -> Result<String, MachineError> {
+    let output = Command::new(program).args(arguments).current_dir(folder).env("LC_ALL", "C").output();
+    let output = output.ok().filter(|output| output.status.success()).ok_or_else(no_kernel)?;
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// The kernel with the last name that has modules.
@@ -90,21 +96,12 @@ fn unpack_package(cache: &Path) -> Result<(), MachineError> {
     let work = WorkFolder::new(cache)?;
     let parts = work.0.join(UNPACKED);
     fs::create_dir(&parts).map_err(at(&parts))?;
-    let run = |program: &str, arguments: &[&str]| {
-        let mut command = Command::new(program);
-        let output = command.args(arguments).current_dir(&parts).stderr(Stdio::null()).output();
-        let output = output.ok().filter(|output| output.status.success()).ok_or_else(no_kernel)?;
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    };
-    // The package itself is empty, and names the one of the current version.
-    let named = run("apt-cache", &["depends", "--important", PACKAGE])?;
-    let package = named.lines().find_map(|line| line.trim().strip_prefix("Depends: "));
-    run("apt-get", &["download", package.ok_or_else(no_kernel)?])?;
+    run("apt-get", &["download", &package()?], &parts)?;
     let archives = fs::read_dir(&parts).map_err(at(&parts))?.flatten().map(|entry| entry.path());
     let archive = archives.into_iter().find(|path| path.extension().is_some_and(|kind| kind == "deb"));
     let archive = archive.ok_or_else(no_kernel)?;
     let name = archive.file_name().unwrap_or_default().to_string_lossy();
-    run("dpkg-deb", &["-x", &name, "."])?;
+    run("dpkg-deb", &["-x", &name, "."], &parts)?;
     fs::remove_file(&archive).map_err(at(&archive))?;
     work.publish(UNPACKED, &cache.join(UNPACKED))
 }

@@ -368,11 +368,9 @@ impl Session {
 /// When something is missing, with a hint how to get it.
 pub fn check(cache: &Path) -> Result<String, MachineError> {
     let version = qemu::version().ok_or_else(qemu::missing)?;
-    match kernel::is_here(cache) {
-        true => Ok(version),
-        false => {
-            kernel::can_be_unpacked().map(|package| format!("{version}; the kernel comes from {package}"))
-        }
+    match kernel::installed(cache) {
+        Some(_) => Ok(version),
+        None => Ok(format!("{version}; the kernel comes from {}", kernel::package()?)),
     }
 }
 

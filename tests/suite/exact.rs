@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::Stdio;
 
-use rafture_exact::machine;
+use rafture_exact::{kernel, machine};
 use serde_json::{Value, json};
 
 use crate::command::{end, rafture, run, skip};
@@ -15,7 +15,9 @@ const SEEDS: u64 = 4;
 #[test]
 fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
     let store = tempfile::tempdir().expect("a folder");
-    if let Err(error) = machine::check(store.path()) {
+    // The runs find the kernel in this folder. It may have to be downloaded, which can fail although the check passes.
+    let machines = store.path().join(".machines");
+    if let Err(error) = machine::check(&machines).and_then(|_| kernel::find(None, &machines)) {
         return skip(&error.to_string());
     }
     let found = (1..=SEEDS).find_map(|seed| {
