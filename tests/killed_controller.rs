@@ -5,15 +5,17 @@
 mod command;
 mod machine;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use command::{end, rafture};
+use command::{end, rafture, skip};
 use machine::Machine;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use rafture_nemesis::ledger::{LedgerLine, State};
 
 /// How often a controller is killed. The environment variable `KILLS` replaces it.
 const KILLS: u64 = 20;
@@ -22,6 +24,35 @@ const KILLS: u64 = 20;
 const ALL: &str = "kill,kill:storm,kill:rolling,pause,partition,partition:clients,delay,loss,duplicate,reorder,corrupt,\
                    bandwidth,reset,clock,cpu,memory,twin,swap-addresses,power-loss,torn-write,slow-disk,io-error,disk-full,\
                    bit-flip,lost-write,misdirected-write,rollback,amnesia,membership,wipe,transfer,snapshot";
+
+/// Faults that need no privilege, and work with proxies.
+const PLAIN: &str = "kill,pause,partition,cpu,memory";
+
+/// [`ALL`] if this machine allows them, and otherwise [`PLAIN`].
+fn possible_faults(store: &Path) -> &'static str {
+    let found = end(rafture("doctor --store").arg(store)).out;
+    let works = |name: &str| {
+        found
+            .lines()
+            .find(|line| line.get(4..).is_some_and(|rest| rest.starts_with(name)))
+            .expect(name)
+            .starts_with("yes")
+    };
+    let needed = ["network namespaces", "FUSE", "packet path", "connection resets", "ptrace and vDSO"];
+    let missing: Vec<&str> = needed.into_iter().filter(|name| !works(name)).collect();
+    if missing.is_empty() {
+        return ALL;
+    }
+    skip(&format!("only `{PLAIN}` are injected without {} (hint: see `rafture doctor`)", missing.join(", ")));
+    PLAIN
+}
+
+/// The last state of each fault in the ledger of the latest run.
+fn states(store: &Path) -> Vec<State> {
+    let text = fs::read_to_string(store.join("latest/faults.jsonl")).unwrap_or_default();
+    let lines = text.lines().filter_map(|line| serde_json::from_str::<LedgerLine>(line).ok());
+    lines.map(|line| (line.id, line.state)).collect::<BTreeMap<_, _>>().into_values().collect()
+}
 
 /// Processes that this controller has started, by their environment.
 fn children_of(controller: u32) -> Vec<String> {
@@ -72,14 +103,14 @@ fn a_killed_controller_leaves_nothing_behind() {
     let seed = 20_261_123_u64;
     println!("seed {seed}");
     let store = tempfile::tempdir().expect("a folder");
+    let possible = possible_faults(store.path());
     let before = Machine::now();
     let kills = std::env::var("KILLS").map_or(KILLS, |kills| kills.parse().expect("a number"));
     for kill in 0..kills {
         // Times during the start, elections and faults. The golden ratio spreads them evenly.
         let share = (seed as f64 * 0.1 + kill as f64 * 0.618_034).fract();
         let network = if kill % 4 == 3 { "proxy" } else { "auto" };
-        // Proxies do not support all faults.
-        let faults = if network == "auto" { ALL } else { "kill,pause,partition,cpu,memory" };
+        let faults = if network == "auto" { possible } else { PLAIN };
         kill_at(store.path(), Duration::from_millis((share * 3000.0) as u64), network, faults);
     }
     before.check_unchanged();
@@ -100,7 +131,7 @@ fn a_run_with_all_faults_changes_nothing_of_the_machine() {
     let bystander = Bystander(std::process::Command::new("sleep").arg("600").spawn().expect("a bystander"));
     let before = Machine::now();
     let arguments = "run --nodes 5 --time-limit 18s --interval 300ms --recovery-time 500ms --rate 500 --seed 12 --json --faults";
-    let ended = end(rafture(arguments).args([ALL, "--store"]).arg(store.path()));
+    let ended = end(rafture(arguments).args([possible_faults(store.path()), "--store"]).arg(store.path()));
     // Some of these faults lose synced data, so the run can be invalid.
     assert!(matches!(ended.code, 0..=3), "{}{}", ended.out, ended.err);
     before.check_unchanged();
@@ -112,14 +143,30 @@ fn a_run_with_all_faults_changes_nothing_of_the_machine() {
 fn an_interrupted_run_heals_all_faults() {
     let store = tempfile::tempdir().expect("a folder");
     let before = Machine::now();
-    let mut command = rafture("run --nodes 3 --time-limit 60s --interval 200ms --seed 13 --store");
-    command.arg(store.path()).args(["--faults", ALL]).stdout(Stdio::null()).stderr(Stdio::null());
-    let mut child = command.spawn().expect("a run");
-    std::thread::sleep(Duration::from_secs(4));
+    let mut command = rafture("run --nodes 3 --time-limit 5m --interval 200ms --rate 500 --seed 13 --store");
+    command.arg(store.path()).args(["--faults", possible_faults(store.path())]);
+    let mut child = command.stdout(Stdio::null()).spawn().expect("a run");
     let controller = Pid::from_raw(child.id().cast_signed());
+    let deadline = Instant::now() + Duration::from_secs(120);
+    let mut ended = || {
+        std::thread::sleep(Duration::from_millis(5));
+        if Instant::now() > deadline {
+            child.kill().expect("it is there");
+        }
+        child.try_wait().expect("a child")
+    };
+    // The interrupt comes after many kinds of faults, and while the newest one is active.
+    while !matches!(&states(store.path())[..], all @ [.., State::Proven] if all.len() >= 15) {
+        assert_eq!(ended(), None, "the run has injected too few faults");
+    }
     nix::sys::signal::kill(controller, Signal::SIGINT).expect("it is there");
-    let code = child.wait().expect("it ends").code();
-    assert!(matches!(code, Some(0..=4)), "{code:?}");
+    let status = std::iter::repeat_with(ended).flatten().next().expect("it ends");
+    // Some of these faults lose synced data, so the run can be invalid.
+    assert!(matches!(status.code(), Some(0..=3)), "{status}");
+    let states = states(store.path());
+    let is_active = |state: &State| matches!(state, State::Planned | State::Applied | State::Proven);
+    assert!(!states.iter().any(is_active), "{states:?}");
+    assert!(store.path().join("latest/results.json").exists(), "an interrupted run has no results");
     before.check_unchanged();
     assert_eq!(children_of(controller.as_raw().cast_unsigned()), [""; 0]);
 }

@@ -157,21 +157,19 @@ fn a_failed_run_is_shrunk_to_the_faults_that_are_needed() {
     let fails = || run(store.path(), &schedule, arguments).is_some_and(|(code, _)| code == 1);
     assert!((0..8).any(|_| fails()), "no client read an old value in eight runs");
     let failed = store.path().join("latest").canonicalize().expect("a run");
-    let mut command = rafture("shrink --json --runs 6 --time-limit 1m");
-    let ended = end(command.arg(&failed));
-    // The failure nearly always comes again, but not certainly.
-    assert!(matches!(ended.code, 1 | 2), "{}", ended.err);
-    let found: Value = serde_json::from_str(&ended.out).expect("one line");
-    assert!(found["runs"].as_u64().is_some_and(|runs| (1..=6).contains(&runs)), "{found:#}");
-    if ended.code == 1 {
-        assert!(found["faults_left"].as_u64().is_some_and(|left| left < 3), "{found:#}");
-        let text = fs::read_to_string(failed.join("shrunk.toml")).expect("the shrunk schedule");
-        assert!(text.contains("of 3 faults are enough"), "{text}");
-        assert!(
-            found["command"].as_str().is_some_and(|command| command.contains("shrunk.toml")),
-            "{found:#}"
-        );
-    }
+    let shrink = || {
+        let ended = end(rafture("shrink --json --runs 6 --time-limit 2m").arg(&failed));
+        let found: Value = serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{}", ended.err));
+        assert!(found["runs"].as_u64().is_some_and(|runs| (1..=6).contains(&runs)), "{found:#}");
+        println!("{found:#}");
+        (ended.code == 1 && found["faults_left"] == 1).then_some(found)
+    };
+    // The failure nearly always comes again, but not certainly. So one search may use up its runs too early.
+    let found = (0..5).find_map(|_| shrink()).expect("one of five searches leaves a single fault");
+    assert_eq!(found["episodes"][0]["kind"], "partition", "{found:#}");
+    let text = fs::read_to_string(failed.join("shrunk.toml")).expect("the shrunk schedule");
+    assert!(text.contains("1 of 3 faults are enough"), "{text}");
+    assert!(found["command"].as_str().is_some_and(|command| command.contains("shrunk.toml")), "{found:#}");
 }
 
 #[test]
