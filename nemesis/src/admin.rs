@@ -5,10 +5,19 @@
 use std::future::Future;
 use std::pin::Pin;
 
-use crate::grudge::Roles;
-
 /// A future that can be stored.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// The roles of nodes, as far as they are known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Roles {
+    /// The node that leads.
+    pub leader: Option<usize>,
+    /// The node that led before.
+    pub leader_before: Option<usize>,
+    /// The node that has applied the fewest entries.
+    pub behind: Option<usize>,
+}
 
 /// A change that a cluster makes to itself. Each concerns one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

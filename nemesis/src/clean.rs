@@ -18,10 +18,8 @@ use nix::unistd::Pid;
 use procfs::process::{Process, all_processes};
 use serde_json::Value;
 
+pub use crate::controller::{CONTROLLER_VARIABLE, controller, is_alive};
 use crate::ledger::{LedgerLine, State};
-
-/// The environment variable of a node, or of another process of a run, that has the controller, as `pid:starttime`.
-pub const CONTROLLER_VARIABLE: &str = "RAFTURE_CONTROLLER";
 
 /// How long a killed process may take to end.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,20 +31,6 @@ pub struct Cleaned {
     pub processes: Vec<String>,
     /// Runs whose ledger was closed.
     pub ledgers: Vec<PathBuf>,
-}
-
-/// This process as `pid:starttime`. No other process ever has both.
-pub fn controller() -> String {
-    let process = std::process::id();
-    format!("{process}:{}", start_time(process.cast_signed()).unwrap_or_default())
-}
-
-/// Whether the process `pid:starttime` is alive.
-pub fn is_alive(controller: &str) -> bool {
-    controller.split_once(':').is_some_and(|(process, start)| {
-        let time = process.parse().ok().and_then(start_time);
-        time.is_some_and(|time| start.parse() == Ok(time))
-    })
 }
 
 /// Kills node processes whose controller is dead, and closes the ledgers of unfinished runs in `store`.
@@ -145,10 +129,4 @@ fn close_ledger(path: &Path) -> io::Result<bool> {
         file.write_all(format!("{}\n", serde_json::to_string(&line)?).as_bytes())?;
     }
     Ok(true)
-}
-
-/// The start of a living process, in clock ticks since the machine booted.
-fn start_time(process: i32) -> Option<u64> {
-    let stat = Process::new(process).ok()?.stat().ok()?;
-    (!matches!(stat.state, 'Z' | 'X')).then_some(stat.starttime)
 }

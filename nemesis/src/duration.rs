@@ -117,10 +117,7 @@ as_text!(Span, Range);
 
 /// A random duration with an exponential distribution, at most ten times the mean.
 pub(crate) fn exponential(mean: Duration, random: &mut ChaCha8Rng) -> Duration {
-    match mean.is_zero() {
-        true => mean,
-        false => mean.mul_f64((-(1.0 - random.random::<f64>()).ln()).min(10.0)),
-    }
+    if mean.is_zero() { mean } else { mean.mul_f64((-(1.0 - random.random::<f64>()).ln()).min(10.0)) }
 }
 
 #[cfg(test)]

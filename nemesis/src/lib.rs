@@ -1,41 +1,45 @@
 //! Runs the nodes of a cluster, and injects faults into it.
 //!
-//! In reading order:
+//! In reading order. A module imports only from its own row and the rows below, and never in a circle.
 //!
 //! | module | what it has |
 //! |---|---|
-//! | [`fault`] | all faults, one file for each family; start here to add one |
-//! | [`grudge`] | which nodes and links a fault affects |
-//! | [`schedule`] | which fault is injected when |
-//! | [`trigger`] | events that a planned fault waits for |
-//! | [`injector`] | carries out a schedule: apply, prove, undo, heal |
-//! | [`ledger`] | the record of all faults, `faults.jsonl` |
+//! | [`injector`] | carries out a schedule: choose, record, apply, prove, undo, heal |
+//! | `action` | does to a cluster what a fault says |
+//! | `preflight`, [`doctor`] | what a schedule needs; what this machine allows |
+//! | [`schedule`], [`trigger`] | which fault is injected when; events that a planned fault waits for |
+//! | [`cluster`] | the nodes: start, kill, pause |
+//! | [`ledger`], [`clean`] | the record of all faults, `faults.jsonl`; the cleanup after a killed controller |
+//! | [`fault`] | all faults as data, one file for each family; start here to add one |
+//! | [`process`], [`quota`], [`machine`] | one node process, its processor time, and what else may end it |
+//! | [`hosts`], [`disk`], [`clocks`] | a network, a file system and clocks that can be wrong |
 //! | [`admin`] | what faults ask the system under test |
-//! | [`cluster`], [`error`] | the nodes: start, kill, pause; why that failed |
-//! | [`hosts`], [`process`], [`quota`] | where nodes run: network, process, processor time |
-//! | [`disk`], [`clocks`] | a file system and clocks that can be wrong |
-//! | [`clean`], [`doctor`] | clean up after a killed controller; check what this machine allows |
-//! | [`machine`] | free space and memory, and who ended a node |
-//! | [`clock`], [`duration`] | the time axis of a run; how durations are written |
-//! | [`toml_file`] | reads TOML files with positions in errors |
+//! | `topology`, `node_spec`, `controller`, [`error`] | what all of them name: nodes, links, programs, the controller, errors |
+//! | [`clock`], [`duration`], [`toml_file`] | the time axis of a run; durations as text; TOML with positions in errors |
 
+mod action;
 pub mod admin;
 pub mod clean;
 pub mod clock;
 pub mod clocks;
 pub mod cluster;
+mod controller;
 pub mod disk;
 pub mod doctor;
 pub mod duration;
 pub mod error;
 pub mod fault;
-pub mod grudge;
 pub mod hosts;
 pub mod injector;
 pub mod ledger;
 pub mod machine;
+mod node_spec;
+mod preflight;
 pub mod process;
 pub mod quota;
 pub mod schedule;
 pub mod toml_file;
+mod topology;
 pub mod trigger;
+
+pub use fault::grudge;

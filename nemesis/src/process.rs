@@ -1,6 +1,5 @@
 //! One node process. It is started on its host, and ends with this process at the latest.
 
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::fd::{AsFd, OwnedFd};
@@ -17,13 +16,12 @@ use nix::sys::signal::{Signal, killpg};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::{Pid, getppid};
 
-use crate::clean::{CONTROLLER_VARIABLE, controller};
 use crate::clocks::ProcessClocks;
+use crate::controller::{CONTROLLER_VARIABLE, controller};
 use crate::hosts::{RemoteShell, remote};
+pub use crate::node_spec::{DATA, NodeSpec};
 use crate::quota::{Quota, QuotaCounts};
 
-/// The folder of a node's data, in the folder of the node.
-pub const DATA: &str = "data";
 /// How many lines of a node's log an error message shows.
 const TAIL_LINES: usize = 3;
 const TAIL_BYTES: u64 = 1 << 20;
@@ -35,42 +33,6 @@ const SIGNAL_TIMEOUT: Duration = Duration::from_secs(1);
 const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// What the names of such files begin with, in the folder of a node.
 pub const ASSERTIONS: &str = "assertions-";
-
-/// How to start a node.
-#[derive(Debug, Clone, Default)]
-pub struct NodeSpec {
-    /// Its name: `n1`.
-    pub name: String,
-    /// The program.
-    pub program: PathBuf,
-    /// The arguments of the program.
-    pub arguments: Vec<OsString>,
-    /// The arguments while the node is not a member of the cluster.
-    pub joining: Vec<OsString>,
-    /// Additional environment variables.
-    pub environment: Vec<(OsString, OsString)>,
-    /// Its folder, which also gets its output: `stdout.log`, `stderr.log`.
-    pub folder: PathBuf,
-    /// Whether it runs in the folder of its data below that, where disk faults reach everything that it writes.
-    pub runs_in_data: bool,
-    /// Files that it needs where it runs: their names and texts. A start writes those that are missing.
-    pub files: Vec<(String, String)>,
-    /// A shell script that runs before the program, at every start. `$0` is the program, and `$@` are its arguments.
-    pub setup: String,
-}
-
-impl NodeSpec {
-    /// The same node, with the script as its program. The script ends by becoming the real program.
-    fn with_setup(&self) -> NodeSpec {
-        if self.setup.is_empty() {
-            return self.clone();
-        }
-        let script = format!("{}\nexec \"$0\" \"$@\"", self.setup);
-        let words = ["-c".into(), script.into(), self.program.clone().into_os_string()];
-        let arguments = words.into_iter().chain(self.arguments.iter().cloned()).collect();
-        NodeSpec { program: "sh".into(), arguments, ..self.clone() }
-    }
-}
 
 /// A running node process.
 ///

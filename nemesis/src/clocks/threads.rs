@@ -71,10 +71,7 @@ impl StoppedThreads {
                 }
             }
         }
-        match stopped.threads.is_empty() {
-            true => Err(Errno::ESRCH.into()),
-            false => Ok(stopped),
-        }
+        if stopped.threads.is_empty() { Err(Errno::ESRCH.into()) } else { Ok(stopped) }
     }
 
     /// Continues all threads that have stopped. The rest are in the kernel, and continue when the result is dropped.
@@ -192,10 +189,7 @@ impl Thread {
         std::thread::sleep(time);
         // It may have stopped already because of a signal.
         ptrace::interrupt(self.id)?;
-        match self.await_stop(process, STOP_TIMEOUT, false)? {
-            true => Ok(()),
-            false => Err(Errno::ESRCH.into()),
-        }
+        if self.await_stop(process, STOP_TIMEOUT, false)? { Ok(()) } else { Err(Errno::ESRCH.into()) }
     }
 
     fn position(&self) -> io::Result<u64> {

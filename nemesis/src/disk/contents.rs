@@ -6,9 +6,8 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use super::files::PROBE_FILE;
-use super::inode::read_up_to;
-use super::pick::{is_own, written_ranges};
+use super::pick::{PROBE_FILE, is_own, written_ranges};
+use super::undo::read_up_to;
 
 /// Bytes that are copied at a time.
 const CHUNK: usize = 256 << 10;

@@ -1,8 +1,9 @@
 //! What the condition of a disk does to each call: the call waits, fails, finds no room, or succeeds although its data is lost.
 
 use std::ops::Range;
-use std::sync::MutexGuard;
-use std::sync::atomic::Ordering;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use fuser::{Errno, OpenFlags};
@@ -13,7 +14,6 @@ use super::condition::{
     ALWAYS, DiskCondition, ErrorField, Full, LOST_WRITES, MISDIRECTED_WRITES, READ_ERRORS, Remaining,
     SYNC_ERRORS, WRITE_ERRORS,
 };
-use super::files::{Files, Reply};
 use super::inode::Inode;
 use super::{locked, pick, undo};
 use crate::duration::exponential;
@@ -38,6 +38,20 @@ pub struct DiskCounts {
     pub misdirected: u64,
     /// Reads that returned other data than the file has.
     pub corrupted: u64,
+}
+
+pub(super) type Reply<T> = Result<T, Errno>;
+
+/// Decides the fate of each call. It carries out none.
+#[derive(Debug)]
+pub(super) struct Faults {
+    /// Whether anything is wrong with the disk. If not, calls need not lock `effects`.
+    has_condition: AtomicBool,
+    /// The power has failed: no sync succeeds until the unsynced data is lost.
+    pub(super) is_off: AtomicBool,
+    pub(super) effects: Mutex<Effects>,
+    /// Number of the file that the controller uses for probes.
+    pub(super) probe_file: u64,
 }
 
 /// The condition of a disk, and what is needed to apply it.
@@ -75,32 +89,6 @@ pub(super) struct Delay {
 }
 
 impl Effects {
-    pub(super) fn new() -> Effects {
-        Effects {
-            condition: Remaining::default(),
-            random: ChaCha8Rng::seed_from_u64(0),
-            stalls_next: false,
-            failed_read: None,
-            pattern: "*".into(),
-            spares_probes: true,
-            counts: DiskCounts::default(),
-        }
-    }
-
-    /// Changes the condition; `seed` decides all random choices. Returns the condition before.
-    pub(super) fn set(&mut self, condition: DiskCondition, seed: u64) -> DiskCondition {
-        let before = self.condition.requested;
-        self.random = ChaCha8Rng::seed_from_u64(seed);
-        self.condition.request(condition);
-        if before.stall != condition.stall {
-            self.stalls_next = !condition.stall.is_zero();
-        }
-        if condition.read_errors == 0 {
-            self.failed_read = None;
-        }
-        before
-    }
-
     /// A generator for choices that take too long to make with these effects locked.
     pub(super) fn fork_random(&mut self) -> ChaCha8Rng {
         ChaCha8Rng::seed_from_u64(self.random.random())
@@ -125,7 +113,36 @@ impl Effects {
     }
 }
 
-impl Files {
+impl Faults {
+    pub(super) fn new(probe_file: u64) -> Faults {
+        let effects = Mutex::new(Effects {
+            condition: Remaining::default(),
+            random: ChaCha8Rng::seed_from_u64(0),
+            stalls_next: false,
+            failed_read: None,
+            pattern: "*".into(),
+            spares_probes: true,
+            counts: DiskCounts::default(),
+        });
+        Faults { has_condition: false.into(), is_off: false.into(), effects, probe_file }
+    }
+
+    /// Changes the condition; `seed` decides all random choices. Returns the condition before.
+    pub(super) fn set(&self, condition: DiskCondition, seed: u64) -> DiskCondition {
+        let mut effects = locked(&self.effects);
+        let before = effects.condition.requested;
+        effects.random = ChaCha8Rng::seed_from_u64(seed);
+        effects.condition.request(condition);
+        if before.stall != condition.stall {
+            effects.stalls_next = !condition.stall.is_zero();
+        }
+        if condition.read_errors == 0 {
+            effects.failed_read = None;
+        }
+        self.has_condition.store(condition != DiskCondition::default(), Ordering::Relaxed);
+        before
+    }
+
     /// `None` while nothing is wrong with the disk. Then calls need no lock.
     fn effects(&self) -> Option<MutexGuard<'_, Effects>> {
         self.has_condition.load(Ordering::Relaxed).then(|| locked(&self.effects))
@@ -208,13 +225,19 @@ impl Files {
     }
 
     /// Decides what happens to the data of a write.
-    pub(super) fn write_outcome(&self, inode: &Inode, offset: u64, length: u64) -> WriteOutcome {
+    pub(super) fn write_outcome(
+        &self,
+        backing: &Path,
+        inode: &Inode,
+        offset: u64,
+        length: u64,
+    ) -> WriteOutcome {
         let Some(mut effects) = self.effects() else {
             return WriteOutcome::Written;
         };
         let DiskCondition { lost_writes, misdirected_writes, .. } = effects.condition.left;
         let may_happen = lost_writes.max(misdirected_writes) > 0;
-        if !may_happen || !self.matches(inode, &effects.pattern) {
+        if !may_happen || !is_selected(backing, inode, &effects.pattern) {
             return WriteOutcome::Written;
         }
         let is_probe = inode.id == self.probe_file;
@@ -230,13 +253,14 @@ impl Files {
         }
         WriteOutcome::Written
     }
+}
 
-    fn matches(&self, inode: &Inode, pattern: &str) -> bool {
-        std::fs::read_link(inode.path()).is_ok_and(|path| {
-            let path = path.strip_prefix(&self.backing).unwrap_or(&path);
-            pick::is_own(path) || pick::matches(pattern, path)
-        })
-    }
+/// Whether a file below the folder `backing` may get wrong data.
+fn is_selected(backing: &Path, inode: &Inode, pattern: &str) -> bool {
+    std::fs::read_link(inode.path()).is_ok_and(|path| {
+        let path = path.strip_prefix(backing).unwrap_or(&path);
+        pick::is_own(path) || pick::matches(pattern, path)
+    })
 }
 
 /// A random other offset in the file for a misdirected write, whole sectors away. `None` if the file is too short.

@@ -9,7 +9,7 @@ use std::fs::{self, File, Metadata};
 use std::io;
 use std::os::unix::fs::{DirEntryExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -20,7 +20,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::condition::DiskCondition;
-use super::effects::{Effects, WriteOutcome};
+use super::effects::{Faults, Reply, WriteOutcome};
 use super::inode::Inode;
 use super::names::{Entry, Names};
 use super::overlay::Cause;
@@ -28,12 +28,6 @@ use super::pick::{self, Bit};
 use super::undo::{self, Loss, LostData};
 use super::{contents, locked};
 
-/// Prefix of the controller's own files in the data folder. Listings leave them out.
-pub(super) const OWN: &str = ".rafture-";
-/// The file that the controller uses for probes.
-pub(super) const PROBE_FILE: &str = ".rafture-probe";
-/// A file that the controller creates and removes at once.
-pub(super) const NEW_FILE: &str = ".rafture-new";
 /// How long the kernel may cache names and attributes. Nothing changes them behind its back, except for faults, which drop them.
 pub(super) const CACHE_TIME: Duration = Duration::from_secs(24 * 3600);
 
@@ -44,15 +38,9 @@ pub(super) struct Files {
     root_number: u64,
     table: Mutex<Table>,
     names: Mutex<Names>,
-    /// Whether anything is wrong with the disk. If not, calls need not lock `effects`.
-    pub(super) has_condition: AtomicBool,
-    /// The power has failed: no sync succeeds until the unsynced data is lost.
-    pub(super) is_off: AtomicBool,
-    pub(super) effects: Mutex<Effects>,
+    pub(super) faults: Faults,
     /// Calls hold it for reading. It is held for writing while data is lost or replaced.
     gate: RwLock<()>,
-    /// Number of the file that the controller uses for probes.
-    pub(super) probe_file: u64,
 }
 
 #[derive(Debug, Default)]
@@ -70,8 +58,6 @@ pub(super) struct Stale {
     pub(super) inodes: Vec<u64>,
     pub(super) names: Vec<Entry>,
 }
-
-pub(super) type Reply<T> = Result<T, Errno>;
 
 pub(super) fn system(error: nix::errno::Errno) -> Errno {
     Errno::from_i32(error as i32)
@@ -97,11 +83,8 @@ impl Files {
                 ..Table::default()
             }),
             names: Mutex::new(Names::new(open(removed)?)),
-            has_condition: AtomicBool::new(false),
-            is_off: AtomicBool::new(false),
-            effects: Mutex::new(Effects::new()),
+            faults: Faults::new(probe_file),
             gate: RwLock::new(()),
-            probe_file,
         })
     }
 
@@ -109,15 +92,13 @@ impl Files {
     pub(super) fn set_condition(&self, condition: DiskCondition, seed: u64) -> DiskCondition {
         // Writes whose outcome is decided end first. Otherwise they could add wrong data after the fault is over.
         let _closed = self.close_gate();
-        let before = locked(&self.effects).set(condition, seed);
-        self.has_condition.store(condition != DiskCondition::default(), Ordering::Relaxed);
-        before
+        self.faults.set(condition, seed)
     }
 
     /// Flips a random bit of the selected files for readers.
     pub(super) fn flip(&self) -> io::Result<Bit> {
         let (pattern, mut random) = {
-            let mut effects = locked(&self.effects);
+            let mut effects = locked(&self.faults.effects);
             (effects.pattern.clone(), effects.fork_random())
         };
         let bit = pick::choose_bit(&self.backing, &pattern, &mut random)?;
@@ -168,7 +149,7 @@ impl Files {
         });
         // The same seed must choose the same files.
         inodes.sort_by_key(|inode| inode.id);
-        let is_program = |inode: &Arc<Inode>| inode.id != self.probe_file;
+        let is_program = |inode: &Arc<Inode>| inode.id != self.faults.probe_file;
         let (mut tearing, mut durable) = (None, if loss == Loss::All { 0 } else { names.written_back() });
         match loss {
             Loss::All | Loss::Recent | Loss::Names => {}
@@ -205,7 +186,7 @@ impl Files {
         }
         stale.names = names.undo(durable)?;
         stale.inodes.extend(stale.names.iter().map(|(folder, _)| folder.id));
-        self.is_off.store(false, Ordering::Relaxed);
+        self.faults.is_off.store(false, Ordering::Relaxed);
         Ok((lost, stale))
     }
 
@@ -306,7 +287,7 @@ impl Files {
     }
 
     pub(super) fn sync(&self, number: INodeNo) -> Reply<()> {
-        self.before_sync(number.0)?;
+        self.faults.before_sync(number.0)?;
         let _pass = self.pass();
         let inode = self.inode(number)?;
         inode.sync()?;
@@ -315,7 +296,7 @@ impl Files {
     }
 
     pub(super) fn sync_folder(&self, number: INodeNo) -> Reply<()> {
-        self.before_sync(number.0)?;
+        self.faults.before_sync(number.0)?;
         let _pass = self.pass();
         locked(&self.names).synced_folder(self.inode(number)?.id);
         // Files without a name are gone for ever once their removal is durable.
@@ -328,10 +309,11 @@ impl Files {
         let length = data.len() as u64;
         {
             let inode = self.inode(number)?;
-            self.before_write(&inode, offset + length)
+            self.faults
+                .before_write(&inode, offset + length)
                 .inspect_err(|_| inode.has_failed_write.store(true, Ordering::Relaxed))?;
             let _pass = self.pass();
-            let outcome = self.write_outcome(&inode, offset, length);
+            let outcome = self.faults.write_outcome(&self.backing, &inode, offset, length);
             inode.change(
                 |undo, file| undo.before_write(file, offset, length),
                 |file| {
@@ -365,7 +347,7 @@ impl Files {
     pub(super) fn set_length(&self, inode: &Inode, length: u64) -> Reply<()> {
         let old = undo::length(inode.file()?)?;
         if length > old {
-            self.before_write(inode, length)?;
+            self.faults.before_write(inode, length)?;
         }
         let cut = old.saturating_sub(length);
         inode.change(|undo, file| undo.before_hole(file, length, cut), |file| file.set_len(length))?;
@@ -378,7 +360,7 @@ impl Files {
         let mode = FallocateFlags::from_bits_truncate(mode);
         let keeps_length = mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE);
         if !mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
-            self.before_write(&inode, if keeps_length { u64::MAX } else { offset + length })?;
+            self.faults.before_write(&inode, if keeps_length { u64::MAX } else { offset + length })?;
         }
         let _pass = self.pass();
         let moves_data = FallocateFlags::FALLOC_FL_COLLAPSE_RANGE | FallocateFlags::FALLOC_FL_INSERT_RANGE;
@@ -404,7 +386,7 @@ impl Files {
         is_folder: bool,
         make: impl FnOnce(&Inode) -> nix::Result<()>,
     ) -> Reply<FileAttr> {
-        self.before_create()?;
+        self.faults.before_create()?;
         let _pass = self.pass();
         let folder = self.inode(parent)?;
         let mut names = locked(&self.names);

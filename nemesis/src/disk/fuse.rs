@@ -19,8 +19,8 @@ use nix::sys::stat::{Mode, SFlag, mkdirat, mknodat};
 use nix::sys::statvfs::fstatvfs;
 use nix::unistd::{Gid, Uid, fchownat, linkat, symlinkat};
 
-use super::effects::Delay;
-use super::files::{CACHE_TIME, Files, Reply, system};
+use super::effects::{Delay, Reply};
+use super::files::{CACHE_TIME, Files, system};
 use super::inode::Inode;
 use super::locked;
 
@@ -49,7 +49,7 @@ impl Server {
         }
         let files = Arc::clone(&self.0);
         let later = move || {
-            files.wait(delay);
+            files.faults.wait(delay);
             call(&files);
         };
         // If no thread can be started, the reply is dropped with `later`, which reports an error to the program.
@@ -223,11 +223,11 @@ impl Filesystem for Server {
         reply: ReplyData,
     ) {
         let read = || -> Reply<Vec<u8>> {
-            self.0.before_read(number.0, offset..offset + u64::from(size), flags)?;
+            self.0.faults.before_read(number.0, offset..offset + u64::from(size), flags)?;
             let _pass = self.0.pass();
             let (bytes, is_wrong) = self.0.inode(number)?.read(offset, size as usize)?;
             if is_wrong {
-                locked(&self.0.effects).counts.corrupted += 1;
+                locked(&self.0.faults.effects).counts.corrupted += 1;
             }
             Ok(bytes)
         };
@@ -247,7 +247,7 @@ impl Filesystem for Server {
         reply: ReplyWrite,
     ) {
         let is_synced = flags.0 & libc::O_DSYNC != 0;
-        let delay = if is_synced { self.0.sync_delay() } else { Delay::default() };
+        let delay = if is_synced { self.0.faults.sync_delay() } else { Delay::default() };
         if delay == Delay::default() {
             let result = self.0.write_at(number, offset, data, flags);
             return send!(reply, result, () => reply.written(data.len() as u32));
@@ -260,7 +260,10 @@ impl Filesystem for Server {
     }
 
     fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.after(self.0.sync_delay(), move |files| send!(reply, files.sync(number), () => reply.ok()));
+        self.after(
+            self.0.faults.sync_delay(),
+            move |files| send!(reply, files.sync(number), () => reply.ok()),
+        );
     }
 
     fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -285,14 +288,14 @@ impl Filesystem for Server {
 
     fn fsyncdir(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
         self.after(
-            self.0.sync_delay(),
+            self.0.faults.sync_delay(),
             move |files| send!(reply, files.sync_folder(number), () => reply.ok()),
         );
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         let stat = self.0.inode(INodeNo::ROOT).and_then(|root| fstatvfs(root.at().as_fd()).map_err(system));
-        let is_full = self.0.is_full();
+        let is_full = self.0.faults.is_full();
         let free = |blocks: u64| if is_full { 0 } else { blocks };
         send!(reply, stat, stat => reply.statfs(
             stat.blocks(),

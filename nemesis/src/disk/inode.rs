@@ -3,7 +3,6 @@
 use std::fs::{File, Metadata};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
@@ -12,7 +11,7 @@ use nix::errno::Errno;
 
 use super::locked;
 use super::overlay::Overlay;
-use super::undo::Undo;
+use super::undo::{Undo, read_up_to};
 
 /// One file or folder that the kernel knows.
 #[derive(Debug)]
@@ -127,18 +126,6 @@ impl Inode {
         }
         synced
     }
-}
-
-/// Reads until the buffer is full or the file ends. Returns the number of bytes.
-pub(super) fn read_up_to(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-    let mut filled = 0;
-    while filled < buffer.len() {
-        match file.read_at(&mut buffer[filled..], offset + filled as u64)? {
-            0 => break,
-            count => filled += count,
-        }
-    }
-    Ok(filled)
 }
 
 /// Waits until the disk has the data. It does not flush the cache of the disk, and does not write lengths and names: only a crash of this

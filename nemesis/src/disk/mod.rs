@@ -38,6 +38,7 @@ use std::time::Instant;
 
 use crate::error::{ClusterError, failed};
 use crate::hosts::{Privilege, privilege};
+use crate::node_spec::DATA;
 use proof::Replacement;
 
 pub use condition::{ALWAYS, DiskCondition, Full, ONCE};
@@ -48,9 +49,7 @@ pub use probe_call::{PROBE_SECTORS, ProbeCall};
 pub use proof::DiskProbe;
 pub use undo::{Loss, LostData};
 
-/// The data folder of a node, in the folder of the node. The disk is mounted there.
-const DATA: &str = "data";
-/// The folder beside it that has the backing folder, copies and removed files.
+/// The disk is mounted on the data folder. This folder is beside it, and has the backing folder, copies and removed files.
 const DISK: &str = "disk";
 /// The earlier copy of the data, in the folder `disk`.
 const COPY: &str = "copy";
@@ -280,7 +279,7 @@ impl Drop for NodeFolder {
     fn drop(&mut self) {
         let (data, disk) = (self.0.join(DATA), self.0.join(DISK));
         let backing = disk.join(DATA);
-        for own in [files::PROBE_FILE, COPY_MARKER] {
+        for own in [pick::PROBE_FILE, COPY_MARKER] {
             let _ = fs::remove_file(backing.join(own));
         }
         // If this fails, the data stays in the backing folder.

@@ -20,10 +20,10 @@ use nix::unistd::{getgid, getuid};
 
 use super::condition::DiskCondition;
 use super::effects::DiskCounts;
-use super::files::{Files, NEW_FILE, PROBE_FILE};
+use super::files::Files;
 use super::fuse::Server;
 use super::overlay::Cause;
-use super::pick::{Bit, files_below};
+use super::pick::{Bit, NEW_FILE, PROBE_FILE, files_below};
 use super::probe_call::{self, PROBE_BYTES, ProbeCall};
 use super::undo::{Loss, LostData};
 use super::{contents, locked};
@@ -141,7 +141,7 @@ impl Mount {
     /// Selects the files that get wrong data, by their name or their path relative to the data folder. `*` stands for any text, `?` for any
     /// character. Without this call, all files are selected.
     pub fn select_files(&self, pattern: &str) {
-        pattern.clone_into(&mut locked(&self.files.effects).pattern);
+        pattern.clone_into(&mut locked(&self.files.faults.effects).pattern);
     }
 
     /// The flipped bits, oldest first, or why none could be flipped.
@@ -161,7 +161,7 @@ impl Mount {
     fn drop_caches_of(&self, is_selected: impl Fn(u64) -> bool) {
         let files = files_below(&self.files.backing).unwrap_or_default().into_iter();
         let selected = files.filter(|(_, metadata)| is_selected(metadata.ino())).map(|(path, _)| path);
-        let probe_file = is_selected(self.files.probe_file).then(|| PROBE_FILE.into());
+        let probe_file = is_selected(self.files.faults.probe_file).then(|| PROBE_FILE.into());
         let paths: Vec<PathBuf> =
             selected.chain(probe_file).map(|path| self.mount_point.join(path)).collect();
         let _ = probe_call::drop_caches(&paths);
@@ -183,18 +183,18 @@ impl Mount {
 
     /// Whether errors that happen a limited number of times are left to programs. Otherwise calls of the controller may fail instead.
     pub fn spare_probes(&self, are_spared: bool) {
-        locked(&self.files.effects).spares_probes = are_spared;
+        locked(&self.files.faults.effects).spares_probes = are_spared;
     }
 
     /// How often programs have met the condition of the disk so far.
     pub fn counts(&self) -> DiskCounts {
-        locked(&self.files.effects).counts
+        locked(&self.files.faults.effects).counts
     }
 
     /// From now on, no sync succeeds, not even one that has begun, until [`Mount::lose`] has lost the unsynced data. The programs that use
     /// the folder must be about to end.
     pub fn power_off(&self) {
-        self.files.is_off.store(true, Ordering::Relaxed);
+        self.files.faults.is_off.store(true, Ordering::Relaxed);
     }
 
     /// Loses unsynced data. No program may use the folder meanwhile.

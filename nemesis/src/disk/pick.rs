@@ -14,8 +14,12 @@ use nix::unistd::{Whence, lseek};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::files::OWN;
-
+/// Prefix of the controller's own files in the data folder. Listings leave them out.
+const OWN: &str = ".rafture-";
+/// The file that the controller uses for probes.
+pub(super) const PROBE_FILE: &str = ".rafture-probe";
+/// A file that the controller creates and removes at once.
+pub(super) const NEW_FILE: &str = ".rafture-new";
 const SECTOR: u64 = 512;
 /// Random choices before the search for data begins at the start of the files.
 const CHOICES_MAX: usize = 256;

@@ -13,8 +13,6 @@ use nix::unistd::{Whence, lseek};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::inode::read_up_to;
-
 /// Old data is kept in units of this size.
 const BLOCK: u64 = 4096;
 /// A disk writes a sector completely or not at all.
@@ -191,6 +189,18 @@ impl LostData {
             names: self.names + other.names,
         }
     }
+}
+
+/// Reads until the buffer is full or the file ends. Returns the number of bytes.
+pub(super) fn read_up_to(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+    let mut filled = 0;
+    while filled < buffer.len() {
+        match file.read_at(&mut buffer[filled..], offset + filled as u64)? {
+            0 => break,
+            count => filled += count,
+        }
+    }
+    Ok(filled)
 }
 
 #[cfg(test)]

@@ -1,18 +1,14 @@
 //! Faults of clocks: the wall clock or the monotonic clock of a process jumps, or runs at a wrong speed.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::rc::Rc;
-use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use tokio::time::{Instant, sleep};
 
+use super::effect::{Effect, Injection};
 use super::info::{Strengths, is_duration};
 use super::{FaultInfo, Requirement, Shape, Simulated, Strength};
-use crate::clocks::{ClockChange, ClockReading, Deviation, SKEW_SHOWS_AFTER_MS};
-use crate::injector::{Action, Context, Facts, Injection, Pending, Proof};
+use crate::clocks::{ClockChange, Deviation};
 
 /// The wall clock jumps.
 const WALL_JUMP: Shape = Shape("wall-jump");
@@ -27,8 +23,6 @@ const MONOTONIC_SKEW: Shape = Shape("monotonic-skew");
 /// The monotonic clock runs too fast and too slowly by turns.
 const MONOTONIC_SWAY: Shape = Shape("monotonic-sway");
 
-/// A process must be able to read its clocks within this time.
-const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// Turns of a strobe, as powers of two of nanoseconds: 8 to 134 ms.
 const STROBES: RangeInclusive<u8> = 23..=27;
 /// Turns of a sway: 67 to 537 ms, about as long as election timeouts.
@@ -50,13 +44,13 @@ pub(super) const KINDS: &[FaultInfo] = &[FaultInfo {
     needs: |_| &[Requirement::Ptrace],
     simulated: Some(Simulated::Clock),
     undo: "set the clocks right",
-    prepare: |injection, random| {
+    effect: |injection, random| {
         let Injection { fault, nodes, .. } = injection;
         let mut change = || match fault.shape {
             Some(shape) => shaped_change(shape, fault.strength, random),
             None => random_change(random),
         };
-        Rc::new(ClockAction(nodes.iter().map(|&node| (node, change())).collect()))
+        Effect::Clocks(nodes.iter().map(|&node| (node, change())).collect())
     },
     ..FaultInfo::DEFAULT
 }];
@@ -122,57 +116,6 @@ fn random_rate(random: &mut ChaCha8Rng) -> f64 {
 
 fn random_sign(random: &mut ChaCha8Rng) -> i64 {
     if random.random_bool(0.5) { 1 } else { -1 }
-}
-
-/// Makes a process read its clocks. On a busy machine, all of its threads can wait for the disk for some time.
-async fn read_clocks(node: usize, context: &mut Context<'_>) -> Result<Option<[ClockReading; 2]>, String> {
-    let deadline = Instant::now() + READ_TIMEOUT;
-    loop {
-        match context.cluster.read_clocks(node) {
-            Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(20)).await,
-            seen => return seen.map_err(|error| error.to_string()),
-        }
-    }
-}
-
-/// The change of each node's clocks.
-#[derive(Debug)]
-struct ClockAction(BTreeMap<usize, ClockChange>);
-
-impl Action for ClockAction {
-    fn describe(&self, _: &Injection) -> String {
-        let changes = self.0.iter().map(|(node, change)| format!("n{}: {change}", node + 1));
-        changes.collect::<Vec<_>>().join("; ")
-    }
-
-    fn apply<'a>(&'a self, _: &'a Injection, context: &'a mut Context<'_>) -> Pending<'a, Facts> {
-        Box::pin(
-            async move { context.cluster.change_clocks(&self.0).map(|_| Vec::new()).map_err(Into::into) },
-        )
-    }
-
-    /// Makes the processes read their clocks.
-    fn prove<'a>(&'a self, _: &'a Injection, context: &'a mut Context<'_>, _: &'a Facts) -> Proof<'a> {
-        Box::pin(async move {
-            if self.0.values().any(ClockChange::is_gradual) {
-                sleep(Duration::from_millis(SKEW_SHOWS_AFTER_MS)).await;
-            }
-            let mut lines = Vec::new();
-            for (&node, change) in &self.0 {
-                let seen = read_clocks(node, context).await?;
-                let took_ms = context.cluster.clocks_took(node).as_secs_f64() * 1e3;
-                let name = context.cluster.name(node);
-                let seen = seen.ok_or_else(|| format!("{name} is down"))?;
-                let evidence = change.check(seen).map_err(|error| format!("{name}: {error}"))?;
-                lines.push(format!("{name}, changed within {took_ms:.3} ms: {evidence}"));
-            }
-            Ok(lines.join("; "))
-        })
-    }
-
-    fn undo<'a>(&'a self, injection: &'a mut Injection, context: &'a mut Context<'_>) -> Pending<'a, ()> {
-        Box::pin(async move { Ok(context.cluster.restore_clocks(&injection.nodes)?) })
-    }
 }
 
 #[cfg(test)]

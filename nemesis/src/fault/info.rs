@@ -1,15 +1,14 @@
 //! What the table of a family says about each kind of fault, and the rules that several families share.
 
-use std::rc::Rc;
-
 use rand_chacha::ChaCha8Rng;
 
+use super::Target::{All, Leader, Majority, Minority, One};
+use super::effect::{Effect, Injection};
 use super::{Fault, FaultSpec, Requirement, Shape, Strength, Target};
-use crate::cluster::NodeState;
-use crate::injector::{Action, Injection};
+use crate::topology::NodeState;
 
 /// Everything about a kind of fault that does not depend on a run. Write an entry as
-/// `FaultInfo { name: "kill", color: "#cc6677", prepare: kill, ..FaultInfo::DEFAULT }`.
+/// `FaultInfo { name: "kill", color: "#cc6677", effect: kill, ..FaultInfo::DEFAULT }`.
 pub struct FaultInfo {
     /// Its name in `--faults`, schedules and reports.
     pub name: &'static str,
@@ -42,7 +41,7 @@ pub struct FaultInfo {
     /// How it is undone, in one line for the ledger.
     pub(crate) undo: &'static str,
     /// Decides at random what the fault and its targets leave open. Nothing happens to the cluster yet.
-    pub(crate) prepare: fn(&Injection, &mut ChaCha8Rng) -> Rc<dyn Action>,
+    pub(crate) effect: fn(&Injection, &mut ChaCha8Rng) -> Effect,
 }
 
 /// Returns variants and targets; several equal entries make a combination more likely.
@@ -115,10 +114,7 @@ impl FaultInfo {
         color: "",
         shapes: &[],
         strengths: |_| Strengths::LENGTHS,
-        deck: |spec, _, _| {
-            use Target::{All, Leader, Majority, Minority, One};
-            cards(spec.shape, &[Leader, Leader, Minority, One, Majority, All])
-        },
+        deck: |spec, _, _| cards(spec.shape, &[Leader, Leader, Minority, One, Majority, All]),
         nodes_min: |_| 1,
         conflict: |first, second| {
             first
@@ -133,12 +129,16 @@ impl FaultInfo {
         stops_nodes: false,
         candidates: &[NodeState::Up],
         undo: "",
-        prepare: |_, _| unreachable!("each entry of a table says how its fault is prepared"),
+        effect: |_, _| unreachable!("each entry of a table says what its fault does"),
     };
 }
 
 /// For faults that happen at once.
 pub(super) const NO_STRENGTH: fn(Option<Shape>) -> Strengths = |_| Strengths::NONE;
+
+/// The usual targets, except for a majority.
+pub(super) const WITHOUT_MAJORITY: Deck =
+    |spec, _, _| cards(spec.shape, &[Leader, Leader, Minority, One, All]);
 
 /// One variant with each of these targets.
 pub(super) fn cards(shape: Option<Shape>, targets: &[Target]) -> Vec<(Option<Shape>, Target)> {

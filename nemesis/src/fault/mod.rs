@@ -1,8 +1,8 @@
-//! Faults: what can be injected into a cluster, how, and what must be there for it.
+//! Faults as data: what can be injected into a cluster, and what exactly each injection does. Nothing here touches a cluster; the
+//! module `action` does.
 //!
-//! Each family of faults has one file with everything about its kinds: names, shapes, strengths, default targets, conflicts,
-//! requirements, colours, and how they are injected, proven and undone. A family ends in a table of [`FaultInfo`]; the table is
-//! registered in `FAMILIES` below. To add a kind, add an entry to the table of its family.
+//! Each family of faults has one file with a table of [`FaultInfo`]: names, shapes, strengths, default targets, conflicts,
+//! requirements, colours, and the random choices that make an effect of a fault. To add a kind, add an entry to its family's table.
 //!
 //! | file | faults |
 //! |---|---|
@@ -14,13 +14,15 @@
 //! | `members` | changes that the cluster makes to itself |
 //!
 //! The rest is the same for all: this file has the data types, `info` says what a table entry contains, `text` reads and writes
-//! `kill:gentle@leader`, and `requirement` checks what a schedule needs.
+//! `kill:gentle@leader`, [`grudge`] chooses nodes and links, `effect` is the result of all choices, and `requirement` what it needs.
 
 mod addresses;
 mod clocks;
 mod disks;
+pub(crate) mod effect;
+pub mod grudge;
 mod info;
-pub(crate) mod links;
+mod links;
 mod members;
 mod processes;
 mod requirement;
@@ -31,8 +33,9 @@ use std::ops::Deref;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+pub use crate::topology::{NamedLink, NodeNumber};
+pub use grudge::{HALVES, ISOLATE, MOVING};
 pub use info::{FaultInfo, Simulated};
-pub use links::{HALVES, ISOLATE, MOVING};
 pub use requirement::{Available, Requirement};
 pub use text::{FaultError, parse};
 
@@ -83,21 +86,6 @@ pub enum Target {
     /// One direction of one link, between two nodes or between a node and the clients: `n1-n3`, `clients-n1`.
     Link(NamedLink),
 }
-
-/// A link by its ends, written `n1-n3`, `n1-clients` or `clients-n1`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct NamedLink {
-    /// The sender; `None` stands for the clients.
-    pub from: Option<NodeNumber>,
-    /// The receiver; `None` stands for the clients.
-    pub to: Option<NodeNumber>,
-}
-
-/// A node by its number from 1, written `n3`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct NodeNumber(pub usize);
 
 /// How strong a fault is, for kinds where one number says it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -214,10 +202,10 @@ impl FaultSpec {
             }
             _ => size,
         };
-        match nodes >= needed {
-            true => Ok(()),
-            false => Err(FaultError::TooFew { fault: self.to_string(), nodes, needed }),
+        if nodes < needed {
+            return Err(FaultError::TooFew { fault: self.to_string(), nodes, needed });
         }
+        Ok(())
     }
 }
 
@@ -226,8 +214,8 @@ impl Fault {
     pub(crate) fn affected_max(&self, nodes: usize) -> usize {
         let minority = (nodes.saturating_sub(1) / 2).max(1);
         match self.target {
-            _ if self.shape == Some(links::HALVES) => (nodes / 2).max(1),
-            _ if self.shape == Some(links::MOVING) => nodes,
+            _ if self.shape == Some(HALVES) => (nodes / 2).max(1),
+            _ if self.shape == Some(MOVING) => nodes,
             Target::All => nodes,
             Target::Majority => nodes / 2 + 1,
             Target::Minority | Target::LeaderAndMinority => minority,
@@ -266,7 +254,7 @@ mod tests {
         assert_eq!(link, ["partition:one-way@n2-n1"]);
         assert_eq!(deck("partition:ring", 5).len(), 1);
         for _ in 0..20 {
-            assert!(deck("partition", 3).iter().all(|fault| fault.shape != Some(links::RING)));
+            assert!(deck("partition", 3).iter().all(|fault| fault.shape != Some(grudge::RING)));
             let partitions = deck("partition", 5);
             let leaders = partitions.iter().filter(|fault| fault.target == Target::Leader).count();
             assert!(partitions.len() == 6 && leaders >= 4, "{partitions:?}");

@@ -9,10 +9,9 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
+use super::grudge::RING;
 use super::info::Strengths;
-use super::{
-    FAMILIES, Fault, FaultKind, FaultSpec, NamedLink, NodeNumber, Shape, Strength, Target, kinds, links,
-};
+use super::{FAMILIES, Fault, FaultKind, FaultSpec, Shape, Strength, Target, kinds, links};
 use crate::duration::as_text;
 
 /// Why a text is not a fault, or not one that is possible.
@@ -63,9 +62,6 @@ pub enum FaultError {
         needed: usize,
     },
 }
-
-/// The clients as an end of a link.
-const CLIENTS: &str = "clients";
 
 const TARGETS: [(Target, &str); 9] = [
     (Target::One, "one"),
@@ -137,7 +133,7 @@ impl FromStr for FaultSpec {
             (_, Some(Target::Link(_))) if !links::accepts_links(&spec) => {
                 Err(FaultError::Link { fault: fault.into() })
             }
-            (Some(links::RING), Some(_)) => Err(FaultError::Target(links::RING)),
+            (Some(RING), Some(_)) => Err(FaultError::Target(RING)),
             _ => Ok(spec),
         }
     }
@@ -164,28 +160,6 @@ impl FromStr for Target {
         let node = text.parse().map(Target::Node);
         let known = node.or_else(|_| text.parse().map(Target::Link));
         known.or_else(|_| find("target", TARGETS.into_iter(), text))
-    }
-}
-
-impl FromStr for NodeNumber {
-    type Err = String;
-    fn from_str(text: &str) -> Result<NodeNumber, String> {
-        let digits = text.strip_prefix('n').filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
-        let number = digits.and_then(|digits| digits.parse().ok());
-        let number = number.filter(|&number| number > 0);
-        number.map(NodeNumber).ok_or_else(|| format!("`{text}` is not a node"))
-    }
-}
-
-impl FromStr for NamedLink {
-    type Err = String;
-    fn from_str(text: &str) -> Result<NamedLink, String> {
-        let end = |name: &str| if name == CLIENTS { Ok(None) } else { name.parse().map(Some) };
-        let (from, to) = text.split_once('-').ok_or_else(|| format!("`{text}` is not a link"))?;
-        match (NamedLink { from: end(from)?, to: end(to)? }) {
-            NamedLink { from, to } if from == to => Err(format!("`{text}` is not a link")),
-            link => Ok(link),
-        }
     }
 }
 
@@ -218,20 +192,7 @@ impl FromStr for Strength {
     }
 }
 
-as_text!(FaultKind, Shape, Target, NodeNumber, NamedLink, Strength);
-
-impl fmt::Display for NodeNumber {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}", self.0)
-    }
-}
-
-impl fmt::Display for NamedLink {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = |end: Option<NodeNumber>| end.map_or(CLIENTS.into(), |node| node.to_string());
-        write!(f, "{}-{}", name(self.from), name(self.to))
-    }
-}
+as_text!(FaultKind, Shape, Target, Strength);
 
 impl fmt::Display for Strength {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -60,9 +60,6 @@ impl fmt::Display for Condition {
             self.bandwidth.map(|bandwidth| format!("{} kB/s", bandwidth / 1000)),
         ];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
-        match parts.is_empty() {
-            true => f.write_str("normal"),
-            false => f.write_str(&parts.join(", ")),
-        }
+        if parts.is_empty() { f.write_str("normal") } else { f.write_str(&parts.join(", ")) }
     }
 }

@@ -37,13 +37,13 @@ use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, setns};
 
+pub use crate::topology::Link;
 pub use condition::Condition;
 pub use probe::{DATAGRAMS, Measurement};
 pub use remote::RemoteShell;
 pub use rootless::{Privilege, privilege, seek_privilege};
 
 use crate::error::{ClusterError, failed};
-use crate::fault::{NamedLink, NodeNumber};
 use namespaces::Namespaces;
 use proxies::Proxies;
 use remote::RemoteHosts;
@@ -65,15 +65,6 @@ pub enum NetworkChoice {
     Netns,
     /// Proxies on the loopback address.
     Proxy,
-}
-
-/// One direction between two nodes, which have numbers from 0. [`Link::clients`] is the number of the clients.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Link {
-    /// The sender.
-    pub from: usize,
-    /// The receiver.
-    pub to: usize,
 }
 
 /// The addresses of a node.
@@ -298,31 +289,6 @@ impl Hosts {
 fn needs_namespaces() -> io::Error {
     let message = "this needs network namespaces (hint: `--network netns`)";
     io::Error::new(io::ErrorKind::Unsupported, message)
-}
-
-impl Link {
-    /// All links between `count` nodes.
-    pub fn all(count: usize) -> impl Iterator<Item = Link> {
-        let pairs = (0..count).flat_map(move |from| (0..count).map(move |to| Link { from, to }));
-        pairs.filter(|link| link.from != link.to)
-    }
-
-    /// The number of the clients in links, if there are `count` nodes.
-    pub fn clients(count: usize) -> usize {
-        count
-    }
-
-    /// The link with this name in a cluster of `count` nodes.
-    pub fn named(NamedLink { from, to }: NamedLink, count: usize) -> Link {
-        let number =
-            |end: Option<NodeNumber>| end.map_or(Link::clients(count), |NodeNumber(number)| number - 1);
-        Link { from: number(from), to: number(to) }
-    }
-
-    /// The other direction.
-    pub fn reversed(self) -> Link {
-        Link { from: self.to, to: self.from }
-    }
 }
 
 impl fmt::Display for NetworkChoice {

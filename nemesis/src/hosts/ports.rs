@@ -38,12 +38,13 @@ pub fn hold(count: usize) -> io::Result<Vec<TcpListener>> {
             Err(error) => return Err(error),
         }
     }
-    match held.len() == count {
-        true => Ok(held),
-        false => {
-            Err(io::Error::new(io::ErrorKind::AddrInUse, format!("no {count} ports in {range:?} are free")))
-        }
+    if held.len() < count {
+        return Err(io::Error::new(
+            io::ErrorKind::AddrInUse,
+            format!("no {count} ports in {range:?} are free"),
+        ));
     }
+    Ok(held)
 }
 
 /// The ports below the range for outgoing connections, or above it.

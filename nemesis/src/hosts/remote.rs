@@ -23,7 +23,7 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use super::{Addresses, CLIENT_PORT, Link, PEER_PORT};
-use crate::process::{DATA, NodeSpec};
+use crate::node_spec::{DATA, NodeSpec};
 
 /// The command that is used instead of `ssh`, as `GIT_SSH_COMMAND` for git: `ssh -F my-config`.
 const COMMAND_VARIABLE: &str = "RAFTURE_SSH";
@@ -161,13 +161,7 @@ impl Drop for RemoteHosts {
         self.machines.iter_mut().for_each(|machine| drop(machine.watch.stdin.take()));
         let deadline = Instant::now() + END_TIMEOUT;
         for Machine { watch, .. } in &mut self.machines {
-            while matches!(watch.try_wait(), Ok(None)) {
-                if Instant::now() > deadline {
-                    // The connection is dead. Otherwise the other side would have ended.
-                    let _ = watch.kill().and_then(|()| watch.wait());
-                }
-                std::thread::sleep(Duration::from_millis(2));
-            }
+            let _ = await_end(watch, deadline);
         }
     }
 }
@@ -292,10 +286,7 @@ impl RemoteShell {
 
     /// A local process that runs a node there, and passes on its output. It ends when the node ends, with the same exit code.
     pub(crate) fn launch(&self, spec: &NodeSpec) -> Command {
-        let folder = match spec.runs_in_data {
-            true => format!("{}/{DATA}", self.folder),
-            false => self.folder.clone(),
-        };
+        let folder = if spec.runs_in_data { format!("{}/{DATA}", self.folder) } else { self.folder.clone() };
         let pid = format!("{}/pid", self.folder);
         let file = |(name, text): &(String, String)| {
             let [name, text] = [name, text].map(|text| quoted(OsStr::new(text)));
@@ -368,9 +359,13 @@ impl RemoteShell {
     }
 }
 
-/// Waits for the end of a local process that runs a node elsewhere. If its connection is dead, it is killed.
+/// Waits for the end of a local process that runs a node elsewhere.
 pub(crate) fn reap(process: &mut Child) -> io::Result<()> {
-    let deadline = Instant::now() + END_TIMEOUT;
+    await_end(process, Instant::now() + END_TIMEOUT)
+}
+
+/// Waits for the end of an `ssh`. After the deadline it is killed: its connection is dead, or the other side would have ended.
+fn await_end(process: &mut Child, deadline: Instant) -> io::Result<()> {
     while process.try_wait()?.is_none() {
         if Instant::now() > deadline {
             process.kill()?;

@@ -118,7 +118,7 @@ impl Injector<'_> {
             // A member is still joining, or a command is still running.
             if !active().any(|active| active.is_overdue) {
                 let affected: Vec<usize> =
-                    active().flat_map(|active| active.action.affected(&active.injection)).collect();
+                    active().flat_map(|active| active.effect.affected(&active.injection)).collect();
                 let count = self.context.cluster.len();
                 let healthy: Vec<usize> = (0..count).filter(|node| !affected.contains(node)).collect();
                 if healthy.len() <= count / 2 {

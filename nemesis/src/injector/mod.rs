@@ -1,44 +1,36 @@
 //! Carries out a schedule on a cluster.
 //!
 //! Each fault goes through the same steps: choose its targets, write it into the ledger, apply it, prove that it took effect, and
-//! undo it when its time is over. This file has these steps. `follow` decides when they are due. `action` is the interface to the
-//! families in [`crate::fault`], which do what is particular to each fault.
+//! undo it when its time is over. This file has these steps. `follow` decides when they are due. The module `action` does
+//! what is particular to each fault.
 //!
 //! All active faults are in one map, so that whatever ends the run, everything can be healed.
 
-mod action;
 mod follow;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use rand::{RngExt, SeedableRng};
+use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+pub use crate::action::context::DECLINED;
+use crate::action::context::{Active, Context, InjectionError, POLL_INTERVAL, RETRY_INTERVAL};
+use crate::action::{self, links::prove_cuts};
 use crate::admin::ClusterAdmin;
 use crate::clock::RunClock;
 use crate::cluster::Cluster;
-use crate::fault::links::prove_cuts;
+use crate::fault::effect::Injection;
+use crate::fault::grudge::{Roles, choose};
 use crate::fault::{FaultKind, NodeNumber, Strength, Target};
-use crate::grudge::{Roles, choose};
 use crate::ledger::{Ledger, LedgerLine, LedgerTrigger, State};
 use crate::schedule::{PlannedFault, Schedule};
 use crate::trigger::{RaftEvent, TriggerEvent, TriggerMatch};
 
-use action::Active;
-pub(crate) use action::{Action, Context, Facts, Injection, InjectionError, Pending, Proof};
-
-/// In the ledger, an error begins with these words if the cluster has refused a command or has not finished it.
-pub const DECLINED: &str = "the cluster did not do it: ";
-/// How often the state of nodes is checked.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Time before another attempt to undo a fault that could not be undone yet.
-pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 /// How long a fault that is aimed at the leader waits for one.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long it waits after the schedule, when all nodes are healthy again.
@@ -175,17 +167,17 @@ impl<'a> Injector<'a> {
                 self.undo(id).await?;
                 continue;
             }
-            let mut stepped = fault.action.step(&mut fault.injection, &mut self.context).await;
+            let mut stepped = action::step(&fault.effect, &mut fault.injection, &mut self.context).await;
             fault.next = stepped.as_ref().ok().copied().flatten().map(|after| Instant::now() + after);
             fault.injection.steps += 1;
             if let Some(before) = self.context.active.insert(id, fault.clone())
                 && before.injection.nodes != fault.injection.nodes
             {
-                let moved = fault.action.apply(&fault.injection, &mut self.context).await;
+                let moved = action::apply(&fault.effect, &fault.injection, &mut self.context).await;
                 stepped = moved.and(stepped);
             }
             if let Err(error) = stepped {
-                self.fail(id, &fault, State::Failed, error.to_string())?;
+                self.fail(&fault, State::Failed, error.to_string())?;
             }
         }
         Ok(())
@@ -208,7 +200,7 @@ impl<'a> Injector<'a> {
         let mut healed = Ok(());
         // Members come last: a cluster can add them when everything else is healed.
         let (members, others): (Vec<u64>, Vec<u64>) =
-            self.context.active.keys().partition(|id| self.context.active[id].action.removes_members());
+            self.context.active.keys().partition(|id| self.context.active[id].effect.removes_members());
         for ids in [others, members] {
             for id in ids {
                 healed = healed.and(self.undo(id).await);
@@ -242,15 +234,15 @@ impl<'a> Injector<'a> {
         let nodes = choose(fault.target, cluster_size, &available, roles, &mut random);
         let needs_leader = matches!(fault.target, Target::Leader | Target::LeaderAndMinority);
         let injection = Injection { id, fault, nodes, cluster_size, seed: planned.seed, steps: 0 };
-        let action = (fault.kind.prepare)(&injection, &mut random);
+        let effect = (fault.kind.effect)(&injection, &mut random);
 
         let is_aimed = !needs_leader || roles.leader.is_some_and(|leader| injection.nodes.contains(&leader));
-        let is_member_missing = self.context.active.values().any(|active| active.action.removes_members());
-        let refusal = if !action.has_target(&injection) {
+        let is_member_missing = self.context.active.values().any(|active| active.effect.removes_members());
+        let refusal = if !effect.has_target(&injection) {
             Some((State::Failed, "no node is left: all are down or paused already"))
         } else if !is_aimed {
             Some((State::Declined, "no leader was found that it could affect"))
-        } else if action.removes_members() && is_member_missing {
+        } else if effect.removes_members() && is_member_missing {
             Some((State::Declined, "another member is still missing"))
         } else {
             None
@@ -267,14 +259,14 @@ impl<'a> Injector<'a> {
         self.note_missing(planned);
         let active = Active {
             injection,
-            action,
+            effect,
             begun: decided,
             is_applied: false,
             next: None,
             until_progress: None,
             is_overdue: false,
         };
-        let line = self.line(id, &active, State::Planned);
+        let line = self.line(&active, State::Planned);
         self.write(&LedgerLine {
             undo: Some(fault.kind.undo.into()),
             trigger: found.map(|found| LedgerTrigger {
@@ -296,8 +288,8 @@ impl<'a> Injector<'a> {
     /// Applies a planned fault and proves that it took effect. If it waits for the cluster, a later step goes on with it.
     async fn apply(&mut self, id: u64) -> Result<(), InjectorError> {
         let active = self.context.active[&id].clone();
-        let Active { injection, action, .. } = &active;
-        let applied = action.apply(injection, &mut self.context).await;
+        let Active { injection, effect, .. } = &active;
+        let applied = action::apply(effect, injection, &mut self.context).await;
         let waiting = self.context.active.get_mut(&id).expect("it is active");
         if matches!(applied, Err(InjectionError::Unfinished)) {
             waiting.next = Some(Instant::now());
@@ -310,17 +302,17 @@ impl<'a> Injector<'a> {
             Ok(facts) => facts,
             Err(error @ InjectionError::Declined(_)) => {
                 // The cluster may still remove a member that it was asked to remove. Then it must be added again.
-                if !action.removes_members() {
+                if !effect.removes_members() {
                     self.context.active.remove(&id);
                 }
-                return self.fail(id, &active, State::Declined, error.to_string());
+                return self.fail(&active, State::Declined, error.to_string());
             }
-            Err(error) => return self.fail(id, &active, State::Failed, error.to_string()),
+            Err(error) => return self.fail(&active, State::Failed, error.to_string()),
         };
-        if action.has_steps() {
+        if effect.has_steps() {
             waiting.next = Some(Instant::now() + FIRST_STEP_AFTER);
         }
-        let line = self.line(id, &active, State::Applied);
+        let line = self.line(&active, State::Applied);
         self.write(&LedgerLine { took_us: Some(active.begun.elapsed().as_micros() as u64), ..line })?;
         if let Some(Strength::Operations(count)) = injection.fault.strength {
             let progress = self.context.admin.progress().await;
@@ -328,13 +320,13 @@ impl<'a> Injector<'a> {
                 active.until_progress = progress.map(|progress| progress + count);
             }
         }
-        match action.prove(injection, &mut self.context, &facts).await {
+        match action::prove(effect, &injection.nodes, &mut self.context, &facts).await {
             Ok(evidence) => {
                 self.missing.insert(injection.fault.kind, None);
-                let line = self.line(id, &active, State::Proven);
+                let line = self.line(&active, State::Proven);
                 self.write(&LedgerLine { evidence: Some(evidence), ..line })
             }
-            Err(error) => self.fail(id, &active, State::Failed, error),
+            Err(error) => self.fail(&active, State::Failed, error),
         }
     }
 
@@ -372,10 +364,10 @@ impl<'a> Injector<'a> {
         let Some(mut active) = self.context.active.remove(&id) else {
             return Ok(());
         };
-        match active.action.undo(&mut active.injection, &mut self.context).await {
+        match action::undo(&active.effect, &mut active.injection, &mut self.context).await {
             Ok(()) => {
-                let line = self.line(id, &active, State::Undone);
-                self.write(&LedgerLine { evidence: active.action.summary(&active.injection), ..line })
+                let line = self.line(&active, State::Undone);
+                self.write(&LedgerLine { evidence: active.effect.summary(&active.injection), ..line })
             }
             Err(error @ (InjectionError::Declined(_) | InjectionError::Unfinished))
                 if !self.context.is_healing =>
@@ -387,9 +379,9 @@ impl<'a> Injector<'a> {
                 Ok(())
             }
             Err(error) => {
-                self.fail(id, &active, State::Failed, error.to_string())?;
+                self.fail(&active, State::Failed, error.to_string())?;
                 // A cluster that does not add a member again is for the checkers to judge. All else is tried again at the end.
-                if active.action.removes_members() {
+                if active.effect.removes_members() {
                     return Ok(());
                 }
                 self.context.active.insert(id, active);
@@ -398,20 +390,19 @@ impl<'a> Injector<'a> {
         }
     }
 
-    fn line(&self, id: u64, Active { injection, action, .. }: &Active, state: State) -> LedgerLine {
-        let names = |nodes: &[usize]| {
-            nodes.iter().map(|&node| self.context.cluster.name(node).to_owned()).collect::<Vec<_>>()
-        };
+    fn line(&self, Active { injection, effect, .. }: &Active, state: State) -> LedgerLine {
+        let names =
+            |nodes: &[usize]| nodes.iter().map(|&node| self.context.cluster.name(node).into()).collect();
         LedgerLine {
             nodes: names(&injection.nodes),
-            affected: names(&action.affected(injection)),
-            detail: action.describe(injection),
-            ..LedgerLine::of(self.clock.now(), id, state, injection.fault)
+            affected: names(&effect.affected(injection)),
+            detail: effect.describe(injection),
+            ..LedgerLine::of(self.clock.now(), injection.id, state, injection.fault)
         }
     }
 
-    fn fail(&mut self, id: u64, active: &Active, state: State, error: String) -> Result<(), InjectorError> {
-        let line = self.line(id, active, state);
+    fn fail(&mut self, active: &Active, state: State, error: String) -> Result<(), InjectorError> {
+        let line = self.line(active, state);
         self.write(&LedgerLine { error: Some(error), ..line })
     }
 
@@ -419,13 +410,5 @@ impl<'a> Injector<'a> {
         self.ledger.write(line)?;
         (self.on_line)(line);
         Ok(())
-    }
-}
-
-impl Injection {
-    /// A random time until the next step, in milliseconds.
-    pub(crate) fn random_delay(&self, range_ms: Range<u64>) -> Duration {
-        let mut random = ChaCha8Rng::seed_from_u64(self.seed ^ self.steps);
-        Duration::from_millis(random.random_range(range_ms))
     }
 }

@@ -14,26 +14,14 @@
 //!
 //! `syntax` reads the keys and values, and `phases` turns them into planned faults. `docs/schedules.md` describes the format.
 
-use std::fmt;
-use std::time::Duration;
-
 use thiserror::Error;
 
+pub use super::phases::Settings;
 use super::phases::expand;
 use super::syntax;
+pub use super::syntax::Position;
 use super::{PlannedFault, Schedule};
 use crate::toml_file::TomlError;
-
-/// What a schedule is read for.
-#[derive(Debug, Clone)]
-pub struct Settings {
-    /// Nodes of the cluster.
-    pub nodes: usize,
-    /// Decides what the file leaves open, unless the file has a seed.
-    pub seed: u64,
-    /// Mean time between random faults, unless the file has an interval.
-    pub interval: Duration,
-}
 
 /// A schedule with the positions of its faults in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,15 +29,6 @@ pub struct ParsedSchedule {
     /// The schedule.
     pub schedule: Schedule,
     positions: Vec<Position>,
-}
-
-/// A position in a text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Position {
-    /// From 1.
-    pub line: usize,
-    /// From 1, in characters.
-    pub column: usize,
 }
 
 /// What is wrong with a schedule file.
@@ -76,13 +55,6 @@ pub fn read(text: &str, settings: Settings) -> Result<ParsedSchedule, ScheduleFi
     })
 }
 
-impl Settings {
-    /// For a cluster of `nodes`.
-    pub fn new(nodes: usize, seed: u64, interval: Duration) -> Settings {
-        Settings { nodes, seed, interval }
-    }
-}
-
 impl ParsedSchedule {
     /// The position of a planned fault.
     pub fn position(&self, planned: &PlannedFault) -> Position {
@@ -90,23 +62,10 @@ impl ParsedSchedule {
     }
 }
 
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.line, self.column)
-    }
-}
-
-impl Position {
-    /// The position after the first `at` bytes of a text.
-    pub fn of(text: &str, at: usize) -> Position {
-        let before = text.get(..at).unwrap_or(text);
-        let start = before.rfind('\n').map_or(0, |end| end + 1);
-        Position { line: before.matches('\n').count() + 1, column: before[start..].chars().count() + 1 }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::fault::Target;
 

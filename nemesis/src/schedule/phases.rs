@@ -8,8 +8,7 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::file::{Position, Settings};
-use super::syntax::{Document, FaultEntry, LocatedSpec, Phase, SequenceItem};
+use super::syntax::{Document, FaultEntry, LocatedSpec, Phase, Position, SequenceItem};
 use super::window::{Window, conflict, windows};
 use super::{Anchor, PlannedFault, Schedule};
 use crate::fault::NodeNumber;
@@ -19,6 +18,24 @@ use crate::toml_file::TomlError;
 const FAULTS_MAX: usize = 2000;
 /// More repeats of a phase than any run needs.
 const REPEATS_MAX: u64 = 10_000;
+
+/// What a schedule is read for.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Nodes of the cluster.
+    pub nodes: usize,
+    /// Decides what the file leaves open, unless the file has a seed.
+    pub seed: u64,
+    /// Mean time between random faults, unless the file has an interval.
+    pub interval: Duration,
+}
+
+impl Settings {
+    /// For a cluster of `nodes`.
+    pub fn new(nodes: usize, seed: u64, interval: Duration) -> Settings {
+        Settings { nodes, seed, interval }
+    }
+}
 
 struct Draft<'a> {
     settings: &'a Settings,

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use super::phases::span;
 use super::{Anchor, PlannedFault, Schedule};
-use crate::fault::links::RING;
+use crate::fault::grudge::RING;
 use crate::fault::{Fault, FaultSpec, Target};
 use crate::trigger::{Trigger, TriggerEvent};
 

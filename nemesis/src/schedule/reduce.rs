@@ -25,29 +25,28 @@ pub fn reduce(schedule: &Schedule, mut fails: impl FnMut(&Schedule) -> Option<bo
     let mut best = schedule.clone();
     // The same candidate can come up more than once.
     let mut passed: Vec<Schedule> = Vec::new();
-    let mut is_over = false;
     let mut test = |candidate: Schedule, best: &mut Schedule| {
-        if is_over || passed.contains(&candidate) {
-            return (!is_over).then_some(false);
+        if passed.contains(&candidate) {
+            return Some(false);
         }
-        let result = fails(&candidate);
-        match result {
-            Some(true) => *best = candidate,
-            Some(false) => passed.push(candidate),
-            None => is_over = true,
+        let has_failed = fails(&candidate)?;
+        if has_failed {
+            *best = candidate;
+        } else {
+            passed.push(candidate);
         }
-        result
+        Some(has_failed)
     };
     // If the run was already as short as its faults allow, keep it so.
     let is_short = cut_short(schedule) == *schedule;
     let mut piece = best.faults.len().div_ceil(2).max(1);
-    'search: loop {
+    loop {
         let (mut start, mut helped) = (0, false);
         while start < best.faults.len() {
             let removed = start as u64..(start + piece) as u64;
             let candidate = best.without(|planned| removed.contains(&planned.id));
             match test(if is_short { cut_short(&candidate) } else { candidate }, &mut best) {
-                None => break 'search,
+                None => return best,
                 Some(true) => helped = true,
                 Some(false) => start += piece,
             }
@@ -59,8 +58,8 @@ pub fn reduce(schedule: &Schedule, mut fails: impl FnMut(&Schedule) -> Option<bo
     }
     for shorten in [start_early, cut_short] {
         let candidate = shorten(&best);
-        if candidate != best {
-            test(candidate, &mut best);
+        if candidate != best && test(candidate, &mut best).is_none() {
+            break;
         }
     }
     best

@@ -1,5 +1,6 @@
 //! The keys of a schedule file, with the position of each value in the text. `phases` says what they mean together.
 
+use std::fmt;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -262,5 +263,29 @@ fn specs_without_trigger(value: Value<'_>) -> Result<Vec<LocatedSpec>, TomlError
             "`there` is the node that reports the event of `when`, which is missing (hint: when = \"leader-elected\")",
         )),
         None => Ok(specs),
+    }
+}
+
+/// A position in a text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Position {
+    /// From 1.
+    pub line: usize,
+    /// From 1, in characters.
+    pub column: usize,
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.line, self.column)
+    }
+}
+
+impl Position {
+    /// The position after the first `at` bytes of a text.
+    pub fn of(text: &str, at: usize) -> Position {
+        let before = text.get(..at).unwrap_or(text);
+        let start = before.rfind('\n').map_or(0, |end| end + 1);
+        Position { line: before.matches('\n').count() + 1, column: before[start..].chars().count() + 1 }
     }
 }

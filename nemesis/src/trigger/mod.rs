@@ -11,7 +11,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fault::NodeNumber;
+use crate::topology::NodeNumber;
 
 pub use tail::Tail;
 pub use watch::{TriggerMatch, TriggerWatch, pattern};

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::tail::Tail;
 use super::{RaftEvent, Trigger, TriggerEvent};
-use crate::fault::NodeNumber;
+use crate::topology::NodeNumber;
 
 /// Bytes of a line that are kept at most.
 const TEXT_BYTES_MAX: usize = 200;

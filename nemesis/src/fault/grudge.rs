@@ -5,20 +5,28 @@ use std::collections::BTreeSet;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::fault::links::{BRIDGE, CLIENTS, HALVES, ISOLATE, MOVING, ONE_WAY, RING};
-use crate::fault::{NamedLink, NodeNumber, Shape, Target};
-use crate::hosts::Link;
+use super::{Shape, Target};
+pub use crate::admin::Roles;
+use crate::topology::{Link, NamedLink, NodeNumber};
 
-/// The roles of nodes, as far as they are known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Roles {
-    /// The node that leads.
-    pub leader: Option<usize>,
-    /// The node that led before.
-    pub leader_before: Option<usize>,
-    /// The node that has applied the fewest entries.
-    pub behind: Option<usize>,
-}
+/// Of a partition: each target node is cut off from all others.
+pub const ISOLATE: Shape = Shape("isolate");
+/// Of a partition: the smaller half, with the target in it, is cut off from the larger half.
+pub const HALVES: Shape = Shape("halves");
+/// Of a partition: every node reaches a majority, and no two nodes reach the same one.
+pub(crate) const RING: Shape = Shape("ring");
+/// Of a partition: two halves, and one node that reaches both, which is the target.
+pub(crate) const BRIDGE: Shape = Shape("bridge");
+/// Of a partition: the target and a minority are cut off. When another node is elected, the partition moves to it.
+pub const MOVING: Shape = Shape("moving");
+/// Of a partition: what the target sends is lost, or what is sent to it.
+pub(crate) const ONE_WAY: Shape = Shape("one-way");
+/// The links between the target and the clients.
+pub(crate) const CLIENTS: Shape = Shape("clients");
+/// Only what the target sends.
+pub(super) const FROM: Shape = Shape("from");
+/// Only what the target receives.
+pub(super) const TO: Shape = Shape("to");
 
 /// Chooses the nodes that `target` means from the `available` nodes of a cluster of `count`. If a role is not known or not available,
 /// another node takes its place. There are fewer nodes than the target says if not enough are available.
@@ -168,10 +176,7 @@ pub fn describe(count: usize, links: &BTreeSet<Link>) -> String {
         let others: BTreeSet<Link> =
             links.iter().copied().filter(|link| link.from < count && link.to < count).collect();
         let clients = format!("no client reaches {}", names(&hidden));
-        return match others.is_empty() {
-            true => clients,
-            false => format!("{clients}; {}", describe(count, &others)),
-        };
+        return if others.is_empty() { clients } else { format!("{clients}; {}", describe(count, &others)) };
     }
     let reaches = |from: usize, to: usize| from == to || !links.contains(&Link { from, to });
     let sees = |from: usize| (0..count).filter(|&to| reaches(from, to)).collect::<Vec<_>>();

@@ -1,0 +1,185 @@
+//! Sends commands to the cluster, and takes a member through the steps of leaving and joining.
+//!
+//! A cluster under other faults may be unable to do them. The fault is then declined, which is not a failure of the test. A member
+//! that left must come back, however.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::{sleep, timeout};
+
+use super::context::{Context, Facts, InjectionError};
+use crate::admin::{AdminCommand, ClusterAdmin};
+use crate::fault::effect::Injection;
+
+/// How long a cluster under faults may take to execute a command.
+const COMMAND_TIMEOUT: Duration = Duration::from_millis(600);
+/// How long it may take to remove a member. If that is the leader, the answer may come only after an election.
+const REMOVE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How long it may take to add a member, which needs all data first. After that, the member starts again without data.
+const ADD_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a healthy cluster may take to add a member again. A working one needs far less.
+const HEAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time before a refused command is sent again.
+const COMMAND_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(super) async fn ask(
+    command: AdminCommand,
+    injection: &Injection,
+    context: &mut Context<'_>,
+) -> Result<Facts, InjectionError> {
+    let mut within = COMMAND_TIMEOUT;
+    if command == AdminCommand::Remove {
+        // It may not notice, and go on. It must not disturb the others.
+        injection.nodes.iter().for_each(|&node| context.cluster.expect_end(node, true));
+        within = REMOVE_TIMEOUT;
+    }
+    execute(context, injection.id, command, &injection.nodes, within).await
+}
+
+pub(super) fn wipe(nodes: &[usize], context: &mut Context<'_>) -> Result<Facts, InjectionError> {
+    context.cluster.kill(nodes)?;
+    nodes.iter().try_for_each(|&node| context.cluster.wipe(node))?;
+    Ok(nodes.iter().map(|&node| format!("{} is down and has no data", context.cluster.name(node))).collect())
+}
+
+/// Adds members again that have left, or that have lost all data.
+pub(super) async fn add_again(
+    injection: &mut Injection,
+    context: &mut Context<'_>,
+) -> Result<(), InjectionError> {
+    for (number, &node) in injection.nodes.iter().enumerate() {
+        let first = (number * JOINING.len()) as u64;
+        while let Some(step) = injection.steps.checked_sub(first).and_then(|done| JOINING.get(done as usize))
+        {
+            let taken = step.take(injection.id, node, context).await;
+            if matches!(taken, Err(InjectionError::Declined(_))) && *step != Joining::CatchUp {
+                // The cluster may have done a part of it.
+                injection.steps = first;
+            }
+            taken?;
+            injection.steps += 1;
+        }
+    }
+    Ok(())
+}
+
+/// A step of a node that joins the cluster again. The steps that were taken are counted in [`Injection::steps`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Joining {
+    /// Whatever has happened to the node so far: it must not be a member before it joins,
+    Leave,
+    /// and have no data.
+    Wipe,
+    Add,
+    /// Until it has caught up, a cluster that loses another node may have no quorum.
+    CatchUp,
+}
+
+const JOINING: [Joining; 4] = [Joining::Leave, Joining::Wipe, Joining::Add, Joining::CatchUp];
+
+impl Joining {
+    async fn take(self, id: u64, node: usize, context: &mut Context<'_>) -> Result<(), InjectionError> {
+        let within = if context.is_healing { HEAL_TIMEOUT } else { COMMAND_TIMEOUT };
+        match self {
+            Joining::Leave => drop(execute(context, id, AdminCommand::Remove, &[node], within).await?),
+            Joining::Wipe => {
+                if !context.cluster.is_wiped(node) {
+                    context.cluster.kill(&[node])?;
+                    context.cluster.wipe(node)?;
+                }
+                if context.admin.adds_running_nodes() {
+                    context.cluster.allow_start(node);
+                    context.cluster.start(node)?;
+                }
+            }
+            Joining::Add => {
+                execute(context, id, AdminCommand::Add, &[node], within.max(ADD_TIMEOUT)).await?;
+                context.cluster.allow_start(node);
+            }
+            Joining::CatchUp => start_until_up_to_date(context, node, within).await?,
+        }
+        Ok(())
+    }
+}
+
+/// Starts a new member, and waits until it has caught up.
+///
+/// A new member of etcd asks the others who the members are. It ends if the one that answers has not heard of it yet, so its
+/// operator must start it again. That is no crash.
+async fn start_until_up_to_date(
+    context: &mut Context<'_>,
+    node: usize,
+    within: Duration,
+) -> Result<(), InjectionError> {
+    let deadline = Instant::now() + within;
+    loop {
+        context.cluster.notice_crashes();
+        // Another fault may have killed it meanwhile, and starts it again.
+        context.start(&context.not_kept_down(&[node]))?;
+        context.cluster.expect_end(node, true);
+        if context.admin.is_up_to_date(node).await {
+            context.cluster.expect_end(node, false);
+            return Ok(());
+        }
+        if !context.is_healing {
+            return Err(InjectionError::Unfinished);
+        }
+        if Instant::now() > deadline {
+            return Err(InjectionError::Declined("the new member has not caught up yet".into()));
+        }
+        sleep(COMMAND_INTERVAL).await;
+    }
+}
+
+/// Has the cluster execute a command for each of these nodes. Returns its answers, or [`InjectionError::Unfinished`] until it has answered. Then
+/// the next call goes on to wait.
+async fn execute(
+    context: &mut Context<'_>,
+    id: u64,
+    command: AdminCommand,
+    nodes: &[usize],
+    within: Duration,
+) -> Result<Facts, InjectionError> {
+    let begun = context.commands.remove(&id);
+    if context.is_healing {
+        // What was begun before has less time.
+        if let Some(begun) = begun
+            && let Ok(facts) = begun.await
+        {
+            return Ok(facts);
+        }
+        return repeat(context.admin, command, nodes.to_vec(), within).await;
+    }
+    let mut begun = begun.unwrap_or_else(|| Box::pin(repeat(context.admin, command, nodes.to_vec(), within)));
+    match timeout(Duration::ZERO, &mut begun).await {
+        Ok(answered) => answered,
+        Err(_) => {
+            context.commands.insert(id, begun);
+            Err(InjectionError::Unfinished)
+        }
+    }
+}
+
+/// Sends a command for one node after the other, each again and again until the cluster executes it.
+async fn repeat(
+    admin: &dyn ClusterAdmin,
+    command: AdminCommand,
+    nodes: Vec<usize>,
+    within: Duration,
+) -> Result<Facts, InjectionError> {
+    let mut facts = Vec::new();
+    for node in nodes {
+        let deadline = Instant::now() + within;
+        let mut refusal = format!("no answer within {within:?}");
+        facts.push(loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            match timeout(left, admin.execute(command, node)).await {
+                Ok(Ok(answer)) => break answer,
+                Ok(Err(reason)) => refusal = reason,
+                Err(_) => return Err(InjectionError::Declined(refusal)),
+            }
+            sleep(COMMAND_INTERVAL).await;
+        });
+    }
+    Ok(facts)
+}

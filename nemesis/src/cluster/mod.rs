@@ -1,0 +1,264 @@
+//! The nodes of a cluster. This file starts, pauses and kills their processes.
+//!
+//! | module | its subject |
+//! |---|---|
+//! | `launch` | how a node is started the next time: arguments, host, old or new member |
+//! | `ends` | who is to blame when a node ends |
+//! | `resources` | processor time, memory and clocks of a running node |
+
+mod ends;
+mod launch;
+mod resources;
+
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+use nix::sys::stat::fstat;
+
+use crate::disk::Disks;
+use crate::error::{ClusterError, failed};
+use crate::hosts::Hosts;
+use crate::process::{self, NodeSpec, Process, Spawner};
+pub use crate::topology::NodeState;
+use ends::Ends;
+use launch::Launch;
+pub use launch::REPLACED;
+
+/// How long a node may take to end after SIGTERM.
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A cluster. Dropping it kills all nodes.
+///
+/// An error says that the kernel refused something, or that a process is gone or did not react in time.
+#[derive(Debug)]
+pub struct Cluster {
+    nodes: Vec<Node>,
+    /// The hosts of the nodes.
+    pub hosts: Hosts,
+    spawner: Spawner,
+    ends: Ends,
+    /// The file systems on the data folders, if they are mounted. After the nodes, which must be gone when it is dropped.
+    pub disks: Option<Disks>,
+    /// The program that nodes are upgraded to.
+    pub upgrade: Option<PathBuf>,
+}
+
+#[derive(Debug)]
+struct Node {
+    launch: Launch,
+    process: Option<Process>,
+    /// A second process of it.
+    twin: Option<Process>,
+}
+
+impl Cluster {
+    /// A cluster of nodes that are all down.
+    pub fn new(hosts: Hosts, specs: Vec<NodeSpec>) -> io::Result<Cluster> {
+        let ends = Ends::new(specs.len());
+        let node = |(number, spec)| Node { launch: Launch::new(number, spec), process: None, twin: None };
+        let nodes = specs.into_iter().enumerate().map(node).collect();
+        Ok(Cluster { nodes, hosts, spawner: Spawner::start()?, ends, disks: None, upgrade: None })
+    }
+
+    /// Number of nodes.
+    pub fn len(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// Whether it has no nodes.
+    pub fn is_empty(&self) -> bool {
+        self.nodes.is_empty()
+    }
+
+    /// A node's name.
+    pub fn name(&self, node: usize) -> &str {
+        &self.nodes[node].launch.spec.name
+    }
+
+    /// The folder of each node.
+    pub fn folders(&self) -> Vec<PathBuf> {
+        self.nodes.iter().map(|node| node.launch.spec.folder.clone()).collect()
+    }
+
+    /// The state of a node.
+    pub fn state(&self, node: usize) -> NodeState {
+        match &self.nodes[node].process {
+            None => NodeState::Down,
+            Some(process) if process.is_paused() => NodeState::Paused,
+            Some(_) => NodeState::Up,
+        }
+    }
+
+    /// The program that a node runs, according to the kernel. `None` if it is down.
+    pub fn running_program(&self, node: usize) -> Option<PathBuf> {
+        let process = self.process(node)?;
+        std::fs::read_link(format!("/proc/{}/exe", process.id())).ok()
+    }
+
+    /// The node on whose host a node runs, according to the kernel. `None` if it is down.
+    pub fn running_on(&self, node: usize) -> Option<usize> {
+        let process = self.process(node)?;
+        let namespace = std::fs::metadata(format!("/proc/{}/ns/net", process.id())).ok()?.ino();
+        let is_there = |host: &usize| {
+            let namespace_there = self.hosts.namespace(*host).and_then(|host| fstat(host).ok());
+            namespace_there.is_some_and(|status| status.st_ino == namespace)
+        };
+        (0..self.len()).find(is_there)
+    }
+
+    /// The last line in the log of a running node; empty if it is down.
+    pub fn log_tail(&self, node: usize) -> String {
+        self.process(node).map(Process::log_tail).unwrap_or_default()
+    }
+
+    /// Starts a node that is down, unless it was wiped and [`Cluster::allow_start`] was not called since.
+    pub fn start(&mut self, node: usize) -> Result<(), ClusterError> {
+        if self.process(node).is_some() || self.is_wiped(node) {
+            return Ok(());
+        }
+        if let Some(disks) = &mut self.disks {
+            let prepared = disks.before_start(node).map_err(io::Error::other);
+            prepared.map_err(failed(format!("start {}", self.name(node))))?;
+        }
+        self.nodes[node].process = Some(self.nodes[node].launch.start("", &self.hosts, &self.spawner)?);
+        self.ends.reset(node);
+        Ok(())
+    }
+
+    /// Starts a second process of a node, beside the first. Returns its number.
+    pub fn start_twin(&mut self, node: usize) -> Result<u32, ClusterError> {
+        let Node { launch, twin, .. } = &mut self.nodes[node];
+        Ok(twin.insert(launch.start("twin-", &self.hosts, &self.spawner)?).id())
+    }
+
+    /// How the second process of a node ended, and the last line of its log. `None` while it runs.
+    pub fn twin_ended(&mut self, node: usize) -> Option<String> {
+        let twin = &mut self.nodes[node].twin;
+        let status = twin.as_mut()?.ended()?;
+        Some(format!("{}: {}", process::describe(status), twin.take()?.log_tail()))
+    }
+
+    /// Kills second processes of nodes.
+    pub fn kill_twins(&mut self, nodes: &[usize]) -> Result<(), ClusterError> {
+        for &node in nodes {
+            if let Some(mut twin) = self.nodes[node].twin.take() {
+                let gone = twin.signal(Signal::SIGKILL).and_then(|()| twin.reap());
+                gone.map_err(failed(format!("kill the second process of {}", self.name(node))))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends SIGSTOP to nodes, and does not wait until they are stopped. [`Cluster::pause`] waits. Returns the processes.
+    pub fn begin_pause(&mut self, nodes: &[usize]) -> Result<Vec<u32>, ClusterError> {
+        self.notice_crashes();
+        self.running(nodes).for_each(|process| process.suspend_quota(true));
+        self.signal(nodes, Signal::SIGSTOP, "pause")
+    }
+
+    /// Pauses nodes, all at the same time, and waits until they are stopped. Returns the processes.
+    pub fn pause(&mut self, nodes: &[usize]) -> Result<Vec<u32>, ClusterError> {
+        let processes = self.begin_pause(nodes)?;
+        self.each(nodes, "pause", |_, process| process.await_stopped(true))?;
+        Ok(processes)
+    }
+
+    /// Resumes nodes that are paused.
+    pub fn resume(&mut self, nodes: &[usize]) -> Result<(), ClusterError> {
+        self.signal(nodes, Signal::SIGCONT, "resume")?;
+        self.notice_crashes();
+        self.each(nodes, "resume", |_, process| process.await_stopped(false))?;
+        self.running(nodes).for_each(|process| process.suspend_quota(false));
+        Ok(())
+    }
+
+    /// Sends SIGTERM to nodes. It is not a crash when they end. Returns the processes.
+    pub fn ask_to_end(&mut self, nodes: &[usize]) -> Result<Vec<u32>, ClusterError> {
+        self.notice_crashes();
+        nodes.iter().for_each(|&node| self.expect_end(node, true));
+        self.signal(nodes, Signal::SIGTERM, "stop")
+    }
+
+    /// Sends SIGKILL to nodes, and does not wait: a process in the middle of a sync ends only when the disk is done. [`Cluster::kill`]
+    /// waits. Returns the processes.
+    pub fn begin_kill(&mut self, nodes: &[usize]) -> Result<Vec<u32>, ClusterError> {
+        // A node that has ended by itself is not killed.
+        self.notice_crashes();
+        nodes.iter().for_each(|&node| self.expect_end(node, true));
+        self.signal(nodes, Signal::SIGKILL, "kill")
+    }
+
+    /// Kills nodes, all at the same time, and waits until they are gone. Returns the processes.
+    pub fn kill(&mut self, nodes: &[usize]) -> Result<Vec<u32>, ClusterError> {
+        let processes = self.begin_kill(nodes)?;
+        self.each(nodes, "kill", |_, process| process.reap())?;
+        for &node in nodes {
+            self.nodes[node].process = None;
+            self.ends.reset(node);
+        }
+        Ok(processes)
+    }
+
+    /// Stops all nodes with SIGTERM, and kills those that do not end in time.
+    pub fn stop(&mut self) -> Result<(), ClusterError> {
+        let all: Vec<usize> = (0..self.len()).collect();
+        self.kill_twins(&all)?;
+        self.ask_to_end(&all)?;
+        self.signal(&all, Signal::SIGCONT, "stop")?;
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        while self.running(&all).next().is_some() && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(1));
+            self.notice_crashes();
+        }
+        self.kill(&all)?;
+        // The logs and traces of nodes on other machines are copied here.
+        for (node, folder) in self.folders().iter().enumerate() {
+            let fetched = self.hosts.shell(node).map_or(Ok(()), |shell| shell.fetch(folder));
+            fetched.map_err(failed(format!("fetch the files of {}", self.name(node))))?;
+        }
+        Ok(())
+    }
+
+    fn process(&self, node: usize) -> Option<&Process> {
+        self.nodes[node].process.as_ref()
+    }
+
+    /// The processes of those of these nodes that run.
+    fn running(&mut self, nodes: &[usize]) -> impl Iterator<Item = &mut Process> {
+        let chosen = self.nodes.iter_mut().enumerate().filter(move |(number, _)| nodes.contains(number));
+        chosen.filter_map(|(_, node)| node.process.as_mut())
+    }
+
+    /// Does something to the process of each node that runs. Returns all results, or the first error.
+    fn each<T>(
+        &mut self,
+        nodes: &[usize],
+        task: &str,
+        mut act: impl FnMut(usize, &mut Process) -> io::Result<T>,
+    ) -> Result<Vec<T>, ClusterError> {
+        let mut results = Vec::new();
+        for &node in nodes {
+            let Node { launch, process, .. } = &mut self.nodes[node];
+            if let Some(process) = process {
+                results.push(act(node, process).map_err(failed(format!("{task} {}", launch.spec.name))));
+            }
+        }
+        results.into_iter().collect()
+    }
+
+    fn signal(&mut self, nodes: &[usize], signal: Signal, task: &str) -> Result<Vec<u32>, ClusterError> {
+        self.each(nodes, task, |_, process| process.signal(signal).map(|()| process.id()))
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        let all: Vec<usize> = (0..self.len()).collect();
+        // Errors are ignored: the nodes get a signal anyway when this process ends.
+        let _ = self.kill_twins(&all);
+        let _ = self.kill(&all);
+    }
+}

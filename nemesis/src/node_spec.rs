@@ -1,0 +1,43 @@
+//! How to start a node, as data: its program, arguments and files.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+/// The folder of a node's data, in the folder of the node.
+pub const DATA: &str = "data";
+
+/// How to start a node.
+#[derive(Debug, Clone, Default)]
+pub struct NodeSpec {
+    /// Its name: `n1`.
+    pub name: String,
+    /// The program.
+    pub program: PathBuf,
+    /// The arguments of the program.
+    pub arguments: Vec<OsString>,
+    /// The arguments while the node is not a member of the cluster.
+    pub joining: Vec<OsString>,
+    /// Additional environment variables.
+    pub environment: Vec<(OsString, OsString)>,
+    /// Its folder, which also gets its output: `stdout.log`, `stderr.log`.
+    pub folder: PathBuf,
+    /// Whether it runs in the folder of its data below that, where disk faults reach everything that it writes.
+    pub runs_in_data: bool,
+    /// Files that it needs where it runs: their names and texts. A start writes those that are missing.
+    pub files: Vec<(String, String)>,
+    /// A shell script that runs before the program, at every start. `$0` is the program, and `$@` are its arguments.
+    pub setup: String,
+}
+
+impl NodeSpec {
+    /// The same node, with the script as its program. The script ends by becoming the real program.
+    pub(crate) fn with_setup(&self) -> NodeSpec {
+        if self.setup.is_empty() {
+            return self.clone();
+        }
+        let script = format!("{}\nexec \"$0\" \"$@\"", self.setup);
+        let words = ["-c".into(), script.into(), self.program.clone().into_os_string()];
+        let arguments = words.into_iter().chain(self.arguments.iter().cloned()).collect();
+        NodeSpec { program: "sh".into(), arguments, ..self.clone() }
+    }
+}
