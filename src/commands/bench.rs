@@ -21,7 +21,7 @@ use rafture_workloads::bench::{BenchConnection, BenchLoad, Mix, Slice, connect, 
 use rafture_workloads::systems::{self, Layout, Options, Settings, System};
 use serde_json::{Map, Value, json};
 
-use crate::duration::Span;
+use crate::duration::{Range, Span};
 use crate::error::{Error, require};
 use crate::interrupt;
 use crate::run::cluster::{layout, node_spec};
@@ -29,9 +29,6 @@ use crate::run::cluster::{layout, node_spec};
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a node may take to answer whether it leads.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
-/// Long election timeouts, so that load alone does not cause an election.
-const ELECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(2));
-const HEARTBEAT: Duration = Duration::from_millis(100);
 /// Share of each turn that is not measured, at its start.
 const WARM_UP: f64 = 0.1;
 const WARM_UP_MIN: Duration = Duration::from_millis(200);
@@ -39,8 +36,6 @@ const WARM_UP_MIN: Duration = Duration::from_millis(200);
 const OPEN_LOOP_CLIENTS: usize = 512;
 /// Connections that write the first value of every key.
 const FILL_CLIENTS: usize = 64;
-/// Seed of the operations and their times.
-const SEED: u64 = 1;
 
 /// Measure throughput and latency without faults, for several systems side by side
 #[derive(Debug, Args)]
@@ -72,6 +67,15 @@ pub(crate) struct BenchArguments {
     /// Nodes of each cluster
     #[arg(long, default_value_t = 3)]
     nodes: usize,
+    /// Seed of the operations, their times and the election timeouts
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Range of election timeouts; the default is long, so that load alone does not cause an election
+    #[arg(long, default_value = "1s..2s", value_name = "RANGE")]
+    election_timeout: Range,
+    /// Time between two heartbeats of a leader
+    #[arg(long, default_value = "100ms", value_name = "DURATION")]
+    heartbeat: Span,
     /// Measure each system also on the file system that injects disk faults
     #[arg(long)]
     mounted: bool,
@@ -145,6 +149,10 @@ fn check(arguments: &BenchArguments) -> Result<(), Error> {
     require(rate > 0.0 && rate.is_finite(), "`--rate` must be more than 0 (hint: --rate 1000)")?;
     let is_long_enough = arguments.duration.0 >= Duration::from_millis(100);
     require(is_long_enough, "`--duration` must be at least 100ms (hint: --duration 10s)")?;
+    require(
+        !arguments.heartbeat.0.is_zero() && arguments.heartbeat.0 < arguments.election_timeout.low,
+        "`--heartbeat` must be shorter than the election timeout (hint: a tenth of it)",
+    )?;
     if let Some(missing) = disk::missing_requirement().filter(|_| arguments.mounted) {
         return Err(Error::MissingRequirement(format!("`--mounted` cannot run here: {missing}")));
     }
@@ -166,13 +174,13 @@ async fn measure(arguments: &BenchArguments, folder: &Path) -> Result<Vec<BenchC
         rate: arguments.rate,
         value_size: arguments.value_size,
         keys: arguments.keys,
-        seed: SEED,
+        seed: arguments.seed,
     };
     // Mount before the spawner starts its thread: nodes see only what is mounted by then.
     let mut clusters = set_up(arguments, folder)?;
     let spawner = Spawner::start()?;
     for cluster in &mut clusters {
-        cluster.start(&spawner).await?;
+        cluster.start(arguments, &spawner).await?;
     }
     for cluster in &mut clusters {
         cluster.prepare(arguments, &load).await?;
@@ -226,13 +234,13 @@ fn loopback_layout(nodes: usize, folder: &Path) -> std::io::Result<Layout> {
 }
 
 impl BenchCluster {
-    async fn start(&mut self, spawner: &Spawner) -> Result<(), Error> {
+    async fn start(&mut self, arguments: &BenchArguments, spawner: &Spawner) -> Result<(), Error> {
         let settings = Settings {
             rafture: std::env::current_exe()?,
-            election_timeout: ELECTION_TIMEOUT,
-            heartbeat: HEARTBEAT,
+            election_timeout: (arguments.election_timeout.low, arguments.election_timeout.high),
+            heartbeat: arguments.heartbeat.0,
             pre_vote: None,
-            seed: SEED,
+            seed: arguments.seed,
             defect: None,
             workload: String::new(),
             traced: false,

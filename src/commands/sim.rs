@@ -69,6 +69,9 @@ pub(crate) struct SimArguments {
     /// Simulate a scenario by its name, `all`, or print their `list`
     #[arg(long, conflicts_with_all = ["seeds", "vary", "plain"], value_name = "NAME")]
     scenario: Option<String>,
+    /// Runs at the same time [default: one for each processor]
+    #[arg(long, value_name = "COUNT")]
+    threads: Option<usize>,
     /// Print every event of a --seed or a --scenario
     #[arg(long)]
     trace: bool,
@@ -94,7 +97,7 @@ pub(crate) fn sim(arguments: &SimArguments) -> Result<Verdict, Error> {
     let (mut search, mut totals) = (Search::new(first, choice.strategy()), Totals::default());
     while totals.seeds < count && totals.failure.is_none() {
         let round = search.next_round(count - totals.seeds, |seed| plan(&choice, seed));
-        for (outcome, plan) in run_all(&round).into_iter().zip(round) {
+        for (outcome, plan) in run_all(&round, arguments.threads).into_iter().zip(round) {
             totals.add(&plan, &outcome);
             search.add(plan, &outcome);
         }
@@ -103,8 +106,8 @@ pub(crate) fn sim(arguments: &SimArguments) -> Result<Verdict, Error> {
     Ok(print_results(arguments, &choice, &totals, began.elapsed().as_secs_f64()))
 }
 
-/// Runs plans on all processors. Returns their outcomes in order, up to the first one with a finding.
-fn run_all(plans: &[Plan]) -> Vec<Outcome> {
+/// Runs plans on this many threads, or on all processors. Returns their outcomes in order, up to the first one with a finding.
+fn run_all(plans: &[Plan], threads: Option<usize>) -> Vec<Outcome> {
     let outcomes: Vec<OnceLock<Outcome>> = plans.iter().map(|_| OnceLock::new()).collect();
     let (next, end) = (AtomicUsize::new(0), AtomicUsize::new(plans.len()));
     let work = || loop {
@@ -116,7 +119,8 @@ fn run_all(plans: &[Plan]) -> Vec<Outcome> {
             end.fetch_min(number + 1, Ordering::Relaxed);
         }
     };
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let processors = || std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = threads.unwrap_or_else(processors).clamp(1, plans.len().max(1));
     std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
     outcomes.into_iter().take(end.into_inner()).filter_map(OnceLock::into_inner).collect()
 }
