@@ -20,7 +20,8 @@
 //! - [`liveness`]: whether clients were served while a majority of the nodes was healthy;
 //! - [`assertions`]: what programs assert about themselves;
 //! - [`trace`] and [`invariants`]: what nodes report about their inner state, and whether it follows the rules of Raft;
-//! - [`situations`]: which kinds of states a cluster reached.
+//! - [`situations`]: which kinds of states a cluster reached;
+//! - `old_names`: deprecated aliases, which the modules above re-export.
 
 mod accesses;
 pub mod assertions;
@@ -37,6 +38,7 @@ mod lists;
 pub mod liveness;
 pub mod models;
 pub mod monitors;
+mod old_names;
 pub mod online;
 pub mod question;
 mod sessions;

@@ -8,6 +8,7 @@ mod order;
 mod recorded_event;
 mod values;
 
+pub use crate::old_names::history::*;
 pub use event::{Event, EventKind, Process, ProcessName};
 pub use formats::{Format, ParsedHistory, Reader, parse_jsonl};
 pub use operation::{History, Name, Operation, Outcome};

@@ -17,6 +17,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::old_names::invariants::*;
 use crate::trace::{Role, Trace, TraceBody};
 use crate::verdict::Verdict;
 use cluster::{Cluster, Source};

@@ -25,7 +25,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::consistency::Consistency;
 use crate::history::{Datum, History};
 use crate::models::{Model, ModelKind, ModelTask};
-use crate::monitors::Decision;
+use crate::monitors;
+pub use crate::old_names::linearizability::*;
 use crate::question::{Limits, Outcome, ShapeError};
 use crate::verdict::Verdict;
 use keys::{Key, Keys};
@@ -213,8 +214,8 @@ fn check_one<M: Model>(
     }
     let key = Key::of(keys, number, model)?;
     let (engine, mut end) = match key.model.decide(&key.timed) {
-        Some((engine, Decision::Linearizable(order))) => (engine, SearchEnd::Linearized(order)),
-        Some((engine, Decision::Violation(core))) => {
+        Some((engine, monitors::Decision::Linearizable(order))) => (engine, SearchEnd::Linearized(order)),
+        Some((engine, monitors::Decision::Violation(core))) => {
             (engine, SearchEnd::NoOrder { rank: 0, order: Vec::new(), core: Some(core) })
         }
         None => {

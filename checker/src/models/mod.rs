@@ -24,6 +24,7 @@ use hashbrown::HashSet;
 
 use crate::history::{Datum, History, Operation, Outcome};
 
+pub use crate::old_names::models::*;
 pub use counter::Counter;
 pub use etcd::Etcd;
 pub(crate) use interned::Numbering;

@@ -75,7 +75,7 @@ pub enum CycleOrder {
 
 impl Anomaly {
     /// Its name, the anomaly in a few words, and the weakest level that forbids it.
-    fn properties(self) -> (&'static str, &'static str, Option<IsolationLevel>) {
+    pub(crate) fn properties(self) -> (&'static str, &'static str, Option<IsolationLevel>) {
         use Anomaly::*;
         use IsolationLevel::{ReadCommitted, ReadUncommitted, Serializable, SnapshotIsolation};
         let (name, description, level) = match self {

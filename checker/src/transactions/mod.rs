@@ -26,6 +26,7 @@ mod serial_order;
 use crate::consistency::Consistency;
 use crate::history::{Datum, History};
 use crate::models::{LISTS, ModelKind, REGISTERS};
+pub use crate::old_names::transactions::*;
 use crate::question::{Limits, Outcome, ShapeError};
 use crate::verdict::Verdict;
 use anomaly::Anomalies;

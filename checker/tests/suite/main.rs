@@ -18,6 +18,7 @@ mod linearizability;
 mod locks;
 mod maelstrom;
 mod monitors;
+mod old_names;
 mod online;
 mod promises;
 mod readers;
