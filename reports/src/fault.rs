@@ -122,8 +122,8 @@ impl FaultSpan {
         if !line.nodes.is_empty() {
             self.nodes = line.nodes;
         }
-        if !line.affected.is_empty() {
-            self.affected = line.affected;
+        if let Some(affected) = [line.affected, line.harmed].into_iter().find(|nodes| !nodes.is_empty()) {
+            self.affected = affected;
         }
         if !line.detail.is_empty() {
             self.detail = line.detail;
@@ -152,6 +152,9 @@ struct LedgerLine {
     nodes: Vec<String>,
     #[serde(default)]
     affected: Vec<String>,
+    /// The name of `affected` at 4b444a4. It is no alias, because newer lines have both keys.
+    #[serde(default)]
+    harmed: Vec<String>,
     #[serde(default)]
     detail: String,
     color: Option<String>,
