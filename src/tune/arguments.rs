@@ -4,15 +4,18 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{BoolishValueParser, PossibleValuesParser, TypedValueParser};
+use rafture_nemesis::hosts::NetworkChoice;
 use rafture_reports::tune::{Failure, Target, Timing};
 use rafture_workloads::systems;
 
 use super::network::Network;
-use super::reported_timing;
+use super::real::Deployment;
 use super::simulated::Stalls;
+use super::{figure16, reported_timing, studies};
 use crate::duration::{Range, Span};
 use crate::error::{Error, require};
+use crate::run::pairs;
 
 const RTT: Duration = Duration::from_millis(1);
 const NODES: usize = 5;
@@ -20,6 +23,24 @@ const NODES: usize = 5;
 const TRIALS: u64 = 50;
 /// The same in simulation.
 const SIMULATED_TRIALS: u64 = 25_000;
+/// Flags that mean nothing for Figure 16 and for studies, which bring their own clusters.
+const FOR_RECOMMENDATIONS: [&str; 15] = [
+    "system",
+    "option",
+    "nodes",
+    "loss",
+    "matrix",
+    "hosts",
+    "heartbeat",
+    "failures",
+    "steady",
+    "stalls",
+    "stall",
+    "target_outage",
+    "target_false_elections",
+    "checks",
+    "pre_vote",
+];
 
 /// Measure election timeouts and recommend one
 ///
@@ -30,6 +51,9 @@ pub(crate) struct TuneArguments {
     /// System to measure
     #[arg(long, default_value = "rafture")]
     pub(super) system: String,
+    /// Option of the system (see `rafture systems`); may be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub(super) option: Vec<String>,
     /// Number of nodes [default: 5, or as many as the network has]
     #[arg(long)]
     pub(super) nodes: Option<usize>,
@@ -45,6 +69,9 @@ pub(crate) struct TuneArguments {
     /// Duration of a disk sync [default: measured on the disk of --store]
     #[arg(long)]
     pub(super) sync: Option<Span>,
+    /// Mean random addition to a disk sync, with an exponential distribution
+    #[arg(long)]
+    pub(super) sync_jitter: Option<Span>,
     /// Round trips between nodes: a file with a matrix in milliseconds, or us-eu, us-eu-5, availsim
     #[arg(long, value_name = "FILE|NAME", conflicts_with_all = ["rtt", "hosts"])]
     pub(super) matrix: Option<String>,
@@ -63,6 +90,9 @@ pub(crate) struct TuneArguments {
     /// Leader failures of each kind, for each candidate [default: 50 real ones, or 25000 with --sim]
     #[arg(long)]
     pub(super) trials: Option<u64>,
+    /// Simulated failures for each candidate, of all kinds together; a fifth of it for each curve or point of a study [default: 100000]
+    #[arg(long, value_name = "COUNT")]
+    pub(super) simulated_trials: Option<u64>,
     /// How long to observe real clusters without failures, under each kind of disturbance
     #[arg(long, default_value = "3s")]
     pub(super) steady: Span,
@@ -87,6 +117,19 @@ pub(crate) struct TuneArguments {
     /// Only simulate
     #[arg(long)]
     pub(super) sim: bool,
+    /// Reproduce Figure 16 of the Raft paper instead; --candidates chooses some of its curves
+    #[arg(long, conflicts_with_all = FOR_RECOMMENDATIONS, conflicts_with = "study")]
+    pub(super) figure16: bool,
+    /// Simulate questions that the Raft dissertation leaves open instead: their names, or `all`
+    #[arg(long, value_delimiter = ',', value_name = "NAME", conflicts_with_all = FOR_RECOMMENDATIONS,
+        conflicts_with_all = ["rtt", "jitter", "sync", "sync_jitter", "candidates", "trials", "real", "jobs", "network"])]
+    pub(super) study: Vec<String>,
+    /// Where real nodes run: auto, netns or proxy
+    #[arg(long, default_value = "auto")]
+    pub(super) network: NetworkChoice,
+    /// Whether nodes use PreVote [default: on in simulation, otherwise as in the system]
+    #[arg(long, value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub(super) pre_vote: Option<bool>,
     /// Real clusters at a time; fewer if timeouts are below 150ms, more from 300ms on
     #[arg(long, default_value_t = 4)]
     pub(super) jobs: usize,
@@ -111,7 +154,11 @@ pub(super) struct Plan {
     pub(super) target: Target,
     pub(super) stalls: Stalls,
     pub(super) trials: u64,
+    /// Simulated leader failures of each kind.
     pub(super) simulated_trials: u64,
+    /// Simulated stalls.
+    pub(super) steady_trials: u64,
+    pub(super) deployment: Deployment,
 }
 
 impl TuneArguments {
@@ -121,6 +168,10 @@ impl TuneArguments {
         require(
             self.trials.is_none_or(|trials| (1..=1_000_000).contains(&trials)),
             "--trials must be between 1 and 1000000 (hint: --trials 50)",
+        )?;
+        require(
+            self.simulated_trials.is_none_or(|trials| (100..=10_000_000).contains(&trials)),
+            "--simulated-trials must be between 100 and 10000000 (hint: --simulated-trials 100000)",
         )?;
         require((1..=64).contains(&self.jobs), "--jobs must be between 1 and 64 (hint: --jobs 4)")?;
         require(
@@ -134,34 +185,51 @@ impl TuneArguments {
         )?;
         require(at_most(self.jitter, 10), "--jitter must be at most 10s (hint: --jitter 1ms)")?;
         require(at_most(self.sync, 1), "--sync must be at most 1s (hint: --sync 2ms)")?;
+        require(at_most(self.sync_jitter, 1), "--sync-jitter must be at most 1s (hint: --sync-jitter 1ms)")?;
         require(at_most(self.rtt, 60), "--rtt must be at most 60s (hint: --rtt 1ms)")?;
         require(
             self.target_outage.is_none_or(|target| !target.0.is_zero()),
             "--target-outage must be above 0 (hint: --target-outage 500ms)",
         )?;
         let network = self.network()?;
-        let mut timings = self.timings(&network)?;
-        let system = systems::named(&self.system).map_err(Error::Argument)?;
+        studies::named(&self.study)?;
+        let mut timings = if self.figure16 {
+            figure16::chosen(&self.candidates).map(|_| Vec::new())?
+        } else {
+            self.timings(&network)?
+        };
+        let options = pairs("option", &self.option)?;
+        let system = systems::configured(&self.system, &options).map_err(Error::Argument)?;
         let default = system.default_timing().as_ref().map(reported_timing).map(|default| {
             timings.iter().position(|timing| *timing == default).unwrap_or_else(|| {
                 timings.push(default);
                 timings.len() - 1
             })
         });
-        let simulated_trials = self.trials.filter(|_| self.sim).unwrap_or(SIMULATED_TRIALS);
+        let failures: Vec<Failure> =
+            Failure::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect();
+        let each = self.simulated_trials.map(|all| all.div_ceil(failures.len() as u64));
+        let steady_trials = self.trials.filter(|_| self.sim && each.is_none()).unwrap_or(SIMULATED_TRIALS);
         Ok(Plan {
             timings,
             default,
             network,
-            failures: Failure::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect(),
+            failures,
             target: match (self.target_outage, self.target_false_elections) {
                 (Some(Span(outage)), _) => Target::OutageMs(outage.as_secs_f64() * 1e3),
                 (None, rate) => Target::FalseElectionsPerHour(rate.unwrap_or(1.0 / 24.0)),
             },
             stalls: Stalls { per_hour: self.stalls, mean: self.stall.0 },
             trials: self.trials.unwrap_or(TRIALS),
-            simulated_trials,
+            simulated_trials: each.unwrap_or(steady_trials),
+            steady_trials,
+            deployment: Deployment { options, network: self.network },
         })
+    }
+
+    /// Simulated failures for each curve of Figure 16, and for each point of a study.
+    pub(super) fn trials_per_point(&self) -> u64 {
+        self.simulated_trials.map_or(figure16::TRIALS, |all| (all / 5).max(100))
     }
 
     fn network(&self) -> Result<Network, Error> {

@@ -2,14 +2,16 @@
 //!
 //! `arguments` makes the plan, with the network from `network` and the disks from `sync`. `real` runs trials with real processes, `simulated` in
 //! simulation, while `progress` tells the user how far they are. `results` combines what they found for each setting. `rafture_reports::tune`
-//! chooses a setting and writes the reports.
+//! chooses a setting and writes the reports. `figure16` and `studies` are experiments without a recommendation.
 
 mod arguments;
+mod figure16;
 mod network;
 mod progress;
 mod real;
 mod results;
 mod simulated;
+mod studies;
 mod sync;
 
 use std::path::Path;
@@ -17,15 +19,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::disk;
-use rafture_nemesis::hosts::NetworkChoice;
 use rafture_reports::Store;
 use rafture_reports::store::UtcTime;
 use rafture_reports::tune::recommend::{self, Choice};
 use rafture_reports::tune::{
-    Check, Configuration, Elections, LongerStalls, Recommendation, Setting, Source, Target, Timing, Trial,
-    Tuning, terminal, write,
+    Check, Configuration, Elections, Experiment, LongerStalls, Recommendation, Setting, Source, Target,
+    Timing, Trial, Tuning, json, terminal, write_experiment, write_with_record,
 };
 use rafture_workloads::systems::{self, System, timing};
+use serde_json::Value;
 use tokio::sync::watch;
 
 pub(crate) use arguments::TuneArguments;
@@ -44,6 +46,9 @@ use results::{Results, outage, record};
 use simulated::{Simulator, Stalls};
 use sync::Syncs;
 
+/// Split votes are counted for ranges that begin at least here, so that only their width matters.
+const SPLIT_VOTES_LOW_MS: f64 = 150.0;
+
 /// What all steps need.
 struct Work<'a> {
     arguments: &'a TuneArguments,
@@ -55,22 +60,32 @@ struct Work<'a> {
     stop: watch::Receiver<bool>,
 }
 
+/// The results that are not part of a [`Tuning`].
+struct Found {
+    trials: Vec<Trial>,
+    /// The key of the record that lists `values`.
+    key: &'static str,
+    values: Vec<Value>,
+    /// What the reports show instead of a recommendation.
+    experiment: Option<Experiment>,
+}
+
 /// Runs the command.
 pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
     let (began, started) = (Instant::now(), SystemTime::now());
     let plan = arguments.plan()?;
-    let system = systems::named(&arguments.system).map_err(Error::Argument)?;
+    let system = plan.deployment.system(&arguments.system)?;
     for timing in &plan.timings {
         let impossible =
             |why| Error::Argument(format!("{why} (hint: other --candidates, or another --heartbeat)"));
         system.timing_config(&system_timing(timing)).map_err(impossible)?;
     }
-    if !arguments.sim {
-        campaign::prepare_run(NetworkChoice::Auto);
+    if !arguments.sim && arguments.study.is_empty() {
+        campaign::prepare_run(arguments.network);
     }
     let store = Store::open(&arguments.store).map_err(Error::from)?;
     let workplace = store.tunings().map_err(Error::from)?;
-    let syncs = Syncs::measure(&workplace, arguments.sync.map(|sync| sync.0))?;
+    let syncs = Syncs::measure(&workplace, [arguments.sync, arguments.sync_jitter])?;
     if let Some(missing) =
         disk::missing_requirement().filter(|_| !arguments.sim && syncs.disk_condition().is_some())
     {
@@ -80,17 +95,34 @@ pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
     }
     let stop = interrupt::watch("all clusters are stopped and removed")?;
     let work = Work { arguments, plan, system, workplace: &workplace, syncs, stop };
-    let (mut tuning, trials) = work.run(started)?;
+    let mut tuning = work.without_results(started);
+    let found = if arguments.figure16 {
+        figure16::run(&work, &mut tuning)?
+    } else if arguments.study.is_empty() {
+        work.recommend(&mut tuning)?
+    } else {
+        studies::run(&work, &mut tuning)?
+    };
     tuning.seconds = began.elapsed().as_secs_f64();
+    let mut record = json::record(&tuning, &found.trials);
+    record[found.key] = found.values.into();
     let folder = store.create_tuning(arguments.seed, started).map_err(Error::from)?;
-    write(&folder, &tuning, &trials)?;
-    hand_over(&store, &folder);
-    match arguments.json {
-        true => println!("{}", serde_json::to_string(&tuning).expect("a record is plain data")),
-        false => {
-            println!("report: {}", folder.join("report.html").display());
-            print!("{}", terminal(&tuning, screen::screen()));
+    let text = match found.experiment {
+        Some(experiment) => {
+            record["target"] = Value::Null;
+            write_experiment(&folder, &tuning, &record, &found.trials, &experiment)?;
+            experiment.text
         }
+        None => {
+            write_with_record(&folder, &tuning, &record, &found.trials)?;
+            terminal(&tuning, screen::screen())
+        }
+    };
+    hand_over(&store, &folder);
+    if arguments.json {
+        println!("{record}");
+    } else {
+        print!("report: {}\n{text}", folder.join("report.html").display());
     }
     match tuning.unmet {
         Some(unmet) => Err(Error::Argument(unmet)),
@@ -99,13 +131,10 @@ pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
 }
 
 impl Work<'_> {
-    fn run(&self, started: SystemTime) -> Result<(Tuning, Vec<Trial>), Error> {
+    fn without_results(&self, started: SystemTime) -> Tuning {
         let mut network = self.plan.network.facts();
-        network.description += &format!(", {}", self.syncs.description());
-        let warnings = self.syncs.warning().filter(|_| !self.arguments.sim).into_iter().collect();
-        let mut results: Vec<Results> = self.plan.timings.iter().map(|_| Results::default()).collect();
-        let settings = self.try_all(&mut results)?;
-        let mut tuning = Tuning {
+        network.description += &format!(", {}", sync::description(self.syncs.wanted));
+        Tuning {
             command: command(),
             seed: self.arguments.seed,
             started: UtcTime::from(started).to_string(),
@@ -116,11 +145,17 @@ impl Work<'_> {
             target: self.plan.target,
             recommendation: None,
             unmet: None,
-            warnings,
-            settings,
-            default: self.plan.default,
+            warnings: self.syncs.warning().filter(|_| !self.arguments.sim).into_iter().collect(),
+            settings: Vec::new(),
+            default: None,
             checks: Vec::new(),
-        };
+        }
+    }
+
+    /// Tries all settings and recommends one.
+    fn recommend(&self, tuning: &mut Tuning) -> Result<Found, Error> {
+        let mut results: Vec<Results> = self.plan.timings.iter().map(|_| Results::default()).collect();
+        (tuning.settings, tuning.default) = (self.try_all(&mut results)?, self.plan.default);
         match recommend::recommend(&tuning.settings, self.plan.target) {
             Choice::Unmet(why) => {
                 tuning.unmet = Some(why);
@@ -142,7 +177,30 @@ impl Work<'_> {
             }
         }
         let trials = results.into_iter().flat_map(|one| one.measured.trials.into_iter().chain(one.simulated));
-        Ok((tuning, trials.collect()))
+        Ok(Found {
+            trials: trials.collect(),
+            key: "split_votes",
+            values: self.split_votes(),
+            experiment: None,
+        })
+    }
+
+    fn split_votes(&self) -> Vec<Value> {
+        if self.arguments.real {
+            return Vec::new();
+        }
+        let lows = self.plan.timings.iter().map(|timing| timing.election_timeout_ms[0]);
+        let count = (self.plan.simulated_trials * self.plan.failures.len() as u64 / 10).max(100);
+        self.simulator(self.arguments.seed).split_votes(lows.fold(SPLIT_VOTES_LOW_MS, f64::max), count)
+    }
+
+    /// An error if the user has interrupted the command.
+    fn check_stop(&self) -> Result<(), Error> {
+        if *self.stop.borrow() {
+            Err(Error::Cluster("stopped before it was finished".into()))
+        } else {
+            Ok(())
+        }
     }
 
     /// What would be recommended if stalls took longer; `None` if none were simulated.
@@ -238,10 +296,7 @@ impl Work<'_> {
         let mut step_ended = || {
             done += 1;
             progress.show(done, (self.plan.timings.len() * steps) as u64);
-            match *self.stop.borrow() {
-                true => Err(Error::Cluster("stopped before it was finished".into())),
-                false => Ok(()),
-            }
+            self.check_stop()
         };
         for (index, (timing, results)) in self.plan.timings.iter().zip(results).enumerate() {
             let timing = self.real_timing(timing)?;
@@ -264,23 +319,28 @@ impl Work<'_> {
         seed: u64,
         report: &(dyn Fn(u64, u64) + Sync),
     ) -> Result<Vec<Measured>, Error> {
-        let plan = TrialPlan {
+        let plan = TrialPlan { steady, seed, ..self.trial_plan(timings)? };
+        real::measure_deployed(&plan, &self.plan.deployment, &self.stop, report)
+    }
+
+    /// Trials as the arguments describe them, without time in which nothing fails.
+    fn trial_plan(&self, timings: &[Timing]) -> Result<TrialPlan, Error> {
+        Ok(TrialPlan {
             system: self.arguments.system.clone(),
             nodes: self.plan.network.nodes(),
             timings: timings.to_vec(),
             failures: self.plan.failures.clone(),
             trials: self.plan.trials,
-            steady,
-            seed,
+            steady: Duration::ZERO,
+            seed: self.arguments.seed,
             disks: self.syncs.disk_condition(),
             links: self.plan.network.conditions(),
             jobs: self.arguments.jobs,
             folder: self.workplace.to_path_buf(),
             program: std::env::current_exe()?,
-            pre_vote: None,
+            pre_vote: self.arguments.pre_vote,
             short_logs: 0,
-        };
-        measure(&plan, &self.stop, report)
+        })
     }
 
     fn simulator(&self, seed: u64) -> Simulator {
@@ -288,7 +348,9 @@ impl Work<'_> {
             network: self.plan.network.clone(),
             sync: self.syncs.wanted,
             stalls: self.plan.stalls,
+            pre_vote: self.arguments.pre_vote.unwrap_or(true),
             trials: self.plan.simulated_trials,
+            steady_trials: self.plan.steady_trials,
             seed,
         }
     }

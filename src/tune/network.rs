@@ -110,6 +110,11 @@ impl Network {
         self.round_trip_ms.iter().flatten().copied().fold(0.0, f64::max)
     }
 
+    pub(super) fn one_way_ms_mean(&self) -> f64 {
+        let links = self.nodes() * (self.nodes() - 1);
+        self.round_trip_ms.iter().flatten().sum::<f64>() / links as f64 / 2.0 + milliseconds(self.jitter)
+    }
+
     /// The network as a record.
     pub(super) fn facts(&self) -> NetworkFacts {
         let jitter_ms = milliseconds(self.jitter);

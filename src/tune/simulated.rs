@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use rafture_reports::tune::statistics::{rate_interval, share_interval};
 use rafture_reports::tune::{Failure, Source, Steady, Timing, Trial};
+use rafture_sim::elections::closed_form::split_vote_share;
 use rafture_sim::elections::{self, Delay, Settled, Setup};
+use serde_json::{Value, json};
 
 use super::network::Network;
 use super::results::record;
@@ -21,6 +23,8 @@ const CHUNK: u64 = 2000;
 const TRIALS_PER_LONGER_STALL: u64 = 5;
 /// Simulated heartbeats for each trial, to find false elections that the network causes.
 const HEARTBEATS_PER_TRIAL: u64 = 4;
+/// The widths of the ranges for which split votes are counted, in delays of a message.
+const WIDTHS: [f64; 12] = [1.0, 1.5, 2.0, 3.0, 4.0, 6.0, 8.0, 12.0, 16.0, 24.0, 32.0, 48.0];
 
 /// What is the same for all settings.
 #[derive(Debug, Clone)]
@@ -28,8 +32,11 @@ pub(super) struct Simulator {
     pub(super) network: Network,
     pub(super) sync: Delay,
     pub(super) stalls: Stalls,
-    /// Leader failures of each kind for each setting. There are as many stalls.
+    pub(super) pre_vote: bool,
+    /// Leader failures of each kind for each setting.
     pub(super) trials: u64,
+    /// Stalls for each setting.
+    pub(super) steady_trials: u64,
     pub(super) seed: u64,
 }
 
@@ -61,7 +68,7 @@ impl Simulator {
         let [low, high] = timing.election_timeout_ms;
         let links = self.network.links();
         let uniform = Setup::uniform(links.len(), (ns(low), ns(high)), ns(timing.heartbeat_ms), links[0][1]);
-        Setup { links, sync: self.sync, ..uniform }
+        Setup { links, sync: self.sync, pre_vote: self.pre_vote, ..uniform }
     }
 
     /// Simulates leader failures. Returns fewer trials if leaders were replaced before they failed.
@@ -83,7 +90,7 @@ impl Simulator {
         let setup = self.setup(timing);
         let varies = self.network.jitter > Duration::ZERO || self.network.loss > 0.0;
         let has_stalls = self.stalls.per_hour > 0.0;
-        let stalls = has_stalls.then(|| self.with_stalls(setting, &setup, (self.stalls, self.trials)));
+        let stalls = has_stalls.then(|| self.with_stalls(setting, &setup, (self.stalls, self.steady_trials)));
         // If every message takes the same time, only stalls can delay a heartbeat.
         let network = (varies || !has_stalls).then(|| self.with_network(setting, &setup));
         stalls.into_iter().chain(network).collect()
@@ -92,8 +99,32 @@ impl Simulator {
     /// The rate of false elections because of longer stalls; `None` if there are no stalls.
     pub(super) fn longer_stalls(&self, setting: usize, timing: &Timing) -> Option<Steady> {
         let has_stalls = self.stalls.per_hour > 0.0;
-        let count = self.trials.div_ceil(TRIALS_PER_LONGER_STALL);
+        let count = self.steady_trials.div_ceil(TRIALS_PER_LONGER_STALL);
         has_stalls.then(|| self.with_stalls(setting, &self.setup(timing), (self.stalls.longer(), count)))
+    }
+
+    /// How often no candidate wins the first election on this network, for ranges of growing width that begin at `low_ms`.
+    pub(super) fn split_votes(&self, low_ms: f64, count: u64) -> Vec<Value> {
+        let (nodes, latency_ms) = (self.network.nodes() as u32, self.network.one_way_ms_mean());
+        let point = |(number, width): (usize, f64)| {
+            let range_ms = width * latency_ms;
+            let timing =
+                Timing { heartbeat_ms: low_ms / 5.0, election_timeout_ms: [low_ms, low_ms + range_ms] };
+            let found = simulate(
+                &self.setup(&timing),
+                elections::Failure::Kill,
+                seed(self.seed, 1000 + number, 12),
+                count,
+            );
+            json!({
+                "range_ms": range_ms,
+                "latency_ms": latency_ms,
+                "trials": found.iter().flatten().count(),
+                "split_votes": found.iter().flatten().filter(|trial| trial.split_votes > 0).count(),
+                "closed_form": (width > 1.0).then(|| split_vote_share(nodes, nodes - 1, 1.0 / width)),
+            })
+        };
+        WIDTHS.into_iter().enumerate().filter(|_| latency_ms > 0.0).map(point).collect()
     }
 
     fn with_stalls(&self, setting: usize, setup: &Setup, (stalls, count): (Stalls, u64)) -> Steady {
@@ -119,7 +150,7 @@ impl Simulator {
     }
 
     fn with_network(&self, setting: usize, setup: &Setup) -> Steady {
-        let duration_ns = HEARTBEATS_PER_TRIAL * self.trials * setup.heartbeat_ns;
+        let duration_ns = HEARTBEATS_PER_TRIAL * self.steady_trials * setup.heartbeat_ns;
         let elections = Settled::new(setup).arena().quiet(duration_ns, seed(self.seed, setting, 11));
         let hours = duration_ns as f64 / 3.6e12;
         Steady {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use rafture_nemesis::disk::DiskCondition;
 use rafture_sim::elections::Delay;
 
+use crate::duration::Span;
 use crate::error::Error;
 
 const SYNCS: usize = 50;
@@ -24,23 +25,25 @@ pub(super) struct Syncs {
 }
 
 impl Syncs {
-    /// Measures the disk of a folder. `sync` is what the user asked for.
-    pub(super) fn measure(folder: &Path, sync: Option<Duration>) -> Result<Syncs, Error> {
+    /// Measures the disk of a folder. `asked` has `--sync` and `--sync-jitter`. Jitter alone is added to the fastest syncs of this disk.
+    pub(super) fn measure(folder: &Path, asked: [Option<Span>; 2]) -> Result<Syncs, Error> {
         let here = measure(folder).map_err(|error| {
             Error::Cluster(format!(
                 "cannot measure the disk at `{}`: {error} (hint: another --store)",
                 folder.display()
             ))
         })?;
-        let wanted = sync.map_or(here, |sync| Delay { base_ns: sync.as_nanos() as u64, tail_ns: 0 });
+        let wanted = match asked.map(|span| span.map(|span| span.0.as_nanos() as u64)) {
+            [None, None] => here,
+            [base, tail] => Delay { base_ns: base.unwrap_or(here.base_ns), tail_ns: tail.unwrap_or(0) },
+        };
         Ok(Syncs { wanted, here })
     }
 
     /// What simulated disks must add; `None` if the disk of this machine is wanted.
     pub(super) fn disk_condition(&self) -> Option<DiskCondition> {
-        let more = self.wanted.base_ns.saturating_sub(self.here.mean_ns());
-        (self.wanted != self.here)
-            .then(|| DiskCondition { slow_sync: Duration::from_nanos(more), ..DiskCondition::default() })
+        let base_ns = self.wanted.base_ns.saturating_sub(self.here.mean_ns());
+        (self.wanted != self.here).then(|| slower_disk(Delay { base_ns, ..self.wanted }))
     }
 
     /// A warning if the disk of this machine is slower than the wanted one.
@@ -53,11 +56,17 @@ impl Syncs {
             )
         })
     }
+}
 
-    /// `syncs of 0.35 ms`.
-    pub(super) fn description(&self) -> String {
-        format!("syncs of {:.2} ms", self.wanted.mean_ns() as f64 / 1e6)
-    }
+/// `syncs of 0.35 ms`.
+pub(super) fn description(sync: Delay) -> String {
+    format!("syncs of {:.2} ms", sync.mean_ns() as f64 / 1e6)
+}
+
+/// A simulated disk that adds this delay to each sync.
+pub(super) fn slower_disk(more: Delay) -> DiskCondition {
+    let [slow_sync, uneven_sync] = [more.base_ns, more.tail_ns].map(Duration::from_nanos);
+    DiskCondition { slow_sync, uneven_sync, ..DiskCondition::default() }
 }
 
 /// Writes and syncs a temporary file several times.

@@ -1,4 +1,4 @@
-//! Line charts for any data, in the style of the other plots. `examples/figure16` and `examples/growth` draw with them.
+//! Line charts for any data, in the style of the other plots. `rafture tune --figure16` and `examples/growth` draw with them.
 
 use super::axis::{Axis, Unit};
 use super::legend::{Entry, Look};
@@ -55,6 +55,11 @@ pub fn draw_chart(chart: &Chart) -> String {
 
 /// Draws several charts as one SVG document, `columns` side by side. Charts with the same label of an axis have the same axis.
 pub fn draw_charts(title: &str, columns: usize, charts: &[Chart]) -> String {
+    svg::svg(&charts_scene(title, columns, charts))
+}
+
+/// The shapes that [`draw_charts`] writes.
+pub(crate) fn charts_scene(title: &str, columns: usize, charts: &[Chart]) -> Scene {
     let mut names: Vec<&str> = Vec::new();
     for line in charts.iter().flat_map(|chart| &chart.lines) {
         if !names.contains(&line.name.as_str()) {
@@ -79,7 +84,7 @@ pub fn draw_charts(title: &str, columns: usize, charts: &[Chart]) -> String {
             paint(&mut scene, &panel, line, color);
         }
     }
-    svg::svg(&scene)
+    scene
 }
 
 fn paint(scene: &mut Scene, panel: &Panel, line: &Line, color: Color) {

@@ -22,6 +22,7 @@ use crate::measure;
 use crate::store::{RunFolder, StoreError};
 use crate::write::RunView;
 use bands::Bands;
+pub(crate) use chart::charts_scene;
 pub use chart::{Chart, Line, LineStyle, draw_chart, draw_charts};
 pub(crate) use palette::{fault_colors, operation_color};
 pub use render::RenderError;

@@ -2,8 +2,10 @@
 //!
 //! This file is the record. `statistics` computes percentiles and intervals, `recommend` chooses a setting, and `write` writes all files:
 //! the page (`page`), its plots (`plot`), the short forms (`terminal`, `markdown`) and every trial (`trials`). `labels` holds the texts that
-//! they share. Nothing here measures or simulates.
+//! they share. `json` writes and reads the record, and `experiment` writes the files of Figure 16 and of studies. Nothing here measures or simulates.
 
+mod experiment;
+pub mod json;
 mod labels;
 mod markdown;
 mod page;
@@ -21,10 +23,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
+pub use experiment::{Experiment, write_experiment};
 pub(crate) use labels::{heartbeat, timeout};
 pub use terminal::terminal;
 pub(crate) use write::RECORD;
-pub use write::write;
+pub use write::{write, write_with_record};
 
 /// The record of one `rafture tune`: `tune.json`, and the output of `--json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -3,23 +3,24 @@
 
 use std::io::{self, Write};
 
-use super::{Source, Trial, Tuning};
+use super::{Source, Timing, Trial};
 
 /// The first line of a CSV file. All times are in milliseconds, those of the trial since the failure. A time is empty if the event did not
-/// happen before the trial was stopped.
+/// happen before the trial was stopped. `candidate` is the older name of `setting`, here and in JSON.
 pub(super) const HEADER: &str = "setting,heartbeat_ms,timeout_low_ms,timeout_high_ms,source,failure,number,\
-    detected_ms,new_leader_heard_ms,write_succeeded_ms,elections,split_votes\n";
+    detected_ms,new_leader_heard_ms,write_succeeded_ms,elections,split_votes,candidate\n";
 
-pub(super) fn csv(out: &mut impl Write, tuning: &Tuning, trials: &[Trial], source: Source) -> io::Result<()> {
+pub(super) fn csv(
+    out: &mut impl Write,
+    timings: &[Timing],
+    trials: &[Trial],
+    source: Source,
+) -> io::Result<()> {
     out.write_all(HEADER.as_bytes())?;
-    let timings: Vec<String> = tuning
-        .settings
-        .iter()
-        .map(|setting| {
-            let [low_ms, high_ms] = setting.timing.election_timeout_ms;
-            format!("{:.3},{low_ms:.3},{high_ms:.3}", setting.timing.heartbeat_ms)
-        })
-        .collect();
+    let columns = |&Timing { heartbeat_ms, election_timeout_ms: [low_ms, high_ms] }| {
+        format!("{heartbeat_ms:.3},{low_ms:.3},{high_ms:.3}")
+    };
+    let timings: Vec<String> = timings.iter().map(columns).collect();
     for trial in trials.iter().filter(|trial| trial.source == source) {
         row(out, trial, &timings[trial.setting])?;
     }
@@ -35,7 +36,7 @@ fn row(out: &mut impl Write, trial: &Trial, timing: &str) -> io::Result<()> {
             milliseconds(out, ms)?;
         }
     }
-    writeln!(out, ",{},{}", trial.elections, trial.split_votes)
+    writeln!(out, ",{},{},{}", trial.elections, trial.split_votes, trial.setting)
 }
 
 /// Writes a time with three decimals.
@@ -50,8 +51,9 @@ fn milliseconds(out: &mut impl Write, ms: f64) -> io::Result<()> {
 
 pub(super) fn json_lines(out: &mut impl Write, trials: &[Trial], source: Source) -> io::Result<()> {
     for trial in trials.iter().filter(|trial| trial.source == source) {
-        serde_json::to_writer(&mut *out, trial)?;
-        out.write_all(b"\n")?;
+        let mut line = serde_json::json!(trial);
+        line["candidate"] = trial.setting.into();
+        writeln!(out, "{line}")?;
     }
     Ok(())
 }
@@ -68,11 +70,11 @@ mod tests {
         let trial =
             Trial { detected_ms: Some(0.000_4), heartbeat_ms: Some(153.062_7), write_ms: None, ..seen };
         let mut text = Vec::new();
-        csv(&mut text, &tuning, &[trial], Source::Real).expect("written");
+        csv(&mut text, &[tuning.settings[0].timing], &[trial], Source::Real).expect("written");
         let text = String::from_utf8(text).expect("text");
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines.len(), 2, "{text}");
-        assert_eq!(lines[1], "0,50.000,150.000,300.000,real,kill,0,0.000,153.063,,1,0");
+        assert_eq!(lines[1], "0,50.000,150.000,300.000,real,kill,0,0.000,153.063,,1,0,0");
         let columns = |line: &str| line.split(',').count();
         assert!(lines.iter().all(|line| columns(line) == columns(HEADER)), "{text}");
     }

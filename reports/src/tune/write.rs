@@ -8,9 +8,10 @@ use std::path::Path;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use serde_json::Value;
 
-use super::{Source, Trial, Tuning, markdown, page, plot, trials};
-use crate::store::RunFolder;
+use super::{Source, Timing, Trial, Tuning, json, markdown, page, plot, trials};
+use crate::store::{RunFolder, StoreError};
 use crate::write::ReportError;
 
 /// The file with the record.
@@ -23,23 +24,46 @@ const SIMULATED: &str = "simulated.csv.gz";
 /// # Errors
 /// When a file cannot be written, or a plot cannot be drawn.
 pub fn write(folder: &Path, tuning: &Tuning, all: &[Trial]) -> Result<(), ReportError> {
+    write_with_record(folder, tuning, &json::record(tuning, all), all)
+}
+
+/// Like [`write()`], with `record` as the content of `tune.json`.
+///
+/// # Errors
+/// When a file cannot be written, or a plot cannot be drawn.
+pub fn write_with_record(
+    folder: &Path,
+    tuning: &Tuning,
+    record: &Value,
+    all: &[Trial],
+) -> Result<(), ReportError> {
     let folder = RunFolder::at(folder.to_path_buf());
-    let mut record = serde_json::to_vec_pretty(tuning).expect("a record is plain data with text keys");
-    record.push(b'\n');
     let plots = plot::draw(tuning, all)?;
     let has_simulated = all.iter().any(|trial| trial.source == Source::Simulated);
     let report = page::html(tuning, &plots, has_simulated);
-    folder.write_atomic(RECORD, &record)?;
-    folder.write_atomic("trials.csv", &made(|out| trials::csv(out, tuning, all, Source::Real)))?;
-    folder.write_atomic("trials.jsonl", &made(|out| trials::json_lines(out, all, Source::Real)))?;
-    match has_simulated {
-        true => folder.write_atomic(SIMULATED, &made(|out| compressed(out, tuning, all)))?,
-        false => folder.remove(SIMULATED)?,
-    }
+    let timings: Vec<Timing> = tuning.settings.iter().map(|setting| setting.timing).collect();
+    write_data(&folder, record, &timings, all)?;
     crate::plot::write(&folder, &plots, &plot::NAMES)?;
     folder.write_atomic("summary.md", markdown::summary(tuning).as_bytes())?;
     folder.write_atomic("report.html", report.as_bytes())?;
     Ok(())
+}
+
+/// Writes the record and all trials. [`Trial::setting`] is an index in `timings`.
+pub(super) fn write_data(
+    folder: &RunFolder,
+    record: &Value,
+    timings: &[Timing],
+    all: &[Trial],
+) -> Result<(), StoreError> {
+    folder.write_atomic(RECORD, format!("{record:#}\n").as_bytes())?;
+    folder.write_atomic("trials.csv", &made(|out| trials::csv(out, timings, all, Source::Real)))?;
+    folder.write_atomic("trials.jsonl", &made(|out| trials::json_lines(out, all, Source::Real)))?;
+    if all.iter().any(|trial| trial.source == Source::Simulated) {
+        folder.write_atomic(SIMULATED, &made(|out| compressed(out, timings, all)))
+    } else {
+        folder.remove(SIMULATED)
+    }
 }
 
 fn made(make: impl FnOnce(&mut Vec<u8>) -> io::Result<()>) -> Vec<u8> {
@@ -48,10 +72,10 @@ fn made(make: impl FnOnce(&mut Vec<u8>) -> io::Result<()>) -> Vec<u8> {
     bytes
 }
 
-fn compressed(out: &mut Vec<u8>, tuning: &Tuning, all: &[Trial]) -> io::Result<()> {
+fn compressed(out: &mut Vec<u8>, timings: &[Timing], all: &[Trial]) -> io::Result<()> {
     // A call of the encoder is expensive and a row is short, so rows are buffered.
     let mut buffer = io::BufWriter::with_capacity(1 << 16, GzEncoder::new(out, Compression::fast()));
-    trials::csv(&mut buffer, tuning, all, Source::Simulated)?;
+    trials::csv(&mut buffer, timings, all, Source::Simulated)?;
     buffer.flush()?;
     buffer.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?;
     Ok(())

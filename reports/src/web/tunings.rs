@@ -4,19 +4,33 @@ use axum::extract::{self, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Redirect, Response};
 use maud::{Markup, html};
+use serde::Deserialize;
 
 use super::frame::{self, encoded};
 use super::{LISTED_MAX, Names, Server, Shared, blocking, files, read_json};
 use crate::page::Column::{Number, Text};
 use crate::page::table;
 use crate::store::{TUNINGS, subfolders};
-use crate::tune::{RECORD, Tuning, heartbeat, timeout};
+use crate::tune::{Check, NetworkFacts, RECORD, Recommendation, heartbeat, timeout};
 use crate::wording::{self, frequency};
 
 /// A tuning in the list. It has no record if it is still active or damaged.
 struct Listed {
     name: String,
-    record: Option<Tuning>,
+    record: Option<Summary>,
+}
+
+/// The keys of a record that all of its forms have, also those of Figure 16 and of studies.
+#[derive(Deserialize)]
+struct Summary {
+    seed: u64,
+    started: String,
+    system: String,
+    nodes: usize,
+    network: NetworkFacts,
+    recommendation: Option<Recommendation>,
+    unmet: Option<String>,
+    checks: Vec<Check>,
 }
 
 pub(super) async fn page(State(server): Shared) -> Response {
@@ -80,7 +94,7 @@ fn row(tuning: &Listed) -> Markup {
     }
 }
 
-fn cells(record: &Tuning) -> Markup {
+fn cells(record: &Summary) -> Markup {
     let advice = record.recommendation.as_ref();
     let met = record.checks.iter().filter(|check| check.met).count();
     html! {
@@ -89,7 +103,8 @@ fn cells(record: &Tuning) -> Markup {
         td {
             @match advice {
                 Some(advice) => { (timeout(&advice.timing)) small { "heartbeat " (heartbeat(&advice.timing)) } },
-                None => "none: the target is not met",
+                None if record.unmet.is_some() => "none: the target is not met",
+                None => "none was asked for",
             }
         }
         td.number { (wording::duration_or_dash(advice.map(|advice| advice.outage_p99_ms))) }

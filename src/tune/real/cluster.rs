@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use rafture_nemesis::cluster::Cluster;
 use rafture_nemesis::disk::{DiskCondition, Disks};
-use rafture_nemesis::hosts::{Condition, Hosts, Link, NetworkChoice};
+use rafture_nemesis::hosts::{Condition, Hosts, Link};
 use rafture_nemesis::process::NodeSpec;
 use rafture_workloads::systems::timing::Timing;
 use rafture_workloads::systems::{self, Layout, Settings, System};
@@ -15,11 +15,11 @@ use tempfile::TempDir;
 use tokio::task::LocalSet;
 use tokio::time::sleep;
 
-use super::TrialPlan;
 use super::elections::ElectionLogs;
 use super::parallel::{Halt, stopped};
 use super::system_timing;
 use super::tasks::Task;
+use super::{Deployment, TrialPlan};
 use crate::error::Error;
 use crate::run::cluster::{layout, node_spec};
 
@@ -58,12 +58,13 @@ pub(super) struct Leadership {
 /// Starts a cluster on this thread with its data in `folder`, runs `act` with it, and stops it. Ends early if `halt` is requested.
 pub(super) fn with_cluster<R>(
     plan: &TrialPlan,
+    deployment: &Deployment,
     task: &Task,
     folder: &Path,
     halt: Halt,
     act: impl AsyncFnOnce(&mut TestCluster) -> Result<R, Error>,
 ) -> Result<R, Error> {
-    let mut cluster = TestCluster::open(plan, task, folder)?;
+    let mut cluster = TestCluster::open(plan, deployment, task, folder)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let work = async {
         let (system, layout) = (Arc::clone(&cluster.system), Arc::clone(&cluster.layout));
@@ -89,11 +90,16 @@ pub(super) fn with_cluster<R>(
 
 impl TestCluster {
     /// Prepares the hosts and all nodes. Moves this thread to the host of the clients.
-    fn open(plan: &TrialPlan, task: &Task, folder: &Path) -> Result<TestCluster, Error> {
-        let system: Arc<dyn System> = Arc::from(systems::named(&plan.system).map_err(Error::Argument)?);
+    fn open(
+        plan: &TrialPlan,
+        deployment: &Deployment,
+        task: &Task,
+        folder: &Path,
+    ) -> Result<TestCluster, Error> {
+        let system: Arc<dyn System> = Arc::from(deployment.system(&plan.system)?);
         let timing = system_timing(&task.timing);
         let told = system.timing_config(&timing).map_err(Error::Argument)?;
-        let hosts = Hosts::open(NetworkChoice::Auto, plan.nodes)?;
+        let hosts = Hosts::open(deployment.network, plan.nodes)?;
         if !hosts.has_namespaces() && !system.supports_proxies() {
             return Err(Error::Cluster(format!(
                 "`{}` needs network namespaces: {} (hint: run as root, or see `rafture doctor`)",

@@ -22,9 +22,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rafture_nemesis::disk::{self, DiskCondition};
-use rafture_nemesis::hosts::{Condition, Link};
+use rafture_nemesis::hosts::{Condition, Link, NetworkChoice};
 use rafture_reports::tune::{Failure, Source, Steady, Timing, Trial};
-use rafture_workloads::systems;
+use rafture_workloads::systems::{self, Options, System};
 use tokio::sync::watch;
 
 use super::{record, system_timing};
@@ -72,6 +72,19 @@ pub struct TrialPlan {
     pub short_logs: usize,
 }
 
+/// How the system of a [`TrialPlan`] is started.
+#[derive(Debug, Clone)]
+pub(super) struct Deployment {
+    pub(super) options: Options,
+    pub(super) network: NetworkChoice,
+}
+
+impl Deployment {
+    pub(super) fn system(&self, name: &str) -> Result<Box<dyn System>, Error> {
+        systems::configured(name, &self.options).map_err(Error::Argument)
+    }
+}
+
 /// The results of one setting.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Measured {
@@ -107,7 +120,22 @@ pub fn measure(
     stop: &watch::Receiver<bool>,
     report: &(dyn Fn(u64, u64) + Sync),
 ) -> Result<Vec<Measured>, Error> {
-    check(plan)?;
+    measure_deployed(
+        plan,
+        &Deployment { options: Options::new(), network: NetworkChoice::Auto },
+        stop,
+        report,
+    )
+}
+
+/// Like [`measure`], with options of the system and a choice of the network.
+pub(super) fn measure_deployed(
+    plan: &TrialPlan,
+    deployment: &Deployment,
+    stop: &watch::Receiver<bool>,
+    report: &(dyn Fn(u64, u64) + Sync),
+) -> Result<Vec<Measured>, Error> {
+    check(plan, deployment)?;
     let scratch = scratch::within(&plan.folder)?;
     let has_slow_disks = !plan.steady.is_zero() && disk::missing_requirement().is_none();
     let kinds = plan.failures.len() as u64;
@@ -124,11 +152,11 @@ pub fn measure(
     let total = (plan.trials * kinds + observations) * plan.timings.len() as u64;
     let counter = Counter { done: AtomicU64::new(0), total, report };
     tasks::run(&plan.timings, all, plan.jobs, stop, |task, halt| {
-        work(plan, task, scratch.path(), halt, &counter)
+        work(plan, deployment, task, scratch.path(), halt, &counter)
     })
 }
 
-fn check(plan: &TrialPlan) -> Result<(), Error> {
+fn check(plan: &TrialPlan, deployment: &Deployment) -> Result<(), Error> {
     if plan.nodes < 3 {
         return Err(Error::Argument(
             "with fewer than 3 nodes no leader can be replaced (hint: --nodes 3)".into(),
@@ -137,7 +165,7 @@ fn check(plan: &TrialPlan) -> Result<(), Error> {
     if plan.jobs == 0 {
         return Err(Error::Argument("there must be at least one cluster at a time (hint: --jobs 4)".into()));
     }
-    let system = systems::named(&plan.system).map_err(Error::Argument)?;
+    let system = deployment.system(&plan.system)?;
     for timing in &plan.timings {
         system.timing_config(&system_timing(timing)).map_err(Error::Argument)?;
     }
@@ -152,13 +180,14 @@ fn check(plan: &TrialPlan) -> Result<(), Error> {
 
 fn work(
     plan: &TrialPlan,
+    deployment: &Deployment,
     task: &Task,
     folder: &Path,
     halt: Halt,
     counter: &Counter<'_>,
 ) -> Result<Partial, Error> {
     let pulse = LatenessMonitor::start()?;
-    let mut partial = with_cluster(plan, task, folder, halt, async |cluster| {
+    let mut partial = with_cluster(plan, deployment, task, folder, halt, async |cluster| {
         let mut partial = Partial::default();
         let disturbances: &[Disturbance] = match (task.has_slow_disks, task.part) {
             (true, _) => &[Disturbance::SlowDisks],
@@ -183,7 +212,7 @@ fn work(
     // Slow disks disturb the machine, but then only elections are counted.
     partial.lateness = pulse.stop().filter(|_| !task.has_slow_disks);
     if task.part == 0 && !task.has_slow_disks {
-        let system = systems::named(&plan.system).map_err(Error::Argument)?;
+        let system = deployment.system(&plan.system)?;
         let note = system.timing_config(&system_timing(&task.timing)).map_err(Error::Argument)?.note;
         partial.measured.warnings.extend(note.map(|note| format!("{} differs: {note}", plan.system)));
     }

@@ -3,38 +3,40 @@
 //! In the paper, a leader of five servers crashes between two heartbeats. The logs of two of the other four are too short to win an election. The
 //! paper says about its servers only that a broadcast took about 15 ms. The delays here were inferred: with them ten of the eleven curves fit.
 
-use rafture::tune::{seed, simulate};
-use rafture_reports::tune::Timing;
+use rafture_reports::tune::{self, Source, Timing, Trial};
 use rafture_sim::elections::{Delay, Failure, LinkSpec, Setup};
 
-pub(crate) const NODES: usize = 5;
-pub(crate) const PERCENTILES: [f64; 6] = [5.0, 25.0, 50.0, 75.0, 90.0, 99.0];
+use crate::tune::results::record;
+use crate::tune::{seed, simulate};
+
+pub(super) const NODES: usize = 5;
+pub(super) const PERCENTILES: [f64; 6] = [5.0, 25.0, 50.0, 75.0, 90.0, 99.0];
 /// Simulated crashes for each curve.
 pub(crate) const TRIALS: u64 = 20_000;
 /// Without randomness each trial takes minutes of virtual time.
 const TRIALS_WITHOUT_RANDOMNESS: u64 = 300;
 
 /// Delay of a packet.
-pub(crate) const LINK: Delay = Delay { base_ns: 297_000, tail_ns: 389_000 };
+pub(super) const LINK: Delay = Delay { base_ns: 297_000, tail_ns: 389_000 };
 /// Duration of a disk sync.
-pub(crate) const SYNC: Delay = Delay { base_ns: 310_000, tail_ns: 2_580_000 };
+pub(super) const SYNC: Delay = Delay { base_ns: 310_000, tail_ns: 2_580_000 };
 /// LogCabin, the paper's implementation, syncs the first entry of a leader before it sends it.
 const BEFORE_FIRST: Delay = Delay { base_ns: 3_300_000, tail_ns: 1_200_000 };
 
-pub(crate) struct Curve {
+pub(super) struct Curve {
     /// 0: the upper panel, 1: the lower one.
-    pub(crate) panel: usize,
+    pub(super) panel: usize,
     /// The range of election timeouts in milliseconds.
-    pub(crate) range: [u64; 2],
+    pub(super) range: [u64; 2],
     /// The published percentiles in milliseconds, read from the figure's vector graphics.
-    pub(crate) ms: [Option<f64>; 6],
+    pub(super) ms: [Option<f64>; 6],
 }
 
 const fn curve(panel: usize, range: [u64; 2], [a, b, c, d, e, f]: [f64; 6]) -> Curve {
     Curve { panel, range, ms: [Some(a), Some(b), Some(c), Some(d), Some(e), Some(f)] }
 }
 
-pub(crate) const CURVES: [Curve; 11] = [
+pub(super) const CURVES: [Curve; 11] = [
     // The paper has only 100 trials of this curve, too few for the 99th percentile.
     Curve {
         panel: 0,
@@ -54,22 +56,22 @@ pub(crate) const CURVES: [Curve; 11] = [
 ];
 
 impl Curve {
-    pub(crate) fn name(&self) -> String {
+    pub(super) fn name(&self) -> String {
         format!("{}–{} ms", self.range[0], self.range[1])
     }
 
-    pub(crate) fn is_random(&self) -> bool {
+    pub(super) fn is_random(&self) -> bool {
         self.range[0] < self.range[1]
     }
 
     /// The heartbeat is half of the shortest timeout.
-    pub(crate) fn timing(&self) -> Timing {
+    pub(super) fn timing(&self) -> Timing {
         let [low, high] = self.range.map(|ms| ms as f64);
         Timing { heartbeat_ms: low / 2.0, election_timeout_ms: [low, high] }
     }
 
-    /// Simulates up to `trials` crashes. Returns the times in milliseconds, sorted; unfinished trials are infinite.
-    pub(crate) fn simulate(&self, index: usize, base_seed: u64, trials: u64) -> Vec<f64> {
+    /// Simulates up to `trials` crashes. `index` is that of this curve.
+    pub(super) fn simulate(&self, index: usize, base_seed: u64, trials: u64) -> Vec<Trial> {
         let [low, high] = self.range.map(|ms| ms * 1_000_000);
         let link = LinkSpec { delay: LINK, loss: 0.0 };
         let setup = Setup {
@@ -81,10 +83,9 @@ impl Curve {
         };
         let trials = if self.is_random() { trials } else { trials.min(TRIALS_WITHOUT_RANDOMNESS) };
         let found = simulate(&setup, Failure::Kill, seed(base_seed, index, 16), trials);
-        let ms = |ns: Option<u64>| ns.map_or(f64::INFINITY, |ns| ns as f64 / 1e6);
-        let mut times: Vec<f64> = found.into_iter().flatten().map(|trial| ms(trial.heartbeat_ns)).collect();
-        times.sort_by(f64::total_cmp);
-        times
+        let record =
+            |(number, trial)| Some(record(trial?, Source::Simulated, index, tune::Failure::Kill, number));
+        (0..).zip(found).filter_map(record).collect()
     }
 }
 
@@ -98,7 +99,7 @@ mod tests {
     #[test]
     fn simulated_percentiles_are_within_10_percent_or_10_ms_of_the_published_ones() {
         for (index, curve) in CURVES.iter().enumerate().filter(|(_, curve)| curve.is_random()) {
-            let times = curve.simulate(index, 1, TRIALS);
+            let times = super::super::sorted_ms(&curve.simulate(index, 1, TRIALS));
             for (percentile, published) in PERCENTILES.into_iter().zip(curve.ms) {
                 let published = published.expect("only the first curve has a gap");
                 let simulated = quantile(&times, percentile / 100.0).expect("trials");

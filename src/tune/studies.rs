@@ -1,45 +1,101 @@
 //! Simulates questions that the Raft dissertation leaves open (chapter 9), and its formula for split votes.
-//!
-//! If not stated otherwise, there are five nodes with timeouts from 150 to 300 ms, a heartbeat every 30 ms, and links of 5 ms in each direction.
 
-use rafture::tune::{seed, simulate};
+use std::fmt::Write as _;
+
 use rafture_reports::plot::{Chart, Line, LineStyle};
 use rafture_reports::tune::statistics::{quantile, quantile_interval, rate_interval, share_interval};
+use rafture_reports::tune::{Experiment, Tuning};
 use rafture_sim::elections::closed_form::split_vote_share;
 use rafture_sim::elections::{Delay, Failure, LinkSpec, Settled, Setup};
+use serde_json::{Value, json};
 
-pub(crate) const NAMES: [&str; 5] =
-    ["asymmetric-links", "heavy-loss", "drifting-clocks", "mixed-ranges", "range-width"];
+use super::{Found, Work, seed, simulate};
+use crate::error::Error;
+
+/// The name for `--study`, the question, and its simulation.
+type Study = (&'static str, &'static str, fn(&mut Lab) -> Vec<Chart>);
+
+const STUDIES: [Study; 5] = [
+    ("asymmetric-links", "Do elections suffer if links are slower in one direction?", asymmetric_links),
+    ("heavy-loss", "What does packet loss do to elections?", heavy_loss),
+    ("drifting-clocks", "How wrong may clocks be before elections suffer?", drifting_clocks),
+    ("mixed-ranges", "What happens if nodes have different ranges of election timeouts?", mixed_ranges),
+    ("range-width", "How wide must the range of election timeouts be?", range_width),
+];
+const SETUP: &str = "Unless a chart varies it: five nodes, timeouts from 150 to 300 ms, a heartbeat every 30 ms, and links of 5 ms.";
 
 const MS: u64 = 1_000_000;
 const NODES: usize = 5;
-/// Simulated leader failures for each point.
-const TRIALS: u64 = 20_000;
 /// Simulated heartbeats for each rate of false elections.
 const HEARTBEATS: u64 = 100_000;
 
 /// A name, and the setup for each value on the horizontal axis.
 type Series<'a> = (&'a str, &'a dyn Fn(f64) -> Setup);
 
-pub(crate) fn run(name: &str, seed: u64) -> Vec<Chart> {
-    let mut lab = Lab { seed, simulations: 0 };
-    match name {
-        "asymmetric-links" => asymmetric_links(&mut lab),
-        "heavy-loss" => heavy_loss(&mut lab),
-        "drifting-clocks" => drifting_clocks(&mut lab),
-        "mixed-ranges" => mixed_ranges(&mut lab),
-        _ => range_width(&mut lab),
+/// The studies with these names, each once.
+pub(super) fn named(names: &[String]) -> Result<Vec<Study>, Error> {
+    let known = STUDIES.map(|(name, ..)| name);
+    if let Some(name) = names.iter().find(|name| *name != "all" && !known.contains(&name.as_str())) {
+        return Err(Error::Argument(format!(
+            "unknown study `{name}` (hint: all, or some of {})",
+            known.join(", ")
+        )));
     }
+    Ok(STUDIES
+        .into_iter()
+        .filter(|study| names.iter().any(|name| name == "all" || name == study.0))
+        .collect())
 }
 
-pub(crate) fn print(chart: &Chart) {
-    println!("\n{}", chart.title);
+/// Simulates the studies that the arguments name.
+pub(super) fn run(work: &Work<'_>, tuning: &mut Tuning) -> Result<Found, Error> {
+    tuning.network.description = "as each study describes it".into();
+    let (mut values, mut pictures, mut text) = (Vec::new(), Vec::new(), format!("{SETUP}\n"));
+    for (name, question, simulation) in named(&work.arguments.study)? {
+        work.check_stop()?;
+        let mut lab = Lab { seed: tuning.seed, trials: work.arguments.trials_per_point(), simulations: 0 };
+        let charts = simulation(&mut lab);
+        let findings: Vec<String> = charts.iter().flat_map(findings).collect();
+        let records: Vec<Value> = charts.iter().map(record).collect();
+        values.push(json!({ "name": name, "question": question, "setup": SETUP, "findings": findings, "charts": records }));
+        text += &format!("\n{name}: {question}\n{}", charts.iter().map(table).collect::<String>());
+        pictures
+            .extend((1..).zip(charts).map(|(number, chart)| (format!("study-{name}-{number}"), vec![chart])));
+    }
+    let experiment = Experiment { title: "Studies of elections".into(), text, pictures, timings: Vec::new() };
+    Ok(Found { trials: Vec::new(), key: "studies", values, experiment: Some(experiment) })
+}
+
+/// One sentence for each line of a chart: its first and its last point.
+fn findings(chart: &Chart) -> impl Iterator<Item = String> {
+    chart.lines.iter().filter_map(move |line| {
+        let (&[from, first, ..], &[to, last, ..]) = (line.points.first()?, line.points.last()?);
+        let (Chart { title, x, y, .. }, name) = (chart, &line.name);
+        Some(format!("{title}, {name}: from {first:.1} to {last:.1} ({y}) between {from} and {to} ({x})."))
+    })
+}
+
+fn record(chart: &Chart) -> Value {
+    let line = |line: &Line| {
+        // JSON has no number for an outage that never ended.
+        let points: Vec<_> =
+            line.points.iter().filter(|point| point.iter().all(|value| value.is_finite())).collect();
+        json!({ "name": line.name, "points": points })
+    };
+    let lines: Vec<Value> = chart.lines.iter().map(line).collect();
+    json!({ "title": chart.title, "x": chart.x, "y": chart.y, "is_log": chart.is_log[1], "lines": lines })
+}
+
+fn table(chart: &Chart) -> String {
+    let mut text = format!("\n{}\n", chart.title);
+    // Writing to a string cannot fail.
     for line in &chart.lines {
-        println!("  {}: {} by {}", line.name, chart.y, chart.x);
+        let _ = writeln!(text, "  {}: {} by {}", line.name, chart.y, chart.x);
         for [x, y, low, high] in &line.points {
-            println!("    {x:>6.1}  {y:>9.2}  (95 % confidence: {low:.2} to {high:.2})");
+            let _ = writeln!(text, "    {x:>6.1}  {y:>9.2}  (95 % confidence: {low:.2} to {high:.2})");
         }
     }
+    text
 }
 
 /// Links with round trips of 40 ms that are slower in one direction, and followers that receive nothing from the leader.
@@ -193,8 +249,10 @@ fn usual() -> Setup {
 }
 
 /// Runs simulations, each with other seeds.
-struct Lab {
+pub(super) struct Lab {
     seed: u64,
+    /// Leader failures for each point.
+    trials: u64,
     simulations: usize,
 }
 
@@ -210,7 +268,7 @@ impl Lab {
         for (name, setup) in series {
             let mut points = [Vec::new(), Vec::new(), Vec::new()];
             for &x in xs {
-                let found = simulate(&setup(x), Failure::Kill, self.next_seed(), TRIALS);
+                let found = simulate(&setup(x), Failure::Kill, self.next_seed(), self.trials);
                 let found: Vec<_> = found.into_iter().flatten().collect();
                 let ms = |ns: Option<u64>| ns.map_or(f64::INFINITY, |ns| ns as f64 / MS as f64);
                 let mut times: Vec<f64> = found.iter().map(|trial| ms(trial.write_ns)).collect();
@@ -229,7 +287,7 @@ impl Lab {
             let line = |name: String, points| Line { name, style: LineStyle::Marked, points };
             outages.push(line(format!("{name} median").trim().to_owned(), p50));
             outages.push(line(format!("{name} p99").trim().to_owned(), p99));
-            splits.push(line((*name).to_owned(), split));
+            splits.push(line(if name.is_empty() { "split votes" } else { name }.to_owned(), split));
         }
         let chart = |title: &str, y: &str, lines| Chart {
             title: title.into(),
@@ -275,7 +333,7 @@ mod tests {
 
     #[test]
     fn a_study_has_a_point_for_each_value() {
-        let mut lab = Lab { seed: 3, simulations: 0 };
+        let mut lab = Lab { seed: 3, trials: 200, simulations: 0 };
         let charts = lab.outages("x", &[1.0, 2.0], &[("usual", &|_| usual())]);
         assert_eq!(charts.iter().map(|chart| chart.lines.len()).collect::<Vec<_>>(), [2, 1]);
         assert!(charts.iter().flat_map(|chart| &chart.lines).all(|line| line.points.len() == 2));
