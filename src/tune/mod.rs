@@ -190,7 +190,8 @@ impl Work<'_> {
             return Vec::new();
         }
         let lows = self.plan.timings.iter().map(|timing| timing.election_timeout_ms[0]);
-        let count = (self.plan.simulated_trials * self.plan.failures.len() as u64 / 10).max(100);
+        // In a narrow range a trial has many elections, so it costs as much as dozens of others.
+        let count = (self.plan.simulated_trials * self.plan.failures.len() as u64 / 100).max(20);
         self.simulator(self.arguments.seed).split_votes(lows.fold(SPLIT_VOTES_LOW_MS, f64::max), count)
     }
 

@@ -1,8 +1,12 @@
 //! `rafture bench`, `rafture sim` and `rafture defects`: their output, exit codes and files.
 
+use std::fs;
+use std::process::Stdio;
+
 use serde_json::Value;
 
 use crate::command::{Ended, end, rafture};
+use crate::node::{Running, wait_for};
 
 fn json(ended: &Ended) -> Value {
     serde_json::from_str(&ended.out).unwrap_or_else(|error| panic!("{error}: {}{}", ended.out, ended.err))
@@ -40,6 +44,42 @@ fn an_open_loop_keeps_to_its_rate() {
 }
 
 #[test]
+fn the_nodes_of_a_benchmark_get_its_timing_and_its_seed() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let place = folder.path().canonicalize().expect("a path").display().to_string();
+    let flags = |seed: u64| {
+        let mut bench = rafture(&format!(
+            "bench --nodes 1 --duration 1m --election-timeout 200ms..400ms --heartbeat 20ms --seed {seed}"
+        ));
+        let own = format!("{place}/{seed}");
+        fs::create_dir(&own).expect("a folder");
+        let _bench = Running(bench.args(["--folder", &own]).stderr(Stdio::null()).spawn().expect("a start"));
+        let line = wait_for("a node", || {
+            let processes = fs::read_dir("/proc").expect("processes").flatten();
+            let mut lines =
+                processes.filter_map(|process| fs::read_to_string(process.path().join("cmdline")).ok());
+            lines.find(|line| line.contains("\0node\0") && line.contains(&own))
+        });
+        ["--election-timeout", "--heartbeat", "--seed"]
+            .map(|flag| line.split('\0').skip_while(|word| *word != flag).nth(1).expect(flag).to_owned())
+    };
+    let [[timeout, heartbeat, seed], [.., other_seed]] = [1, 2].map(flags);
+    let range: rafture::duration::Range = timeout.parse().expect("a range");
+    let heartbeat: rafture::duration::Span = heartbeat.parse().expect("a duration");
+    assert_eq!([range.low, range.high, heartbeat.0].map(|time| time.as_millis()), [200, 400, 20]);
+    assert_ne!(seed, other_seed);
+}
+
+#[test]
+fn a_simulation_has_as_many_threads_as_it_is_told() {
+    let mut sim = rafture("sim --seeds 100000 --time-limit 10m --threads 7");
+    let sim = Running(sim.stdout(Stdio::null()).spawn().expect("a start"));
+    let threads = || fs::read_dir(format!("/proc/{}/task", sim.0.id())).expect("threads").count();
+    // The main thread waits for the others.
+    wait_for("seven threads", || (threads() == 8).then_some(()));
+}
+
+#[test]
 fn bad_arguments_are_refused_in_one_line() {
     for (arguments, hint) in [
         ("bench --concurrency 0", "hint: --concurrency 32"),
@@ -47,6 +87,7 @@ fn bad_arguments_are_refused_in_one_line() {
         ("bench --system mongo", "unknown system `mongo`"),
         ("bench --folder /proc/nowhere", "cannot read `/proc/nowhere`"),
         ("bench --rounds 0", "`--rounds` must be 1 to 1000"),
+        ("bench --heartbeat 5s", "must be shorter than the election timeout"),
         ("sim --heartbeat 5s", "must be shorter than the election timeout"),
         ("sim --faults meteor", "unknown fault `meteor`"),
         ("sim --scenario atlantis", "atlantis"),

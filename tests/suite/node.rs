@@ -13,18 +13,20 @@ use crate::command::{end, rafture, skip};
 /// Timeout for everything that a test waits for.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A node process that is killed at the end of its test.
+/// A process that is killed at the end of its test.
+pub(crate) struct Running(pub(crate) Child);
+
 struct Node {
-    process: Child,
+    _process: Running,
     client: SocketAddr,
     peer: SocketAddr,
     log: PathBuf,
 }
 
-impl Drop for Node {
+impl Drop for Running {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
@@ -72,7 +74,7 @@ impl Cluster {
         );
         let output = std::fs::File::options().append(true).create(true).open(&log).expect("a file");
         let process = rafture(&words).stdout(Stdio::null()).stderr(output).spawn().expect("a process");
-        self.nodes[node] = Some(Node { process, client, peer, log });
+        self.nodes[node] = Some(Node { _process: Running(process), client, peer, log });
     }
 
     fn down(&mut self, node: usize) {
@@ -116,7 +118,7 @@ impl Cluster {
 }
 
 /// Waits for a fact, for `TIMEOUT` at most.
-fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
+pub(crate) fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     let end = Instant::now() + TIMEOUT;
     loop {
         if let Some(found) = found() {
@@ -127,17 +129,17 @@ fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-struct Connection(TcpStream);
+pub(crate) struct Connection(TcpStream);
 
 impl Connection {
-    fn open(address: SocketAddr) -> Option<Connection> {
+    pub(crate) fn open(address: SocketAddr) -> Option<Connection> {
         let stream = TcpStream::connect_timeout(&address, Duration::from_secs(1)).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
         Some(Connection(stream))
     }
 
     /// Sends a line as RESP. Returns the reply with its lines joined by spaces.
-    fn ask(&mut self, line: &str) -> Option<String> {
+    pub(crate) fn ask(&mut self, line: &str) -> Option<String> {
         let words: Vec<&str> = line.split(' ').collect();
         let mut request = format!("*{}\r\n", words.len());
         words.iter().for_each(|word| request.push_str(&format!("${}\r\n{word}\r\n", word.len())));

@@ -115,6 +115,83 @@ fn slower_disks_make_elections_longer() {
 }
 
 #[test]
+fn pre_vote_jitter_of_syncs_and_the_number_of_trials_reach_the_simulation() {
+    let store = tempfile::tempdir().expect("a folder");
+    let simulate = |more: &str| {
+        let fixed = "--sim --trials 200 --failures kill,pause --rtt 40ms --sync 1ms --heartbeat 50ms";
+        let arguments = format!("{fixed} --candidates 150ms..300ms --target-outage 5s {more} --json");
+        json(&tune(store.path(), &arguments))["candidates"][0]["simulated"]["kill"].take()
+    };
+    let usual = simulate("");
+    assert_eq!((&usual["trials"], &simulate("--simulated-trials 100")["trials"]), (&200.into(), &50.into()));
+    let later_ms = |more: &str| {
+        let [other, usual] = [&simulate(more), &usual].map(|kill| kill["heartbeat"]["p25"].as_f64());
+        other.expect("a time") - usual.expect("a time")
+    };
+    // Without PreVote, an election has one round trip less.
+    assert!(later_ms("--pre-vote off") < -20.0);
+    assert!(later_ms("--sync-jitter 20ms") > 10.0);
+}
+
+#[test]
+fn figure_16_has_each_percentile_beside_the_published_one() {
+    let store = tempfile::tempdir().expect("a folder");
+    let ended = tune(
+        store.path(),
+        "--figure16 --sim --candidates 150ms..300ms,12ms..24ms --simulated-trials 5000 --json",
+    );
+    assert_eq!(ended.code, 0, "{}", ended.err);
+    let found = json(&ended);
+    let curves = found["figure16"].as_array().expect("curves");
+    let panels: Vec<&Value> = curves.iter().map(|curve| &curve["panel"]).collect();
+    assert_eq!(panels, ["randomness", "timeout", "timeout"]);
+    assert_eq!(curves[0]["simulated"], curves[2]["simulated"], "both panels have 150 to 300 ms");
+    assert_eq!((&curves[0]["simulated"]["trials"], &curves[0]["real"]), (&1000.into(), &Value::Null));
+    let median = &curves[0]["points"][2];
+    assert_eq!((&median["published_ms"], &median["simulated"]["is_near"]), (&171.0.into(), &true.into()));
+    assert_eq!(median["simulated"]["ms"], curves[0]["simulated"]["heartbeat"]["p50"]);
+    let folder = store.path().join("tunings/latest");
+    for file in ["report.html", "summary.md", "plots/figure16.svg"] {
+        assert!(fs::read_to_string(folder.join(file)).expect(file).contains("12–24 ms"), "{file}");
+    }
+}
+
+#[test]
+fn figure_16_is_measured_with_real_processes() {
+    let store = tempfile::tempdir().expect("a folder");
+    let ended = tune(store.path(), "--figure16 --real --candidates 150ms..300ms --trials 3 --json");
+    if ended.code == 4 && ended.err.contains("needs network namespaces") {
+        return skip(ended.err.lines().last().expect("a reason"));
+    }
+    assert_eq!(ended.code, 0, "{}", ended.err);
+    let curve = &json(&ended)["figure16"][0];
+    assert_eq!((&curve["real"]["trials"], &curve["simulated"]), (&3.into(), &Value::Null), "{curve}");
+}
+
+#[test]
+fn real_nodes_run_on_the_chosen_network() {
+    let store = tempfile::tempdir().expect("a folder");
+    let arguments = "--real --network proxy --nodes 3 --candidates 150ms..300ms --heartbeat 50ms --failures kill --trials 1";
+    // Proxies cannot delay packets.
+    let ended = tune(store.path(), &format!("{arguments} --rtt 5ms"));
+    assert!(ended.code == 4 && ended.err.contains("needs network namespaces"), "{}", ended.err);
+}
+
+#[test]
+fn a_study_has_findings_and_pictures() {
+    let store = tempfile::tempdir().expect("a folder");
+    let ended = tune(store.path(), "--study mixed-ranges --simulated-trials 1000 --json");
+    assert_eq!(ended.code, 0, "{}", ended.err);
+    let study = &json(&ended)["studies"][0];
+    let medians = &study["charts"][0]["lines"][0]["points"];
+    let [long, short] = [0, 5].map(|nodes| medians[nodes][1].as_f64().expect("a median"));
+    assert!(long > 300.0 && short < 250.0, "{medians}");
+    let finding = study["findings"][0].as_str().expect("a sentence");
+    assert!(finding.contains(&format!("from {long:.1} to {short:.1}")), "{finding}");
+    assert!(store.path().join("tunings/latest/plots/study-mixed-ranges-1.png").is_file());
+}
+
+#[test]
 fn an_unmet_target_comes_with_the_nearest_setting() {
     let store = tempfile::tempdir().expect("a folder");
     // Without `--sync`, each command measures the disk, and its figures differ.
@@ -167,6 +244,12 @@ fn wrong_arguments_give_one_line_with_a_hint() {
         ("--trials 0".into(), "--trials must be between 1 and 1000000"),
         ("--real --steady 0s".into(), "needs time without failures"),
         ("--sync 2s".into(), "--sync must be at most 1s"),
+        ("--sync-jitter 2s".into(), "--sync-jitter must be at most 1s"),
+        ("--simulated-trials 5".into(), "--simulated-trials must be between 100 and"),
+        ("--network wifi".into(), "unknown network `wifi`"),
+        ("--system etcd --option fsync=maybe".into(), "the option `fsync` of `etcd` cannot be `maybe`"),
+        ("--study rain".into(), "unknown study `rain`"),
+        ("--figure16 --candidates 1s..2s".into(), "Figure 16 has no curve for 1s..2s"),
     ];
     for (arguments, text) in cases {
         let ended = tune(store.path(), &arguments);
