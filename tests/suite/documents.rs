@@ -1,22 +1,85 @@
-//! The examples in the documents are true. Those of `docs/extending.md` are real code: each one names its file, and must appear there.
+//! The links and examples in the documents are true. The examples of `docs/extending.md` are real code: each one names its file, and must
+//! appear there.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::command::{end, rafture, skip};
 
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// The Markdown files in a folder and below it.
+fn pages(folder: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let paths = paths.flat_map(|path| if path.is_dir() { pages(&path) } else { vec![path] });
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect()
+}
+
+/// The pages of the manual, and the two beside the README.
+fn pages_below_the_readme() -> Vec<PathBuf> {
+    let beside = ["ARCHITECTURE.md", "CHANGELOG.md"].map(|name| root().join(name));
+    pages(&root().join("docs")).into_iter().chain(beside).collect()
+}
+
+/// A page without its blocks of code.
+fn prose(page: &Path) -> String {
+    fs::read_to_string(page).expect("a page").split("```").step_by(2).collect()
+}
+
+/// The links of a page into the repository: the file, and the anchor, which may be empty.
+fn links(page: &Path) -> Vec<(PathBuf, String)> {
+    let text = prose(page);
+    let targets = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+    let link = |target: &str| {
+        let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+        (if file.is_empty() { page.to_owned() } else { page.with_file_name(file) }, anchor.to_owned())
+    };
+    targets.filter(|target| !target.contains("://")).map(link).collect()
+}
+
+/// The anchors of the headings of a page, as GitHub makes them.
+fn anchors(page: &Path) -> Vec<String> {
+    let anchor = |heading: &str| {
+        let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        words.replace(|character: char| !character.is_alphanumeric() && !"-_".contains(character), "")
+    };
+    prose(page).lines().filter(|line| line.starts_with('#')).map(anchor).collect()
+}
+
+#[test]
+fn the_readme_links_every_page() {
+    let linked: Vec<PathBuf> = links(&root().join("README.md")).into_iter().map(|(file, _)| file).collect();
+    let mut missing = pages_below_the_readme();
+    missing.retain(|page| !linked.contains(page));
+    assert!(missing.is_empty(), "the README does not link {missing:?}");
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_a_heading() {
+    let mut broken = Vec::new();
+    for page in pages_below_the_readme().into_iter().chain([root().join("README.md")]) {
+        for (file, anchor) in links(&page) {
+            if !file.exists() || !(anchor.is_empty() || anchors(&file).contains(&anchor)) {
+                broken.push(format!("{}: {}#{anchor}", page.display(), file.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "these links are broken:\n{}", broken.join("\n"));
+}
+
 #[test]
 fn the_examples_for_contributors_are_in_the_code() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = fs::read_to_string(root.join("docs/extending.md")).expect("a page");
+    let page = fs::read_to_string(root().join("docs/extending.md")).expect("a page");
     let examples: Vec<&str> =
         page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert!(examples.len() >= 7, "{} examples", examples.len());
     for example in examples {
         let (first, code) = example.split_once('\n').expect("a line that names the file");
         let file = first.strip_prefix("// ").expect("a file name");
-        let text = fs::read_to_string(root.join(file)).unwrap_or_else(|error| panic!("{file}: {error}"));
+        let text = fs::read_to_string(root().join(file)).unwrap_or_else(|error| panic!("{file}: {error}"));
         let is_elision = |line: &&str| line.trim() == "// …";
         for part in code.lines().collect::<Vec<_>>().split(|line| is_elision(line)) {
             let part = part.join("\n");

@@ -276,6 +276,27 @@ fn the_documented_queries_run_and_the_documented_columns_exist() {
 }
 
 #[test]
+fn the_documented_query_for_faults_without_effect_leaves_out_the_others() {
+    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/stored-runs.md");
+    let text = fs::read_to_string(document).expect("docs/stored-runs.md");
+    let (_, rest) = text.split_once("Faults that did not always take effect").expect("the title");
+    let query = rest.split("```").nth(1).and_then(|block| block.strip_prefix("sql")).expect("a query");
+    let store = tempfile::tempdir().expect("a folder");
+    let mut results = run(0);
+    let faults = serde_json::json!({
+        "kill": {"planned": 4, "applied": 4, "proven": 4},
+        "pause": {"planned": 4, "applied": 4, "proven": 3},
+        "transfer": {"planned": 4, "applied": 2, "proven": 1},
+    });
+    results.faults = serde_json::from_value(faults).expect("counts of faults");
+    put(store.path(), "register", &results);
+    let index = synced(store.path());
+    let mut statement = index.connection.prepare(query).expect("a query");
+    let kinds = statement.query_map([], |row| row.get::<_, String>(0)).expect("rows");
+    assert_eq!(kinds.map(|kind| kind.expect("a kind")).collect::<Vec<_>>(), ["transfer", "pause"]);
+}
+
+#[test]
 fn a_new_run_of_the_store_is_recorded_by_its_folder() {
     let store = store_of(1);
     let folder = RunFolder::open(store.path().join("register/20260724T091500-0")).expect("a run");
