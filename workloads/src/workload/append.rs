@@ -8,56 +8,31 @@
 use rafture_checker::models::ModelKind;
 use rand::RngExt;
 
-use super::{Chooser, Generator, Workload, transaction};
+use super::definition::{Definition, Ending, stateless};
+use super::{Chooser, transaction};
 use crate::operation::{Access, Operation, Step};
 
-pub(super) struct Append;
-
-pub(super) fn new() -> Append {
-    Append
-}
-
-impl Workload for Append {
-    fn name(&self) -> &'static str {
-        "append"
-    }
-
-    fn summary(&self) -> &'static str {
-        "transactions that append to lists and read them"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::Append
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["txn"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(AppendGenerator(choose))
-    }
-
-    fn last(&self, keys: Vec<String>) -> Vec<Operation> {
-        let read = |key| transaction(vec![Step { key, access: Access::Elements(0) }]);
-        keys.into_iter().map(read).collect()
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "append",
+        summary: "transactions that append to lists and read them",
+        model: ModelKind::Append,
+        operations: &["txn"],
+        generator: stateless(next),
+        ending: Ending::for_each_key(|key| transaction(vec![Step { key, access: Access::Elements(0) }])),
     }
 }
 
-struct AppendGenerator(Chooser);
-
-impl Generator for AppendGenerator {
-    fn next(&mut self) -> Operation {
-        let AppendGenerator(choose) = self;
-        let step = |choose: &mut Chooser| {
-            let key = choose.collection();
-            let access = match choose.reads_only || choose.random.random_bool(0.5) {
-                true => Access::Elements(0),
-                false => Access::Push(choose.unique_value()),
-            };
-            Step { key, access }
+pub(super) fn next(choose: &mut Chooser) -> Operation {
+    let step = |choose: &mut Chooser| {
+        let key = choose.collection();
+        let access = if choose.reads_only || choose.random.random_bool(0.5) {
+            Access::Elements(0)
+        } else {
+            Access::Push(choose.unique_value())
         };
-        let count = choose.random.random_range(1..5);
-        transaction((0..count).map(|_| step(choose)).collect())
-    }
+        Step { key, access }
+    };
+    let count = choose.random.random_range(1..5);
+    transaction((0..count).map(|_| step(choose)).collect())
 }

@@ -8,58 +8,33 @@ use rafture_checker::models::ModelKind;
 use rand::RngExt;
 use serde_json::{Value, json};
 
-use super::{Chooser, Generator, Workload};
+use super::Chooser;
+use super::definition::{Definition, Ending, stateless};
 use crate::operation::{Access, Operation, Step};
 
 const ACCOUNTS: usize = 6;
 
-pub(super) struct Bank;
-
-pub(super) fn new() -> Bank {
-    Bank
-}
-
-impl Workload for Bank {
-    fn name(&self) -> &'static str {
-        "bank"
-    }
-
-    fn summary(&self) -> &'static str {
-        "transfers between accounts, whose sum must not change"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::BankOverdraft
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["transfer", "read"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(BankGenerator(choose))
-    }
-
-    fn last(&self, _: Vec<String>) -> Vec<Operation> {
-        vec![read_all()]
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "bank",
+        summary: "transfers between accounts, whose sum must not change",
+        model: ModelKind::BankOverdraft,
+        operations: &["transfer", "read"],
+        generator: stateless(next),
+        ending: Ending::with(|_| vec![read_all()]),
     }
 }
 
-struct BankGenerator(Chooser);
-
-impl Generator for BankGenerator {
-    fn next(&mut self) -> Operation {
-        let BankGenerator(choose) = self;
-        if choose.reads_only || choose.random.random_bool(0.5) {
-            return read_all();
-        }
-        let from = choose.random.random_range(0..ACCOUNTS);
-        let to = (from + choose.random.random_range(1..ACCOUNTS)) % ACCOUNTS;
-        let amount = choose.random.random_range(1..6);
-        let add = |account, number| Step { key: name(account), access: Access::Add(number) };
-        let value = json!({ "from": name(from), "to": name(to), "amount": amount });
-        Operation::of_several("transfer", value, vec![add(from, -amount), add(to, amount)])
+fn next(choose: &mut Chooser) -> Operation {
+    if choose.reads_only || choose.random.random_bool(0.5) {
+        return read_all();
     }
+    let from = choose.random.random_range(0..ACCOUNTS);
+    let to = (from + choose.random.random_range(1..ACCOUNTS)) % ACCOUNTS;
+    let amount = choose.random.random_range(1..6);
+    let add = |account, number| Step { key: name(account), access: Access::Add(number) };
+    let value = json!({ "from": name(from), "to": name(to), "amount": amount });
+    Operation::of_several("transfer", value, vec![add(from, -amount), add(to, amount)])
 }
 
 fn name(account: usize) -> String {

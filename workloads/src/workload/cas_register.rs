@@ -10,39 +10,22 @@ use std::sync::{Arc, Mutex};
 use rafture_checker::models::ModelKind;
 use rand::RngExt;
 
-use super::{Chooser, Generator, Workload};
+use super::definition::{Definition, Ending};
+use super::{Chooser, Generator};
 use crate::operation::{Access, Completion, Operation};
 
 /// The latest value of each key that any client knows. A compare-and-set from a random value would never succeed.
 type Latest = Arc<Mutex<HashMap<String, u64>>>;
 
-pub(super) struct CasRegister {
-    latest: Latest,
-}
-
-pub(super) fn new() -> CasRegister {
-    CasRegister { latest: Latest::default() }
-}
-
-impl Workload for CasRegister {
-    fn name(&self) -> &'static str {
-        "cas-register"
-    }
-
-    fn summary(&self) -> &'static str {
-        "reads, writes and compare-and-sets of a few registers"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::CasRegister
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["read", "write", "cas"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(CasGenerator { choose, latest: Arc::clone(&self.latest) })
+pub(super) fn new() -> Definition {
+    let latest = Latest::default();
+    Definition {
+        name: "cas-register",
+        summary: "reads, writes and compare-and-sets of a few registers",
+        model: ModelKind::CasRegister,
+        operations: &["read", "write", "cas"],
+        generator: Box::new(move |choose| Box::new(CasGenerator { choose, latest: Arc::clone(&latest) })),
+        ending: Ending::for_each_key(Operation::read),
     }
 }
 

@@ -7,46 +7,26 @@
 use rafture_checker::models::ModelKind;
 use rand::RngExt;
 
-use super::{Chooser, Generator, Workload};
+use super::Chooser;
+use super::definition::{Definition, Ending, stateless};
 use crate::operation::{Access, Operation};
 
-pub(super) struct Counter;
-
-pub(super) fn new() -> Counter {
-    Counter
-}
-
-impl Workload for Counter {
-    fn name(&self) -> &'static str {
-        "counter"
-    }
-
-    fn summary(&self) -> &'static str {
-        "a counter is the sum of all additions"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::Counter
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["add", "read"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(CounterGenerator(choose))
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "counter",
+        summary: "a counter is the sum of all additions",
+        model: ModelKind::Counter,
+        operations: &["add", "read"],
+        generator: stateless(next),
+        ending: Ending::for_each_key(Operation::read),
     }
 }
 
-struct CounterGenerator(Chooser);
-
-impl Generator for CounterGenerator {
-    fn next(&mut self) -> Operation {
-        let CounterGenerator(choose) = self;
-        let key = choose.key();
-        match choose.reads_only || choose.random.random_bool(0.5) {
-            true => Operation::read(key),
-            false => Operation::of("add", key, 1.into(), Access::Add(1)),
-        }
+fn next(choose: &mut Chooser) -> Operation {
+    let key = choose.key();
+    if choose.reads_only || choose.random.random_bool(0.5) {
+        Operation::read(key)
+    } else {
+        Operation::of("add", key, 1.into(), Access::Add(1))
     }
 }

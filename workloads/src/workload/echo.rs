@@ -4,47 +4,23 @@
 
 use rafture_checker::models::ModelKind;
 
-use super::{Chooser, Generator, Workload};
+use super::Chooser;
+use super::definition::{Definition, Ending, stateless};
 use crate::operation::Operation;
 
-pub(super) struct Echo;
-
-pub(super) fn new() -> Echo {
-    Echo
-}
-
-impl Workload for Echo {
-    fn name(&self) -> &'static str {
-        "echo"
-    }
-
-    fn summary(&self) -> &'static str {
-        "a node answers what it was sent"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::Echo
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["echo"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(EchoGenerator(choose))
-    }
-
-    fn last(&self, _: Vec<String>) -> Vec<Operation> {
-        Vec::new()
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "echo",
+        summary: "a node answers what it was sent",
+        model: ModelKind::Echo,
+        operations: &["echo"],
+        generator: stateless(next),
+        ending: Ending::none(),
     }
 }
 
-struct EchoGenerator(Chooser);
-
-impl Generator for EchoGenerator {
-    fn next(&mut self) -> Operation {
-        let text = format!("Please echo {}", self.0.unique_value());
-        Operation::of_several("echo", text.into(), Vec::new())
-            .returning(|_, mut results| results.pop().unwrap_or_default())
-    }
+fn next(choose: &mut Chooser) -> Operation {
+    let text = format!("Please echo {}", choose.unique_value());
+    Operation::of_several("echo", text.into(), Vec::new())
+        .returning(|_, mut results| results.pop().unwrap_or_default())
 }

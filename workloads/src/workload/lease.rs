@@ -12,7 +12,8 @@ use rafture_checker::models::ModelKind;
 use rand::RngExt;
 use serde_json::{Value, json};
 
-use super::{Chooser, Generator, Workload};
+use super::definition::{Definition, Ending};
+use super::{Chooser, Generator};
 use crate::operation::{Access, Completion, Operation};
 
 /// How long a lease lasts if it is not kept alive.
@@ -23,35 +24,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// them by mistake.
 const KEPT: [RangeInclusive<u32>; 2] = [1..=20, 40..=80];
 
-pub(super) struct Lease;
-
-pub(super) fn new() -> Lease {
-    Lease
-}
-
-impl Workload for Lease {
-    fn name(&self) -> &'static str {
-        "lease"
-    }
-
-    fn summary(&self) -> &'static str {
-        "a lease has one holder, and lasts while it is kept alive"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::Lease
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["acquire", "keep-alive", "release"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(LeaseGenerator { choose, held: None })
-    }
-
-    fn last(&self, _: Vec<String>) -> Vec<Operation> {
-        Vec::new()
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "lease",
+        summary: "a lease has one holder, and lasts while it is kept alive",
+        model: ModelKind::Lease,
+        operations: &["acquire", "keep-alive", "release"],
+        generator: Box::new(|choose| Box::new(LeaseGenerator { choose, held: None })),
+        ending: Ending::none(),
     }
 }
 

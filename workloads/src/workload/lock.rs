@@ -7,41 +7,21 @@
 use rafture_checker::models::ModelKind;
 use serde_json::{Value, json};
 
-use super::{Chooser, Generator, Workload};
+use super::definition::{Definition, Ending};
+use super::{Chooser, Generator};
 use crate::operation::{Access, Completion, Operation, Unexpected};
 
 /// So often a client tries to release a lock. Some systems only say that it failed, also if another client has the lock.
 const RELEASES_MAX: u32 = 100;
 
-pub(super) struct Lock;
-
-pub(super) fn new() -> Lock {
-    Lock
-}
-
-impl Workload for Lock {
-    fn name(&self) -> &'static str {
-        "lock"
-    }
-
-    fn summary(&self) -> &'static str {
-        "a lock has one holder, and its tokens only grow"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::FencedMutex
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["acquire", "release"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(LockGenerator { choose, held: None })
-    }
-
-    fn last(&self, _: Vec<String>) -> Vec<Operation> {
-        Vec::new()
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "lock",
+        summary: "a lock has one holder, and its tokens only grow",
+        model: ModelKind::FencedMutex,
+        operations: &["acquire", "release"],
+        generator: Box::new(|choose| Box::new(LockGenerator { choose, held: None })),
+        ending: Ending::none(),
     }
 }
 

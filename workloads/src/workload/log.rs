@@ -11,38 +11,18 @@ use rafture_checker::models::ModelKind;
 use rand::RngExt;
 use serde_json::{Value, json};
 
-use super::{Chooser, Generator, Workload};
+use super::definition::{Definition, Ending};
+use super::{Chooser, Generator};
 use crate::operation::{Access, Completion, Operation, Step};
 
-pub(super) struct Log;
-
-pub(super) fn new() -> Log {
-    Log
-}
-
-impl Workload for Log {
-    fn name(&self) -> &'static str {
-        "log"
-    }
-
-    fn summary(&self) -> &'static str {
-        "messages keep their offsets, and consumers miss none"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::Log
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["send", "poll"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(LogGenerator { choose, positions: BTreeMap::new() })
-    }
-
-    fn last(&self, keys: Vec<String>) -> Vec<Operation> {
-        keys.into_iter().map(|key| poll(key, 0)).collect()
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "log",
+        summary: "messages keep their offsets, and consumers miss none",
+        model: ModelKind::Log,
+        operations: &["send", "poll"],
+        generator: Box::new(|choose| Box::new(LogGenerator { choose, positions: BTreeMap::new() })),
+        ending: Ending::for_each_key(|key| poll(key, 0)),
     }
 }
 

@@ -9,63 +9,39 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rafture_checker::models::ModelKind;
 use rand::RngExt;
 
-use super::{Chooser, Generator, Workload, transaction};
+use super::definition::{Definition, Ending, stateless};
+use super::{Chooser, transaction};
 use crate::operation::{Access, Operation, Step};
 
 /// Registers that are read together.
 const GROUP: u64 = 4;
 
-pub(super) struct LongFork {
-    /// How many registers were written. All clients share it.
-    written: Arc<AtomicU64>,
-}
-
-pub(super) fn new() -> LongFork {
-    LongFork { written: Arc::default() }
-}
-
-impl Workload for LongFork {
-    fn name(&self) -> &'static str {
-        "long-fork"
-    }
-
-    fn summary(&self) -> &'static str {
-        "all clients see writes in the same order"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::LongFork
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["write", "read"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(LongForkGenerator { choose, written: Arc::clone(&self.written) })
-    }
-
-    fn last(&self, _: Vec<String>) -> Vec<Operation> {
-        let groups = self.written.load(Ordering::Relaxed).div_ceil(GROUP);
-        // Earlier groups were read many times.
-        (groups.saturating_sub(10)..groups).map(read_group).collect()
+pub(super) fn new() -> Definition {
+    // How many registers were written. All clients share it.
+    let written = Arc::<AtomicU64>::default();
+    let written_at_end = Arc::clone(&written);
+    Definition {
+        name: "long-fork",
+        summary: "all clients see writes in the same order",
+        model: ModelKind::LongFork,
+        operations: &["write", "read"],
+        generator: stateless(move |choose| next(choose, &written)),
+        ending: Ending::with(move |_| last(&written_at_end)),
     }
 }
 
-struct LongForkGenerator {
-    choose: Chooser,
-    written: Arc<AtomicU64>,
+fn next(choose: &mut Chooser, written: &AtomicU64) -> Operation {
+    if choose.reads_only || choose.random.random_bool(0.7) {
+        return read_group(written.load(Ordering::Relaxed).saturating_sub(1) / GROUP);
+    }
+    let register = written.fetch_add(1, Ordering::Relaxed);
+    Operation { f: "write", ..transaction(vec![Step { key: name(register), access: Access::Write(1) }]) }
 }
 
-impl Generator for LongForkGenerator {
-    fn next(&mut self) -> Operation {
-        let LongForkGenerator { choose, written } = self;
-        if choose.reads_only || choose.random.random_bool(0.7) {
-            return read_group(written.load(Ordering::Relaxed).saturating_sub(1) / GROUP);
-        }
-        let register = written.fetch_add(1, Ordering::Relaxed);
-        Operation { f: "write", ..transaction(vec![Step { key: name(register), access: Access::Write(1) }]) }
-    }
+fn last(written: &AtomicU64) -> Vec<Operation> {
+    let groups = written.load(Ordering::Relaxed).div_ceil(GROUP);
+    // Earlier groups were read many times.
+    (groups.saturating_sub(10)..groups).map(read_group).collect()
 }
 
 fn name(register: u64) -> String {
@@ -104,7 +80,7 @@ mod tests {
             let found = |written| if written == 1 { json!(1) } else { Value::Null };
             add(process, read_group(0), read.into_iter().map(found).collect());
         }
-        let question = Question::strongest(new().model());
+        let question = Question::strongest(new().model);
         let history = History::of(&events).expect("a history");
         check(&history, &question, &Limits::NONE).expect("the shape").verdict
     }

@@ -1,7 +1,9 @@
 //! Workloads: which operations the clients choose, and the model that their history is checked against.
 //!
 //! A workload is one file. It opens with what it asks for and what a bug would look like in a history. To add one, write the
-//! file with a function `new` that returns a [`Workload`], and add its name to the list below.
+//! file with a function `new` that returns a `Definition`, and add its name to the list below.
+
+mod definition;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -66,9 +68,6 @@ pub fn named(names: &str) -> Result<Vec<Box<dyn Workload>>, String> {
         false => Err(format!("`{names}` has a workload twice (hint: leave one out)")),
     }
 }
-
-/// How long eventually consistent replicas have to agree, as in Maelstrom.
-const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 
 /// Decides the next operation of one client.
 pub trait Generator: Send {

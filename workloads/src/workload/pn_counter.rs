@@ -2,12 +2,9 @@
 //!
 //! What a bug looks like in a history: the last reads are not the sum of all additions.
 
-use super::g_counter::EventualCounter;
+use super::definition::Definition;
+use super::g_counter::eventual_counter;
 
-pub(super) fn new() -> EventualCounter {
-    EventualCounter {
-        name: "pn-counter",
-        summary: "a counter that also goes down, whose replicas agree in the end",
-        numbers: -5..6,
-    }
+pub(super) fn new() -> Definition {
+    eventual_counter("pn-counter", "a counter that also goes down, whose replicas agree in the end", -5..6)
 }

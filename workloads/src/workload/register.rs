@@ -7,46 +7,26 @@
 use rafture_checker::models::ModelKind;
 use rand::RngExt;
 
-use super::{Chooser, Generator, Workload};
+use super::Chooser;
+use super::definition::{Definition, Ending, stateless};
 use crate::operation::Operation;
 
-pub(super) struct Register;
-
-pub(super) fn new() -> Register {
-    Register
-}
-
-impl Workload for Register {
-    fn name(&self) -> &'static str {
-        "register"
-    }
-
-    fn summary(&self) -> &'static str {
-        "reads and writes of a few registers"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::Register
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["read", "write"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(RegisterGenerator(choose))
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "register",
+        summary: "reads and writes of a few registers",
+        model: ModelKind::Register,
+        operations: &["read", "write"],
+        generator: stateless(next),
+        ending: Ending::for_each_key(Operation::read),
     }
 }
 
-struct RegisterGenerator(Chooser);
-
-impl Generator for RegisterGenerator {
-    fn next(&mut self) -> Operation {
-        let RegisterGenerator(choose) = self;
-        let key = choose.key();
-        match choose.reads_only || choose.random.random_bool(0.5) {
-            true => Operation::read(key),
-            false => Operation::write(key, choose.unique_value()),
-        }
+fn next(choose: &mut Chooser) -> Operation {
+    let key = choose.key();
+    if choose.reads_only || choose.random.random_bool(0.5) {
+        Operation::read(key)
+    } else {
+        Operation::write(key, choose.unique_value())
     }
 }

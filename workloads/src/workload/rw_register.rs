@@ -9,55 +9,30 @@
 use rafture_checker::models::ModelKind;
 use rand::RngExt;
 
-use super::{Chooser, Generator, Workload, transaction};
+use super::definition::{Definition, Ending, stateless};
+use super::{Chooser, transaction};
 use crate::operation::{Access, Operation, Step};
 
-pub(super) struct RwRegister;
-
-pub(super) fn new() -> RwRegister {
-    RwRegister
-}
-
-impl Workload for RwRegister {
-    fn name(&self) -> &'static str {
-        "rw-register"
-    }
-
-    fn summary(&self) -> &'static str {
-        "transactions that read and write registers"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::RwRegister
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["txn"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(RwRegisterGenerator(choose))
-    }
-
-    fn last(&self, keys: Vec<String>) -> Vec<Operation> {
-        let read = |key| transaction(vec![Step { key, access: Access::Read }]);
-        keys.into_iter().map(read).collect()
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "rw-register",
+        summary: "transactions that read and write registers",
+        model: ModelKind::RwRegister,
+        operations: &["txn"],
+        generator: stateless(next),
+        ending: Ending::for_each_key(|key| transaction(vec![Step { key, access: Access::Read }])),
     }
 }
 
-struct RwRegisterGenerator(Chooser);
-
-impl Generator for RwRegisterGenerator {
-    fn next(&mut self) -> Operation {
-        let RwRegisterGenerator(choose) = self;
-        let step = |choose: &mut Chooser| {
-            let access = match choose.reads_only || choose.random.random_bool(0.5) {
-                true => Access::Read,
-                false => Access::Write(choose.unique_value()),
-            };
-            Step { key: choose.key(), access }
+fn next(choose: &mut Chooser) -> Operation {
+    let step = |choose: &mut Chooser| {
+        let access = if choose.reads_only || choose.random.random_bool(0.5) {
+            Access::Read
+        } else {
+            Access::Write(choose.unique_value())
         };
-        let count = choose.random.random_range(1..5);
-        transaction((0..count).map(|_| step(choose)).collect())
-    }
+        Step { key: choose.key(), access }
+    };
+    let count = choose.random.random_range(1..5);
+    transaction((0..count).map(|_| step(choose)).collect())
 }

@@ -8,55 +8,28 @@ use rafture_checker::models::ModelKind;
 use rand::RngExt;
 use serde_json::Value;
 
-use super::{Chooser, Generator, Workload};
+use super::Chooser;
+use super::definition::{Definition, Ending, stateless};
 use crate::operation::{Access, Operation};
 
-pub(super) struct Set;
-
-pub(super) fn new() -> Set {
-    Set
-}
-
-impl Workload for Set {
-    fn name(&self) -> &'static str {
-        "set"
-    }
-
-    fn summary(&self) -> &'static str {
-        "elements that are added to sets must stay there"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::Set
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["add", "read"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(SetGenerator(choose))
-    }
-
-    fn last(&self, keys: Vec<String>) -> Vec<Operation> {
-        keys.into_iter().map(members).collect()
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "set",
+        summary: "elements that are added to sets must stay there",
+        model: ModelKind::Set,
+        operations: &["add", "read"],
+        generator: stateless(next),
+        ending: Ending::for_each_key(members),
     }
 }
 
-struct SetGenerator(Chooser);
-
-impl Generator for SetGenerator {
-    fn next(&mut self) -> Operation {
-        let SetGenerator(choose) = self;
-        let key = choose.collection();
-        match choose.reads_only || choose.random.random_bool(0.2) {
-            true => members(key),
-            false => {
-                let element = choose.unique_value();
-                Operation::of("add", key, element.into(), Access::Insert(element))
-            }
-        }
+fn next(choose: &mut Chooser) -> Operation {
+    let key = choose.collection();
+    if choose.reads_only || choose.random.random_bool(0.2) {
+        return members(key);
     }
+    let element = choose.unique_value();
+    Operation::of("add", key, element.into(), Access::Insert(element))
 }
 
 fn members(key: String) -> Operation {

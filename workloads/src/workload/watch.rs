@@ -9,41 +9,23 @@ use rafture_checker::models::ModelKind;
 use rand::RngExt;
 use serde_json::json;
 
-use super::{Chooser, Generator, Workload};
+use super::definition::{Definition, Ending};
+use super::{Chooser, Generator};
 use crate::operation::{Access, Completion, Operation};
 
 /// The pause of a client that has received nothing new.
 const IDLE_PAUSE: Duration = Duration::from_millis(20);
 
-pub(super) struct Watch;
-
-pub(super) fn new() -> Watch {
-    Watch
-}
-
-impl Workload for Watch {
-    fn name(&self) -> &'static str {
-        "watch"
-    }
-
-    fn summary(&self) -> &'static str {
-        "every change is reported once, and in order"
-    }
-
-    fn model(&self) -> ModelKind {
-        ModelKind::Watch
-    }
-
-    fn operations(&self) -> &'static [&'static str] {
-        &["write", "watch"]
-    }
-
-    fn generator(&self, choose: Chooser) -> Box<dyn Generator> {
-        Box::new(WatchGenerator { choose, revisions: BTreeMap::new(), is_idle: false })
-    }
-
-    fn last(&self, keys: Vec<String>) -> Vec<Operation> {
-        keys.into_iter().map(|key| watch(key, 0)).collect()
+pub(super) fn new() -> Definition {
+    Definition {
+        name: "watch",
+        summary: "every change is reported once, and in order",
+        model: ModelKind::Watch,
+        operations: &["write", "watch"],
+        generator: Box::new(|choose| {
+            Box::new(WatchGenerator { choose, revisions: BTreeMap::new(), is_idle: false })
+        }),
+        ending: Ending::for_each_key(|key| watch(key, 0)),
     }
 }
 
