@@ -1,6 +1,7 @@
 //! Schedule files: written by hand with triggers, recorded by a run and repeated, and shrunk.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -137,7 +138,7 @@ fn a_leader_that_clients_cannot_reach_in_time_is_still_the_target() {
     }
 }
 
-/// With this bug, an isolated leader answers reads. Of the three faults, only the partition is needed to show it.
+/// A check of our own fails exactly if the run had a partition. A planted bug would not do: it shows by chance, or without any fault.
 #[test]
 fn a_failed_run_is_shrunk_to_the_faults_that_are_needed() {
     let store = tempfile::tempdir().expect("a folder");
@@ -147,25 +148,24 @@ fn a_failed_run_is_shrunk_to_the_faults_that_are_needed() {
             { wait = "500ms" },
             { fault = "pause@n1", for = "200ms" },
             { wait = "300ms" },
-            { fault = "partition:isolate@leader", for = "2s" },
+            { fault = "partition:isolate@n3", for = "300ms" },
             { fault = "kill@n2", for = "200ms" },
         ]
     "#;
     let schedule = write_schedule(store.path(), text);
-    let arguments = "--defect read-local --network proxy --seed 3";
-    // The run fails only if a client reads from the isolated leader after a write.
-    let fails = || run(store.path(), &schedule, arguments).is_some_and(|(code, _)| code == 1);
-    assert!((0..8).any(|_| fails()), "no client read an old value in eight runs");
+    let checks = tempfile::tempdir().expect("a folder");
+    let check = checks.path().join("finally_no_partition");
+    let ledger = store.path().join("latest/faults.jsonl");
+    fs::write(&check, format!("#!/bin/sh\n! grep -q partition {}\n", ledger.display())).expect("a file");
+    fs::set_permissions(&check, fs::Permissions::from_mode(0o755)).expect("a program");
+    let arguments = format!("--network proxy --seed 3 --checks {}", checks.path().display());
+    let (code, results) = run(store.path(), &schedule, &arguments).expect("proxies need nothing");
+    assert_eq!(code, 1, "{results:#}");
     let failed = store.path().join("latest").canonicalize().expect("a run");
-    let shrink = || {
-        let ended = end(rafture("shrink --json --runs 6 --time-limit 2m").arg(&failed));
-        let found: Value = serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{}", ended.err));
-        assert!(found["runs"].as_u64().is_some_and(|runs| (1..=6).contains(&runs)), "{found:#}");
-        println!("{found:#}");
-        (ended.code == 1 && found["faults_left"] == 1).then_some(found)
-    };
-    // The failure nearly always comes again, but not certainly. So one search may use up its runs too early.
-    let found = (0..5).find_map(|_| shrink()).expect("one of five searches leaves a single fault");
+    let ended = end(rafture("shrink --json --runs 5 --tries 1").arg(&failed));
+    assert_eq!(ended.code, 1, "{}", ended.err);
+    let found: Value = serde_json::from_str(&ended.out).expect("one line");
+    assert_eq!((&found["faults_left"], &found["runs"]), (&1.into(), &5.into()), "{found:#}");
     assert_eq!(found["episodes"][0]["kind"], "partition", "{found:#}");
     let text = fs::read_to_string(failed.join("shrunk.toml")).expect("the shrunk schedule");
     assert!(text.contains("1 of 3 faults are enough"), "{text}");
