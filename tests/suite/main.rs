@@ -12,6 +12,7 @@ mod faults;
 mod hosts;
 mod node;
 mod own_system;
+mod releases;
 mod runs;
 mod schedules;
 mod slurm;

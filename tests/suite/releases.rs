@@ -1,0 +1,375 @@
+//! The two promises of `docs/compatibility.md`, held against what the releases really printed and stored. `tests/releases/README.md` says how
+//! that data was made. The test of their command lines is `tests/releases/command_lines.rs`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use flate2::read::GzDecoder;
+use rafture::run::Plan;
+use rafture_checker::ModelKind;
+use rafture_checker::consistency::Consistency;
+use rafture_checker::history::Format;
+use rafture_nemesis::schedule::file::{self, Settings};
+use rafture_nemesis::{fault, hosts::ports};
+use rafture_reports::RunFolder;
+use rafture_workloads::{systems, workload};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::command::{Ended, at_once, end, rafture, skip};
+use crate::node::{Connection, Running, wait_for};
+
+const FIRST: &str = "4b444a4";
+const SECOND: &str = "3367b60";
+const RELEASES: [&str; 2] = [FIRST, SECOND];
+
+/// A copy of what one release has written.
+struct Stored(TempDir);
+
+impl Stored {
+    fn by(release: &str) -> Stored {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/releases/{release}.tar.gz"));
+        let folder = tempfile::tempdir().expect("a folder");
+        let archive = GzDecoder::new(fs::File::open(file).expect("an archive"));
+        tar::Archive::new(archive).unpack(folder.path()).expect("it can be unpacked");
+        Stored(folder)
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.0.path().join(file)
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path(file)).unwrap_or_else(|error| panic!("{file}: {error}"))
+    }
+
+    fn json(&self, file: &str) -> Value {
+        serde_json::from_str(&self.read(file)).expect("JSON")
+    }
+
+    /// Today's program, started in this copy.
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = rafture(arguments);
+        command.current_dir(self.0.path());
+        command
+    }
+
+    fn run(&self, arguments: &str) -> Ended {
+        end(&mut self.command(arguments))
+    }
+
+    /// The name of the folder that a link in the store points to.
+    fn latest(&self, name: &str) -> String {
+        let link = fs::read_link(self.path(&format!("runs/{name}/latest"))).expect("a link");
+        link.to_string_lossy().into_owned()
+    }
+}
+
+fn lines(text: &str) -> Vec<Value> {
+    text.lines()
+        .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}")))
+        .collect()
+}
+
+/// Adds every key in `value` with its type, such as `.candidates[].heartbeat_ms: number`. A key whose value is `null` has no type.
+fn add_keys(path: &str, value: &Value, keys: &mut BTreeSet<String>) {
+    let kind = match value {
+        Value::Null => "",
+        Value::Bool(_) => ": boolean",
+        Value::Number(_) => ": number",
+        Value::String(_) => ": string",
+        Value::Array(values) => {
+            values.iter().for_each(|value| add_keys(&format!("{path}[]"), value, keys));
+            ": list"
+        }
+        Value::Object(object) => {
+            object.iter().for_each(|(key, value)| add_keys(&format!("{path}.{key}"), value, keys));
+            ": object"
+        }
+    };
+    keys.extend([path.to_owned(), format!("{path}{kind}")]);
+}
+
+/// Fails unless the JSON lines of today have all keys of the old ones, with the same types.
+fn assert_keys_stay(what: &str, old: &str, today: &str) {
+    let [old, today] = [old, today].map(|text| {
+        let mut keys = BTreeSet::new();
+        lines(text).iter().for_each(|line| add_keys("", line, &mut keys));
+        keys
+    });
+    assert!(old.len() > 2, "{what} has printed nothing");
+    assert_eq!(old.difference(&today).collect::<Vec<_>>(), [""; 0], "{what}: these keys are gone");
+}
+
+#[test]
+fn all_names_are_still_known() {
+    for release in RELEASES {
+        let stored = Stored::by(release);
+        let (defects, scenarios) = (stored.run("defects").out, stored.run("sim --scenario list").out);
+        let names = stored.read("names.txt");
+        assert!(names.lines().count() > 100, "{names}");
+        for (kind, name) in names.lines().map(|line| line.split_once(' ').expect("a kind and a name")) {
+            let is_known = match kind {
+                "system" => systems::find(name).is_ok(),
+                "workload" => workload::find(name).is_ok(),
+                "fault" => fault::parse(name).is_ok(),
+                "model" => name.parse::<ModelKind>().is_ok(),
+                "consistency" => name.parse::<Consistency>().is_ok(),
+                "format" => name.parse::<Format>().is_ok(),
+                "defect" => defects.split_whitespace().any(|word| word == name),
+                "scenario" => scenarios.split_whitespace().any(|word| word == name),
+                _ => panic!("unknown kind `{kind}`"),
+            };
+            assert!(is_known, "the {kind} `{name}` of {release} is gone");
+        }
+    }
+}
+
+/// `outputs/NAME.txt` has a command, its exit code, and what it printed.
+#[test]
+fn every_output_keeps_its_keys_and_its_exit_code() {
+    at_once(&RELEASES, |release| {
+        let stored = Stored::by(release);
+        let files = fs::read_dir(stored.path("outputs")).expect("outputs");
+        let files: BTreeSet<PathBuf> = files.map(|entry| entry.expect("a file").path()).collect();
+        assert!(files.len() >= 9, "{files:?}");
+        for file in files {
+            let text = fs::read_to_string(file).expect("a file");
+            let [command, code, old] = text.splitn(3, '\n').collect::<Vec<_>>()[..] else { panic!("{text}") };
+            let today = stored.run(command);
+            assert_eq!(today.code.to_string(), code, "{release} {command}: {}{}", today.out, today.err);
+            // Today the simulator needs no fault to find the planted bug, so that list has no element with a type.
+            let out = today.out.replace(r#""schedule":[]"#, r#""schedule":[""]"#);
+            assert_keys_stay(&format!("{release} {command}"), old, &out);
+        }
+    });
+}
+
+#[test]
+fn a_schedule_runs_again_and_its_files_keep_their_keys() {
+    at_once(&RELEASES, |release| {
+        let stored = Stored::by(release);
+        let ended = stored.run(
+            "run --nodes 3 --schedule runs/valid/latest/schedule.toml --rate 30 --seed 1 --name again --json",
+        );
+        assert_eq!(ended.code, 0, "{release}: {}{}", ended.out, ended.err);
+        let old = stored.json("runs/valid/latest/results.json");
+        assert_eq!(lines(&ended.out)[0]["faults"], old["faults"], "{release}");
+        for file in ["faults.jsonl", "nodes/n1/trace.jsonl"] {
+            let [old, today] =
+                ["valid", "again"].map(|name| stored.read(&format!("runs/{name}/latest/{file}")));
+            assert_keys_stay(&format!("{release} {file}"), &old, &today);
+        }
+    });
+}
+
+#[test]
+fn the_schedules_of_the_manuals_have_the_same_faults() {
+    for release in RELEASES {
+        let stored = Stored::by(release);
+        let expected = stored.json("schedules/faults.json");
+        for (name, expected) in expected.as_object().expect("the faults of each schedule") {
+            let settings = Settings::new(5, 1, std::time::Duration::from_secs(2));
+            let text = stored.read(&format!("schedules/{name}"));
+            let faults = json!(file::read(&text, settings).expect(name).schedule.faults);
+            if text.contains("random =") {
+                // A seed draws other faults in each release, but of the same kinds.
+                let kinds = |faults: &Value| -> BTreeSet<String> {
+                    faults.as_array().expect("faults").iter().map(|fault| fault["kind"].to_string()).collect()
+                };
+                assert_eq!(kinds(&faults), kinds(expected), "{release} {name}");
+            } else {
+                assert_eq!(&faults, expected, "{release} {name}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_run_opens_with_all_operations_and_faults() {
+    let runs = [
+        (FIRST, "valid", 0),
+        (FIRST, "invalid", 1),
+        (SECOND, "valid", 0),
+        (SECOND, "invalid", 1),
+        (SECOND, "exact", 0),
+    ];
+    at_once(&runs, |&(release, name, code)| {
+        let (stored, run) = (Stored::by(release), format!("runs/{name}/latest"));
+        let old = stored.json(&format!("{run}/results.json"));
+        let ended = stored.run(&format!("report {run}"));
+        assert_eq!((ended.code, ended.err.as_str()), (code, ""), "{release} {name}");
+        assert_eq!(stored.json(&format!("{run}/results.json")), old, "a report changes no result");
+        let folder = RunFolder::open(stored.path(&run)).expect("a run");
+        let results = folder.results().expect("results");
+        assert_keys_stay(&format!("{release} {name}"), &old.to_string(), &json!(results).to_string());
+
+        let history = lines(&stored.read(&format!("{run}/history.jsonl")));
+        let count = |kind: &str| {
+            history.iter().filter(|event| event["type"] == kind && event["process"].is_u64()).count()
+        };
+        assert_eq!(results.operations.values().map(|counts| counts.ok).sum::<u64>(), count("ok") as u64);
+        let checked = stored.run(&format!("check --json {run}/history.jsonl"));
+        assert_eq!(checked.code, code, "{}", checked.out);
+        assert_eq!(lines(&checked.out)[0]["operations"], count("invoke") - count("fail"), "{release} {name}");
+
+        let ledger = lines(&stored.read(&format!("{run}/faults.jsonl")));
+        let faults = folder.faults().expect("faults");
+        let page = stored.read(&format!("{run}/report.html"));
+        assert!(!faults.is_empty());
+        for line in ledger.iter().filter(|line| line["state"] == "applied") {
+            let fault = faults.iter().find(|fault| line["id"] == fault.id).expect("a fault");
+            assert_eq!(json!(fault.applied_ns), line["time"]);
+            assert!(!fault.affected.is_empty() && page.contains(&fault.label), "{release} {name}: {fault:?}");
+        }
+        if let Some((_, failure)) = results.failures().first() {
+            let page = stored.read(&format!("{run}/counterexample.html"));
+            assert!(page.to_lowercase().contains(&failure.anomaly), "{release}: {}", failure.anomaly);
+        }
+        assert_eq!(results.failures().len(), code as usize);
+    });
+}
+
+/// The request is the plan that the emulated machine got.
+#[test]
+fn the_plan_of_an_exact_run_opens() {
+    let stored = Stored::by(SECOND);
+    let request = stored.json("runs/exact/latest/exact/request.json");
+    let plan: Plan = serde_json::from_value(request["plan"].clone()).expect("a plan");
+    assert!(plan.arguments.exact);
+    assert_eq!(json!(plan.schedule), request["plan"]["schedule"]);
+    assert_keys_stay("the plan", &request["plan"].to_string(), &json!(plan).to_string());
+}
+
+#[test]
+fn a_tuning_opens_with_all_candidates() {
+    for release in RELEASES {
+        let old = Stored::by(release).json("runs/tunings/latest/tune.json");
+        let tuning = rafture_reports::tune::json::read(old.clone()).expect("a record");
+        let candidates = old["candidates"].as_array().expect("candidates");
+        assert_eq!((tuning.settings.len(), candidates.len() >= 2), (candidates.len(), true));
+        for (setting, old) in tuning.settings.iter().zip(candidates) {
+            assert_eq!(json!(setting.outage_p99_ms), old["outage_p99_ms"]);
+            assert_eq!(
+                json!(setting.false_elections_per_hour_interval),
+                old["false_elections_per_hour_interval"]
+            );
+            assert_eq!((setting.simulated.len(), setting.steady[0].condition.as_str()), (4, "stalls"));
+        }
+        assert_eq!(json!(tuning.recommendation.map(|one| one.setting)), old["recommendation"]["candidate"]);
+    }
+}
+
+#[test]
+fn every_route_shows_the_old_store() {
+    at_once(&RELEASES, |release| {
+        let stored = Stored::by(release);
+        let mut serve = stored.command("serve --listen 127.0.0.1:0");
+        let mut server =
+            Running(serve.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("a server"));
+        let mut url = String::new();
+        BufReader::new(server.0.stdout.take().expect("a pipe")).read_line(&mut url).expect("an address");
+        let address = url.trim().trim_start_matches("http://").trim_end_matches('/');
+        let get = |route: &str| {
+            let mut stream = TcpStream::connect(address).expect("a connection");
+            write!(stream, "GET {route} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")
+                .expect("a request");
+            let mut answer = Vec::new();
+            stream.read_to_end(&mut answer).expect("an answer");
+            String::from_utf8_lossy(&answer).into_owned()
+        };
+        let [valid, invalid] = ["valid", "invalid"].map(|name| format!("{name}/{}", stored.latest(name)));
+        let tuning = stored.latest("tunings");
+        let filters = "system=rafture&workload=register&fault=kill&verdict=valid&name=valid&commit=4f2a9c1&from=2020-01-01&until=2999-01-01&page=1";
+        for (route, status, text) in [
+            ("/".to_owned(), "200", format!("/run/{invalid}/")),
+            (format!("/?{filters}"), "200", format!("/run/{valid}/")),
+            ("/?campaign=nightly".into(), "200", "/run/nightly/".into()),
+            ("/trends?system=rafture&workload=register&nodes=3".into(), "200", "register".into()),
+            (format!("/compare?a={valid}&b={invalid}"), "200", invalid.clone()),
+            (format!("/compare?run={valid}&run={invalid}"), "200", invalid.clone()),
+            ("/nights".into(), "200", "/night/nightly/first/".into()),
+            ("/night/nightly/first/".into(), "200", "mem-log".into()),
+            ("/tunings".into(), "200", "300–600 ms".into()),
+            (format!("/tuning/{tuning}/"), "303", format!("/tuning/{tuning}/report.html")),
+            (format!("/tuning/{tuning}/tune.json"), "200", "candidates".into()),
+            (format!("/run/{valid}"), "30", format!("/run/{valid}/")),
+            (format!("/run/{valid}/"), "200", "history.jsonl".into()),
+            (format!("/run/{valid}/archive.tar.gz"), "200", "gzip".into()),
+            (format!("/run/{valid}/faults.jsonl"), "200", r#""state":"proven""#.into()),
+            (format!("/live/{valid}/"), "307", format!("/run/{valid}/")),
+            (format!("/live/{valid}/state"), "200", "finished".into()),
+            ("/style.css".into(), "200", "text/css".into()),
+            ("/live.js".into(), "200", "javascript".into()),
+        ] {
+            let answer = get(&route);
+            assert!(
+                answer[9..].starts_with(status) && answer.contains(&text),
+                "{release} {route}: no `{text}` in {answer}"
+            );
+        }
+        for filter in filters.split('&').filter(|filter| !filter.starts_with("page")) {
+            let (name, _) = filter.split_once('=').expect("a value");
+            let other = match name {
+                "from" => "2999-01-01",
+                "until" => "2020-01-01",
+                _ => "other",
+            };
+            assert!(
+                !get(&format!("/?{name}={other}")).contains(&format!("/run/{valid}/")),
+                "{release} {name}"
+            );
+        }
+        assert!(!get("/tunings").contains("not readable"), "{release}");
+    });
+}
+
+/// The release wrote four keys, made a snapshot, changed two of them, and was killed.
+#[test]
+fn a_node_starts_on_old_data() {
+    at_once(&RELEASES, |release| {
+        let stored = Stored::by(release);
+        let held = ports::hold(2).expect("ports");
+        let [client, peer] = [0, 1].map(|at| held[at].local_addr().expect("an address"));
+        drop(held);
+        let mut node = stored.command(&format!(
+            "node --id n1 --client {client} --peer {peer} --members n1={peer}/{client} --data node"
+        ));
+        let _node = Running(node.stderr(Stdio::null()).spawn().expect("a node"));
+        let ask = |request: &str| {
+            wait_for(request, || {
+                Connection::open(client)?.ask(request).filter(|reply| !reply.starts_with("-NOLEADER"))
+            })
+        };
+        let replies =
+            ["GET text", "GET counter", "LRANGE list 0 -1", "SMEMBERS set", "INCRBY counter 1"].map(ask);
+        assert_eq!(replies, ["old", "12", "[a b c]", "[x y]", ":13"], "{release}");
+        let info = ask("RAFT.INFO");
+        assert!(info.lines().any(|line| line.trim() == "snapshot:5"), "{release}: {info}");
+    });
+}
+
+/// The descriptions are those of `examples/http-store` and of `rafture init`.
+#[test]
+fn a_description_still_describes_its_system() {
+    let stored = Stored::by(SECOND);
+    for file in ["init.toml", "store.toml", "stale-store.toml", "own-client.toml"] {
+        let system = systems::named(&stored.path(file).to_string_lossy());
+        system.unwrap_or_else(|error| panic!("{file}: {error}"));
+    }
+    if let Err(error) = Command::new("python3").arg("--version").output() {
+        return skip(&format!("python3 cannot be started: {error}"));
+    }
+    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/http-store/server.py");
+    fs::copy(server, stored.path("server.py")).expect("a copy");
+    let ended = stored.run(
+        "run --system store.toml --nodes 3 --faults none --time-limit 1s --recovery-time 0s --rate 50 --json",
+    );
+    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let operations = &lines(&ended.out)[0]["operations"];
+    assert!(["read", "write"].iter().all(|f| operations[f]["ok"].as_u64() > Some(0)), "{operations}");
+}
