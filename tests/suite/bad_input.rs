@@ -30,7 +30,8 @@ fn bad_arguments_of_a_run() {
     refused("run --defect typo", &["unknown defect `typo`", "read-local"]);
     refused("run --time-limit 1s", &["do not fit into 1s", "hint: at least 1.5s"]);
     refused("run --store /proc/nowhere", &["cannot write the store `/proc/nowhere`"]);
-    refused("run --name ../up", &["../up"]);
+    let store = tempfile::tempdir().expect("a folder");
+    refused(&format!("run --name ../up --store {}", store.path().display()), &["../up"]);
 }
 
 #[test]
@@ -84,7 +85,10 @@ fn bad_campaigns() {
     refused(&format!("campaign {file} --jobs 0"), &["cannot make 0 runs at the same time"]);
     refused(&format!("campaign {file} --label commit"), &["invalid label `commit`"]);
     refused("campaign /nowhere.toml", &["cannot read `/nowhere.toml`"]);
-    refused("campaign merge /nowhere --store /tmp/unused", &["`/nowhere` is not a store"]);
+    refused(
+        &format!("campaign merge /nowhere --store {}", folder.path().join("merged").display()),
+        &["`/nowhere` is not a store"],
+    );
 }
 
 #[test]

@@ -89,6 +89,9 @@ fn a_wrong_description_is_explained_in_one_line() {
     at_once(&cases, |(description, expected)| {
         let folder = tempfile::tempdir().expect("a folder");
         let found = complaint(folder.path(), description);
+        if found.contains("cannot run here: it needs network namespaces") {
+            return skip(&found);
+        }
         assert!(found.lines().any(|line| line.contains(expected)), "{expected}: {found}");
     });
 }

@@ -270,8 +270,10 @@ fn real_elections_are_as_simulated_ones() {
     );
     println!("seed 11");
     let ended = tune(store.path(), &arguments);
-    if ended.code == 4 && ended.err.contains("cannot run here") {
-        return skip(&ended.err);
+    // Only network namespaces can delay packets.
+    let last = ended.err.lines().last().unwrap_or_default();
+    if ended.code == 4 && last.contains("needs network namespaces") {
+        return skip(last);
     }
     assert_eq!(ended.code, 0, "{}", ended.err);
     let folder = store.path().join("tunings/latest");
