@@ -6,9 +6,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, Signal};
 use rafture_checker::verdict::Verdict;
 
-use crate::campaign::defects::{self, DefectsArguments};
-use crate::campaign::hunt::{self, HuntArguments};
-use crate::campaign::track_record::{self, RecordArguments};
+use crate::bug_benchmark::{self, DefectsArguments};
 use crate::campaign::{self, CampaignArguments};
 use crate::commands::bench::{self, BenchArguments};
 use crate::commands::check::{self, CheckArguments};
@@ -24,9 +22,11 @@ use crate::commands::shell::{self, CompletionsArguments, ManArguments};
 use crate::commands::shrink::{self, ShrinkArguments};
 use crate::commands::sim::{self, SimArguments};
 use crate::error::Error;
+use crate::hunt::{self, HuntArguments};
 use crate::maelstrom_node::{self, MaelstromNodeArguments};
 use crate::node::{self, NodeArguments};
 use crate::run::{RunArguments, exact};
+use crate::track_record::{self, RecordArguments};
 use crate::tune::{self, TuneArguments};
 
 const EXIT_CODES: &str = "\
@@ -157,7 +157,7 @@ fn execute(command: Command) -> Result<Verdict, Error> {
             machine::systems();
             Ok(Verdict::Valid)
         }
-        Command::Defects(arguments) => defects::defects(&arguments),
+        Command::Defects(arguments) => bug_benchmark::defects(&arguments),
         Command::Doctor(arguments) => {
             machine::doctor(&arguments);
             Ok(Verdict::Valid)

@@ -5,20 +5,28 @@
 //! - [`cli`]: the subcommands and their exit codes;
 //! - [`run`]: one test, from the plan to the verdict; start here to embed a run in your own tests;
 //! - `campaign`: many runs from one file;
+//! - `hunt`: a guided search for a run that fails;
+//! - `bug_benchmark` and `track_record`: how soon planted bugs are found, and known bugs of real systems;
 //! - [`tune`]: the measurement of election timeouts;
 //! - `commands`: the other subcommands, one file each;
 //! - [`error`]: why a command failed.
 
+mod bug_benchmark;
 mod campaign;
 pub mod cli;
 mod command_line;
 mod commands;
 pub mod error;
+mod git;
+mod history_file;
+mod hunt;
 mod interrupt;
 mod maelstrom_node;
 mod node;
 pub mod run;
 mod screen;
+mod track_record;
 pub mod tune;
+mod workers;
 
 pub use rafture_nemesis::duration;

@@ -1,6 +1,6 @@
 //! Rules for the code that a test can check: which part may import which, and how every file begins.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -14,6 +14,12 @@ const PARTS: [(&str, &[&str]); 7] = [
     ("sim", &["node", "checker", "nemesis", "workloads"]),
     ("exact", &[]),
 ];
+
+/// The source folders whose top-level modules must not import each other in a circle.
+const WITHOUT_CIRCLES: [&str; 1] = ["src"];
+
+/// Each top-level module of a crate, and the others that it imports.
+type Imports = BTreeMap<String, BTreeSet<String>>;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -45,6 +51,81 @@ fn parts_import_only_the_parts_below_them() {
         let allowed: BTreeSet<&str> = allowed.iter().copied().collect();
         assert!(imported.is_subset(&allowed), "{part} imports {imported:?}, and may import {allowed:?}");
     }
+}
+
+/// The imports between the top-level modules of the crate in `folder`. Comments and tests do not count.
+fn imports(folder: &Path) -> Imports {
+    let mut imports = Imports::new();
+    for path in sources(folder).into_iter().filter(|path| !path.ends_with("tests.rs")) {
+        let file = path.strip_prefix(folder).expect("a file of the folder").with_extension("");
+        let modules: Vec<_> = file.iter().filter(|name| *name != "mod").collect();
+        let text = fs::read_to_string(&path).expect("a file");
+        let code = text.split("#[cfg(test)]\nmod tests {").next().expect("a beginning");
+        let code: String = code.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+        let module = modules[0].to_string_lossy().into_owned();
+        let roots = ["crate::".to_owned(), "super::".repeat(modules.len())];
+        let paths = roots.iter().flat_map(|root| code.split(root).skip(1));
+        let named: Vec<String> = paths.flat_map(first_names).filter(|name| *name != module).collect();
+        imports.entry(module).or_default().extend(named);
+    }
+    imports
+}
+
+/// The first name of the path at the start of `text`, or of each path in a group such as `{a, b::{c, d}}`.
+fn first_names(text: &str) -> Vec<String> {
+    let name = |path: &str| path.trim().chars().take_while(|&c| c.is_alphanumeric() || c == '_').collect();
+    let mut names = vec![name(text)];
+    let mut depth = 0;
+    for (at, letter) in text.char_indices() {
+        depth += i32::from(letter == '{') - i32::from(letter == '}');
+        if depth == 0 {
+            break;
+        }
+        if depth == 1 && matches!(letter, '{' | ',') {
+            names.push(name(&text[at + 1..]));
+        }
+    }
+    names
+}
+
+/// The modules that are part of a circle, or lie between two.
+fn circles(mut imports: Imports) -> Imports {
+    loop {
+        let before = imports.clone();
+        imports.values_mut().for_each(|named| named.retain(|name| before.contains_key(name)));
+        let is_imported = |module: &String| before.values().any(|named| named.contains(module));
+        imports.retain(|module, named| !named.is_empty() && is_imported(module));
+        if imports == before {
+            return imports;
+        }
+    }
+}
+
+#[test]
+fn modules_do_not_import_each_other_in_a_circle() {
+    for folder in WITHOUT_CIRCLES {
+        let circles = circles(imports(&root().join(folder)));
+        assert!(circles.is_empty(), "modules of `{folder}` import each other: {circles:#?}");
+    }
+}
+
+#[test]
+fn a_circle_is_found_however_its_imports_are_written() {
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::create_dir(folder.path().join("b")).expect("a folder");
+    let write = |file: &str, text: &str| fs::write(folder.path().join(file), text).expect("a file");
+    let found = || Vec::from_iter(circles(imports(folder.path())).into_keys());
+    write("top.rs", "use crate::a::A;");
+    write("low.rs", "// crate::top\n#[cfg(test)]\nmod tests {\n    use crate::top;\n}");
+    write("a.rs", "use crate::{\n    low::{self, top},\n    b,\n};");
+    write("b/mod.rs", "use super::c::C;");
+    write("c.rs", "");
+    assert_eq!(found(), [""; 0]);
+    write("c.rs", "fn f() { crate::a::f() }");
+    assert_eq!(found(), ["a", "b", "c"]);
+    write("c.rs", "");
+    write("b/inner.rs", "use super::super::a;");
+    assert_eq!(found(), ["a", "b"]);
 }
 
 #[test]

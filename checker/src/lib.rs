@@ -18,6 +18,7 @@
 //! - [`witness`]: whether an order that an engine returned is really valid;
 //! - [`statistics`]: how many operations succeeded;
 //! - [`liveness`]: whether clients were served while a majority of the nodes was healthy;
+//! - [`outages`]: which outages of a run are violations;
 //! - [`assertions`]: what programs assert about themselves;
 //! - [`trace`] and [`invariants`]: what nodes report about their inner state, and whether it follows the rules of Raft;
 //! - [`situations`]: which kinds of states a cluster reached;
@@ -40,6 +41,7 @@ pub mod models;
 pub mod monitors;
 mod old_names;
 pub mod online;
+pub mod outages;
 pub mod question;
 mod sessions;
 pub mod situations;

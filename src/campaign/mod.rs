@@ -6,32 +6,21 @@
 //! |---|---|
 //! | `campaign_file` | the file, and the matrix of its runs |
 //! | `night_folder` | what is stored of a night |
-//! | `run_process` | each run as a process |
-//! | `search` | runs with new seeds, and variations of those that reached rare situations |
-//! | `hunt` | exact runs until one fails |
-//! | `track_record` | known bugs of real systems, found again |
-//! | `defects` | planted bugs, and how soon each is found |
 //! | `merge` | the stores of several machines in one |
 
 mod campaign_file;
-pub(crate) mod defects;
-pub(crate) mod hunt;
 mod merge;
 mod night_folder;
-mod run_process;
-mod search;
-pub(crate) mod track_record;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use rafture_checker::verdict::Verdict;
-use rafture_nemesis::{clean, hosts};
+use rafture_nemesis::clean;
 use rafture_reports::campaign::{Canary, Entry, Night, terminal};
 use rafture_reports::{RunFolder, Store};
 use serde_json::json;
@@ -40,25 +29,17 @@ use tokio::sync::watch;
 use crate::command_line::as_started;
 use crate::duration::Span;
 use crate::error::{Error, require};
-use crate::interrupt;
+use crate::run::process::RunProcess;
 use crate::run::{hand_over, pairs};
+use crate::{interrupt, workers};
 use campaign_file::{Campaign, Cell};
 use night_folder::{NightFolder, Shard};
-use run_process::RunProcess;
 
 pub(crate) use merge::MergeArguments;
 
 /// CPU cores that one cluster under faults uses.
 const CORES_PER_JOB: usize = 2;
 const JOBS_MAX: usize = 64;
-
-/// The last commit before `time` of the repository that contains the current folder. `None` outside of a repository.
-fn commit_before(time: &str) -> Option<String> {
-    let before = format!("--before={time}");
-    let output = Command::new("git").args(["log", "-1", "--format=%h", &before]).output().ok()?;
-    let commit = String::from_utf8(output.stdout).ok()?.trim().to_owned();
-    (!commit.is_empty()).then_some(commit)
-}
 
 /// Make all runs of a campaign file; start it again to continue after an interruption
 #[derive(Debug, Args)]
@@ -118,8 +99,7 @@ pub(crate) fn campaign(arguments: &CampaignArguments) -> Result<Verdict, Error> 
     let labels = pairs("label", &arguments.labels)?;
     let shard = arguments.shard.as_deref().map(str::parse::<Shard>).transpose().map_err(Error::Argument)?;
     let shard = shard.unwrap_or(Shard::WHOLE);
-    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
-    let default_jobs = (cores / CORES_PER_JOB).clamp(1, JOBS_MAX);
+    let default_jobs = (workers::processors() / CORES_PER_JOB).clamp(1, JOBS_MAX);
     let jobs = arguments.jobs.or(campaign.jobs).unwrap_or(default_jobs);
     let message = format!("cannot make {jobs} runs at the same time (hint: 1 to {JOBS_MAX})");
     require((1..=JOBS_MAX).contains(&jobs), &message)?;
@@ -345,12 +325,4 @@ fn print_progress(count: usize, total: usize, elapsed: Duration, cell: &Cell, en
     let cause = entry.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
     let Entry { verdict, seconds, .. } = entry;
     tracing::info!("{count}/{total} {verdict} {} in {seconds:.1} s{cause}; {left} left", cell.title);
-}
-
-/// Prepares this process for a run: gets the privileges for network namespaces, and ends the process when its campaign ends.
-/// Must be called before the process starts threads.
-pub(crate) fn prepare_run(choice: hosts::NetworkChoice) {
-    // If it is not allowed, opening the hosts finds another way or reports it.
-    let _ = hosts::seek_privilege(choice);
-    run_process::exit_with_parent();
 }

@@ -1,4 +1,4 @@
-//! The subcommands, one module each. Those with much of their own are [`crate::run`], [`crate::campaign`] and [`crate::tune`].
+//! The short subcommands, one module each. The others have folders of their own beside this one.
 
 pub(crate) mod bench;
 pub(crate) mod check;

@@ -7,12 +7,12 @@ use crate::command_line::as_started;
 use crate::error::Error;
 use crate::run::{Plan, RunArguments, exact};
 use crate::screen::screen;
-use crate::{campaign, interrupt, run};
+use crate::{interrupt, run};
 
 /// Makes one run and prints its results.
 pub(crate) fn run(arguments: &RunArguments) -> Result<Verdict, Error> {
     let plan = Plan::new(arguments)?;
-    campaign::prepare_run(plan.arguments.network.parse().map_err(Error::Argument)?);
+    run::process::prepare_run(plan.arguments.network.parse().map_err(Error::Argument)?);
     let stop = interrupt::watch(match arguments.exact {
         true => "the machine is switched off, and the run has no result",
         false => "all faults are healed, then the run is checked and reported",

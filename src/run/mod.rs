@@ -11,6 +11,7 @@
 //! | `own_checks` | the programs of `--checks` |
 //! | `cluster_admin` | what faults ask the system for: its leader, a change of members |
 //! | `progress`, `lateness` | the progress line, and whether the machine is overloaded |
+//! | `process` | a run as a process of its own |
 //! | `retention` | which files of a valid run are kept |
 //! | `verdict`, `traces` | the checkers, and the node traces that they need |
 
@@ -23,6 +24,7 @@ pub(crate) mod history;
 pub(crate) mod lateness;
 mod own_checks;
 mod plan;
+pub(crate) mod process;
 mod progress;
 mod retention;
 pub(crate) mod traces;

@@ -13,11 +13,11 @@ use std::time::Duration;
 use rafture_checker::consistency::Consistency;
 use rafture_nemesis::clean;
 use rafture_nemesis::disk;
-use rafture_nemesis::fault::{self, Available, FaultSpec, Requirement, Simulated};
+use rafture_nemesis::fault::{self, Available, Requirement, Simulated};
 use rafture_nemesis::hosts::{Hosts, NODES_MAX, NetworkChoice};
 use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_nemesis::schedule::window::{latest_ms, windows};
-use rafture_nemesis::schedule::{Anchor, PlannedFault, Schedule, record};
+use rafture_nemesis::schedule::{Anchor, PlannedFault, Schedule, default_faults, record};
 use rafture_nemesis::trigger::{Trigger, TriggerEvent};
 use rafture_node::rules::Defect;
 use rafture_reports::RunFolder;
@@ -33,23 +33,6 @@ use crate::error::{Error, require};
 
 /// Name of the schedule in the folder of its run.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.toml";
-/// The default faults. `docs/faults.md` says what they found.
-const DEFAULT_FAULTS: &str = "kill,pause,partition,partition,power-loss";
-/// A run of this length has time for more kinds of faults,
-const LONG_TIME_LIMIT: Duration = Duration::from_secs(45);
-/// which are these, as far as the system supports them.
-const MORE_DEFAULT_FAULTS: [&str; 6] =
-    ["torn-write", "slow-disk", "transfer", "membership", "loss", "swap-addresses"];
-/// Runs of this length also have faults after which a node may rightly end,
-const VERY_LONG_TIME_LIMIT: Duration = Duration::from_secs(120);
-/// which are these. Only the built-in node gets them: not every system is meant to survive them.
-const RARE_DEFAULT_FAULTS: [&str; 2] = ["io-error", "disk-full"];
-/// The default faults of short runs, and where disk faults are not possible.
-const DEFAULT_FAULTS_SHORT: &str = "kill,pause,partition";
-/// The default faults of systems whose nodes lose their data when they are killed.
-const DEFAULT_FAULTS_IN_MEMORY: &str = "pause,partition";
-/// Shorter runs have time for a few faults only.
-const SHORT_TIME_LIMIT: Duration = Duration::from_secs(10);
 const TIME_LIMIT: Span = Span(Duration::from_secs(30));
 /// A larger file is neither a schedule nor a campaign.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -134,7 +117,7 @@ impl Plan {
             }
             None => {
                 let given = arguments.faults.take();
-                let faults = given.unwrap_or_else(|| default_faults(&arguments, &*system));
+                let faults = given.unwrap_or_else(|| choose_faults(&arguments, &*system));
                 let schedule = random_schedule(&faults, &arguments, &*system)?;
                 arguments.faults = Some(faults);
                 add_node_flags(&mut arguments, &schedule, &*system);
@@ -192,30 +175,17 @@ impl Plan {
     }
 }
 
-/// The default faults that are possible with so few nodes, and that the system promises to survive.
-fn default_faults(arguments: &RunArguments, system: &dyn System) -> String {
-    let is_short = arguments.time_limit.is_some_and(|limit| limit.0 < SHORT_TIME_LIMIT);
-    let has_disks = arguments.exact || disk::missing_requirement().is_none();
-    let has_few = is_short || arguments.hosts.is_some() || !has_disks;
-    let faults = match has_few {
-        _ if system.forgets_when_killed() => DEFAULT_FAULTS_IN_MEMORY,
-        true => DEFAULT_FAULTS_SHORT,
-        false => DEFAULT_FAULTS,
-    };
-    let lasts = |least| !has_few && arguments.time_limit.is_some_and(|limit| limit.0 >= least);
-    let rare = RARE_DEFAULT_FAULTS.iter().filter(|_| lasts(VERY_LONG_TIME_LIMIT) && system.writes_traces());
-    let more = MORE_DEFAULT_FAULTS
-        .iter()
-        .filter(|_| lasts(LONG_TIME_LIMIT))
-        .chain(rare)
-        .copied()
-        .filter(|fault| random_schedule(fault, arguments, system).is_ok())
-        .filter(|fault| !["loss", "swap-addresses"].contains(fault) || has_namespaces(arguments))
-        // Few systems promise to survive it.
-        .filter(|fault| *fault != "swap-addresses" || system.writes_traces());
-    let is_possible =
-        |fault: &&str| fault.parse::<FaultSpec>().is_ok_and(|spec| spec.check(arguments.nodes).is_ok());
-    faults.split(',').filter(is_possible).chain(more).collect::<Vec<_>>().join(",")
+/// The faults of a run without `--faults`.
+fn choose_faults(arguments: &RunArguments, system: &dyn System) -> String {
+    default_faults::choose(&default_faults::Conditions {
+        nodes: arguments.nodes,
+        time_limit: arguments.time_limit.unwrap_or(TIME_LIMIT).0,
+        has_disks: arguments.hosts.is_none() && (arguments.exact || disk::missing_requirement().is_none()),
+        has_namespaces: &|| has_namespaces(arguments),
+        forgets_when_killed: system.forgets_when_killed(),
+        survives_harsh_faults: system.writes_traces(),
+        allows: &|fault| random_schedule(fault, arguments, system).is_ok(),
+    })
 }
 
 /// Sets the flags that let the built-in node show more with these faults, unless the user has set them. They stay when the schedule is made smaller.

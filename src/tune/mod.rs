@@ -34,11 +34,11 @@ pub(crate) use arguments::TuneArguments;
 pub use real::{Measured, TrialPlan, measure};
 pub use simulated::{seed, simulate};
 
-use crate::campaign;
 use crate::command_line::quoted;
 use crate::error::Error;
 use crate::interrupt;
 use crate::run::hand_over;
+use crate::run::process::prepare_run;
 use crate::screen;
 use arguments::Plan;
 use progress::Progress;
@@ -81,7 +81,7 @@ pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
         system.timing_config(&system_timing(timing)).map_err(impossible)?;
     }
     if !arguments.sim && arguments.study.is_empty() {
-        campaign::prepare_run(arguments.network);
+        prepare_run(arguments.network);
     }
     let store = Store::open(&arguments.store).map_err(Error::from)?;
     let workplace = store.tunings().map_err(Error::from)?;

@@ -2,6 +2,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | [`default_faults`] | which faults a run gets if its user names none |
 //! | [`random`] | makes a schedule from a seed |
 //! | `sequences` | adds short sequences of faults that lead to rare situations |
 //! | [`mod@file`] | reads one from a file: `syntax` has its keys, `phases` what they mean |
@@ -12,6 +13,7 @@
 //! | [`reduce`] | looks for a smaller schedule that still makes a run fail |
 
 pub mod agenda;
+pub mod default_faults;
 pub mod file;
 pub mod guide;
 mod phases;

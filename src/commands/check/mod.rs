@@ -16,10 +16,10 @@ use rafture_reports::text_drawing::{drawing, plain};
 use rafture_reports::{Counterexample, counterexample_html};
 use serde_json::json;
 
-use super::history::file::{self, ReadingLimits, Stopped};
 use super::history::witness_file;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
+use crate::history_file::{self, ReadingLimits, Stopped};
 use crate::screen::screen;
 use budget::Budget;
 
@@ -218,7 +218,7 @@ fn read_and_check(
         !budget.is_spent()
     };
     let limits = ReadingLimits { memory_bytes, may_continue: &may_continue };
-    let mut recorded = match file::read_within(file, question.format, &limits, Reader::new)? {
+    let mut recorded = match history_file::read_within(file, question.format, &limits, Reader::new)? {
         Ok(recorded) => recorded,
         Err(stopped) => return Ok(Err(stopped)),
     };

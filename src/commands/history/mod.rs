@@ -1,8 +1,6 @@
 //! `rafture history`: shows, converts, cuts and verifies history files.
 
 mod cut;
-pub(crate) mod file;
-mod jepsen_store;
 pub(crate) mod witness_file;
 
 use std::fs::File;
@@ -16,6 +14,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_checker::{statistics, witness};
 
 use crate::error::{Error, require};
+use crate::history_file;
 
 /// Show, convert, cut and verify history files
 #[derive(Debug, Args)]
@@ -97,7 +96,7 @@ pub(crate) fn history(arguments: &HistoryArguments) -> Result<Verdict, Error> {
 }
 
 fn read(file: &Path) -> Result<ParsedHistory, Error> {
-    let recorded = file::read(file, Reader::keeping_events)?;
+    let recorded = history_file::read(file, Reader::keeping_events)?;
     for notice in &recorded.notices {
         tracing::warn!("{}: {notice}", file.display());
     }
@@ -105,7 +104,7 @@ fn read(file: &Path) -> Result<ParsedHistory, Error> {
 }
 
 fn verify(file: &Path, path: &Path) -> Result<Verdict, Error> {
-    let history = file::read(file, Reader::new)?.history;
+    let history = history_file::read(file, Reader::new)?.history;
     let claimed = witness_file::read(path, &history)?;
     match witness::verify(&history, (claimed.model, &claimed.initial), &claimed.orders) {
         Ok(()) => {

@@ -4,10 +4,9 @@
 //! types of records that occur again are stored once and then named by their number.
 
 use std::fmt;
-use std::io;
 use std::rc::Rc;
 
-use super::{damaged, too_short};
+use super::too_short;
 
 /// No test has deeper nesting. Without a limit, the stack could overflow.
 const DEPTH_MAX: usize = 100;
@@ -87,9 +86,9 @@ pub(super) struct Decoder<'d> {
 }
 
 impl Iterator for Decoder<'_> {
-    type Item = io::Result<Value>;
+    type Item = Result<Value, String>;
 
-    fn next(&mut self) -> Option<io::Result<Value>> {
+    fn next(&mut self) -> Option<Result<Value, String>> {
         (!self.data.is_empty()).then(|| self.value(0).inspect_err(|_| self.data = &[]))
     }
 }
@@ -99,28 +98,28 @@ impl<'d> Decoder<'d> {
         Decoder { data, values: Vec::new(), types: Vec::new() }
     }
 
-    fn bytes(&mut self, count: usize) -> io::Result<&'d [u8]> {
+    fn bytes(&mut self, count: usize) -> Result<&'d [u8], String> {
         let (bytes, rest) = self.data.split_at_checked(count).ok_or_else(too_short)?;
         self.data = rest;
         Ok(bytes)
     }
 
-    fn byte(&mut self) -> io::Result<u8> {
+    fn byte(&mut self) -> Result<u8, String> {
         self.bytes(1).map(|bytes| bytes[0])
     }
 
     /// A number whose first bits, `high`, are part of its code.
-    fn number(&mut self, high: i64, bytes: usize) -> io::Result<i64> {
+    fn number(&mut self, high: i64, bytes: usize) -> Result<i64, String> {
         let low = self.bytes(bytes)?;
         Ok(low.iter().fold(high, |number, &byte| number << 8 | i64::from(byte)))
     }
 
-    fn integer(&mut self) -> io::Result<i64> {
+    fn integer(&mut self) -> Result<i64, String> {
         let code = self.byte()?;
-        self.integer_of(code)?.ok_or_else(|| damaged(format!("{code:#x} is not the code of a number")))
+        self.integer_of(code)?.ok_or_else(|| format!("{code:#x} is not the code of a number"))
     }
 
-    fn integer_of(&mut self, code: u8) -> io::Result<Option<i64>> {
+    fn integer_of(&mut self, code: u8) -> Result<Option<i64>, String> {
         let high = |zero: u8| i64::from(code) - i64::from(zero);
         Ok(Some(match code {
             0x00..=0x3f => high(0),
@@ -136,14 +135,14 @@ impl<'d> Decoder<'d> {
         }))
     }
 
-    fn length(&mut self) -> io::Result<usize> {
+    fn length(&mut self) -> Result<usize, String> {
         let length = self.integer()?;
-        usize::try_from(length).map_err(|_| damaged(format!("{length} is not a length")))
+        usize::try_from(length).map_err(|_| format!("{length} is not a length"))
     }
 
-    fn value(&mut self, depth: usize) -> io::Result<Value> {
+    fn value(&mut self, depth: usize) -> Result<Value, String> {
         if depth > DEPTH_MAX {
-            return Err(damaged(format!("values are nested deeper than {DEPTH_MAX}")));
+            return Err(format!("values are nested deeper than {DEPTH_MAX}"));
         }
         let code = self.byte()?;
         if let Some(number) = self.integer_of(code)? {
@@ -232,28 +231,28 @@ impl<'d> Decoder<'d> {
                 self.types.push((name, parts));
                 self.stored_type(self.types.len() - 1, depth)?
             }
-            _ => return Err(damaged(format!("{code:#x} is not the code of a value"))),
+            _ => return Err(format!("{code:#x} is not the code of a value")),
         })
     }
 
-    fn stored_value(&self, number: usize) -> io::Result<Value> {
-        self.values.get(number).cloned().ok_or_else(|| damaged(format!("there is no stored value {number}")))
+    fn stored_value(&self, number: usize) -> Result<Value, String> {
+        self.values.get(number).cloned().ok_or_else(|| format!("there is no stored value {number}"))
     }
 
-    fn list(&mut self, length: usize, depth: usize) -> io::Result<Value> {
-        let items = (0..length).map(|_| self.value(depth + 1)).collect::<io::Result<Vec<Value>>>()?;
+    fn list(&mut self, length: usize, depth: usize) -> Result<Value, String> {
+        let items = (0..length).map(|_| self.value(depth + 1)).collect::<Result<Vec<Value>, String>>()?;
         Ok(Value::List(items.into()))
     }
 
     /// A value of a type that Fressian does not know.
-    fn stored_type(&mut self, number: usize, depth: usize) -> io::Result<Value> {
+    fn stored_type(&mut self, number: usize, depth: usize) -> Result<Value, String> {
         let known = self.types.get(number).cloned();
-        let (name, parts) = known.ok_or_else(|| damaged(format!("there is no stored type {number}")))?;
+        let (name, parts) = known.ok_or_else(|| format!("there is no stored type {number}"))?;
         let parts = self.list(parts, depth)?.items();
         Ok(match (&*name, &*parts) {
             ("block-ref", [number]) => {
                 let number = number.to_string().parse();
-                Value::Block(number.map_err(|_| damaged("a reference to no block".into()))?)
+                Value::Block(number.map_err(|_| "a reference to no block")?)
             }
             ("jepsen.history.Op", [fields @ .., others]) if fields.len() == OPERATION.len() => {
                 let fields = OPERATION.into_iter().zip(fields);
@@ -280,7 +279,7 @@ impl<'d> Decoder<'d> {
     }
 
     /// Texts consist of UTF-16 units, of which each is written as if it was a character in UTF-8.
-    fn text(&mut self, mut code: u8) -> io::Result<String> {
+    fn text(&mut self, mut code: u8) -> Result<String, String> {
         let mut units = Vec::new();
         loop {
             let length = if code < 0xe2 { usize::from(code - 0xda) } else { self.length()? };
@@ -299,13 +298,13 @@ impl<'d> Decoder<'d> {
             }
             code = self.byte()?;
             if !(0xda..=0xe3).contains(&code) {
-                return Err(damaged("a long text has no end".into()));
+                return Err("a long text has no end".into());
             }
         }
     }
 
     /// Bytes, as a hexadecimal text.
-    fn binary(&mut self, mut code: u8) -> io::Result<Value> {
+    fn binary(&mut self, mut code: u8) -> Result<Value, String> {
         let mut text = String::new();
         loop {
             let length = if code < 0xd8 { usize::from(code - 0xd0) } else { self.length()? };
@@ -315,16 +314,16 @@ impl<'d> Decoder<'d> {
             }
             code = self.byte()?;
             if !(0xd0..=0xd9).contains(&code) {
-                return Err(damaged("long bytes have no end".into()));
+                return Err("long bytes have no end".into());
             }
         }
     }
 
     /// An integer of any size. One that needs more than 16 bytes becomes a text.
-    fn big_integer(&mut self) -> io::Result<Value> {
+    fn big_integer(&mut self) -> Result<Value, String> {
         let code = self.byte()?;
         if !(0xd0..=0xd9).contains(&code) {
-            return Err(damaged("a large number has no digits".into()));
+            return Err("a large number has no digits".into());
         }
         let text = self.binary(code)?;
         let digits = text.name();

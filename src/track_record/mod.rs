@@ -1,12 +1,10 @@
 //! `rafture record`: finds known bugs of real systems again, and writes the page `docs/track-record.md`.
 //!
-//! `track_record.toml` has the bugs. Each has a control: a run that must be valid, so that the bug and not the suite is what was found.
+//! `findings.toml` has the bugs. Each has a control: a run that must be valid, so that the bug and not the suite is what was found.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
-use std::thread;
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
@@ -14,15 +12,15 @@ use rafture_reports::measure::median;
 use rafture_reports::{Results, Store};
 use serde::Deserialize;
 
-use super::commit_before;
-use super::run_process::RunProcess;
 use crate::command_line::quoted;
 use crate::error::{Error, require};
+use crate::git::commit_before;
+use crate::run::process::RunProcess;
+use crate::workers;
 
-const FINDINGS: &str = include_str!("track_record.toml");
+const FINDINGS: &str = include_str!("findings.toml");
 /// The folder for drawings, beside the page.
 const IMAGES: &str = "images";
-const NO_PANIC: &str = "no worker panics";
 
 const INTRODUCTION: &str = "\
 # Track record
@@ -161,19 +159,8 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
             missing.extend((made + 1..=count).map(|seed| Task { finding, kind, seed }));
         }
     }
-    let tasks = Mutex::new(missing.into_iter());
     let rafture = std::env::current_exe()?;
-    thread::scope(|scope| {
-        let work = || {
-            loop {
-                let task = tasks.lock().expect(NO_PANIC).next();
-                let Some(task) = task else { return Ok::<(), Error>(()) };
-                task.run(&rafture, &arguments.store)?;
-            }
-        };
-        let workers: Vec<_> = (0..arguments.jobs.max(1)).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().expect(NO_PANIC))
-    })?;
+    workers::for_each(missing.into_iter(), arguments.jobs, |task| task.run(&rafture, &arguments.store))?;
     let (page, verdict) = page(&findings, &store);
     let Some(file) = &arguments.output else {
         print!("{page}");

@@ -18,17 +18,17 @@ use rafture_reports::{Results, RunFolder};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::run_process::RunProcess;
 use crate::duration::Span;
 use crate::error::Error;
+use crate::run::process::RunProcess;
 use crate::run::{Plan, RunArguments, SCHEDULE_FILE, traces};
+use crate::workers::NO_PANIC;
 
 /// A variation injects faults for so many milliseconds.
 const VARIATION_MS: u64 = 10_000;
-const NO_PANIC: &str = "no worker panics";
 
 /// The state of a search. Several threads can make its runs.
-pub(super) struct Search {
+pub(crate) struct Search {
     arguments: RunArguments,
     state: Mutex<State>,
 }
@@ -50,18 +50,18 @@ struct Earlier {
 
 impl Search {
     /// A search whose first run has these arguments.
-    pub(super) fn new(arguments: RunArguments) -> Search {
+    pub(crate) fn new(arguments: RunArguments) -> Search {
         let random = ChaCha8Rng::seed_from_u64(arguments.seed);
         Search { arguments, state: Mutex::new(State { started: 0, coverage: Coverage::default(), random }) }
     }
 
     /// The number of different situations that its runs have reached.
-    pub(super) fn situations(&self) -> usize {
+    pub(crate) fn situations(&self) -> usize {
         self.state.lock().expect(NO_PANIC).coverage.count()
     }
 
     /// Makes the next run. It injects faults for `longest` at most.
-    pub(super) fn run_next(&self, longest: Duration) -> Result<(Box<Results>, RunFolder), Error> {
+    pub(crate) fn run_next(&self, longest: Duration) -> Result<(Box<Results>, RunFolder), Error> {
         let store = &self.arguments.store;
         let unwritable = |source| Error::UnwritableFile(store.clone(), source);
         let (mut arguments, varied) = self.choose(longest);

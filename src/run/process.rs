@@ -1,6 +1,6 @@
-//! The runs of a campaign as processes: each is a `rafture run` of its own, so that a crash of one does not affect the others.
+//! A run as a process of its own. Commands that make many runs start them like this, so that a crash of one does not affect the others.
 //!
-//! A run ends when its campaign is killed, see [`exit_with_parent`].
+//! A run ends when its parent is killed, see [`prepare_run`].
 
 use std::fs::{self, File};
 use std::io;
@@ -12,25 +12,26 @@ use std::time::Instant;
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
+use rafture_nemesis::hosts::{self, NetworkChoice};
 use rafture_reports::Results;
 
 use crate::command_line::quoted;
 
-/// The environment variable with the process id of the campaign.
+/// The environment variable with the process id of the parent.
 const PARENT_VARIABLE: &str = "RAFTURE_PARENT";
 
 #[derive(Debug, Clone)]
-pub(super) struct RunProcess {
-    pub(super) rafture: PathBuf,
+pub(crate) struct RunProcess {
+    pub(crate) rafture: PathBuf,
     /// The arguments of `rafture run`.
-    pub(super) arguments: Vec<String>,
+    pub(crate) arguments: Vec<String>,
     /// The file for its messages.
-    pub(super) log: PathBuf,
+    pub(crate) log: PathBuf,
 }
 
 impl RunProcess {
     /// Makes the run. Returns its results and how many seconds it took. A run without results has a last message that says why.
-    pub(super) fn run(&self) -> io::Result<(Result<Box<Results>, String>, f64)> {
+    pub(crate) fn run(&self) -> io::Result<(Result<Box<Results>, String>, f64)> {
         let began = Instant::now();
         let ended = Command::new(&self.rafture)
             .arg("run")
@@ -40,7 +41,7 @@ impl RunProcess {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(File::create(&self.log)?)
-            // Ctrl-C must reach the campaign only, which waits for its runs.
+            // Ctrl-C must reach the parent only, which waits for its runs.
             .process_group(0)
             .spawn()?
             .wait_with_output()?;
@@ -50,7 +51,7 @@ impl RunProcess {
     }
 
     /// The command that makes the same run by hand.
-    pub(super) fn command(&self) -> String {
+    pub(crate) fn command(&self) -> String {
         let arguments = self.arguments.iter().filter(|argument| !argument.starts_with("--label="));
         let words = ["rafture run".to_owned()].into_iter().chain(arguments.map(|argument| quoted(argument)));
         words.collect::<Vec<String>>().join(" ")
@@ -68,15 +69,18 @@ fn last_message(log: &Path) -> String {
     last.strip_prefix("rafture: ").unwrap_or(last).chars().take(400).collect()
 }
 
-/// If this process is a run of a campaign, ends it when the campaign ends. Must be called after the process has changed its
-/// privileges: the kernel forgets the request then.
-pub(super) fn exit_with_parent() {
+/// Prepares this process for a run: gets the privileges for network namespaces, and ends a [`RunProcess`] when its parent ends.
+/// Must be called before the process starts threads.
+pub(crate) fn prepare_run(choice: NetworkChoice) {
+    // If it is not allowed, opening the hosts finds another way or reports it.
+    let _ = hosts::seek_privilege(choice);
+    // The kernel forgets the following request when the privileges change, so it comes second.
     let Some(parent) = std::env::var(PARENT_VARIABLE).ok().and_then(|parent| parent.parse::<i32>().ok())
     else {
         return;
     };
     let _ = prctl::set_pdeathsig(Signal::SIGKILL);
-    // The campaign may have ended before the request.
+    // The parent may have ended before the request.
     if getppid().as_raw() != parent {
         std::process::exit(130);
     }

@@ -15,10 +15,10 @@ use rafture_sim::{Finding, Plan, Strategy, shrink};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::campaign::search::Search;
 use crate::commands::sim;
 use crate::duration::Span;
 use crate::error::Error;
+use crate::hunt::Search;
 use crate::run::RunArguments;
 
 /// The searches of one bug begin so many seeds apart.

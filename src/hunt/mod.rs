@@ -1,7 +1,9 @@
 //! `rafture hunt`: a search with exact runs, until one fails. The failure repeats, so it can be shrunk and looked at.
 
-use std::sync::Mutex;
-use std::thread;
+mod search;
+
+use std::iter::repeat;
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -9,15 +11,15 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::Results;
 use rafture_reports::terminal;
 
-use super::search::Search;
 use crate::command_line::as_started;
 use crate::commands::shrink;
 use crate::duration::{Span, time_limit};
 use crate::error::Error;
 use crate::run::{Plan, RunArguments, exact};
 use crate::screen::screen;
+use crate::workers::{self, NO_PANIC};
 
-const NO_PANIC: &str = "no worker panics";
+pub(crate) use search::Search;
 
 /// Make exact runs until one fails
 #[derive(Debug, Args)]
@@ -39,17 +41,27 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     let rafture = std::env::current_exe()?;
     // All runs begin with the same machine.
     exact::prepare(&plan, &*run.configured_system()?, &rafture)?;
-    let jobs = arguments.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
-    let end = Instant::now() + arguments.budget.0;
-    let hunt = Hunt { search: Search::new(run), end, verdicts: Mutex::default(), found: Mutex::default() };
-    let began = Instant::now();
-    thread::scope(|scope| {
-        let workers: Vec<_> = (0..jobs.max(1)).map(|_| scope.spawn(|| hunt.work())).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().expect(NO_PANIC))
+    let (began, jobs) = (Instant::now(), arguments.jobs.unwrap_or_else(workers::processors));
+    let (end, search) = (began + arguments.budget.0, Search::new(run));
+    let ended: Mutex<Vec<Verdict>> = Mutex::default();
+    let found: OnceLock<Box<Results>> = OnceLock::new();
+    let turns = repeat(()).take_while(|()| Instant::now() < end && found.get().is_none());
+    workers::for_each(turns, jobs, |()| {
+        let (results, _) = search.run_next(Duration::MAX)?;
+        let situations = match search.situations() {
+            0 => String::new(),
+            count => format!(", {count} situations so far"),
+        };
+        tracing::info!("seed {}: {} in {:.1} s{situations}", results.seed, results.verdict, results.seconds);
+        ended.lock().expect(NO_PANIC).push(results.verdict);
+        if results.verdict == Verdict::Invalid {
+            found.get_or_init(|| results);
+        }
+        Ok(())
     })?;
-    let (verdicts, seconds) = (hunt.verdicts.into_inner().expect(NO_PANIC), began.elapsed().as_secs_f64());
+    let (verdicts, seconds) = (ended.into_inner().expect(NO_PANIC), began.elapsed().as_secs_f64());
     let runs = verdicts.len();
-    let Some(mut results) = hunt.found.into_inner().expect(NO_PANIC) else {
+    let Some(mut results) = found.into_inner() else {
         let valid = verdicts.iter().filter(|&&verdict| verdict == Verdict::Valid).count();
         println!("no failure in {runs} runs, of which {valid} are valid ({seconds:.0} s)");
         // Runs that prove nothing are no success.
@@ -69,35 +81,4 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
         shrink::shrink_run(folder, Span(left))?;
     }
     Ok(results.verdict)
-}
-
-struct Hunt {
-    search: Search,
-    end: Instant,
-    /// Those of all runs that have ended.
-    verdicts: Mutex<Vec<Verdict>>,
-    found: Mutex<Option<Box<Results>>>,
-}
-
-impl Hunt {
-    fn work(&self) -> Result<(), Error> {
-        while Instant::now() < self.end && self.found.lock().expect(NO_PANIC).is_none() {
-            let (results, _) = self.search.run_next(Duration::MAX)?;
-            let situations = match self.search.situations() {
-                0 => String::new(),
-                count => format!(", {count} situations so far"),
-            };
-            tracing::info!(
-                "seed {}: {} in {:.1} s{situations}",
-                results.seed,
-                results.verdict,
-                results.seconds
-            );
-            self.verdicts.lock().expect(NO_PANIC).push(results.verdict);
-            if results.verdict == Verdict::Invalid {
-                self.found.lock().expect(NO_PANIC).get_or_insert(results);
-            }
-        }
-        Ok(())
-    }
 }

@@ -9,8 +9,6 @@ mod trial;
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
-use std::thread;
 
 use clap::{Args, Subcommand};
 use rafture_checker::verdict::Verdict;
@@ -19,6 +17,7 @@ use serde_json::json;
 
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
+use crate::{git, workers};
 use table::Row;
 use trial::{Method, Task, Trial};
 
@@ -35,7 +34,6 @@ const CORRECT: Defect = Defect {
     file: "",
     rules: Rules::ALL,
 };
-const NO_PANIC: &str = "no worker panics";
 
 /// List the planted bugs of the built-in node, or measure how soon each is found
 #[derive(Debug, Args)]
@@ -183,27 +181,19 @@ fn search_missing(tasks: &[(&Defect, Task)], file: &Path, arguments: &MeasureArg
     let unwritable = |source| Error::UnwritableFile(file.to_owned(), source);
     fs::create_dir_all(&arguments.store).map_err(unwritable)?;
     let known = read(file);
-    let missing = Mutex::new(tasks.iter().filter(|(_, task)| known.iter().all(|trial| trial.task != *task)));
+    let missing = tasks.iter().filter(|(_, task)| known.iter().all(|trial| trial.task != *task));
     let results = File::options().append(true).create(true).open(file).map_err(unwritable)?;
     let append = |text: &str| (&results).write_all(text.as_bytes()).map_err(unwritable);
     if fs::read(file).is_ok_and(|text| text.last().is_some_and(|&last| last != b'\n')) {
         append("\n")?;
     }
-    let commit = super::commit_before("now");
-    let work = || {
-        while let Some((defect, task)) = { missing.lock().expect(NO_PANIC).next() } {
-            let trial = Trial::make(defect, task, &arguments.store, arguments.shrink, commit.clone())?;
-            let found = trial.finding.as_ref().map_or("nothing found", |found| &found.sentence);
-            tracing::info!("{defect}, search {}, after {:.2} s: {found}", task.seed, trial.seconds);
-            append(&format!("{}\n", json!(trial)))?;
-        }
-        Ok(())
-    };
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    let jobs = arguments.jobs.unwrap_or(if arguments.real { 1 } else { cores }).max(1);
-    thread::scope(|scope| {
-        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().expect(NO_PANIC))
+    let commit = git::commit_before("now");
+    let jobs = arguments.jobs.unwrap_or(if arguments.real { 1 } else { workers::processors() });
+    workers::for_each(missing, jobs, |(defect, task)| {
+        let trial = Trial::make(defect, task, &arguments.store, arguments.shrink, commit.clone())?;
+        let found = trial.finding.as_ref().map_or("nothing found", |found| &found.sentence);
+        tracing::info!("{defect}, search {}, after {:.2} s: {found}", task.seed, trial.seconds);
+        append(&format!("{}\n", json!(trial)))
     })
 }
 

@@ -8,15 +8,10 @@ mod fressian;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
-use std::fs::File;
-use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
 
-use flate2::Crc;
+use crc32fast::Hasher;
 use fressian::{Decoder, Value};
 
-/// The first bytes of the file.
-pub(super) const MAGIC: &[u8] = b"JEPSEN";
 /// The latest version: 0 has the history in one block, 1 in several.
 const VERSION: u32 = 1;
 /// Where the file has its version, and the place of its index.
@@ -32,47 +27,48 @@ const PARTIAL_MAP: u16 = 3;
 const FRESSIAN_STREAM: u16 = 4;
 const BIG_VECTOR: u16 = 5;
 
-/// The history in a `test.jepsen`, as EDN text with one operation in each line.
-pub(super) struct StoredHistory {
-    file: File,
+/// The history in a `test.jepsen`. Each item is a part of it as EDN text, with one operation in each line, or says what is damaged.
+pub struct JepsenStore<R> {
+    read_at: R,
+    /// The length of the file.
+    bytes: u64,
     /// Where each block begins.
     blocks: BTreeMap<u32, u64>,
     /// The blocks of the history that are not read yet.
     remaining: VecDeque<u32>,
-    /// The text of the last block, and how much of it was returned.
-    text: String,
-    returned: usize,
 }
 
-impl StoredHistory {
+impl JepsenStore<()> {
+    /// The first bytes of such a file.
+    pub const MAGIC: &[u8] = b"JEPSEN";
+}
+
+impl<R: Fn(&mut [u8], u64) -> Result<(), String>> JepsenStore<R> {
+    /// Opens a file of this many `bytes`. `read_at` fills a buffer from a place in the file.
+    ///
     /// # Errors
     /// A file that cannot be read, is damaged, or has a newer version.
-    pub(super) fn open(file: File) -> io::Result<StoredHistory> {
-        let version = u32::from_be_bytes(bytes_at(&file, VERSION_AT)?);
+    pub fn open(bytes: u64, read_at: R) -> Result<JepsenStore<R>, String> {
+        let mut store = JepsenStore { read_at, bytes, blocks: BTreeMap::new(), remaining: VecDeque::new() };
+        let version = u32::from_be_bytes(store.bytes_at(VERSION_AT)?);
         if version > VERSION {
-            return Err(damaged(format!(
+            return Err(format!(
                 "version {version} of Jepsen's file format is unknown (hint: use the `history.edn` beside it)"
-            )));
+            ));
         }
-        let (kind, index) = read_block(&file, u64::from_be_bytes(bytes_at(&file, INDEX_AT)?))?;
-        let (root, blocks) = index.split_first_chunk().filter(|_| kind == INDEX).ok_or_else(no_index)?;
-        let places = blocks.as_chunks::<12>().0.iter();
+        let (kind, index) = store.block_at(u64::from_be_bytes(store.bytes_at(INDEX_AT)?))?;
+        let index = index.split_first_chunk().filter(|_| kind == INDEX);
+        let (root, blocks) = index.ok_or("the file has no index of its blocks")?;
         let place = |[a, b, c, d, place @ ..]: &[u8; 12]| {
             (u32::from_be_bytes([*a, *b, *c, *d]), u64::from_be_bytes(*place))
         };
-        let mut history = StoredHistory {
-            file,
-            blocks: places.map(place).collect(),
-            remaining: VecDeque::new(),
-            text: String::new(),
-            returned: 0,
-        };
-        history.remaining.push_back(history.find_history(u32::from_be_bytes(*root))?);
-        Ok(history)
+        store.blocks = blocks.as_chunks::<12>().0.iter().map(place).collect();
+        store.remaining.push_back(store.find_history(u32::from_be_bytes(*root))?);
+        Ok(store)
     }
 
     /// The block of the history, which the map of the test names. A partial map can continue in another block.
-    fn find_history(&self, root: u32) -> io::Result<u32> {
+    fn find_history(&self, root: u32) -> Result<u32, String> {
         let mut next = root;
         // Each block is visited once at most, whatever a damaged file says.
         for _ in 0..self.blocks.len() {
@@ -93,16 +89,16 @@ impl StoredHistory {
         Err(no_history())
     }
 
-    fn block(&self, number: u32) -> io::Result<(u16, Vec<u8>)> {
-        let place = self.blocks.get(&number).ok_or_else(|| damaged(format!("there is no block {number}")))?;
-        read_block(&self.file, *place)
+    fn block(&self, number: u32) -> Result<(u16, Vec<u8>), String> {
+        let place = self.blocks.get(&number).ok_or_else(|| format!("there is no block {number}"))?;
+        self.block_at(*place)
     }
 
-    /// Converts the next block of the history.
-    fn convert(&mut self, number: u32) -> io::Result<()> {
+    /// The text of a block of the history. A block that only refers to others has none.
+    fn convert(&mut self, number: u32) -> Result<String, String> {
+        let mut text = String::new();
         let (kind, data) = self.block(number)?;
-        let mut write =
-            |operation: &Value| writeln!(self.text, "{operation}").expect("a text takes everything");
+        let mut write = |operation: &Value| writeln!(text, "{operation}").expect("a text takes everything");
         match kind {
             FRESSIAN => match Decoder::new(&data).next().transpose()? {
                 Some(Value::List(operations)) => operations.iter().for_each(write),
@@ -122,77 +118,64 @@ impl StoredHistory {
                 self.blocks.remove(&number);
                 blocks.rev().for_each(|block| self.remaining.push_front(block));
             }
-            _ => return Err(damaged(format!("block {number} of the history has type {kind}"))),
+            _ => return Err(format!("block {number} of the history has type {kind}")),
         }
-        Ok(())
+        Ok(text)
     }
-}
 
-impl Read for StoredHistory {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.returned == self.text.len() {
-            self.text.clear();
-            self.returned = 0;
-            let Some(next) = self.remaining.pop_front() else {
-                return Ok(0);
-            };
-            self.convert(next)?;
+    /// The type and the data of the block that begins at `place`.
+    fn block_at(&self, place: u64) -> Result<(u16, Vec<u8>), String> {
+        let mut head: [u8; HEAD] = self.bytes_at(place)?;
+        let length = u64::from_be_bytes(*head.first_chunk().expect("it is longer"));
+        let length = usize::try_from(length).ok();
+        let length = length.filter(|&length| length >= HEAD && length as u64 <= self.bytes - place);
+        let length = length.ok_or_else(|| format!("the block at byte {place} has a wrong length"))?;
+        let mut data = vec![0; length - HEAD];
+        (self.read_at)(&mut data, place + HEAD as u64)?;
+        let expected = u32::from_be_bytes([head[8], head[9], head[10], head[11]]);
+        head[8..12].fill(0);
+        if checksum(&data, &head) != expected {
+            return Err(format!("the block at byte {place} has a wrong checksum"));
         }
-        let read = (&self.text.as_bytes()[self.returned..]).read(buffer)?;
-        self.returned += read;
-        Ok(read)
+        Ok((u16::from_be_bytes([head[12], head[13]]), data))
+    }
+
+    fn bytes_at<const N: usize>(&self, place: u64) -> Result<[u8; N], String> {
+        if self.bytes.saturating_sub(place) < N as u64 {
+            return Err(too_short());
+        }
+        let mut bytes = [0; N];
+        (self.read_at)(&mut bytes, place).map(|()| bytes)
     }
 }
 
-fn read_block(file: &File, place: u64) -> io::Result<(u16, Vec<u8>)> {
-    let mut head: [u8; HEAD] = bytes_at(file, place)?;
-    let length = u64::from_be_bytes(*head.first_chunk().expect("it is longer"));
-    let left = file.metadata()?.len().saturating_sub(place);
-    let length = usize::try_from(length).ok().filter(|&length| length >= HEAD && length as u64 <= left);
-    let length = length.ok_or_else(|| damaged(format!("the block at byte {place} has a wrong length")))?;
-    let mut data = vec![0; length - HEAD];
-    file.read_exact_at(&mut data, place + HEAD as u64)?;
-    // The checksum is that of the data and of the head without a checksum.
-    let expected = u32::from_be_bytes([head[8], head[9], head[10], head[11]]);
-    head[8..12].fill(0);
-    let mut checksum = Crc::new();
-    checksum.update(&data);
-    checksum.update(&head);
-    if checksum.sum() != expected {
-        return Err(damaged(format!("the block at byte {place} has a wrong checksum")));
-    }
-    Ok((u16::from_be_bytes([head[12], head[13]]), data))
-}
+impl<R: Fn(&mut [u8], u64) -> Result<(), String>> Iterator for JepsenStore<R> {
+    type Item = Result<String, String>;
 
-fn bytes_at<const N: usize>(file: &File, place: u64) -> io::Result<[u8; N]> {
-    let mut bytes = [0; N];
-    match file.read_exact_at(&mut bytes, place) {
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(too_short()),
-        read => read.map(|()| bytes),
+    fn next(&mut self) -> Option<Result<String, String>> {
+        self.remaining.pop_front().map(|block| self.convert(block))
     }
 }
 
-fn damaged(problem: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, problem)
+/// The checksum of a block is that of its data and of its head, with zeros in place of the checksum.
+fn checksum(data: &[u8], head: &[u8]) -> u32 {
+    let mut checksum = Hasher::new();
+    checksum.update(data);
+    checksum.update(head);
+    checksum.finalize()
 }
 
-fn too_short() -> io::Error {
-    damaged("the file is not complete".into())
+fn too_short() -> String {
+    "the file is not complete".into()
 }
 
 /// Jepsen stores a history in parts, the first after 16,384 operations.
-fn no_history() -> io::Error {
-    damaged("the test ended before Jepsen stored its history (hint: check its `jepsen.log`)".into())
-}
-
-fn no_index() -> io::Error {
-    damaged("the file has no index of its blocks".into())
+fn no_history() -> String {
+    "the test ended before Jepsen stored its history (hint: check its `jepsen.log`)".into()
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write as _;
-
     use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
@@ -208,8 +191,8 @@ mod tests {
     }
 
     /// A file with these blocks, numbered from 1. The last one is the test.
-    fn file(blocks: &[(u16, Vec<u8>)]) -> File {
-        let mut bytes = [MAGIC, &VERSION.to_be_bytes(), &[0; 8]].concat();
+    fn file(blocks: &[(u16, Vec<u8>)]) -> Vec<u8> {
+        let mut bytes = [JepsenStore::MAGIC, &VERSION.to_be_bytes(), &[0; 8]].concat();
         let root = u32::try_from(blocks.len()).expect("few blocks");
         let mut index = root.to_be_bytes().to_vec();
         let mut append = |kind: u16, data: &[u8]| {
@@ -217,10 +200,8 @@ mod tests {
             let mut head = [0; HEAD];
             head[..8].copy_from_slice(&((HEAD + data.len()) as u64).to_be_bytes());
             head[12..14].copy_from_slice(&kind.to_be_bytes());
-            let mut checksum = Crc::new();
-            checksum.update(data);
-            checksum.update(&head);
-            head[8..12].copy_from_slice(&checksum.sum().to_be_bytes());
+            let sum = checksum(data, &head);
+            head[8..12].copy_from_slice(&sum.to_be_bytes());
             bytes.extend([&head, data].concat());
             place.to_be_bytes()
         };
@@ -230,9 +211,7 @@ mod tests {
         }
         let place = append(INDEX, &index);
         bytes[INDEX_AT as usize..][..8].copy_from_slice(&place);
-        let mut file = tempfile::tempfile().expect("a file");
-        file.write_all(&bytes).expect("written");
-        file
+        bytes
     }
 
     fn blocks() -> Vec<(u16, Vec<u8>)> {
@@ -274,17 +253,19 @@ mod tests {
         ]
     }
 
-    fn read(blocks: &[(u16, Vec<u8>)]) -> io::Result<String> {
-        let mut text = String::new();
-        StoredHistory::open(file(blocks))?.read_to_string(&mut text)?;
-        Ok(text)
+    fn read(file: &[u8]) -> Result<String, String> {
+        let read_at = |buffer: &mut [u8], place: u64| {
+            buffer.copy_from_slice(&file[place as usize..][..buffer.len()]);
+            Ok(())
+        };
+        JepsenStore::open(file.len() as u64, read_at)?.collect()
     }
 
     #[test]
     fn a_history_in_several_blocks_becomes_edn() {
         let first = r#"{:index 0 :time 1334983657 :type :invoke :process 2 :f :write :value {"é\"" [-1 300 ] } :node "n1" }"#;
         let second = "{:time 5 :type :invoke :process 3 :f :write :value nil }";
-        assert_eq!(read(&blocks()).expect("a history"), format!("{first}\n{second}\n{first}\n"));
+        assert_eq!(read(&file(&blocks())).expect("a history"), format!("{first}\n{second}\n{first}\n"));
     }
 
     /// Otherwise a read of an empty set would be a read of nothing.
@@ -308,12 +289,13 @@ mod tests {
                 true => data[at] = random.random(),
                 false => data.truncate(at),
             }
-            refused += usize::from(read(&blocks).is_err());
+            refused += usize::from(read(&file(&blocks)).is_err());
         }
         assert!(refused > 200, "{refused}");
-        let file = file(&blocks());
-        file.write_all_at(&[7], 100).expect("written");
-        let error = StoredHistory::open(file).and_then(io::read_to_string).expect_err("a wrong checksum");
-        assert!(error.to_string().contains("wrong checksum"), "{error}");
+        let mut file = file(&blocks());
+        assert_eq!(read(&file[..12]), Err(too_short()));
+        file[100] = 7;
+        let error = read(&file).expect_err("a wrong checksum");
+        assert!(error.contains("wrong checksum"), "{error}");
     }
 }

@@ -5,15 +5,15 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::sync_channel;
 
 use flate2::bufread::MultiGzDecoder;
 use rafture_checker::ParseError;
-use rafture_checker::history::{Format, ParsedHistory, Reader};
+use rafture_checker::history::{Format, JepsenStore, ParsedHistory, Reader};
 use ruzstd::decoding::StreamingDecoder;
 
-use super::jepsen_store::{self, StoredHistory};
 use crate::error::Error;
 
 /// Size of a piece, and how many pieces may wait for the parser.
@@ -32,6 +32,9 @@ const RUN_FILES: [&str; 5] = ["history.jsonl", "history.edn", "history.txt", "je
 
 /// What the name of a file ends with if it is plain, or packed.
 const PACKED: [&str; 3] = ["", ".gz", ".zst"];
+
+/// The text of a file, piece by piece.
+type Pieces = Box<dyn Iterator<Item = io::Result<Vec<u8>>> + Send>;
 
 /// Limits for reading a history.
 #[derive(Clone, Copy)]
@@ -87,10 +90,11 @@ pub(crate) fn read_within(
         if number > 0 {
             reader.begin_file().map_err(invalid(&files[number - 1]))?;
         }
-        let source = unpacked(file).map_err(unreadable(file))?;
+        let mut source = open(file).map_err(unreadable(file))?;
         let (sender, pieces) = sync_channel(PIECES_WAITING);
         let exceeded = std::thread::scope(|scope| -> Result<Option<&str>, Error> {
-            scope.spawn(move || send_pieces(source, &sender));
+            // It ends with the receiver, which ends at the first error.
+            scope.spawn(move || source.try_for_each(|piece| sender.send(piece)));
             for piece in pieces {
                 let piece = piece.map_err(unreadable(file))?;
                 read_bytes += piece.len();
@@ -180,31 +184,30 @@ fn report_files(folder: &Path) -> Result<Vec<PathBuf>, Error> {
     Ok(found)
 }
 
-fn unpacked(file: &Path) -> io::Result<Box<dyn Read + Send>> {
+fn open(file: &Path) -> io::Result<Pieces> {
     let mut source = BufReader::with_capacity(PIECE_BYTES, File::open(file)?);
     let head = source.fill_buf()?;
     if head.starts_with(&GZIP) {
-        return Ok(Box::new(MultiGzDecoder::new(source)));
+        return Ok(pieces(MultiGzDecoder::new(source)));
     }
     if head.starts_with(&ZSTD) {
-        let decoder = StreamingDecoder::new(source).map_err(io::Error::other)?;
-        return Ok(Box::new(decoder));
+        return Ok(pieces(StreamingDecoder::new(source).map_err(io::Error::other)?));
     }
-    if head.starts_with(jepsen_store::MAGIC) {
-        return Ok(Box::new(StoredHistory::open(source.into_inner())?));
+    if head.starts_with(JepsenStore::MAGIC) {
+        let file = source.into_inner();
+        let store = JepsenStore::open(file.metadata()?.len(), move |buffer: &mut [u8], place| {
+            file.read_exact_at(buffer, place).map_err(|error| error.to_string())
+        });
+        let texts = store.map_err(io::Error::other)?;
+        return Ok(Box::new(texts.map(|text| text.map(String::into_bytes).map_err(io::Error::other))));
     }
-    Ok(Box::new(source))
+    Ok(pieces(source))
 }
 
-/// Sends the file piece by piece, until its end, the first error, or the end of the receiver.
-fn send_pieces(mut source: Box<dyn Read + Send>, sender: &SyncSender<io::Result<Vec<u8>>>) {
-    loop {
+fn pieces(mut source: impl Read + Send + 'static) -> Pieces {
+    Box::new(std::iter::from_fn(move || {
         let mut piece = Vec::with_capacity(PIECE_BYTES);
         let read = source.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece);
-        let is_end = !matches!(read, Ok(length) if length > 0);
-        let message = read.map(|_| piece);
-        if matches!(&message, Ok(piece) if piece.is_empty()) || sender.send(message).is_err() || is_end {
-            return;
-        }
-    }
+        read.map(|length| (length > 0).then_some(piece)).transpose()
+    }))
 }
