@@ -1,8 +1,9 @@
 //! The command line: subcommands, help, messages on standard error, exit codes.
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, Signal};
 use rafture_checker::verdict::Verdict;
 
@@ -25,7 +26,7 @@ use crate::error::Error;
 use crate::hunt::{self, HuntArguments};
 use crate::maelstrom_node::{self, MaelstromNodeArguments};
 use crate::node::{self, NodeArguments};
-use crate::run::{RunArguments, exact};
+use crate::run::{RunArguments, exact, flags};
 use crate::track_record::{self, RecordArguments};
 use crate::tune::{self, TuneArguments};
 
@@ -81,32 +82,13 @@ enum Command {
     Man(ManArguments),
 }
 
-impl Command {
-    /// A system has flags that suit it. They are used where the command line has none.
-    fn use_usual_flags(&mut self, matches: &ArgMatches) {
-        let run = match self {
-            Command::Run(run) => &mut **run,
-            Command::Hunt(hunt) => &mut hunt.run,
-            _ => return,
-        };
-        if let Some((_, given)) = matches.subcommand() {
-            *run = run.with_usual_flags(given);
-        }
-    }
-}
-
 /// Runs the command that the arguments name, and returns its exit code.
 pub fn main() -> ExitCode {
     if exact::is_first_process() {
         return ExitCode::from(u8::from(exact::serve().is_err()));
     }
-    let parsed = Cli::command().try_get_matches().and_then(|matches| {
-        let mut cli = Cli::from_arg_matches(&matches)?;
-        cli.command.use_usual_flags(&matches);
-        Ok(cli)
-    });
-    let cli = match parsed {
-        Ok(cli) => cli,
+    let command = match parse(std::env::args_os()) {
+        Ok(command) => command,
         Err(error) => {
             // `--help` and `--version` arrive here too. They are not errors.
             let code = if error.use_stderr() { 254 } else { 0 };
@@ -115,7 +97,7 @@ pub fn main() -> ExitCode {
         }
     };
     show_messages();
-    match std::panic::catch_unwind(|| execute(cli.command)) {
+    match std::panic::catch_unwind(|| execute(command)) {
         Ok(Ok(verdict)) => ExitCode::from(verdict.exit_code()),
         Ok(Err(error)) => {
             eprintln!("rafture: {error}");
@@ -124,6 +106,19 @@ pub fn main() -> ExitCode {
         // The panic handler has printed the message.
         Err(_) => ExitCode::from(255),
     }
+}
+
+fn parse(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Command, clap::Error> {
+    let matches = Cli::command().try_get_matches_from(line)?;
+    let mut command = Cli::from_arg_matches(&matches)?.command;
+    let run = match &mut command {
+        Command::Run(run) => &mut **run,
+        Command::Hunt(hunt) => &mut hunt.run,
+        _ => return Ok(command),
+    };
+    let (_, line) = matches.subcommand().expect("it has one");
+    *run = flags::meaning(&flags::typed(line)?)?;
+    Ok(command)
 }
 
 /// Prints what the libraries report through `tracing` to standard error, the message alone.
@@ -180,3 +175,6 @@ fn end_on_closed_pipe() {
     // SAFETY: the default action runs no code of this program.
     let _ = unsafe { nix::sys::signal::signal(Signal::SIGPIPE, SigHandler::SigDfl) };
 }
+
+#[cfg(test)]
+mod tests;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use clap::{CommandFactory, FromArgMatches, Parser};
+use clap::CommandFactory;
 use rafture_nemesis::schedule::file::Position;
 use rafture_nemesis::toml_file::{self, Key, Keys, TomlError, Value, whole_number};
 use rafture_reports::store;
@@ -15,17 +15,18 @@ use rafture_workloads::systems;
 use toml::de::DeValue;
 
 use crate::error::Error;
+use crate::run::flags::{self, Flag};
 use crate::run::{Plan, RunArguments, read_text};
 
 /// Most runs of one campaign. Its summary is in memory, and people read it.
 const CELLS_MAX: usize = 100_000;
 /// Flags of `run` that the campaign sets itself.
 const OWN_FLAGS: [&str; 6] = ["store", "name", "seed", "json", "label", "help"];
-const TOP_KEYS: [&str; 9] =
-    ["name", "time-budget", "stop-after", "jobs", "seed", "matrix", "run", "canary", "labels"];
+const TOP_KEYS: [&str; 10] =
+    ["name", "time-budget", "stop-after", "jobs", "seed", "matrix", "run", "canary", "labels", "retention"];
 
 #[derive(Debug, Clone)]
-pub(super) struct Campaign {
+pub(crate) struct Campaign {
     /// The name under which its runs are stored.
     pub(super) name: String,
     /// No run starts after this time.
@@ -37,9 +38,9 @@ pub(super) struct Campaign {
     /// The seed from which the seeds of the runs are made. With it, they are the same every night.
     pub(super) seed: Option<u64>,
     /// Flags that all runs have in common.
-    fixed: Vec<Flag>,
+    fixed: Vec<Setting>,
     /// For each flag in the matrix, its values.
-    axes: Vec<Vec<Flag>>,
+    axes: Vec<Vec<Setting>>,
     seeds: Seeds,
     /// The planted bug that must be found.
     pub(super) canary: Canary,
@@ -48,11 +49,10 @@ pub(super) struct Campaign {
     pub(super) text: String,
 }
 
-/// A flag of `run` with its value.
+/// A flag of `run` in the file.
 #[derive(Debug, Clone)]
-struct Flag {
-    name: String,
-    value: String,
+struct Setting {
+    flag: Flag,
     /// Position of the value in the file, in bytes.
     at: usize,
 }
@@ -73,7 +73,7 @@ pub(super) struct Canary {
 
 /// One run of the matrix.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Cell {
+pub(crate) struct Cell {
     /// Its position in the matrix.
     pub(super) index: usize,
     /// Its values in the matrix and the number of its seed. It is the same every night.
@@ -81,17 +81,16 @@ pub(super) struct Cell {
     pub(super) seed: u64,
     pub(super) system: String,
     /// The arguments of `rafture run`.
-    pub(super) arguments: Vec<String>,
+    pub(crate) arguments: Vec<String>,
 }
 
 /// Reads a campaign file.
 pub(super) fn read(path: &Path) -> Result<Campaign, Error> {
     let text = read_text(path, "")?;
-    let campaign = parse(&text).and_then(|campaign| campaign.check().map(|()| campaign));
-    let campaign = campaign.map_err(|TomlError { at, message }| {
+    let campaign = parse(&text).map_err(|TomlError { at, message }| {
         Error::InvalidFile(path.to_owned(), format!("{}: {message}", Position::of(&text, at)).into())
     })?;
-    let flags = campaign.axes.iter().flatten().chain(&campaign.fixed);
+    let flags = campaign.axes.iter().flatten().chain(&campaign.fixed).map(|setting| &setting.flag);
     for Flag { value: name, .. } in flags.filter(|flag| flag.name == "system") {
         if let Some(missing) = systems::named(name).map_err(Error::Argument)?.missing_requirement() {
             return Err(Error::MissingRequirement(format!("`{name}` cannot run here: {missing}")));
@@ -100,7 +99,8 @@ pub(super) fn read(path: &Path) -> Result<Campaign, Error> {
     Ok(campaign)
 }
 
-fn parse(text: &str) -> Result<Campaign, TomlError> {
+/// Parses the text of a campaign file, and checks it.
+pub(crate) fn parse(text: &str) -> Result<Campaign, TomlError> {
     let parsed = toml_file::parse(text)?;
     let top = Keys::new(parsed.get_ref(), 0, &TOP_KEYS)?;
     let Some((name, name_at)) = top.name("name")? else {
@@ -111,22 +111,25 @@ fn parse(text: &str) -> Result<Campaign, TomlError> {
     let label = |(key, value): (Key<'_>, Value<'_>)| {
         Ok((key.get_ref().to_string(), toml_file::text(value)?.to_owned()))
     };
-    Ok(Campaign {
+    let run = top.entries("run")?.into_iter().map(|(key, value)| parse_settings("run", key, value));
+    let fixed: Vec<Vec<Setting>> = run.collect::<Result<_, TomlError>>()?;
+    let campaign = Campaign {
         name,
         time_budget: top.time("time-budget")?.map(Duration::from_millis),
         stop_after: top.get("stop-after").map(as_count).transpose()?,
         jobs: top.get("jobs").map(as_count).transpose()?,
         seed: top.get("seed").map(whole_number).transpose()?,
-        fixed: parse_flags(&top)?,
+        fixed: fixed.into_iter().flatten().chain(parse_retention(&top)?).collect(),
         axes,
         seeds,
         canary: parse_canary(&top)?,
         labels: top.entries("labels")?.into_iter().map(label).collect::<Result<_, TomlError>>()?,
         text: text.to_owned(),
-    })
+    };
+    campaign.check().map(|()| campaign)
 }
 
-fn parse_matrix(top: &Keys<'_>) -> Result<(Vec<Vec<Flag>>, Seeds), TomlError> {
+fn parse_matrix(top: &Keys<'_>) -> Result<(Vec<Vec<Setting>>, Seeds), TomlError> {
     let mut seeds = Seeds::Count(1);
     let mut axes = Vec::new();
     for (key, value) in top.entries("matrix")? {
@@ -147,62 +150,67 @@ fn parse_matrix(top: &Keys<'_>) -> Result<(Vec<Vec<Flag>>, Seeds), TomlError> {
         if values.is_empty() {
             return Err(problem(value, &"the list is empty, so there are no runs"));
         }
-        axes.push(values.iter().map(|value| parse_flag(key, value)).collect::<Result<_, TomlError>>()?);
+        axes.push(values.iter().map(|value| parse_setting(key, value)).collect::<Result<_, TomlError>>()?);
     }
     Ok((axes, seeds))
 }
 
-/// Parses the flags of all runs. Only `option` can have a list, because that flag is repeatable.
-fn parse_flags(top: &Keys<'_>) -> Result<Vec<Flag>, TomlError> {
-    let mut flags = Vec::new();
-    for (key, value) in top.entries("run")? {
-        match value.get_ref() {
-            DeValue::Array(values) if key.get_ref() == "option" => {
-                for value in values {
-                    flags.push(parse_flag(key, value)?);
-                }
-            }
-            DeValue::Array(_) => {
-                let message =
-                    format!("`{}` in [run] must be one value (hint: put a list in [matrix])", key.get_ref());
-                return Err(problem(value, &message));
-            }
-            _ => flags.push(parse_flag(key, value)?),
-        }
+/// Parses a key of `table`, which is not the matrix. Only a repeatable flag can have a list there.
+fn parse_settings(table: &str, key: Key<'_>, value: Value<'_>) -> Result<Vec<Setting>, TomlError> {
+    let DeValue::Array(values) = value.get_ref() else {
+        return Ok(vec![parse_setting(key, value)?]);
+    };
+    if !flags::is_repeatable(&flag_name(key)?) {
+        let message =
+            format!("`{}` in [{table}] must be one value (hint: put a list in [matrix])", key.get_ref());
+        return Err(problem(value, &message));
     }
-    Ok(flags)
+    values.iter().map(|value| parse_setting(key, value)).collect()
 }
 
-fn parse_flag(key: Key<'_>, value: Value<'_>) -> Result<Flag, TomlError> {
-    let name: &str = key.get_ref();
-    let command = RunArguments::command();
-    let flags = command.get_arguments().filter_map(|argument| Some((argument.get_long()?, argument)));
-    let flags: Vec<(&str, &clap::Arg)> = flags.filter(|(long, _)| !OWN_FLAGS.contains(long)).collect();
-    let has_alias = |argument: &clap::Arg| argument.get_all_aliases().is_some_and(|all| all.contains(&name));
-    let Some((name, _)) = flags.iter().find(|(long, argument)| *long == name || has_alias(argument)) else {
-        let message = match OWN_FLAGS.contains(&name) {
-            true => format!("`{name}` is set by the campaign itself (hint: leave it out)"),
-            false => {
-                let names: Vec<&str> = flags.iter().map(|(long, _)| *long).collect();
-                format!("unknown key `{name}` (hint: a flag of `rafture run`: {})", names.join(", "))
-            }
-        };
-        return Err(TomlError { at: key.span().start, message });
-    };
-    let text = match value.get_ref() {
-        DeValue::String(text) => text.to_string(),
-        DeValue::Integer(number) => number.to_string(),
-        DeValue::Float(number) => number.to_string(),
-        DeValue::Boolean(yes) => yes.to_string(),
+fn parse_setting(key: Key<'_>, value: Value<'_>) -> Result<Setting, TomlError> {
+    parse_value(&flag_name(key)?, value)
+}
+
+/// The name of the flag that a key stands for. The key may be an older name.
+fn flag_name(key: Key<'_>) -> Result<String, TomlError> {
+    let (name, at): (&str, _) = (key.get_ref(), key.span().start);
+    if OWN_FLAGS.contains(&name) {
+        return Err(TomlError::new(
+            at,
+            format!("`{name}` is set by the campaign itself (hint: leave it out)"),
+        ));
+    }
+    let run = RunArguments::command();
+    let has_alias = |flag: &&clap::Arg| flag.get_all_aliases().is_some_and(|all| all.contains(&name));
+    let name = run.get_arguments().find(has_alias).and_then(clap::Arg::get_long).unwrap_or(name);
+    let mut names: Vec<&str> = run.get_arguments().filter_map(clap::Arg::get_long).collect();
+    names.retain(|name| !OWN_FLAGS.contains(name));
+    if !names.contains(&name) {
+        let message = format!("unknown key `{name}` (hint: a flag of `rafture run`: {})", names.join(", "));
+        return Err(TomlError { at, message });
+    }
+    Ok(name.to_owned())
+}
+
+fn parse_value(name: &str, value: Value<'_>) -> Result<Setting, TomlError> {
+    let flag = match value.get_ref() {
+        DeValue::String(text) => Flag::new(name, text),
+        DeValue::Integer(number) => Flag::new(name, number),
+        DeValue::Float(number) => Flag::new(name, number),
+        DeValue::Boolean(yes) => Flag::new(name, yes),
         _ => return Err(problem(value, &format!("`{name}` must be a text, a number, `true` or `false`"))),
     };
-    // One argument, so that a value which begins with `--` cannot become a flag.
-    if let Err(error) = RunArguments::try_parse_from(["run".to_owned(), format!("--{name}={text}")]) {
-        let message = error.to_string();
-        let first = message.lines().next().unwrap_or_default();
-        return Err(problem(value, &first.strip_prefix("error: ").unwrap_or(first)));
-    }
-    Ok(Flag { name: (*name).to_owned(), value: text, at: value.span().start })
+    meaning(std::slice::from_ref(&flag)).map_err(|message| problem(value, &message))?;
+    Ok(Setting { flag, at: toml_file::start(value) })
+}
+
+/// `passed` in `[retention]` is the first spelling of `keep` in `[run]`.
+fn parse_retention(top: &Keys<'_>) -> Result<Option<Setting>, TomlError> {
+    let Some(table) = top.get("retention") else { return Ok(None) };
+    let passed = Keys::of_value(table, &["passed"])?.get("passed");
+    let default = Setting { flag: Flag::new("keep", "reports"), at: toml_file::start(table) };
+    passed.map_or(Ok(default), |value| parse_value("keep", value)).map(Some)
 }
 
 fn parse_canary(top: &Keys<'_>) -> Result<Canary, TomlError> {
@@ -211,44 +219,43 @@ fn parse_canary(top: &Keys<'_>) -> Result<Canary, TomlError> {
     for (key, value) in top.entries("canary")? {
         match &**key.get_ref() {
             "tries" => canary.tries = as_count(value)?,
-            "defect" => canary.defect = parse_flag(key, value)?.value,
-            _ => canary.flags.push(parse_flag(key, value)?),
+            "defect" => canary.defect = parse_setting(key, value)?.flag.value,
+            _ => canary
+                .flags
+                .extend(parse_settings("canary", key, value)?.into_iter().map(|setting| setting.flag)),
         }
     }
-    Plan::new(&run_arguments(&canary.arguments(1))).map_err(|error| problem(value, &error))?;
+    check_run(&canary.flags(1)).map_err(|message| problem(value, &message))?;
     Ok(canary)
 }
 
 impl Canary {
-    /// The arguments of the run that looks for the bug.
-    pub(super) fn arguments(&self, seed: u64) -> Vec<String> {
-        let mut arguments: Vec<String> = self.flags.iter().map(Flag::as_argument).collect();
-        if !self.flags.iter().any(|flag| flag.name == "time-limit") {
-            arguments.push("--time-limit=20s".into());
+    /// The flags of the run that looks for the bug.
+    pub(super) fn flags(&self, seed: u64) -> Vec<Flag> {
+        let mut flags = self.flags.clone();
+        if !flags.iter().any(|flag| flag.name == "time-limit") {
+            flags.push(Flag::new("time-limit", "20s"));
         }
-        arguments.extend([format!("--defect={}", self.defect), format!("--seed={seed}")]);
-        arguments
+        flags.extend([Flag::new("defect", &self.defect), Flag::new("seed", seed)]);
+        flags
     }
 }
 
-impl Flag {
-    fn as_argument(&self) -> String {
-        format!("--{}={}", self.name, self.value)
-    }
+/// What the flags mean, or the first line of clap's message.
+fn meaning(flags: &[Flag]) -> Result<RunArguments, String> {
+    let first_line = |message: &str| message.lines().next().unwrap_or_default().replacen("error: ", "", 1);
+    flags::meaning(flags).map_err(|error| first_line(&error.to_string()))
 }
 
-/// Parses arguments that were each parsed before.
-fn run_arguments(arguments: &[String]) -> RunArguments {
-    let line = std::iter::once("run").chain(arguments.iter().map(String::as_str));
-    let given = RunArguments::command().try_get_matches_from(line);
-    let given = given.expect("each argument was parsed before");
-    RunArguments::from_arg_matches(&given).expect("each argument was parsed before").with_usual_flags(&given)
+/// Checks that a run with these flags is possible.
+fn check_run(flags: &[Flag]) -> Result<(), String> {
+    Plan::new(&meaning(flags)?).map(drop).map_err(|error| error.to_string())
 }
 
 impl Campaign {
     /// All combinations of the axes. The last axis changes fastest.
-    fn combinations(&self) -> Vec<Vec<&Flag>> {
-        let mut combinations: Vec<Vec<&Flag>> = vec![Vec::new()];
+    fn combinations(&self) -> Vec<Vec<&Setting>> {
+        let mut combinations: Vec<Vec<&Setting>> = vec![Vec::new()];
         for axis in &self.axes {
             let longer = combinations
                 .iter()
@@ -258,21 +265,25 @@ impl Campaign {
         combinations
     }
 
+    /// The flags of a run of the matrix.
+    fn flags(&self, combination: &[&Setting], seed: u64) -> Vec<Flag> {
+        let settings = self.fixed.iter().chain(combination.iter().copied());
+        settings.map(|setting| setting.flag.clone()).chain([Flag::new("seed", seed)]).collect()
+    }
+
     /// All runs of a night. `base` decides the seeds, unless the file lists them.
-    pub(super) fn cells(&self, base: u64) -> Vec<Cell> {
+    pub(crate) fn cells(&self, base: u64) -> Vec<Cell> {
         let mut cells = Vec::new();
         for (number, combination) in self.combinations().into_iter().enumerate() {
             let seeds: Vec<u64> = match &self.seeds {
                 Seeds::List(seeds) => seeds.clone(),
                 Seeds::Count(count) => (0..*count).map(|seed| make_seed(base, number as u64, seed)).collect(),
             };
+            let system = meaning(&self.flags(&combination, 1)).expect("it was checked").system;
             for (run, seed) in (1..).zip(seeds) {
-                let values = combination.iter().map(|flag| flag.value.clone());
+                let values = combination.iter().map(|setting| setting.flag.value.clone());
                 let title: Vec<String> = values.chain([format!("run {run}")]).collect();
-                let flags = self.fixed.iter().chain(combination.iter().copied());
-                let arguments: Vec<String> =
-                    flags.map(Flag::as_argument).chain([format!("--seed={seed}")]).collect();
-                let system = run_arguments(&arguments).system;
+                let (system, arguments) = (system.clone(), flags::words(&self.flags(&combination, seed)));
                 cells.push(Cell { index: cells.len(), title: title.join(" · "), seed, system, arguments });
             }
         }
@@ -281,12 +292,12 @@ impl Campaign {
 
     /// Checks that every combination is a possible run.
     fn check(&self) -> Result<(), TomlError> {
-        for axis in &self.axes {
-            if let Some(both) =
-                self.fixed.iter().find(|flag| flag.name == axis[0].name && flag.name != "option")
-            {
-                let message = format!("`{}` is in [matrix] too (hint: leave it out here)", both.name);
-                return Err(TomlError { at: both.at, message });
+        for Setting { flag: Flag { name, .. }, at } in &self.fixed {
+            if self.axes.iter().any(|axis| axis[0].flag.name == *name) && !flags::is_repeatable(name) {
+                return Err(TomlError::new(
+                    *at,
+                    format!("`{name}` is in [matrix] too (hint: leave it out here)"),
+                ));
             }
         }
         let combinations = self.combinations();
@@ -300,27 +311,27 @@ impl Campaign {
             return Err(TomlError::new(0, message));
         }
         for combination in combinations {
-            let flags = self.fixed.iter().chain(combination.iter().copied());
-            let mut arguments = run_arguments(&flags.map(Flag::as_argument).collect::<Vec<String>>());
-            arguments.seed = 1;
-            Plan::new(&arguments).map_err(|error| self.locate(&combination, &error.to_string()))?;
+            check_run(&self.flags(&combination, 1)).map_err(|message| self.locate(&combination, &message))?;
         }
         Ok(())
     }
 
     /// Finds the position for an error in a combination: the value that the message names, or else the last axis.
-    fn locate(&self, combination: &[&Flag], message: &str) -> TomlError {
+    fn locate(&self, combination: &[&Setting], message: &str) -> TomlError {
         let all = || combination.iter().copied().chain(&self.fixed);
-        let is_quoted = |flag: &&Flag| message.contains(&format!("`{}`", flag.value));
-        let is_named = |flag: &&Flag| message.contains(&flag.name) || message.contains(&flag.value);
-        let flag = all().find(is_quoted).or_else(|| all().find(is_named)).or_else(|| all().last());
-        let values: Vec<String> =
-            combination.iter().map(|flag| format!("{} = {}", flag.name, flag.value)).collect();
-        let combination = match values.is_empty() {
-            true => String::new(),
-            false => format!(" (in the combination {})", values.join(", ")),
-        };
-        TomlError { at: flag.map_or(0, |flag| flag.at), message: format!("{message}{combination}") }
+        let is_quoted = |Setting { flag, .. }: &&Setting| message.contains(&format!("`{}`", flag.value));
+        let is_named =
+            |Setting { flag, .. }: &&Setting| message.contains(&flag.name) || message.contains(&flag.value);
+        let setting = all().find(is_quoted).or_else(|| all().find(is_named)).or_else(|| all().last());
+        let values: Vec<String> = combination
+            .iter()
+            .map(|Setting { flag, .. }| format!("{} = {}", flag.name, flag.value))
+            .collect();
+        let place = (!values.is_empty()).then(|| format!(" (in the combination {})", values.join(", ")));
+        TomlError::new(
+            setting.map_or(0, |setting| setting.at),
+            message.to_owned() + &place.unwrap_or_default(),
+        )
     }
 }
 

@@ -8,7 +8,7 @@
 //! | `night_folder` | what is stored of a night |
 //! | `merge` | the stores of several machines in one |
 
-mod campaign_file;
+pub(crate) mod campaign_file;
 mod merge;
 mod night_folder;
 
@@ -30,7 +30,7 @@ use crate::command_line::as_started;
 use crate::duration::Span;
 use crate::error::{Error, require};
 use crate::run::process::RunProcess;
-use crate::run::{hand_over, pairs};
+use crate::run::{flags, hand_over, pairs};
 use crate::{interrupt, workers};
 use campaign_file::{Campaign, Cell};
 use night_folder::{NightFolder, Shard};
@@ -177,7 +177,7 @@ impl Progress<'_> {
         while !canary.is_found && canary.tries < wanted.tries && !*self.stop.borrow() {
             canary.tries += 1;
             let seed = 1 + campaign_file::mix_bits(base ^ canary.tries as u64) % 999_999_999;
-            let process = self.process(&wanted.arguments(seed), night_folder::CANARY);
+            let process = self.process(&flags::words(&wanted.flags(seed)), night_folder::CANARY);
             canary.command = process.command();
             match process.run()?.0 {
                 Ok(results) => {

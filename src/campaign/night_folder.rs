@@ -187,7 +187,7 @@ impl NightFolder {
         let runs = self.store.join(&self.record.name);
         for name in names(&runs).into_iter().filter(|name| *name >= began) {
             let Ok(folder) = RunFolder::open(runs.join(&name)) else { continue };
-            let Ok(plan) = read_json::<Plan>(&folder.path().join("plan.json")) else { continue };
+            let Ok(plan) = Plan::read(&folder) else { continue };
             if plan.labels.get(NIGHT) != Some(&self.record.night) {
                 continue;
             }

@@ -5,7 +5,7 @@ use rafture_reports::terminal;
 
 use crate::command_line::as_started;
 use crate::error::Error;
-use crate::run::{Plan, RunArguments, exact};
+use crate::run::{Plan, RunArguments};
 use crate::screen::screen;
 use crate::{interrupt, run};
 
@@ -18,10 +18,6 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<Verdict, Error> {
         false => "all faults are healed, then the run is checked and reported",
     })?;
     let mut finished = run::run(&plan, std::env::current_exe()?, stop)?;
-    if arguments.pack {
-        let packed = exact::pack(finished.folder.path())?;
-        tracing::info!("packed: {}", packed.display());
-    }
     if arguments.json {
         println!("{}", serde_json::to_string(&finished.results).expect("results are plain data"));
     } else {

@@ -22,7 +22,7 @@ use crate::command_line::as_started;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::interrupt;
-use crate::run::{self, Plan, RunArguments};
+use crate::run::{self, Plan, RunArguments, flags};
 
 /// Name of the result, in the folder of the run.
 const SHRUNK_FILE: &str = "shrunk.toml";
@@ -309,7 +309,7 @@ impl Search<'_> {
         let path = relative(&path);
         let Tally { failures, related, tries, disturb } = self.tally(best);
         let arguments = RunArguments { disturb, ..self.plan.arguments.with_schedule(path) };
-        let (file, command) = (path.display(), arguments.command_line());
+        let (file, command) = (path.display(), flags::command_line(&arguments));
         let (before, left) = (self.plan.schedule.faults.len(), best.faults.len());
         let also = match related {
             0 => String::new(),

@@ -36,7 +36,8 @@ pub(crate) struct HuntArguments {
 
 /// Makes runs until one fails or the time is over.
 pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
-    let run = RunArguments { exact: true, ..arguments.run.clone() };
+    // Only the run that fails is packed.
+    let run = RunArguments { exact: true, pack: false, ..arguments.run.clone() };
     let plan = Plan::new(&run)?;
     let rafture = std::env::current_exe()?;
     // All runs begin with the same machine.
@@ -68,6 +69,9 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
         return Ok(if valid > 0 { Verdict::Valid } else { Verdict::worst(verdicts) });
     };
     let folder = arguments.run.store.join(&results.name).join(&results.run);
+    if arguments.run.pack {
+        exact::pack(&folder)?;
+    }
     if arguments.run.json {
         println!("{}", serde_json::to_string(&results).expect("results are plain data"));
         return Ok(results.verdict);

@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::duration::Span;
 use crate::error::Error;
 use crate::run::process::RunProcess;
-use crate::run::{Plan, RunArguments, SCHEDULE_FILE, traces};
+use crate::run::{Plan, RunArguments, SCHEDULE_FILE, flags, traces};
 use crate::workers::NO_PANIC;
 
 /// A variation injects faults for so many milliseconds.
@@ -75,7 +75,7 @@ impl Search {
             let &RunArguments { seed, audit_disks, late_messages, .. } = earlier;
             arguments = RunArguments { seed, audit_disks, late_messages, ..arguments.with_schedule(&file) };
         }
-        let words = shlex::split(&arguments.command_line()).unwrap_or_default().into_iter().skip(2).collect();
+        let words = flags::words(&flags::of(&arguments));
         let process =
             RunProcess { rafture: std::env::current_exe()?, arguments: words, log: scratch.join("log") };
         let ended = process.run();

@@ -1,30 +1,32 @@
-//! The flags of `rafture run`. They are also the keys of a campaign file, and are stored in `plan.json`.
+//! The flags of `rafture run`, each with its value. `flags` makes them from what was typed, and `plan_file` stores them.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::parser::ValueSource;
-use clap::{ArgMatches, CommandFactory, Parser};
+use clap::builder::PossibleValue;
+use clap::{Parser, ValueEnum};
 use rafture_checker::consistency::Consistency;
 use rafture_checker::models::ModelKind;
 use rafture_workloads::load::CLIENTS_MAX;
 use rafture_workloads::systems::{self, System};
-use rafture_workloads::workload;
 use serde::{Deserialize, Serialize};
 
-use super::plan::read_text;
-use super::retention::Keep;
-use crate::command_line::quoted;
 use crate::duration::{Range, Span, time_limit};
 use crate::error::{Error, require};
 
 /// The default of `--serve-within`.
 const SERVE_WITHIN: Duration = Duration::from_secs(10);
+/// The default of `--time-limit`, if there is no schedule.
+pub(super) const TIME_LIMIT: Span = Span(Duration::from_secs(30));
+/// A larger file is neither a schedule nor a campaign.
+const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Make one run: start a cluster, inject faults, check the history, write a report
-#[derive(Debug, Clone, Parser, Serialize, Deserialize)]
+#[derive(Debug, Clone, Parser)]
 pub struct RunArguments {
     /// System under test (see `rafture systems`)
     #[arg(long, default_value = "rafture", value_name = "NAME")]
@@ -84,25 +86,19 @@ pub struct RunArguments {
     #[arg(long, default_value = "runs", value_name = "FOLDER")]
     pub store: PathBuf,
     /// Run in an emulated machine, so that the run repeats exactly (see docs/exact.md)
-    // In a campaign file, every flag has a value.
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_value_t, default_missing_value = "true", hide_default_value = true)]
-    #[serde(default)]
     pub exact: bool,
     /// Give the threads of that machine random priorities, which explores more interleavings
     #[arg(long, value_name = "SEED", value_parser = clap::value_parser!(u64).range(1..))]
-    #[serde(default)]
     pub disturb: Option<u64>,
     /// Write a file that repeats the run on any machine with QEMU: `rafture replay FILE`
     #[arg(long)]
-    #[serde(skip)]
     pub pack: bool,
     /// Further file or folder for that machine; repeatable
     #[arg(long, value_name = "PATH")]
-    #[serde(default)]
     pub with: Vec<PathBuf>,
     /// Linux kernel of that machine [default: the installed one, or that of the distribution]
     #[arg(long, value_name = "PATH")]
-    #[serde(default)]
     pub kernel: Option<PathBuf>,
     /// Name of the run in the store [default: system and workload]
     #[arg(long)]
@@ -112,7 +108,6 @@ pub struct RunArguments {
     pub keep: Keep,
     /// Label for reports, such as `commit=4f2a9c1`; repeatable
     #[arg(long = "label", value_name = "NAME=VALUE")]
-    #[serde(skip)]
     pub labels: Vec<String>,
     /// Range of election timeouts
     #[arg(long, default_value = "150ms..300ms", value_name = "RANGE")]
@@ -125,7 +120,6 @@ pub struct RunArguments {
     pub defect: Option<String>,
     /// End the run as soon as a node of the built-in Raft breaks a rule or crashes
     #[arg(long)]
-    #[serde(default)]
     pub fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
@@ -147,8 +141,22 @@ pub struct RunArguments {
     pub check_time_limit: Span,
     /// Print one JSON object on one line
     #[arg(long)]
-    #[serde(skip)]
     pub json: bool,
+}
+
+/// The files that are kept of a valid run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Keep {
+    /// All files
+    All,
+    /// All but the data of the nodes; after three more valid runs, only the reports
+    #[default]
+    Recent,
+    /// Reports and results
+    Reports,
+    /// Results: enough for lists and trends
+    Results,
 }
 
 impl Default for RunArguments {
@@ -162,43 +170,6 @@ impl RunArguments {
     /// The longest outage that any fault may cause while a majority is healthy.
     pub(crate) fn longest_outage(&self) -> Duration {
         self.serve_within.map_or(SERVE_WITHIN, |limit| limit.0)
-    }
-
-    /// What `rafture run` does with this system and workload if it gets no other flags. `None` stands for the usual workload.
-    fn usual(system: &str, workload: Option<&str>, has_schedule: bool) -> RunArguments {
-        let system = systems::named(system);
-        let flags = system.as_ref().map_or("", |system| system.usual_run()).split_whitespace();
-        let usual = RunArguments::try_parse_from(["run"].into_iter().chain(flags));
-        let mut usual = usual.expect("a system names flags that exist");
-        let RunArguments { faults, time_limit, interval, .. } = RunArguments::default();
-        if has_schedule {
-            // It says all this itself.
-            usual = RunArguments { faults, time_limit, interval, ..usual };
-        }
-        let asked = usual.consistency.as_deref().and_then(|name| name.parse::<Consistency>().ok());
-        let workloads = workload::named(workload.unwrap_or(&usual.workload)).unwrap_or_default();
-        if !asked.is_some_and(|asked| workloads.iter().any(|workload| asked.fits(workload.model()))) {
-            usual.consistency = None;
-        }
-        usual
-    }
-
-    /// The same arguments, with the usual ones of the system where `given` has none from the user.
-    pub(crate) fn with_usual_flags(&self, given: &ArgMatches) -> RunArguments {
-        let values =
-            |arguments: &RunArguments| serde_json::to_value(arguments).expect("arguments are plain data");
-        let is_given = |id: &str| given.value_source(id) == Some(ValueSource::CommandLine);
-        let workload = is_given("workload").then_some(&*self.workload);
-        let usual = RunArguments::usual(&self.system, workload, self.schedule_file.is_some());
-        let (mut chosen, usual, default) = (values(self), values(&usual), values(&RunArguments::default()));
-        for flag in RunArguments::command().get_arguments() {
-            let id = flag.get_id().as_str();
-            if !is_given(id) && usual[id] != default[id] && id != "seed" {
-                chosen[id] = usual[id].clone();
-            }
-        }
-        let chosen: RunArguments = serde_json::from_value(chosen).expect("arguments are plain data");
-        RunArguments { labels: self.labels.clone(), json: self.json, ..chosen }
     }
 
     /// The name of the run. By default that of the system and the workload; for a program, the name of its file.
@@ -253,31 +224,56 @@ impl RunArguments {
         RunArguments { schedule_file, faults: None, time_limit: None, interval, ..self.clone() }
     }
 
-    /// The command with these arguments: every flag that differs from what is usual for the system, and the seed.
-    pub(crate) fn command_line(&self) -> String {
-        let values =
-            |arguments: &RunArguments| serde_json::to_value(arguments).expect("arguments are plain data");
-        let usual = RunArguments::usual(&self.system, Some(&self.workload), self.schedule_file.is_some());
-        let (given, default) = (values(self), values(&usual));
-        let mut command = "rafture run".to_owned();
-        for flag in RunArguments::command().get_arguments() {
-            let (id, name) = (flag.get_id().as_str(), flag.get_long().unwrap_or_default());
-            // The default seed is random.
-            if given[id] == default[id] && name != "seed" {
-                continue;
-            }
-            if given[id] == true {
-                command += &format!(" --{name}");
-                continue;
-            }
-            let values = given[id].as_array().map_or(std::slice::from_ref(&given[id]), Vec::as_slice);
-            for value in values {
-                let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                command += &format!(" --{name} {}", quoted(&text));
-            }
-        }
-        command
+    /// The values of each flag as text. `--json` is missing: it belongs to the command that prints the results.
+    pub(super) fn values(&self) -> Vec<(&'static str, Vec<String>)> {
+        vec![
+            ("system", texts([&self.system])),
+            ("option", texts(&self.options)),
+            ("program", paths(&self.program)),
+            ("nodes", texts([self.nodes])),
+            ("workload", texts([&self.workload])),
+            ("consistency", texts(&self.consistency)),
+            ("faults", texts(&self.faults)),
+            ("schedule", paths(&self.schedule_file)),
+            ("interval", texts([self.interval])),
+            ("time-limit", texts(self.time_limit)),
+            ("recovery-time", texts([self.recovery_time])),
+            ("concurrency", texts([&self.concurrency])),
+            ("rate", texts(self.rate)),
+            ("operation-timeout", texts(self.operation_timeout)),
+            ("hosts", paths(&self.hosts)),
+            ("checks", paths(&self.checks)),
+            ("seed", texts([self.seed])),
+            ("network", texts([&self.network])),
+            ("store", paths([&self.store])),
+            ("exact", texts([self.exact])),
+            ("disturb", texts(self.disturb)),
+            ("pack", texts([self.pack])),
+            ("with", paths(&self.with)),
+            ("kernel", paths(&self.kernel)),
+            ("name", texts(&self.name)),
+            ("keep", texts(self.keep.to_possible_value().as_ref().map(PossibleValue::get_name))),
+            ("label", texts(&self.labels)),
+            ("election-timeout", texts([self.election_timeout])),
+            ("heartbeat", texts([self.heartbeat])),
+            ("defect", texts(&self.defect)),
+            ("fail-fast", texts([self.fail_fast])),
+            ("audit-disks", texts(self.audit_disks)),
+            ("late-messages", texts(self.late_messages)),
+            ("serve-within", texts(self.serve_within)),
+            ("files", texts([&self.files])),
+            ("upgrade-to", paths(&self.upgrade_to)),
+            ("check-time-limit", texts([self.check_time_limit])),
+        ]
     }
+}
+
+fn texts(values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+    values.into_iter().map(|value| value.to_string()).collect()
+}
+
+fn paths<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> Vec<String> {
+    texts(paths.into_iter().map(|path| path.display()))
 }
 
 /// A seed of at most nine digits: short enough to type, and unlikely to come twice.
@@ -297,4 +293,14 @@ pub(crate) fn pairs(flag: &str, texts: &[String]) -> Result<BTreeMap<String, Str
         }
     }
     Ok(pairs)
+}
+
+/// Reads a file that a person has written.
+pub(crate) fn read_text(file: &Path, hint: &'static str) -> Result<String, Error> {
+    let mut text = String::new();
+    let read = File::open(file).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
+    let read = read.and_then(|count| {
+        (count as u64 <= FILE_BYTES_MAX).then_some(text).ok_or(io::Error::other("it is too large"))
+    });
+    read.map_err(|source| Error::UnreadableFile(file.to_owned(), source, hint))
 }

@@ -17,7 +17,7 @@ use rafture_exact::files::in_search_path;
 use rafture_exact::machine::{self, Booted, Moment, Observer, Task};
 use rafture_exact::{MachineError, guest, kernel};
 use rafture_reports::results::Results;
-use rafture_reports::store::Store;
+use rafture_reports::store::{RunFolder, Store};
 use rafture_workloads::systems::System;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -62,7 +62,7 @@ struct Request {
 }
 
 /// Writes everything that a replay needs into one file beside the folder of the run: also the machine with all programs.
-pub(crate) fn pack(run: &Path) -> Result<PathBuf, Error> {
+pub(crate) fn pack(run: &Path) -> Result<(), Error> {
     let path = run.with_extension("tar.gz");
     let unwritable = |source| Error::UnwritableFile(path.clone(), source);
     let recorded = Recorded::open(run)?;
@@ -76,7 +76,8 @@ pub(crate) fn pack(run: &Path) -> Result<PathBuf, Error> {
         archive.into_inner()?.finish().map(drop)
     };
     write().map_err(unwritable)?;
-    Ok(path)
+    tracing::info!("packed: {}", path.display());
+    Ok(())
 }
 
 /// Unpacks such a file into `folder`. Returns the folder of the run.
@@ -212,15 +213,9 @@ impl Recorded {
     /// # Errors
     /// When the run was not exact, or was made with another program, kernel or emulator.
     pub(crate) fn open(run: &Path) -> Result<Recorded, Error> {
-        let read = |name: &str| {
-            let file = run.join(name);
-            let hint = " (hint: only runs with `--exact` can be repeated)";
-            fs::read(&file).map_err(|source| Error::UnreadableFile(file, source, hint))
-        };
-        let name = String::from_utf8_lossy(&read(MACHINE_FILE)?).into_owned();
-        let file = run.join("plan.json");
-        let plan: Plan =
-            serde_json::from_slice(&read("plan.json")?).map_err(|error| Error::invalid_json(file, &error))?;
+        let (file, hint) = (run.join(MACHINE_FILE), " (hint: only runs with `--exact` can be repeated)");
+        let name = fs::read_to_string(&file).map_err(|source| Error::UnreadableFile(file, source, hint))?;
+        let plan = Plan::read(&RunFolder::open(run)?)?;
         let packed = Booted::open(&run.join("exact"), PACKED);
         let stored = || run.ancestors().nth(2).and_then(|store| Booted::open(&machines(store), &name));
         if let Some(machine) = packed.or_else(stored) {
@@ -271,7 +266,7 @@ impl Recorded {
         let (began, started) = (Instant::now(), SystemTime::now());
         let store = Store::open(&plan.arguments.store)?;
         let folder = store.create_run(&plan.arguments.run_name(), plan.arguments.seed, started)?;
-        folder.write_atomic("plan.json", &serde_json::to_vec_pretty(plan).expect("a plan is plain data"))?;
+        plan.write(&folder)?;
         moment.go_on(disturbance, self.task().limit, folder.path(), &mut Messages(stop))?;
         let record = read_record(folder.path())?;
         super::conclude(plan, &folder, &record, NETWORK.into(), started, began)

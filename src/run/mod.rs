@@ -2,8 +2,10 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `arguments` | the flags of `rafture run` |
+//! | `flags` | what was typed, and the command that repeats a run |
+//! | `arguments` | the flags of `rafture run`, each with its value |
 //! | `plan` | what the flags mean, checked before anything starts |
+//! | `plan_file` | how `plan.json` stores them |
 //! | `cluster` | the nodes, and how they are started |
 //! | `execution` | the run itself: load, faults, recording |
 //! | `exact` | the same in an emulated machine, where it repeats exactly |
@@ -20,10 +22,12 @@ pub(crate) mod cluster;
 mod cluster_admin;
 pub(crate) mod exact;
 mod execution;
+pub(crate) mod flags;
 pub(crate) mod history;
 pub(crate) mod lateness;
 mod own_checks;
 mod plan;
+mod plan_file;
 pub(crate) mod process;
 mod progress;
 mod retention;
@@ -50,9 +54,9 @@ use rafture_workloads::workload;
 use tokio::sync::watch;
 
 pub use arguments::RunArguments;
-pub(crate) use arguments::pairs;
+pub(crate) use arguments::{pairs, read_text};
 pub use plan::Plan;
-pub(crate) use plan::{SCHEDULE_FILE, read_text};
+pub(crate) use plan::SCHEDULE_FILE;
 
 use crate::error::Error;
 use cluster::TestCluster;
@@ -133,7 +137,7 @@ fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Resul
     let name = plan.arguments.run_name();
     let folder = store.create_run(&name, plan.arguments.seed, started)?;
     let plan = &plan.in_folder(folder.path());
-    folder.write_atomic("plan.json", &serde_json::to_vec_pretty(plan).expect("a plan is plain data"))?;
+    plan.write(&folder)?;
     folder.write_atomic(SCHEDULE_FILE, plan.recorded(folder.path()).as_bytes())?;
     // They stay empty if the cluster does not start.
     folder.write_atomic("history.jsonl", b"")?;
@@ -154,6 +158,10 @@ fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Resul
         Place::Here(hosts) => record(plan, folder.path(), *hosts, system, rafture, stop)?,
     };
     let results = conclude(plan, &folder, &record, network, started, began)?;
+    // Before files are deleted that a replay compares.
+    if plan.arguments.pack {
+        exact::pack(folder.path())?;
+    }
     if results.verdict == Verdict::Valid {
         retention::apply(&store, &folder, &name, plan.arguments.keep)?;
     }

@@ -4,8 +4,6 @@
 //! same plan can have different results.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
@@ -25,17 +23,15 @@ use rafture_workloads::systems::{self, System};
 use rafture_workloads::workload;
 use serde::{Deserialize, Serialize};
 
-use super::arguments::{RunArguments, pairs};
+use super::arguments::{RunArguments, TIME_LIMIT, pairs, read_text};
 use super::cluster_admin::system_command;
+use super::flags::command_line;
 use super::own_checks;
 use crate::duration::Span;
 use crate::error::{Error, require};
 
 /// Name of the schedule in the folder of its run.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.toml";
-const TIME_LIMIT: Span = Span(Duration::from_secs(30));
-/// A larger file is neither a schedule nor a campaign.
-const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Everything that is needed to repeat a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -47,6 +43,7 @@ pub struct Plan {
     /// `pid:starttime` of the process that makes the run. If that process is dead, a run without results was aborted.
     pub controller: String,
     /// Labels for reports and lists.
+    #[serde(default)]
     pub labels: BTreeMap<String, String>,
     /// Which fault is injected when, and when the run ends.
     pub schedule: Schedule,
@@ -131,7 +128,7 @@ impl Plan {
         )?;
         Ok(Plan {
             rafture: env!("CARGO_PKG_VERSION").into(),
-            command: arguments.command_line(),
+            command: command_line(&arguments),
             controller: clean::controller(),
             labels,
             schedule,
@@ -142,7 +139,16 @@ impl Plan {
     /// The plan of a stored run.
     pub(crate) fn read(folder: &RunFolder) -> Result<Plan, Error> {
         let invalid = |error| Error::invalid_json(folder.path().join("plan.json"), &error);
-        serde_json::from_str(&folder.read("plan.json")?).map_err(invalid)
+        let mut plan: Plan = serde_json::from_str(&folder.read("plan.json")?).map_err(invalid)?;
+        // In the first form of the file, a random schedule has no end.
+        plan.schedule.end = plan.schedule.end.or(plan.arguments.time_limit.map(|limit| end_at(limit.0)));
+        Ok(plan)
+    }
+
+    /// Stores the plan in the folder of its run.
+    pub(super) fn write(&self, folder: &RunFolder) -> Result<(), Error> {
+        Ok(folder
+            .write_atomic("plan.json", &serde_json::to_vec_pretty(self).expect("a plan is plain data"))?)
     }
 
     /// The schedule of the stored run in `folder`, with the times that its faults had after all waits for the recovery.
@@ -164,13 +170,13 @@ impl Plan {
             Some(_) => self.arguments.with_schedule(&folder.join(SCHEDULE_FILE)),
             None => self.arguments.clone(),
         };
-        let (command, controller) = (arguments.command_line(), clean::controller());
+        let (command, controller) = (command_line(&arguments), clean::controller());
         Plan { command, controller, arguments, ..self.clone() }
     }
 
     /// The text of the schedule file for a run in `folder`.
     pub(super) fn recorded(&self, folder: &Path) -> String {
-        let command = self.arguments.with_schedule(&folder.join(SCHEDULE_FILE)).command_line();
+        let command = command_line(&self.arguments.with_schedule(&folder.join(SCHEDULE_FILE)));
         record::write(&self.schedule, &format!("The faults of this run. To repeat it:\n{command}"))
     }
 }
@@ -358,17 +364,6 @@ fn read_schedule(file: &Path, arguments: &RunArguments, system: &dyn System) -> 
     }
     // The time limit on the command line replaces the end in the file.
     Ok(Schedule { end: Some(end_at(limit.0)), ..script.schedule })
-}
-
-/// Reads a file that a person has written.
-pub(crate) fn read_text(file: &Path, hint: &'static str) -> Result<String, Error> {
-    let mut text = String::new();
-    let read = File::open(file).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
-    let read = read.and_then(|count| match count as u64 > FILE_BYTES_MAX {
-        true => Err(io::Error::other("it is too large")),
-        false => Ok(text),
-    });
-    read.map_err(|source| Error::UnreadableFile(file.to_owned(), source, hint))
 }
 
 #[cfg(test)]

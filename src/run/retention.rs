@@ -7,12 +7,11 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use clap::ValueEnum;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::store::{RunFolder, Store, StoreError};
-use serde::{Deserialize, Serialize};
 
-use super::Plan;
+use super::arguments::Keep;
+use super::plan::Plan;
 
 /// The number of valid runs with the same name that keep their history under [`Keep::Recent`].
 const RECENT_RUNS: usize = 3;
@@ -22,21 +21,6 @@ const NODE_DATA: [&str; 2] = ["data", "messages.jsonl"];
 /// What reports are made of.
 const RAW_DATA: [&str; 2] = ["history.jsonl", "nodes"];
 const REPORTS: [&str; 4] = ["report.html", "plots", "summary.md", "junit.xml"];
-
-/// The files that are kept of a valid run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Keep {
-    /// All files
-    All,
-    /// All but the data of the nodes; after three more valid runs, only the reports
-    #[default]
-    Recent,
-    /// Reports and results
-    Reports,
-    /// Results: enough for lists and trends
-    Results,
-}
 
 /// Deletes the files that `run` does not keep. Under [`Keep::Recent`], also those of earlier runs with the same name.
 pub(super) fn apply(store: &Store, run: &RunFolder, name: &str, keep: Keep) -> Result<(), StoreError> {
@@ -57,9 +41,7 @@ fn is_recent(run: &RunFolder) -> bool {
     // Most runs of a store have none, and reading files takes much longer.
     run.path().join(RAW_DATA[0]).exists()
         && run.results().is_ok_and(|results| results.verdict == Verdict::Valid)
-        && run.read("plan.json").is_ok_and(|plan| {
-            serde_json::from_str::<Plan>(&plan).is_ok_and(|plan| plan.arguments.keep == Keep::Recent)
-        })
+        && Plan::read(run).is_ok_and(|plan| plan.arguments.keep == Keep::Recent)
 }
 
 fn delete_node_data(run: &RunFolder) -> Result<(), StoreError> {

@@ -79,6 +79,14 @@ fn bad_campaigns() {
     );
     check("name = \"n\"\n[canary]\ndefect = \"typo\"", &[&named("2:1: unknown defect `typo`")]);
     check("name = \"n\"\n[run]\nkeep = \"some\"", &[&named("3:8: invalid value 'some' for '--keep <KEEP>'")]);
+    check("name = \"n\"\n[run]\nfail-fast = \"yes\"", &[&named("3:13: "), "'yes' for '--fail-fast'"]);
+    check("name = \"n\"\n[run]\nnodes = [3]", &[&named("3:9: `nodes` in [run] must be one value")]);
+    check(
+        "name = \"n\"\n[run]\nquiet = \"1s\"\nrecovery-time = \"2s\"",
+        &[&named("3:9: "), "multiple times"],
+    );
+    check("name = \"n\"\n[retention]\npassed = \"some\"", &[&named("3:10: invalid value 'some'")]);
+    check("name = \"n\"\n[retention]\nfailed = \"all\"", &[&named("3:1: unknown key `failed`")]);
     check("name = \"n\"\n[matrix\n", &[&named("2:8: ")]);
     fs::write(&path, "name = \"n\"").expect("a file");
     refused(&format!("campaign {file} --shard 3/2"), &["invalid shard `3/2`", "1/4"]);

@@ -51,11 +51,36 @@ fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
     assert!(follows, "{node} is neither a follower nor a pre-candidate: {printed}");
 }
 
+/// The store is gone before the replay, and the run keeps only its results: the file alone must be enough.
+#[test]
+fn a_packed_run_repeats_in_another_folder() {
+    let (store, other) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+    if let Err(error) = machine::check(store.path()) {
+        return skip(&error.to_string());
+    }
+    let flags = "--exact --pack --keep results --nodes 1 --faults none --time-limit 1s --recovery-time 100ms --rate 100";
+    let (code, results) = run(store.path(), flags);
+    assert_eq!(code, 0, "{results:#}");
+    let text = |key: &str| results[key].as_str().expect("a text");
+    let packed = store.path().join(text("name")).join(format!("{}.tar.gz", text("run")));
+    std::fs::rename(packed, other.path().join("run.tar.gz")).expect("a packed run");
+    drop(store);
+
+    let again = end(rafture("replay --json run.tar.gz").current_dir(&other));
+    assert_eq!(again.code, 0, "{}{}", again.out, again.err);
+    let result: Value = serde_json::from_str(&again.out).expect("one line");
+    assert_eq!(result, json!({ "identical": true, "difference": null }));
+}
+
 #[test]
 fn bad_arguments_of_exact_runs_are_explained() {
     for (arguments, expected) in [
         (
             "run --with /etc",
+            "`--disturb`, `--kernel`, `--pack` and `--with` are for exact runs (hint: --exact)",
+        ),
+        (
+            "run --pack --faults nonsense",
             "`--disturb`, `--kernel`, `--pack` and `--with` are for exact runs (hint: --exact)",
         ),
         ("run --exact --with /nowhere", "cannot read `/nowhere`: "),

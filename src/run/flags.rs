@@ -1,0 +1,156 @@
+//! The flags of a run as they were typed: on a command line, in a campaign file, or by a system that has usual flags.
+//!
+//! Flags from these sources are joined as text, and then parsed once. So no code here knows what a flag means, and none can lose one.
+
+use std::iter::once;
+
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{ArgAction, ArgMatches, CommandFactory, Parser};
+use rafture_checker::consistency::Consistency;
+use rafture_workloads::{systems, workload};
+
+use super::arguments::{RunArguments, TIME_LIMIT};
+use crate::command_line::quoted;
+
+/// A schedule decides these itself.
+const SCHEDULED: [&str; 3] = ["faults", "time-limit", "interval"];
+
+/// A flag of `rafture run` with one value. The value of a switch such as `--pack` is `true` or `false`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Flag {
+    /// Its long name, without dashes.
+    pub(crate) name: String,
+    pub(crate) value: String,
+}
+
+impl Flag {
+    pub(crate) fn new(name: &str, value: impl ToString) -> Flag {
+        Flag { name: name.to_owned(), value: value.to_string() }
+    }
+}
+
+/// Whether the flag with this name may be given several times.
+pub(crate) fn is_repeatable(name: &str) -> bool {
+    matches!(action(&RunArguments::command(), name), Some(ArgAction::Append))
+}
+
+/// The flags of `run` that a command line has.
+pub(crate) fn typed(line: &ArgMatches) -> Result<Vec<Flag>, clap::Error> {
+    let mut flags = Vec::new();
+    for known in RunArguments::command().get_arguments() {
+        let (id, name) = (known.get_id().as_str(), known.get_long().unwrap_or_default());
+        if line.value_source(id) == Some(ValueSource::CommandLine) {
+            for value in line.get_raw(id).into_iter().flatten() {
+                let message = format!("the value of `--{name}` is not UTF-8 (hint: use another name)\n");
+                let text = value.to_str().ok_or_else(|| clap::Error::raw(ErrorKind::InvalidUtf8, message))?;
+                flags.push(Flag::new(name, text));
+            }
+        }
+    }
+    Ok(flags)
+}
+
+/// What these flags mean. A system has flags that suit it; they are used where none was typed.
+pub(crate) fn meaning(typed: &[Flag]) -> Result<RunArguments, clap::Error> {
+    let mut flags = usual(&parse(typed)?, typed.iter().any(|flag| flag.name == "workload"));
+    flags.retain(|usual| typed.iter().all(|flag| flag.name != usual.name));
+    parse(&[&flags, typed].concat())
+}
+
+/// The flags that mean these `arguments`: those that differ from what is usual for the system, and the seed, whose default is random.
+pub(crate) fn of(arguments: &RunArguments) -> Vec<Flag> {
+    let usual = parse(&usual(arguments, true)).expect("a system names flags that exist");
+    // A program may have left out the time limit, for which the system has another default.
+    let time_limit = arguments.time_limit.or(usual.time_limit.and(Some(TIME_LIMIT)));
+    let both = RunArguments { time_limit, ..arguments.clone() }.values().into_iter().zip(usual.values());
+    let differing = both.filter(|(given, usual)| given != usual || given.0 == "seed");
+    differing
+        .flat_map(|((name, values), _)| values.into_iter().map(move |value| Flag::new(name, value)))
+        .collect()
+}
+
+/// The flags as arguments of a process. Each is one argument, so that a value which begins with `--` cannot become a flag.
+pub(crate) fn words(flags: &[Flag]) -> Vec<String> {
+    let run = RunArguments::command();
+    let word = |flag: &Flag| match (action(&run, &flag.name), &*flag.value) {
+        (Some(ArgAction::SetTrue), "true") => Some(format!("--{}", flag.name)),
+        (Some(ArgAction::SetTrue), "false") => None,
+        (_, value) => Some(format!("--{}={value}", flag.name)),
+    };
+    flags.iter().filter_map(word).collect()
+}
+
+/// The command that a person can copy to repeat a run. It has no labels: they say where the first run came from.
+pub(crate) fn command_line(arguments: &RunArguments) -> String {
+    let is_switch = |name: &str| RunArguments::try_parse_from(["run", &format!("--{name}")]).is_ok();
+    let word = |Flag { name, value }: Flag| match &*value {
+        "true" if is_switch(&name) => format!(" --{name}"),
+        value if value.starts_with('-') => format!(" --{name}={}", quoted(value)),
+        value => format!(" --{name} {}", quoted(value)),
+    };
+    let flags = of(arguments).into_iter().filter(|flag| flag.name != "label");
+    once("rafture run".to_owned()).chain(flags.map(word)).collect()
+}
+
+fn action<'c>(run: &'c clap::Command, name: &str) -> Option<&'c ArgAction> {
+    run.get_arguments().find(|known| known.get_long() == Some(name)).map(clap::Arg::get_action)
+}
+
+fn parse(flags: &[Flag]) -> Result<RunArguments, clap::Error> {
+    RunArguments::try_parse_from(once("run".to_owned()).chain(words(flags)))
+}
+
+/// The usual flags of the system of `given`, as far as they fit its schedule and its workload, if that was chosen.
+fn usual(given: &RunArguments, has_workload: bool) -> Vec<Flag> {
+    let system = systems::named(&given.system);
+    let line = system.as_ref().map_or("", |system| system.usual_run()).split_whitespace();
+    let line = RunArguments::command().try_get_matches_from(once("run").chain(line));
+    let mut flags = line.and_then(|line| typed(&line)).expect("a system names flags that exist");
+    let workloads = workload::named(&given.workload).unwrap_or_default();
+    let fits = |asked: Consistency| workloads.iter().any(|workload| asked.fits(workload.model()));
+    flags.retain(|flag| match &*flag.name {
+        "consistency" => !has_workload || flag.value.parse().is_ok_and(fits),
+        name => given.schedule_file.is_none() || !SCHEDULED.contains(&name),
+    });
+    flags
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn arguments(line: &str) -> RunArguments {
+        let line = RunArguments::command().get_matches_from(shlex::split(line).expect("a line"));
+        meaning(&typed(&line).expect("flags")).expect("arguments")
+    }
+
+    #[test]
+    fn a_system_has_its_usual_flags_where_none_is_typed() {
+        let usual = arguments("run --system galera");
+        assert_eq!((usual.nodes, &*usual.workload), (3, "append"));
+        assert_eq!(
+            (usual.consistency.as_deref(), usual.faults.as_deref()),
+            (Some("snapshot-isolation"), Some("none"))
+        );
+        let chosen = arguments("run --system galera --nodes 5 --workload set --schedule my.toml");
+        assert_eq!(
+            (chosen.nodes, chosen.consistency, chosen.faults, chosen.time_limit),
+            (5, None, None, None)
+        );
+    }
+
+    #[test]
+    fn the_command_has_what_is_not_usual() {
+        for line in [
+            "--system galera --seed 1",
+            "--system galera --nodes 5 --workload set --seed 1",
+            "--seed 1 --exact --pack --name true --fail-fast --audit-disks --late-messages false",
+            "--seed 1 --store 'my runs' --name=-x",
+        ] {
+            assert_eq!(command_line(&arguments(&format!("run {line}"))), format!("rafture run {line}"));
+        }
+        let of_program = RunArguments { time_limit: None, ..arguments("run --system galera --seed 1") };
+        assert_eq!(command_line(&of_program), "rafture run --system galera --time-limit 30s --seed 1");
+    }
+}
