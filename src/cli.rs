@@ -24,6 +24,7 @@ use crate::commands::shrink::{self, ShrinkArguments};
 use crate::commands::sim::{self, SimArguments};
 use crate::error::Error;
 use crate::hunt::{self, HuntArguments};
+use crate::interrupt;
 use crate::maelstrom_node::{self, MaelstromNodeArguments};
 use crate::node::{self, NodeArguments};
 use crate::run::{RunArguments, exact, flags};
@@ -138,8 +139,10 @@ fn execute(command: Command) -> Result<Verdict, Error> {
     }
     match command {
         Command::Run(arguments) => run::run(&arguments),
-        Command::Campaign(arguments) => campaign::campaign(&arguments),
-        Command::Shrink(arguments) => shrink::shrink(&arguments),
+        Command::Campaign(arguments) => campaign::campaign(&arguments, || {
+            interrupt::watch("no new run starts, and the current runs are finished")
+        }),
+        Command::Shrink(arguments) => shrink::shrink(&arguments, shrink::watch_interrupt),
         Command::Replay(arguments) => replay::replay(&arguments),
         Command::Hunt(arguments) => hunt::hunt(&arguments),
         Command::Record(arguments) => track_record::record(&arguments),
@@ -152,7 +155,9 @@ fn execute(command: Command) -> Result<Verdict, Error> {
             machine::systems();
             Ok(Verdict::Valid)
         }
-        Command::Defects(arguments) => bug_benchmark::defects(&arguments),
+        Command::Defects(arguments) => {
+            bug_benchmark::defects(&arguments, || interrupt::watch("the runs so far are counted"))
+        }
         Command::Doctor(arguments) => {
             machine::doctor(&arguments);
             Ok(Verdict::Valid)

@@ -12,21 +12,26 @@
 //! - [`error`]: why a command failed.
 
 mod bug_benchmark;
-mod campaign;
+#[doc(hidden)]
+pub mod campaign;
 pub mod cli;
 mod command_line;
 mod commands;
 pub mod error;
 mod git;
-mod history_file;
+mod history_reader;
 mod hunt;
 mod interrupt;
 mod maelstrom_node;
-mod node;
+#[doc(hidden)]
+pub mod node;
+mod old_names;
 pub mod run;
 mod screen;
 mod track_record;
 pub mod tune;
 mod workers;
 
+#[doc(hidden)]
+pub use old_names::*;
 pub use rafture_nemesis::duration;

@@ -16,7 +16,7 @@ use crate::error::Error;
 
 /// One Raft node process.
 #[derive(Debug, Args)]
-pub(crate) struct NodeArguments {
+pub struct NodeArguments {
     /// Name of this node: `n` and a number
     #[arg(long)]
     id: NodeId,
@@ -121,7 +121,7 @@ fn member(text: &str) -> Result<(NodeId, Member), String> {
 }
 
 /// Runs a node until the process receives SIGTERM or SIGINT.
-pub(crate) fn node(arguments: NodeArguments) -> Result<(), Error> {
+pub fn node(arguments: NodeArguments) -> Result<(), Error> {
     let NodeArguments { id, client, peer, data, trace, election_timeout, seed, .. } = arguments;
     let members: BTreeMap<NodeId, Member> = arguments.members.into_iter().collect();
     if !members.contains_key(&id) {

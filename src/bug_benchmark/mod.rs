@@ -1,8 +1,9 @@
 //! `rafture defects`: lists the planted bugs, and measures how soon each is found, and by what.
 //!
 //! A measurement is a number of searches for each bug. Each result is a line of `defects.jsonl` in the store, so an interrupted measurement
-//! continues where it stopped. `trial` makes one search, and `table` shows the results.
+//! continues where it stopped. `trial` makes one search, and `table` shows the results. `mixes` is an older kind of measurement.
 
+mod mixes;
 mod table;
 mod trial;
 
@@ -14,10 +15,12 @@ use clap::{Args, Subcommand};
 use rafture_checker::verdict::Verdict;
 use rafture_node::rules::{Defect, Rules};
 use serde_json::json;
+use tokio::sync::watch;
 
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::{git, workers};
+use mixes::MixArguments;
 use table::Row;
 use trial::{Method, Task, Trial};
 
@@ -37,9 +40,11 @@ const CORRECT: Defect = Defect {
 
 /// List the planted bugs of the built-in node, or measure how soon each is found
 #[derive(Debug, Args)]
-pub(crate) struct DefectsArguments {
+pub struct DefectsArguments {
     #[command(subcommand)]
     command: Option<DefectsCommand>,
+    #[command(flatten)]
+    mixes: MixArguments,
     /// Print one JSON object for each bug, each on one line
     #[arg(long, global = true)]
     json: bool,
@@ -92,7 +97,17 @@ struct MeasureArguments {
 }
 
 /// Lists or measures the planted bugs.
-pub(crate) fn defects(arguments: &DefectsArguments) -> Result<Verdict, Error> {
+pub(crate) fn defects(
+    arguments: &DefectsArguments,
+    stop: impl FnOnce() -> Result<watch::Receiver<bool>, Error>,
+) -> Result<Verdict, Error> {
+    if arguments.mixes.measure {
+        require(
+            arguments.command.is_none(),
+            "`--measure` and `measure` exclude each other (hint: leave one out)",
+        )?;
+        return mixes::measure(&arguments.mixes, arguments.json, stop);
+    }
     let Some(DefectsCommand::Measure(measured)) = &arguments.command else {
         // The reader, such as `head`, may not want all of it.
         let _ = std::io::stdout().write_all(list(arguments.json).as_bytes());

@@ -19,7 +19,7 @@ const PART: &str = ".merging-";
 
 /// Copy the runs of several stores into one
 #[derive(Debug, Args)]
-pub(crate) struct MergeArguments {
+pub struct MergeArguments {
     /// Stores to copy from; they do not change
     #[arg(required = true, value_name = "STORE")]
     stores: Vec<PathBuf>,

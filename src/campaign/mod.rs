@@ -31,11 +31,11 @@ use crate::duration::Span;
 use crate::error::{Error, require};
 use crate::run::process::RunProcess;
 use crate::run::{flags, hand_over, pairs};
-use crate::{interrupt, workers};
+use crate::workers;
 use campaign_file::{Campaign, Cell};
 use night_folder::{NightFolder, Shard};
 
-pub(crate) use merge::MergeArguments;
+pub use merge::MergeArguments;
 
 /// CPU cores that one cluster under faults uses.
 const CORES_PER_JOB: usize = 2;
@@ -44,7 +44,7 @@ const JOBS_MAX: usize = 64;
 /// Make all runs of a campaign file; start it again to continue after an interruption
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-pub(crate) struct CampaignArguments {
+pub struct CampaignArguments {
     #[command(subcommand)]
     other: Option<Other>,
     /// Campaign file (see docs/campaigns.md)
@@ -90,8 +90,11 @@ struct Progress<'a> {
 }
 
 /// Makes the runs of a night, or merges stores. Returns the worst verdict of all runs, or `vacuous` if the planted bug was not
-/// found.
-pub(crate) fn campaign(arguments: &CampaignArguments) -> Result<Verdict, Error> {
+/// found. `stop` makes the channel that says when no more runs may start.
+pub fn campaign(
+    arguments: &CampaignArguments,
+    stop: impl FnOnce() -> Result<watch::Receiver<bool>, Error>,
+) -> Result<Verdict, Error> {
     if let Some(Other::Merge(arguments)) = &arguments.other {
         return merge::merge(arguments);
     }
@@ -113,7 +116,7 @@ pub(crate) fn campaign(arguments: &CampaignArguments) -> Result<Verdict, Error> 
         rafture: std::env::current_exe()?,
         jobs,
         stop_after: arguments.stop_after.or(campaign.stop_after),
-        stop: interrupt::watch("no new run starts, and the current runs are finished")?,
+        stop: stop()?,
         began: Instant::now(),
     };
     let night = progress.make_runs(shard)?;

@@ -39,7 +39,7 @@ const FILL_CLIENTS: usize = 64;
 
 /// Measure throughput and latency without faults, for several systems side by side
 #[derive(Debug, Args)]
-pub(crate) struct BenchArguments {
+pub struct BenchArguments {
     /// Systems to measure, comma-separated
     #[arg(long, default_value = "rafture", value_delimiter = ',', value_name = "NAMES")]
     system: Vec<String>,

@@ -1,13 +1,15 @@
 //! `rafture run` as a command: the arguments, the run in [`crate::run`], and its summary.
 
+use std::path::Path;
+
 use rafture_checker::verdict::Verdict;
-use rafture_reports::terminal;
+use rafture_reports::{Results, terminal};
 
 use crate::command_line::as_started;
 use crate::error::Error;
-use crate::run::{Plan, RunArguments};
+use crate::interrupt;
+use crate::run::{self, Finished, Plan, RunArguments};
 use crate::screen::screen;
-use crate::{interrupt, run};
 
 /// Makes one run and prints its results.
 pub(crate) fn run(arguments: &RunArguments) -> Result<Verdict, Error> {
@@ -17,13 +19,18 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<Verdict, Error> {
         true => "the machine is switched off, and the run has no result",
         false => "all faults are healed, then the run is checked and reported",
     })?;
-    let mut finished = run::run(&plan, std::env::current_exe()?, stop)?;
-    if arguments.json {
-        println!("{}", serde_json::to_string(&finished.results).expect("results are plain data"));
+    let Finished { results, folder } = run::run(&plan, std::env::current_exe()?, stop)?;
+    Ok(print_results(folder.path(), results, arguments.json))
+}
+
+/// Prints the results of the run in `folder`, and returns its verdict.
+pub(crate) fn print_results(folder: &Path, mut results: Results, is_json: bool) -> Verdict {
+    if is_json {
+        println!("{}", serde_json::to_string(&results).expect("results are plain data"));
     } else {
-        finished.results.command = as_started(&finished.results.command);
-        println!("report: {}", finished.folder.path().join("report.html").display());
-        print!("{}", terminal::summary(&finished.results, screen()));
+        results.command = as_started(&results.command);
+        println!("report: {}", folder.join("report.html").display());
+        print!("{}", terminal::summary(&results, screen()));
     }
-    Ok(finished.results.verdict)
+    results.verdict
 }

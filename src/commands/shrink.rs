@@ -22,7 +22,7 @@ use crate::command_line::as_started;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::interrupt;
-use crate::run::{self, Plan, RunArguments, flags};
+use crate::run::{self, Finished, Plan, RunArguments, flags};
 
 /// Name of the result, in the folder of the run.
 const SHRUNK_FILE: &str = "shrunk.toml";
@@ -33,7 +33,7 @@ const LAST_TRIES: u32 = 3;
 
 /// Search for the smallest schedule that makes a failed run fail again
 #[derive(Debug, Args)]
-pub(crate) struct ShrinkArguments {
+pub struct ShrinkArguments {
     /// Folder of the run, or a link to it
     #[arg(default_value = "runs/latest")]
     run: PathBuf,
@@ -88,12 +88,20 @@ struct Tally {
 
 /// Shrinks the schedule of a run, and prints the result.
 pub(crate) fn shrink_run(run: PathBuf, time_limit: Span) -> Result<Verdict, Error> {
-    shrink(&ShrinkArguments { run, runs: u32::MAX, time_limit, tries: 3, json: false })
+    shrink(&ShrinkArguments { run, runs: u32::MAX, time_limit, tries: 3, json: false }, watch_interrupt)
+}
+
+/// How the user stops the search.
+pub(crate) fn watch_interrupt() -> Result<watch::Receiver<bool>, Error> {
+    interrupt::watch("the current run ends, then the best schedule so far is printed")
 }
 
 /// Shrinks the schedule of a run. Returns `invalid` if there is a schedule that fails, and `unknown` if the failure did not come
 /// again.
-pub(crate) fn shrink(arguments: &ShrinkArguments) -> Result<Verdict, Error> {
+pub(crate) fn shrink(
+    arguments: &ShrinkArguments,
+    stop: impl FnOnce() -> Result<watch::Receiver<bool>, Error>,
+) -> Result<Verdict, Error> {
     let folder = RunFolder::open(&arguments.run)?;
     let (plan, start, failures) = read_failed_run(&folder)?;
     let has_runs = arguments.runs > 0 && arguments.tries > 0;
@@ -105,7 +113,7 @@ pub(crate) fn shrink(arguments: &ShrinkArguments) -> Result<Verdict, Error> {
         plan,
         failures,
         rafture: std::env::current_exe()?,
-        stop: interrupt::watch("the current run ends, then the best schedule so far is printed")?,
+        stop: stop()?,
         began: Instant::now(),
         runs: 0,
         related: Vec::new(),
@@ -263,14 +271,8 @@ impl Search<'_> {
         }
         self.runs += 1;
         let finished = run::run(&self.plan_for(schedule), self.rafture.clone(), self.stop.clone());
-        let finished = finished.and_then(|finished| finished.failure().map_or(Ok(finished), Err));
-        let results = match finished {
-            Ok(finished) => finished.results,
-            Err(error) => {
-                self.error = Some(error);
-                return None;
-            }
-        };
+        let results =
+            finished.and_then(Finished::into_results).map_err(|error| self.error = Some(error)).ok()?;
         let found = failures(&results);
         let has_failed = found.iter().any(|failure| self.failures.contains(failure));
         let is_related =

@@ -26,7 +26,7 @@ const TRACE_LINES: usize = 40;
 
 /// Simulate the built-in node on virtual time: thousands of seeds in a minute
 #[derive(Debug, Args)]
-pub(crate) struct SimArguments {
+pub struct SimArguments {
     /// Number of runs: new seeds, and variations of those that reached rare situations
     #[arg(long, default_value_t = 100, conflicts_with = "seed", value_name = "COUNT")]
     seeds: u64,

@@ -9,14 +9,12 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::Results;
-use rafture_reports::terminal;
 
-use crate::command_line::as_started;
+use crate::commands::run::print_results;
 use crate::commands::shrink;
 use crate::duration::{Span, time_limit};
 use crate::error::Error;
 use crate::run::{Plan, RunArguments, exact};
-use crate::screen::screen;
 use crate::workers::{self, NO_PANIC};
 
 pub(crate) use search::Search;
@@ -62,7 +60,7 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     })?;
     let (verdicts, seconds) = (ended.into_inner().expect(NO_PANIC), began.elapsed().as_secs_f64());
     let runs = verdicts.len();
-    let Some(mut results) = found.into_inner() else {
+    let Some(results) = found.into_inner() else {
         let valid = verdicts.iter().filter(|&&verdict| verdict == Verdict::Valid).count();
         println!("no failure in {runs} runs, of which {valid} are valid ({seconds:.0} s)");
         // Runs that prove nothing are no success.
@@ -72,17 +70,13 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     if arguments.run.pack {
         exact::pack(&folder)?;
     }
-    if arguments.run.json {
-        println!("{}", serde_json::to_string(&results).expect("results are plain data"));
-        return Ok(results.verdict);
+    let verdict = print_results(&folder, *results, arguments.run.json);
+    if !arguments.run.json {
+        println!("found in {runs} runs after {seconds:.0} s");
+        let left = end.saturating_duration_since(Instant::now());
+        if left > Duration::ZERO {
+            shrink::shrink_run(folder, Span(left))?;
+        }
     }
-    results.command = as_started(&results.command);
-    println!("report: {}", folder.join("report.html").display());
-    print!("{}", terminal::summary(&results, screen()));
-    println!("found in {runs} runs after {seconds:.0} s");
-    let left = end.saturating_duration_since(Instant::now());
-    if left > Duration::ZERO {
-        shrink::shrink_run(folder, Span(left))?;
-    }
-    Ok(results.verdict)
+    Ok(verdict)
 }

@@ -11,7 +11,7 @@ use rafture_reports::measure::RunHistory;
 use rafture_workloads::recorder::lines_of;
 
 use crate::error::Error;
-use crate::history_file;
+use crate::history_reader;
 
 const LINEARIZABILITY: &str = "linearizability";
 /// The size of a piece that is read at once.
@@ -35,7 +35,7 @@ pub(crate) fn read_history(path: &Path) -> Result<RunHistory, Error> {
 /// Reads all operations with their values: those of one workload, or all.
 pub(crate) fn read_values(path: &Path, workload: Option<&str>) -> Result<History, Error> {
     let Some(workload) = workload else {
-        return history_file::read(path, Reader::new).map(|parsed| parsed.history);
+        return history_reader::read(path, None, Reader::new).map(|parsed| parsed.history);
     };
     let invalid = |error: ParseError| Error::InvalidFile(path.to_owned(), error.into());
     let unreadable = |source| Error::UnreadableFile(path.to_owned(), source, "");

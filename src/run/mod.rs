@@ -25,6 +25,7 @@ mod execution;
 pub(crate) mod flags;
 pub(crate) mod history;
 pub(crate) mod lateness;
+mod old_names;
 mod own_checks;
 mod plan;
 mod plan_file;
@@ -54,7 +55,9 @@ use rafture_workloads::workload;
 use tokio::sync::watch;
 
 pub use arguments::RunArguments;
-pub(crate) use arguments::{pairs, read_text};
+pub(crate) use arguments::{Keep, pairs, read_text};
+#[expect(deprecated, reason = "programs for the first release use it")]
+pub use old_names::judge;
 pub use plan::Plan;
 pub(crate) use plan::SCHEDULE_FILE;
 
@@ -78,10 +81,12 @@ pub struct Finished {
 }
 
 impl Finished {
-    /// The error that kept the suite from finishing the run, if there was one: such a run says nothing about the system.
-    pub(crate) fn failure(&self) -> Option<Error> {
-        let failure = self.results.checkers.get(verdict::HARNESS)?;
-        Some(Error::Cluster(failure.sentences().join("; ")))
+    /// The results, or the error that kept the suite from finishing the run: such a run says nothing about the system.
+    pub(crate) fn into_results(self) -> Result<Results, Error> {
+        match self.results.checkers.get(verdict::HARNESS) {
+            Some(failure) => Err(Error::Cluster(failure.sentences().join("; "))),
+            None => Ok(self.results),
+        }
     }
 }
 

@@ -11,6 +11,7 @@ mod exact;
 mod faults;
 mod hosts;
 mod node;
+mod old_names;
 mod own_system;
 mod releases;
 mod runs;

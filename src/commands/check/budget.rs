@@ -22,8 +22,9 @@ const SLACK_BYTES: usize = 32 << 20;
 /// The stack size of a main thread.
 const STACK_BYTES: usize = 8 << 20;
 
+/// The time and the memory that a check may use.
 #[derive(Debug)]
-pub(super) struct Budget {
+pub struct Budget {
     start: Instant,
     time: Duration,
     /// Limit for the memory of the whole process.
@@ -35,17 +36,18 @@ pub(super) struct Budget {
 }
 
 /// A check that did not stop in time.
-pub(super) struct Abandoned {
+pub struct Abandoned {
     /// Which limit was reached, how far the check had come, and a hint.
-    pub(super) reason: String,
+    pub reason: String,
     /// Operations that were read.
-    pub(super) operations: usize,
+    pub operations: usize,
     /// The thread, which still runs.
-    pub(super) thread: JoinHandle<()>,
+    pub thread: JoinHandle<()>,
 }
 
 impl Budget {
-    pub(super) fn new(time: Duration, memory_bytes: usize) -> Budget {
+    /// A budget whose time begins now.
+    pub fn new(time: Duration, memory_bytes: usize) -> Budget {
         Budget::with_slack(time, memory_bytes, SLACK_BYTES.max(memory_bytes / 16))
     }
 
@@ -61,28 +63,30 @@ impl Budget {
         }
     }
 
-    pub(super) fn elapsed(&self) -> Duration {
+    /// The time since it began.
+    pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
 
-    pub(super) fn is_spent(&self) -> bool {
+    /// Whether a limit is exceeded.
+    pub fn is_spent(&self) -> bool {
         self.elapsed() > self.time || self.is_memory_exceeded.load(Ordering::Relaxed)
     }
 
     /// Notes how many operations have been read so far.
-    pub(super) fn note_reading(&self, operations: usize) {
+    pub fn note_reading(&self, operations: usize) {
         self.operations_read.store(operations, Ordering::Relaxed);
     }
 
     /// Notes that the whole file has been read.
-    pub(super) fn note_read(&self, operations: usize) {
+    pub fn note_read(&self, operations: usize) {
         self.note_reading(operations);
         self.is_whole_file_read.store(true, Ordering::Relaxed);
     }
 
     /// Names the right limit in the reason of a check that stopped. A search cannot tell which limit was reached and always
     /// names the time limit.
-    pub(super) fn correct_reason(&self, reason: &str) -> String {
+    pub(crate) fn correct_reason(&self, reason: &str) -> String {
         match self.is_memory_exceeded.load(Ordering::Relaxed) {
             true => reason.replace("time limit", "memory limit").replace("--time-limit", "--memory-limit"),
             false => reason.to_owned(),
@@ -90,7 +94,7 @@ impl Budget {
     }
 
     /// Runs `work` on a thread of its own and returns its result.
-    pub(super) fn run<T: Send + 'static>(
+    pub(crate) fn run<T: Send + 'static>(
         self: &Arc<Budget>,
         work: impl FnOnce(&Budget) -> T + Send + 'static,
     ) -> Result<T, Abandoned> {

@@ -1,6 +1,6 @@
 //! `rafture check`: checks recorded histories, one after the other, each within its time and memory limits.
 
-mod budget;
+pub(crate) mod budget;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use serde_json::json;
 use super::history::witness_file;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
-use crate::history_file::{self, ReadingLimits, Stopped};
+use crate::history_reader::{self, ReadingLimits, Stopped};
 use crate::screen::screen;
 use budget::Budget;
 
@@ -42,7 +42,7 @@ Consistency models:
 /// Check recorded histories
 #[derive(Debug, Clone, Args)]
 #[command(after_help = NAMES)]
-pub(crate) struct CheckArguments {
+pub struct CheckArguments {
     /// History files, plain or packed (gzip, zstd), or folders: a run of rafture, Jepsen or Maelstrom, or a report of etcd's
     /// robustness tests
     #[arg(required = true, value_name = "FILE")]
@@ -218,7 +218,7 @@ fn read_and_check(
         !budget.is_spent()
     };
     let limits = ReadingLimits { memory_bytes, may_continue: &may_continue };
-    let mut recorded = match history_file::read_within(file, question.format, &limits, Reader::new)? {
+    let mut recorded = match history_reader::read_within(file, question.format, &limits, Reader::new)? {
         Ok(recorded) => recorded,
         Err(stopped) => return Ok(Err(stopped)),
     };

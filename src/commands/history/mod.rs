@@ -14,11 +14,11 @@ use rafture_checker::verdict::Verdict;
 use rafture_checker::{statistics, witness};
 
 use crate::error::{Error, require};
-use crate::history_file;
+use crate::history_reader;
 
 /// Show, convert, cut and verify history files
 #[derive(Debug, Args)]
-pub(crate) struct HistoryArguments {
+pub struct HistoryArguments {
     #[command(subcommand)]
     command: HistoryCommand,
 }
@@ -96,7 +96,7 @@ pub(crate) fn history(arguments: &HistoryArguments) -> Result<Verdict, Error> {
 }
 
 fn read(file: &Path) -> Result<ParsedHistory, Error> {
-    let recorded = history_file::read(file, Reader::keeping_events)?;
+    let recorded = history_reader::read(file, None, Reader::keeping_events)?;
     for notice in &recorded.notices {
         tracing::warn!("{}: {notice}", file.display());
     }
@@ -104,7 +104,7 @@ fn read(file: &Path) -> Result<ParsedHistory, Error> {
 }
 
 fn verify(file: &Path, path: &Path) -> Result<Verdict, Error> {
-    let history = history_file::read(file, Reader::new)?.history;
+    let history = history_reader::read(file, None, Reader::new)?.history;
     let claimed = witness_file::read(path, &history)?;
     match witness::verify(&history, (claimed.model, &claimed.initial), &claimed.orders) {
         Ok(()) => {

@@ -27,12 +27,13 @@ struct Order {
     order: Vec<u32>,
 }
 
-pub(super) struct Witness {
-    pub(super) model: ModelKind,
+pub struct Witness {
+    /// The model that explains the history.
+    pub model: ModelKind,
     /// The first value of every register.
-    pub(super) initial: Value,
+    pub initial: Value,
     /// An order for each key: positions of operations in the history.
-    pub(super) orders: Vec<Vec<u32>>,
+    pub orders: Vec<Vec<u32>>,
 }
 
 /// Writes a witness of `history`. `orders` has positions of operations for each key.
@@ -59,7 +60,7 @@ pub(crate) fn write(
 }
 
 /// Reads a witness of `history`.
-pub(super) fn read(path: &Path, history: &History) -> Result<Witness, Error> {
+pub(crate) fn read(path: &Path, history: &History) -> Result<Witness, Error> {
     let unreadable = |source| {
         let hint = " (hint: `rafture check --witness` writes this file)";
         Error::UnreadableFile(path.to_owned(), source, hint)

@@ -52,11 +52,15 @@ pub(crate) struct Stopped {
     pub(crate) operations: usize,
 }
 
-/// Reads a history and detects its format. A folder is a run, or a report of etcd's robustness tests. With
+/// Reads a history. Without a format, it is detected. A folder is a run, or a report of etcd's robustness tests. With
 /// [`Reader::keeping_events`] as the `reader`, all events are kept as they were recorded.
-pub(crate) fn read(file: &Path, reader: fn(Option<Format>) -> Reader) -> Result<ParsedHistory, Error> {
+pub(crate) fn read(
+    file: &Path,
+    format: Option<Format>,
+    reader: fn(Option<Format>) -> Reader,
+) -> Result<ParsedHistory, Error> {
     let limits = ReadingLimits { memory_bytes: 4 << 30, may_continue: &|_| true };
-    let read = read_within(file, None, &limits, reader)?;
+    let read = read_within(file, format, &limits, reader)?;
     read.map_err(|stopped| Error::Argument(format!("{}: {}", file.display(), stopped.reason)))
 }
 

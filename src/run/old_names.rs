@@ -1,0 +1,45 @@
+//! What `rafture::run` exported in the first release. New code does not use it.
+
+use super::arguments::RunArguments;
+use super::plan::Plan;
+
+/// The plan had the flags as fields of its own, such as `plan.seed`.
+#[doc(hidden)]
+impl std::ops::Deref for Plan {
+    type Target = RunArguments;
+
+    fn deref(&self) -> &RunArguments {
+        &self.arguments
+    }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "the results of a run have the checkers, the reasons and the figures")]
+pub mod judge {
+    use std::collections::BTreeMap;
+
+    use rafture_checker::{Event, invariants, trace::TraceEvent};
+    use rafture_reports::fault::{FaultSpan, LeaderChange};
+    use rafture_reports::measure::{Measures, RunHistory, measure};
+
+    use crate::run::verdict;
+
+    pub type Checkers = verdict::Checkers;
+
+    pub fn reasons(checkers: &Checkers) -> Vec<String> {
+        verdict::reasons(checkers)
+    }
+
+    pub fn figures(history: &[Event], faults: &[FaultSpan], leaders: &[LeaderChange]) -> Measures {
+        measure(&RunHistory::of(history), faults, leaders)
+    }
+
+    pub fn leader_changes(traces: &BTreeMap<String, Vec<TraceEvent>>, start_ns: u64) -> Vec<LeaderChange> {
+        let change = |(time, node, term): (u64, &str, u64)| LeaderChange {
+            time_ns: time.cast_signed() - start_ns.cast_signed(),
+            node: node.into(),
+            term,
+        };
+        invariants::leader_changes(traces).into_iter().map(change).collect()
+    }
+}
