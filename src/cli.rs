@@ -31,6 +31,10 @@ use crate::run::{RunArguments, exact, flags};
 use crate::track_record::{self, RecordArguments};
 use crate::tune::{self, TuneArguments};
 
+#[cfg(test)]
+#[path = "../tests/releases/command_lines.rs"]
+mod releases;
+
 const EXIT_CODES: &str = "\
 Exit codes:
     0  valid     every checker accepts the run, and the run was able to find bugs

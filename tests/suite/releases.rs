@@ -246,6 +246,53 @@ fn the_plan_of_an_exact_run_opens() {
 }
 
 #[test]
+fn a_failed_run_can_be_shrunk() {
+    at_once(&RELEASES, |release| {
+        let stored = Stored::by(release);
+        let ended = stored.run("shrink runs/invalid/latest --runs 1 --json");
+        // One run may or may not fail again.
+        assert!([1, 2].contains(&ended.code), "{release}: {}", ended.err);
+        assert_eq!(lines(&ended.out)[0]["runs"], 1, "{release}");
+        assert!(ended.out.contains(r#""checker":"linearizability""#), "{release}: {}", ended.out);
+    });
+}
+
+/// The release was interrupted after two of three runs. Without the entry of the second one, that run must be found by its plan.
+#[test]
+fn an_interrupted_night_goes_on() {
+    at_once(&RELEASES, |release| {
+        let stored = Stored::by(release);
+        let old = [0, 1].map(|cell| stored.json(&format!("runs/nightly/nights/first/cells/{cell}.json")));
+        fs::remove_file(stored.path("runs/nightly/nights/first/cells/1.json")).expect("an entry");
+        // 4b444a4 deleted the ledger after it had written the entry. This run has no faults.
+        let run = old[1]["run"].as_str().expect("a run");
+        fs::write(stored.path(&format!("runs/{run}/faults.jsonl")), "").expect("a ledger");
+        let ended = stored.run("campaign nightly.toml --json");
+        assert_eq!(ended.code, 0, "{release}: {}{}", ended.out, ended.err);
+        assert_keys_stay(
+            release,
+            &stored.read("campaign.json"),
+            &ended.out.replace(r#""stopped":null"#, r#""stopped":"""#),
+        );
+        let night = &lines(&ended.out)[0]["night"];
+        assert_eq!(
+            (&night["night"], &night["canaries"]),
+            (&json!("first"), &stored.json("campaign.json")["night"]["canaries"])
+        );
+        let entries = night["entries"].as_array().expect("entries");
+        assert_eq!(entries.len(), 3, "{release}");
+        for (old, entry) in old.iter().zip(entries) {
+            assert!(["run", "verdict", "command"].iter().all(|key| old[key] == entry[key]), "{old} {entry}");
+        }
+        let run = stored.path("runs").join(entries[2]["run"].as_str().expect("a run"));
+        assert!(
+            run.join("results.json").exists() && !run.join("report.html").exists(),
+            "only the results are kept"
+        );
+    });
+}
+
+#[test]
 fn a_tuning_opens_with_all_candidates() {
     for release in RELEASES {
         let old = Stored::by(release).json("runs/tunings/latest/tune.json");
