@@ -154,6 +154,9 @@ fn programs_for_maelstrom_run_unchanged() {
         let Some((code, results)) = run(&format!("maelstrom:python3 {program}{arguments}"), &flags) else {
             return;
         };
+        if expected.is_some() && results["network"].as_str().expect("a network").starts_with("proxy") {
+            return skip("proxies deliver messages after a partition, so a loss needs network namespaces");
+        }
         let failure = &results["checkers"]["linearizability"]["failure"];
         assert_eq!(failure["anomaly"].as_str(), expected, "{results:#}");
         assert_eq!(code, i32::from(expected.is_some()));
