@@ -16,7 +16,7 @@ const PARTS: [(&str, &[&str]); 7] = [
 ];
 
 /// The source folders whose top-level modules must not import each other in a circle.
-const WITHOUT_CIRCLES: [&str; 1] = ["src"];
+const WITHOUT_CIRCLES: [&str; 2] = ["src", "nemesis/src"];
 
 /// Each top-level module of a crate, and the others that it imports.
 type Imports = BTreeMap<String, BTreeSet<String>>;
