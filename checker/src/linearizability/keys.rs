@@ -2,7 +2,6 @@
 
 use hashbrown::HashMap;
 
-use crate::describe::Describer;
 use crate::history::{Datum, History, Operation, Outcome};
 use crate::lists::Lists;
 use crate::models::Model;
@@ -104,10 +103,5 @@ impl<'h, M: Model> Key<'h, M> {
 
     pub(super) fn operation(&self, at: usize) -> &'h Operation {
         &self.history.operations[self.places[at] as usize]
-    }
-
-    /// Describes operations. Those at these indices decide the precision of times.
-    pub(super) fn describer(&self, at: &[usize]) -> Describer<'h> {
-        Describer::of(self.history, at.iter().map(|&at| self.operation(at)))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Counterexample, Finding, gone, lost_write, times};
 use crate::history::Datum;
-use crate::models::{ElementEffect, Model};
+use crate::models::ElementEffect;
 
 /// The calls that insert or remove one value.
 struct Uses {
@@ -10,9 +10,9 @@ struct Uses {
     removes: Vec<usize>,
 }
 
-impl<M: Model> Counterexample<'_, '_, M> {
+impl Counterexample<'_, '_> {
     fn effect(&self, at: usize) -> ElementEffect {
-        self.key.model.element_effect(&self.key.timed[at].call)
+        self.key.calls.element_effect(at)
     }
 
     fn uses(&self, value: Datum) -> Uses {
@@ -33,8 +33,7 @@ impl<M: Model> Counterexample<'_, '_, M> {
         if matches!(self.key.history.f(self.key.operation(self.culprit)), "acquire" | "release") {
             return None;
         }
-        let place = self.shrunk.kept.iter().position(|&at| at == self.culprit)?;
-        match self.key.model.element_effect(&self.shrunk.timed[place].call) {
+        match *self.culprit_effect.as_ref()? {
             ElementEffect::Remove(value) => self.wrong_remove(value),
             ElementEffect::Observe(_) if self.key.history.f(self.key.operation(self.culprit)) == "read" => {
                 match self.effect(self.culprit) {
@@ -112,7 +111,7 @@ impl<M: Model> Counterexample<'_, '_, M> {
         let when = self.describer.when(operation);
         let client = self.describer.client(operation);
         let read = |what: &str| format!("{client} read {what}{when}");
-        for &value in &self.shrunk.values {
+        for &value in self.values {
             let uses = self.uses(value);
             let shown = self.describer.value(value);
             let count = observed.iter().filter(|&&other| other == value).count();
@@ -172,7 +171,7 @@ impl<M: Model> Counterexample<'_, '_, M> {
     /// misses.
     fn disagreement(&self, observed: &[Datum], read: impl Fn(&str) -> String) -> Option<Finding> {
         let place = |values: &[Datum], value: Datum| values.iter().position(|&other| other == value);
-        let known = &self.shrunk.values;
+        let known = self.values;
         for other in self.kept().filter(|&other| other != self.culprit) {
             let ElementEffect::Observe(values) = self.effect(other) else {
                 continue;

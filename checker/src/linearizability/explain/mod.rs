@@ -40,6 +40,7 @@
 //! | | `token not higher`, `wrong token` | an owner got a token that an earlier one may have had, or two tokens |
 //! | all | `non-linearizable` | none of these anomalies explains why there is no valid order |
 
+mod any_key;
 mod collections;
 mod numbers;
 mod orders;
@@ -57,6 +58,7 @@ use crate::failure::{Failure, FailureOperation, LongestOrder, OrderStep, Stuck, 
 use crate::history::Datum;
 use crate::models::{ElementEffect, Model};
 use crate::question::Limits;
+use any_key::AnyKey;
 use orders::Longest;
 use shrink::Shrunk;
 
@@ -70,20 +72,24 @@ const OPERATIONS_MAX: usize = 24;
 type Finding = (&'static str, String);
 
 /// A small counterexample whose anomaly gets a name. Operations are given by their indices in the key.
-struct Counterexample<'k, 'h, M: Model> {
-    key: &'k Key<'h, M>,
-    shrunk: &'k Shrunk<M::Call>,
+struct Counterexample<'k, 'h> {
+    key: &'k AnyKey<'k, 'h>,
+    /// These two are those of [`Shrunk`].
+    kept: &'k [usize],
+    values: &'k [Datum],
     describer: Describer<'h>,
     culprit: usize,
+    /// What the culprit does without the values that were left out.
+    culprit_effect: Option<ElementEffect>,
 }
 
-impl<M: Model> Counterexample<'_, '_, M> {
+impl Counterexample<'_, '_> {
     fn all(&self) -> Range<usize> {
         0..self.key.timed.len()
     }
 
     fn kept(&self) -> impl DoubleEndedIterator<Item = usize> {
-        self.shrunk.kept.iter().copied()
+        self.kept.iter().copied()
     }
 
     fn operation(&self, at: usize) -> String {
@@ -132,9 +138,8 @@ impl<M: Model> Counterexample<'_, '_, M> {
     }
 
     /// What the model itself says about the state at the end of one of the longest orders.
-    fn refusal(&self, orders: &[Longest<M::State>]) -> Option<Finding> {
-        let (key, shrunk) = (self.key, self.shrunk);
-        let is_culprit = |&at: &usize| shrunk.kept[at] == self.culprit;
+    fn refusal<M: Model>(&self, key: &Key<'_, M>, orders: &[Longest<M::State>]) -> Option<Finding> {
+        let is_culprit = |&at: &usize| self.kept[at] == self.culprit;
         let order = orders.iter().find(|order| order.stuck.iter().any(is_culprit))?;
         let initial = key.model.initial();
         let state = order.steps.last().map_or(&initial, |(_, state)| state);
@@ -151,7 +156,7 @@ impl<M: Model> Counterexample<'_, '_, M> {
 
     fn no_order(&self) -> Finding {
         let culprit = self.operation(self.culprit);
-        let sentence = match self.shrunk.kept.len() - 1 {
+        let sentence = match self.kept.len() - 1 {
             0 => format!("{culprit}, but this is never possible"),
             1 => format!("{culprit}, but no order of this and 1 other operation is valid"),
             others => format!("{culprit}, but no order of this and {others} other operations is valid"),
@@ -159,13 +164,12 @@ impl<M: Model> Counterexample<'_, '_, M> {
         ("non-linearizable", sentence)
     }
 
-    /// Why the call at `at` is not possible in `state`. `call` is the same call, possibly without some values.
-    fn obstacle(&self, state: &M::State, (at, call): (usize, &M::Call)) -> String {
-        let (key, history, operation) = (self.key, self.key.history, self.key.operation(at));
-        let state =
-            format!("{} was {}", self.describer.object(operation), shortened(key.model.show(history, state)));
+    /// Why the call at `at` is not possible in `state`. `effect` is that of the call, possibly without some values.
+    fn obstacle(&self, state: String, at: usize, effect: ElementEffect) -> String {
+        let (history, operation) = (self.key.history, self.key.operation(at));
+        let state = format!("{} was {}", self.describer.object(operation), shortened(state));
         let f = history.f(operation);
-        match (key.model.element_effect(call), f) {
+        match (effect, f) {
             (ElementEffect::Observe(_), "dequeue" | "pop") => format!("{state}, but this {f} found it empty"),
             (ElementEffect::Observe(values), _) => {
                 let values: Vec<String> = values.iter().map(|&value| self.describer.value(value)).collect();
@@ -186,8 +190,13 @@ impl<M: Model> Counterexample<'_, '_, M> {
     }
 
     /// Converts an order for the report; `None` if it contains operations that are not shown.
-    fn shown_order(&self, shown: &[usize], longest: &Longest<M::State>) -> Option<LongestOrder> {
-        let (key, shrunk) = (self.key, self.shrunk);
+    fn shown_order<M: Model>(
+        &self,
+        key: &Key<'_, M>,
+        shrunk: &Shrunk<M::Call>,
+        shown: &[usize],
+        longest: &Longest<M::State>,
+    ) -> Option<LongestOrder> {
         let place = |at: usize| shown.binary_search(&at).ok();
         let step = |(at, state): &(usize, M::State)| {
             Some(OrderStep { operation: place(*at)?, state: key.model.show(key.history, state) })
@@ -195,7 +204,8 @@ impl<M: Model> Counterexample<'_, '_, M> {
         let initial = key.model.initial();
         let last = longest.steps.last().map_or(&initial, |(_, state)| state);
         let stuck = |&at: &usize| {
-            let reason = self.obstacle(last, (shrunk.kept[at], &shrunk.timed[at].call));
+            let effect = key.model.element_effect(&shrunk.timed[at].call);
+            let reason = self.obstacle(key.model.show(key.history, last), shrunk.kept[at], effect);
             Some(Stuck { operation: place(at)?, reason })
         };
         Some(LongestOrder {
@@ -217,11 +227,19 @@ pub(super) fn failure<M: Model>(
         return failure;
     }
     let shrunk = shrink::shrink(key, core, rank, limits);
-    let (describer, culprit) = (key.describer(&shrunk.kept), shrunk.culprit);
-    let found = Counterexample { key, shrunk: &shrunk, describer, culprit };
-    let shown = shown(key, &shrunk);
+    let (any_key, culprit) = (AnyKey::of(key), shrunk.culprit);
+    let place = shrunk.kept.iter().position(|&at| at == culprit);
+    let found = Counterexample {
+        key: &any_key,
+        kept: &shrunk.kept,
+        values: &shrunk.values,
+        describer: any_key.describer(&shrunk.kept),
+        culprit,
+        culprit_effect: place.map(|place| key.model.element_effect(&shrunk.timed[place].call)),
+    };
+    let shown = shown(&found);
     let orders = orders::longest(&key.model, &shrunk.timed);
-    let (anomaly, sentence) = found.refusal(&orders).unwrap_or_else(|| found.anomaly());
+    let (anomaly, sentence) = found.refusal(key, &orders).unwrap_or_else(|| found.anomaly());
     let mut operations: Vec<FailureOperation> = shown
         .iter()
         .map(|&place| FailureOperation::of(key.history, key.operation(shrunk.kept[place])))
@@ -230,7 +248,7 @@ pub(super) fn failure<M: Model>(
         operations[place].culprit = true;
     }
     let orders: Vec<LongestOrder> =
-        orders.iter().filter_map(|longest| found.shown_order(&shown, longest)).collect();
+        orders.iter().filter_map(|longest| found.shown_order(key, &shrunk, &shown, longest)).collect();
     if orders.is_empty() {
         for (number, place) in shrunk.order.iter().enumerate() {
             if let Ok(place) = shown.binary_search(place) {
@@ -246,7 +264,7 @@ pub(super) fn failure<M: Model>(
         anomaly: anomaly.to_owned(),
         sentence,
         minimal: shrunk.minimal,
-        necessity: necessity(key, &shrunk, shown.len()),
+        necessity: necessity(&found, shrunk.minimal, shown.len()),
         before: shrunk
             .has_hidden_values
             .then(|| "Reads are shown without the values that do not matter.".to_owned()),
@@ -258,22 +276,22 @@ pub(super) fn failure<M: Model>(
 }
 
 /// Indices into `kept` of the operations that are drawn: the culprit, and those that completed last.
-fn shown<M: Model>(key: &Key<'_, M>, shrunk: &Shrunk<M::Call>) -> Vec<usize> {
-    let mut shown: Vec<usize> = (0..shrunk.kept.len()).collect();
+fn shown(found: &Counterexample<'_, '_>) -> Vec<usize> {
+    let mut shown: Vec<usize> = (0..found.kept.len()).collect();
     shown.sort_by_key(|&place| {
-        let at = shrunk.kept[place];
-        (at != shrunk.culprit, std::cmp::Reverse(key.timed[at].completed))
+        let at = found.kept[place];
+        (at != found.culprit, std::cmp::Reverse(found.key.timed[at].completed))
     });
     shown.truncate(OPERATIONS_MAX);
     shown.sort_unstable();
     shown
 }
 
-fn necessity<M: Model>(key: &Key<'_, M>, shrunk: &Shrunk<M::Call>, shown: usize) -> String {
+fn necessity(found: &Counterexample<'_, '_>, minimal: bool, shown: usize) -> String {
     let is_unknown_remove =
-        |at: &&usize| key.model.element_effect(&key.timed[**at].call) == ElementEffect::RemoveUnknown;
-    let unknown = shrunk.kept.iter().filter(is_unknown_remove).count();
-    let mut text = match (shrunk.minimal, shrunk.kept.len() - unknown) {
+        |at: &&usize| found.key.calls.element_effect(**at) == ElementEffect::RemoveUnknown;
+    let unknown = found.kept.iter().filter(is_unknown_remove).count();
+    let mut text = match (minimal, found.kept.len() - unknown) {
         (true, 1) => "This operation alone is not linearizable.".to_owned(),
         (true, count) => format!("Remove any of these {count} operations and the rest is linearizable."),
         (false, count) => {
@@ -284,7 +302,7 @@ fn necessity<M: Model>(key: &Key<'_, M>, shrunk: &Shrunk<M::Call>, shown: usize)
         text +=
             &format!(" {unknown} more with unknown outcome are included, but cannot explain the results.");
     }
-    if shown < shrunk.kept.len() {
+    if shown < found.kept.len() {
         text += &format!(" Only the last {shown} operations are shown.");
     }
     text

@@ -4,6 +4,7 @@
 //! Of the others, it can include only those that were invoked before it completed. This gives a lower and an upper bound
 //! for its result. If no bound is violated, the counterexample is shrunk like that of any other object.
 
+use super::any_key::AnyKey;
 use crate::accesses::failed_writer;
 use crate::failure::{Failure, FailureOperation, LongestOrder, Stuck};
 use crate::history::Datum;
@@ -20,7 +21,15 @@ const NUMBER_MAX: u64 = 1 << 30;
 /// `None` if the state is not a number, or if the sums do not show the violation.
 pub(super) fn failure<M: Model>(key: &Key<'_, M>) -> Option<Failure> {
     let timed = key.timed.iter().map(|timed| Some(timed.with(key.model.counter_call(&timed.call)?)));
-    let timed: Vec<Timed<CounterCall>> = timed.collect::<Option<_>>()?;
+    let timed = timed.collect::<Option<_>>()?;
+    failure_of_sums(&AnyKey::of(key), timed, key.model.number_range())
+}
+
+fn failure_of_sums(
+    key: &AnyKey<'_, '_>,
+    timed: Vec<Timed<CounterCall>>,
+    bounds: (i64, i64),
+) -> Option<Failure> {
     let mut reads: Vec<(u32, usize, i64)> = Vec::new();
     let (mut completed, mut invoked) = (Vec::new(), Vec::new());
     for (at, timed) in timed.iter().enumerate() {
@@ -34,14 +43,17 @@ pub(super) fn failure<M: Model>(key: &Key<'_, M>) -> Option<Failure> {
         }
     }
     reads.sort_unstable();
-    let numbers = Numbers { key, timed, completed: Adds::of(completed), invoked: Adds::of(invoked), reads };
+    let numbers =
+        Numbers { key, timed, bounds, completed: Adds::of(completed), invoked: Adds::of(invoked), reads };
     numbers.wrong_read().or_else(|| numbers.backwards()).or_else(|| numbers.out_of_range())
 }
 
 /// All calls of a key as operations on a counter.
-struct Numbers<'k, 'h, M: Model> {
-    key: &'k Key<'h, M>,
+struct Numbers<'k, 'h> {
+    key: &'k AnyKey<'k, 'h>,
     timed: Vec<Timed<CounterCall>>,
+    /// See [`Model::number_range`].
+    bounds: (i64, i64),
     /// All additions by completion, and by invocation.
     completed: Adds,
     invoked: Adds,
@@ -78,7 +90,7 @@ impl Adds {
     }
 }
 
-impl<M: Model> Numbers<'_, '_, M> {
+impl Numbers<'_, '_> {
     /// Describes some operations that a sentence names together.
     fn described<const N: usize>(&self, at: [usize; N]) -> [String; N] {
         let describer = self.key.describer(&at);
@@ -152,7 +164,7 @@ impl<M: Model> Numbers<'_, '_, M> {
 
     /// Compares, at each completion, the completed additions with everything that may have been subtracted, and vice versa.
     fn out_of_range(&self) -> Option<Failure> {
-        let (least, greatest) = self.key.model.number_range();
+        let (least, greatest) = self.bounds;
         if (least, greatest) == (i64::MIN, i64::MAX) {
             return None;
         }

@@ -4,15 +4,15 @@
 use super::{Counterexample, Finding, aborted_read, future_read, gone, lost_write, overwritten};
 use crate::accesses::accesses;
 use crate::history::Datum;
-use crate::models::{Access, Model};
+use crate::models::Access;
 
-impl<M: Model> Counterexample<'_, '_, M> {
+impl Counterexample<'_, '_> {
     fn needs(&self, at: usize) -> Option<u32> {
-        self.key.model.needs(&self.key.timed[at].call)
+        self.key.calls.needs(at)
     }
 
     fn makes(&self, at: usize) -> Option<u32> {
-        self.key.model.makes(&self.key.timed[at].call)
+        self.key.calls.makes(at)
     }
 
     /// `None` if the culprit needs no particular state, or if none of these anomalies explains why the state is missing.
@@ -20,7 +20,7 @@ impl<M: Model> Counterexample<'_, '_, M> {
         let needed = self.needs(self.culprit)?;
         let culprit = self.operation(self.culprit);
         let makers: Vec<usize> = self.all().filter(|&at| self.makes(at) == Some(needed)).collect();
-        let is_initial = self.key.model.number(&self.key.model.initial()) == Some(needed);
+        let is_initial = self.key.initial == Some(needed);
         if !is_initial && makers.is_empty() {
             let operation = self.key.operation(self.culprit);
             let observed = accesses(self.key.history, operation).into_iter().find(|access| access.is_read);
@@ -72,7 +72,7 @@ impl<M: Model> Counterexample<'_, '_, M> {
     /// The finding for a culprit whose value had been replaced, as `between` shows.
     fn replaced(&self, between: usize) -> Finding {
         let (culprit, other) = (self.operation(self.culprit), self.operation(between));
-        let is_read = self.key.model.is_read(&self.key.timed[self.culprit].call);
+        let is_read = self.key.calls.is_read(self.culprit);
         let name = if is_read { "stale read" } else { "lost update" };
         let Some(made) = self.makes(between) else {
             return (name, format!("{culprit}, but the value had already been replaced: {other}"));
@@ -86,15 +86,15 @@ impl<M: Model> Counterexample<'_, '_, M> {
     }
 }
 
-struct Accesses<'c, 'k, 'h, M: Model> {
-    found: &'c Counterexample<'k, 'h, M>,
+struct Accesses<'c, 'k, 'h> {
+    found: &'c Counterexample<'k, 'h>,
     of: Vec<Vec<Access>>,
 }
 
-impl<M: Model> Counterexample<'_, '_, M> {
+impl Counterexample<'_, '_> {
     /// `None` if the object does not consist of registers, or if none of these anomalies explains the violation.
     pub(super) fn transaction_anomaly(&self) -> Option<Finding> {
-        let calls = self.key.timed.iter().map(|timed| self.key.model.accesses(&timed.call));
+        let calls = self.all().map(|at| self.key.calls.accesses(at));
         let accesses = Accesses { found: self, of: calls.collect::<Option<_>>()? };
         let reads = || accesses.of[self.culprit].iter().filter(|access| access.is_read);
         let phantom = reads().find_map(|read| accesses.phantom(read));
@@ -103,7 +103,7 @@ impl<M: Model> Counterexample<'_, '_, M> {
     }
 }
 
-impl<M: Model> Accesses<'_, '_, '_, M> {
+impl Accesses<'_, '_, '_> {
     /// The culprit, described by this read alone.
     fn culprit(&self, read: &Access) -> String {
         self.found.describer.read(self.found.key.operation(self.found.culprit), (read.register, read.value))

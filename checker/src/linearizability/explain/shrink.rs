@@ -275,9 +275,10 @@ impl<M: Model> Shrink<'_, '_, M> {
 
     /// The completed operations among these, in order of completion.
     fn completions(&self, calls: impl Iterator<Item = usize>) -> Vec<usize> {
-        let mut completions: Vec<usize> = calls.filter(|&at| self.timed[at].completed.is_some()).collect();
-        completions.sort_unstable_by_key(|&at| self.timed[at].completed);
-        completions
+        // Pairs need no closure to be sorted, so all models share the code of this sort.
+        let mut completions: Vec<_> = calls.filter_map(|at| Some((self.timed[at].completed?, at))).collect();
+        completions.sort_unstable();
+        completions.into_iter().map(|(_, at)| at).collect()
     }
 
     /// The part of the history up to the completion of `last`.

@@ -11,15 +11,15 @@ use hashbrown::HashMap;
 
 use super::{Counterexample, Finding, aborted_read, lost_write, overwritten, times};
 use crate::history::{Operation, Outcome};
-use crate::models::{Model, TextEffect};
+use crate::models::TextEffect;
 
 /// The maximum number of steps to decompose one string. Beyond it, the anomaly gets no name.
 const STEPS_MAX: usize = 1_000_000;
 
-impl<M: Model> Counterexample<'_, '_, M> {
+impl Counterexample<'_, '_> {
     /// `None` if the culprit does not read a string, or if none of these anomalies explains the violation.
     pub(super) fn text_anomaly(&self) -> Option<Finding> {
-        let effects = self.key.timed.iter().map(|timed| self.key.model.text_effect(&timed.call));
+        let effects = self.all().map(|at| self.key.calls.text_effect(at));
         let effects: Vec<TextEffect> = effects.collect::<Option<_>>()?;
         let TextEffect::Read(text) = &effects[self.culprit] else {
             return None;
@@ -56,9 +56,7 @@ impl<M: Model> Counterexample<'_, '_, M> {
         );
         Some(("duplicated append", sentence))
     }
-}
 
-impl<M: Model> Counterexample<'_, '_, M> {
     /// A failed operation that is needed to produce the string. The outer `None`: there are too many combinations to try.
     fn failed_source(&self, effects: &[TextEffect], text: &str) -> Option<Option<&Operation>> {
         let (key, end) = (self.key, self.key.timed[self.culprit].deadline());
@@ -89,8 +87,8 @@ impl<M: Model> Counterexample<'_, '_, M> {
 }
 
 /// The culprit, whose string was decomposed.
-struct Read<'w, 'k, 'h, M: Model> {
-    found: &'w Counterexample<'k, 'h, M>,
+struct Read<'w, 'k, 'h> {
+    found: &'w Counterexample<'k, 'h>,
     effects: &'w [TextEffect],
     /// How often each effect was invoked.
     invoked: &'w HashMap<&'w TextEffect, usize>,
@@ -98,7 +96,7 @@ struct Read<'w, 'k, 'h, M: Model> {
     sources: &'w [usize],
 }
 
-impl<M: Model> Read<'_, '_, '_, M> {
+impl Read<'_, '_, '_> {
     /// Whether no other operation can have produced the same part of the string.
     fn is_unique(&self, source: usize) -> bool {
         self.invoked[&self.effects[source]] == 1
