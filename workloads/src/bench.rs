@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::try_join_all;
+use futures_util::future::{LocalBoxFuture, try_join_all};
 use hdrhistogram::Histogram;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -168,15 +168,26 @@ pub async fn drive(
     let slice = Rc::new(RefCell::new(Slice::empty()));
     let clients = connections.iter().enumerate();
     let clients = clients.map(|(number, connection)| BenchClient::new(connection, load, number)).collect();
-    let run = async {
-        match load.rate {
-            None => closed(clients, counted, &slice).await,
-            Some(rate) => open(clients, load.seed, rate, counted, &slice).await,
-        }
-    };
-    LocalSet::new().run_until(run).await;
+    run(clients, load, counted, &slice).await;
     let slice = Rc::try_unwrap(slice).expect("every client has ended").into_inner();
     Slice { lasted: lasts, ..slice }
+}
+
+/// The future is boxed so that it is compiled in this crate. An `async fn` is compiled in the crate that awaits it, which may not be
+/// optimized.
+fn run<'a>(
+    clients: Vec<BenchClient>,
+    load: &'a BenchLoad,
+    counted: Range<Instant>,
+    slice: &'a Rc<RefCell<Slice>>,
+) -> LocalBoxFuture<'a, ()> {
+    let run = async move {
+        match load.rate {
+            None => closed(clients, counted, slice).await,
+            Some(rate) => open(clients, load.seed, rate, counted, slice).await,
+        }
+    };
+    Box::pin(async { LocalSet::new().run_until(run).await })
 }
 
 struct BenchClient {

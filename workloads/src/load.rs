@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::operation::{Completion, Operation};
 use crate::operation_timeout::OperationTimeout;
 use crate::recorder::Recorder;
-use crate::systems::{Client, Layout, Route, System};
+use crate::systems::{Boxed, Client, Layout, Route, System};
 use crate::workload::{Chooser, Generator, Workload, last_operations};
 
 /// The most operations that an open loop has open at once. Later ones wait, and their waiting counts as latency.
@@ -73,10 +73,7 @@ pub async fn drive(
             keys: BTreeSet::new(),
         }
     };
-    let workers = match load.rate {
-        None => closed((0..load.concurrency).map(worker).collect(), stop).await,
-        Some(rate) => open(rate, load.seed, recorder.now(), worker, stop).await,
-    };
+    let workers = run(load, recorder, &worker, stop).await;
     let mut keys = vec![BTreeSet::new(); workloads.len()];
     workers.into_iter().for_each(|worker| keys[worker.workload].extend(worker.keys));
     keys
@@ -130,6 +127,20 @@ pub async fn finish(
         }
     };
     join_all((0..layout.nodes.len()).map(client)).await;
+}
+
+/// The future is boxed so that it is compiled in this crate. An `async fn` is compiled in the crate that awaits it, which may not be
+/// optimized.
+fn run<'a>(
+    load: &Load,
+    recorder: &Recorder,
+    worker: &'a (dyn Fn(usize) -> Worker + Sync),
+    stop: watch::Receiver<bool>,
+) -> Boxed<'a, Vec<Worker>> {
+    match load.rate {
+        None => Box::pin(closed((0..load.concurrency).map(worker).collect(), stop)),
+        Some(rate) => Box::pin(open(rate, load.seed, recorder.now(), worker, stop)),
+    }
 }
 
 async fn closed(workers: Vec<Worker>, stop: watch::Receiver<bool>) -> Vec<Worker> {

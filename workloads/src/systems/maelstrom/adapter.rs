@@ -32,6 +32,7 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::timeout;
 
 use super::message_log::MessageLog;
+use crate::systems::Boxed;
 
 /// A client sends this line to ask whether the program has started. The answer is `true` or `false`.
 pub(super) const IS_READY: &str = "\"ready?\"";
@@ -94,6 +95,15 @@ struct State {
 /// # Errors
 /// If the program cannot be started, an address is not free, or the program wrote something that is not a message.
 pub async fn run(options: AdapterOptions) -> io::Result<ExitStatus> {
+    boxed(options).await
+}
+
+/// So the adapter is compiled in this crate, and not in the one that awaits it, which may not be optimized.
+fn boxed(options: AdapterOptions) -> Boxed<'static, io::Result<ExitStatus>> {
+    Box::pin(adapt(options))
+}
+
+async fn adapt(options: AdapterOptions) -> io::Result<ExitStatus> {
     let (clients, others) =
         (TcpListener::bind(options.client).await?, TcpListener::bind(options.peer).await?);
     let (program, arguments) = options.command.split_first().expect("a program is given");
