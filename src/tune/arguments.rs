@@ -209,7 +209,7 @@ impl TuneArguments {
         let failures: Vec<Failure> =
             Failure::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect();
         let each = self.simulated_trials.map(|all| all.div_ceil(failures.len() as u64));
-        let steady_trials = self.trials.filter(|_| self.sim && each.is_none()).unwrap_or(SIMULATED_TRIALS);
+        let steady_trials = self.trials.filter(|_| self.sim).unwrap_or(SIMULATED_TRIALS);
         Ok(Plan {
             timings,
             default,

@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 use super::statistics::{quantile, quantile_interval};
 use super::{Elections, Failure, Source, Trial, Tuning};
 
+/// One of the times of a trial, in milliseconds.
+type Time = fn(&Trial) -> Option<f64>;
+
 /// The record with the keys of both forms. `split_votes`, `figure16` and `studies` are empty lists: [`Tuning`] has no such results.
 pub fn record(tuning: &Tuning, trials: &[Trial]) -> Value {
     let mut groups: BTreeMap<(usize, Source), Vec<&Trial>> = BTreeMap::new();
@@ -60,7 +63,7 @@ fn add_first_form(parent: &mut Value, key: &str, trials: &[&Trial]) {
     let Some(summary) = parent.get_mut(key).filter(|summary| summary.is_object()) else { return };
     summary["without_end"] = summary["unfinished"].clone();
     summary["terms_mean"] = json!(summary["elections"].as_f64().map(|sum| sum / trials.len() as f64));
-    let times: [(&str, fn(&Trial) -> Option<f64>); 3] = [
+    let times: [(&str, Time); 3] = [
         ("detected", |trial| trial.detected_ms),
         ("heartbeat", |trial| trial.heartbeat_ms.or(Some(f64::INFINITY))),
         ("write", |trial| trial.write_ms.or(Some(f64::INFINITY))),
