@@ -142,8 +142,10 @@ fn every_output_keeps_its_keys_and_its_exit_code() {
             let [command, code, old] = text.splitn(3, '\n').collect::<Vec<_>>()[..] else { panic!("{text}") };
             let today = stored.run(command);
             assert_eq!(today.code.to_string(), code, "{release} {command}: {}{}", today.out, today.err);
-            // Today the simulator needs no fault to find the planted bug, so that list has no element with a type.
-            let out = today.out.replace(r#""schedule":[]"#, r#""schedule":[""]"#);
+            // These lists of sentences may be empty: a planted bug may need no fault, and a tuning no warning.
+            let out = ["schedule", "warnings"].iter().fold(today.out, |out, key| {
+                out.replace(&format!(r#""{key}":[]"#), &format!(r#""{key}":[""]"#))
+            });
             assert_keys_stay(&format!("{release} {command}"), old, &out);
         }
     });
