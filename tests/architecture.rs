@@ -5,9 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 7] = [
-    ("node", &[]),
-    ("checker", &[]),
+const PARTS: [(&str, &[&str]); 9] = [
+    ("trace", &[]),
+    ("node/decision", &[]),
+    ("node", &["decision", "trace"]),
+    ("checker", &["trace"]),
     ("nemesis", &[]),
     ("workloads", &["checker"]),
     ("reports", &["checker"]),
@@ -154,7 +156,14 @@ fn pure_parts_do_no_io() {
         "async ",
         "nix::",
     ];
-    let pure = ["node/src/raft", "node/src/machine", "node/src/replica", "checker/src", "sim/src"];
+    let pure = [
+        "node/src/raft",
+        "node/src/machine",
+        "node/src/replica",
+        "node/src/testing/self_checks",
+        "checker/src",
+        "sim/src",
+    ];
     for folder in pure {
         for path in sources(&root().join(folder)) {
             let text = fs::read_to_string(&path).expect("a file");
@@ -176,6 +185,20 @@ fn every_file_begins_with_a_description() {
         for path in sources(&root().join(folder)) {
             let text = fs::read_to_string(&path).expect("a file");
             assert!(text.starts_with("//! "), "{} has no description", path.display());
+        }
+    }
+}
+
+/// Planted bugs replace whole functions from outside, and self-checks see the node through its observer.
+#[test]
+fn the_core_of_the_node_has_no_planted_bug_and_no_self_check() {
+    for folder in ["raft", "storage", "replica", "machine"] {
+        for path in sources(&root().join("node/src").join(folder)) {
+            let text = fs::read_to_string(&path).expect("a file");
+            let found = ["Rule::", "rules.has(", "correct_", "SelfChecks"]
+                .into_iter()
+                .find(|word| text.contains(word));
+            assert_eq!(found, None, "{}", path.display());
         }
     }
 }

@@ -2,16 +2,14 @@
 //!
 //! The modules, in reading order:
 //!
-//! - [`rules`]: the safety rules, which planted bugs can switch off;
 //! - [`raft`]: the consensus core, without IO;
 //! - [`storage`]: the data on disk;
 //! - [`machine`]: the replicated state machine;
 //! - [`resp`]: the protocol of clients; [`wire`]: that of nodes;
 //! - [`replica`]: core and state machine together, still without IO;
-//! - `audit`: checks each step of a replica;
-//! - [`server`]: a replica as a process.
+//! - [`server`]: a replica as a process;
+//! - [`rules`]: the list of the planted bugs; `testing`: their code, the trace and the self-checks.
 
-mod audit;
 mod codec;
 pub mod machine;
 pub mod raft;
@@ -20,4 +18,5 @@ pub mod resp;
 pub mod rules;
 pub mod server;
 pub mod storage;
+mod testing;
 pub mod wire;

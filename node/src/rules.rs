@@ -1,7 +1,7 @@
 //! The rules that keep Raft safe and live, and the planted bugs that break one of them.
 //!
-//! The suite is tested with known bugs: `--defect` switches one rule off. The code never checks for a planted bug. It
-//! checks whether a *rule* is in force, so it reads like plain Raft. The bugs are real ones of other implementations.
+//! The suite is tested with known bugs: `--defect` switches one rule off. This is their list. The bugs are real ones of other
+//! implementations. Each rule stands in a function that is marked `#[decision]`, and `testing/planted/` has its wrong variants.
 
 use std::fmt;
 use std::str::FromStr;
@@ -96,11 +96,11 @@ rules! {
         "stale reads", "Pillai and others, OSDI 2018",
         "every node answers reads from its local state";
     /// A client gets the reply to a write after the entry is committed and applied (paper, 5.3).
-    AnswersWaitForCommit: 1, "ack-early", "replica/planted.rs", "kill",
+    AnswersWaitForCommit: 1, "ack-early", "replica/mod.rs", "kill",
         "lost writes", "MIT's Raft labs",
         "the leader acknowledges a write before it is committed";
     /// A write that a client repeats in its session is applied once (dissertation, 6.3).
-    RepeatsApplyOnce: 1, "no-dedup", "replica/planted.rs", "kill",
+    RepeatsApplyOnce: 1, "no-dedup", "replica/mod.rs", "kill",
         "writes that take effect twice", "dissertation, 6.3",
         "a write that a client repeats in its session is applied again";
     /// The log is written to disk (paper, Figure 2).
@@ -108,7 +108,7 @@ rules! {
         "lost writes", "MIT's Raft labs",
         "the log is never written to disk";
     /// An entry is committed when a majority has stored it (paper, 5.3).
-    CommitNeedsMajority: 1, "commit-q-1", "raft/planted.rs", "partition,kill",
+    CommitNeedsMajority: 1, "commit-q-1", "raft/replication.rs", "partition,kill",
         "lost writes", "akka-raft 42, hashicorp/raft 163a55f, openraft d60f1e85",
         "half of the members, rounded down, can commit an entry";
     /// A leader has the votes of a majority (paper, 5.2).
@@ -145,11 +145,11 @@ rules! {
         "two leaders in one term", "akka-raft 62, Zeebe 19290",
         "term and vote are never written to disk";
     /// A follower accepts entries only after one that it has (paper, 5.3).
-    PreviousEntryMustMatch: 2, "no-prev-check", "raft/planted.rs", "partition",
+    PreviousEntryMustMatch: 2, "no-prev-check", "raft/replication.rs", "partition",
         "replicas that differ", "Students' Guide to Raft, akka-raft 58",
         "a follower accepts entries although the one before them differs";
     /// Entries that differ from the leader's are replaced (paper, 5.3).
-    ConflictsAreReplaced: 2, "no-truncate", "raft/log.rs", "partition",
+    ConflictsAreReplaced: 2, "no-truncate", "raft/replication.rs", "partition",
         "replicas that differ", "MIT's Raft labs",
         "a follower keeps its own entries where the leader has others";
     /// Committing an entry commits all before it, also those of earlier terms (paper, 5.4.2).
@@ -238,7 +238,7 @@ rules! {
         "a node never catches up", "openraft 1828 and cf4badd0",
         "a leader whose log is empty after a snapshot sends nothing";
     /// Messages that were lost no longer count as on the way.
-    LostMessagesLeaveTheWindow: 3, "inflight-leak", "raft/progress.rs", "partition",
+    LostMessagesLeaveTheWindow: 3, "inflight-leak", "raft/replication.rs", "partition",
         "a node never catches up", "etcd-io/raft e419ba5 and 85e68cf",
         "messages that were lost count as on the way for ever";
     /// The size of waiting entries is exact.
@@ -246,7 +246,7 @@ rules! {
         "all writes are refused after a while", "etcd-io/raft a370b6f",
         "the counter of waiting bytes grows a little with every write";
     /// After a success, a leader sends at full speed again.
-    SuccessEndsTheBackoff: 3, "backoff-stuck", "raft/progress.rs", "partition",
+    SuccessEndsTheBackoff: 3, "backoff-stuck", "raft/replication.rs", "partition",
         "slow writes", "openraft 50f7269d",
         "after a follower has once refused entries, it gets one message for each heartbeat";
     /// A message has entries without a gap.
@@ -254,7 +254,7 @@ rules! {
         "a damaged log", "LogCabin 160",
         "a message that reaches its limit misses an entry in the middle";
     /// Learners do not count for a commit.
-    LearnersDoNotCount: 3, "learner-in-q", "raft/planted.rs", "membership,kill",
+    LearnersDoNotCount: 3, "learner-in-q", "raft/replication.rs", "membership,kill",
         "lost writes", "openraft beb0302b",
         "learners count as voters when an entry is committed";
     /// A transfer stops writes until its target has the whole log (dissertation, 3.10).
@@ -295,7 +295,7 @@ rules! {
         "two leaders in one term", "redisraft 46a6ad0",
         "term and vote are lost when a snapshot replaces the log";
     /// Entries that match the leader's stay, because a message may be old (paper, Figure 2).
-    MatchingEntriesStay: 4, "trunc-always", "raft/log.rs", "reorder",
+    MatchingEntriesStay: 4, "trunc-always", "raft/replication.rs", "reorder",
         "lost writes", "RaftOS, SandTable; akka-raft 66; CCF 5991",
         "a follower cuts its log at every message with entries";
     /// A rejection does not say what matches.
@@ -303,7 +303,7 @@ rules! {
         "lost writes", "CCF 5325",
         "the hint in a rejection counts as matching";
     /// What a follower has stored never decreases.
-    MatchesNeverDecrease: 4, "match-regress", "raft/progress.rs", "reorder",
+    MatchesNeverDecrease: 4, "match-regress", "raft/replication.rs", "reorder",
         "slow commits", "RaftOS and PySyncObj, SandTable",
         "a late reply sets back what a follower is known to have";
     /// A follower that needs the last entry of a snapshot needs the snapshot.
@@ -327,7 +327,7 @@ rules! {
         "lost writes", "Protocol-Aware Recovery, FAST 2018",
         "a damaged record in the middle of the log is cut off with all that follow";
     /// A quorum is found among sorted values.
-    MatchesAreSorted: 4, "quorum-unsorted", "raft/planted.rs", "pause",
+    MatchesAreSorted: 4, "quorum-unsorted", "raft/replication.rs", "pause",
         "lost writes", "openraft 1802",
         "a leader finds the commit index in an order that is out of date";
     /// A node votes even if it does not know yet that it is a voter (dissertation, 4.1).
@@ -335,7 +335,7 @@ rules! {
         "no leader", "etcd 10998",
         "a node that does not know that it is a voter refuses to vote";
     /// In a membership change, the old and the new majority must both agree (paper, 6).
-    BothMajoritiesDecide: 4, "joint-union", "raft/planted.rs", "membership,partition",
+    BothMajoritiesDecide: 4, "joint-union", "raft/mod.rs", "membership,partition",
         "two leaders in one term, lost writes", "CCF, openraft 6c0ccaf3",
         "in a membership change, a majority of all voters together decides";
 
@@ -362,15 +362,15 @@ rules! {
         "earlier refusals", "dissertation, 6.2",
         "a leader that has not heard from a majority for a while refuses requests before it steps down";
     /// A request adds one entry to the log.
-    RequestsAddOneEntry: "ok-duplicate-entries", "replica/planted.rs", "none",
+    RequestsAddOneEntry: "ok-duplicate-entries", "replica/mod.rs", "none",
         "nothing", "dissertation, 6.3",
         "each write of a session is in the log twice, and is applied once";
     /// A write is proposed when it arrives.
-    WritesAreProposedAtOnce: "ok-late-write", "replica/planted.rs", "none",
+    WritesAreProposedAtOnce: "ok-late-write", "replica/mod.rs", "none",
         "unknown outcomes", "Herlihy and Wing, 1990",
         "some writes have an unknown outcome, and take effect much later or never";
     /// One write replaces all entries that differ from the leader's.
-    LogsAreCutAtOnce: "ok-cut-back-to-front", "raft/planted.rs", "partition",
+    LogsAreCutAtOnce: "ok-cut-back-to-front", "raft/replication.rs", "partition",
         "nothing", "paper, 5.3",
         "a follower removes conflicting entries one by one, from the end of its log";
 }
@@ -465,6 +465,10 @@ mod tests {
 
     #[test]
     fn each_defect_has_its_own_id_and_its_rule_is_in_its_file() {
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        let read = |file: &Path| std::fs::read_to_string(file).expect("a source file");
+        let files = source.join("testing/planted").read_dir().expect("a folder");
+        let planted: String = files.map(|file| read(&file.expect("a file").path())).collect();
         let all = || Defect::ALL.iter().chain(Defect::LEGAL);
         let ids: BTreeSet<&str> = all().map(|defect| defect.id).collect();
         assert_eq!(ids.len(), all().count());
@@ -472,9 +476,16 @@ mod tests {
             assert_eq!(defect.id.parse(), Ok(*defect));
             assert!(RULES.iter().all(|&other| defect.rules.has(other) == (other != rule)), "{defect}");
             assert_eq!(Defect::ALL_LEGAL.rules.has(rule), defect.is_bug(), "{defect}");
-            let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(defect.file);
-            let code = std::fs::read_to_string(&file).expect(defect.file);
-            assert!(code.contains(&format!("Rule::{rule:?}")), "{} does not have {rule:?}", defect.file);
+            let code = read(&source.join(defect.file));
+            let is_decided_there = |variants: &str| {
+                let name = variants.split(':').next().expect("a name");
+                variants.contains(&format!("({rule:?},")) && code.contains(&format!("fn {name}"))
+            };
+            assert!(
+                planted.split("pub(crate) const ").any(is_decided_there),
+                "{defect} is not in {}",
+                defect.file
+            );
         }
     }
 }

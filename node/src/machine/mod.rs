@@ -99,7 +99,7 @@ impl Machine {
         }
     }
 
-    /// The time is `time_ms` or later. Without a planted bug, only entries say so.
+    /// The time in the log never goes back.
     pub(crate) fn advance(&mut self, time_ms: u64) {
         self.time_ms = self.time_ms.max(time_ms);
     }
@@ -113,7 +113,7 @@ impl Machine {
         reply
     }
 
-    fn apply_all(&mut self, commands: &Commands) -> Reply {
+    pub(crate) fn apply_all(&mut self, commands: &Commands) -> Reply {
         match commands {
             Commands::One(command) => self.apply(command),
             Commands::Transaction(commands) => {
@@ -172,15 +172,6 @@ impl Machine {
             Command::SAdd(key, members) => self.change_members(key, members, true),
             Command::SRem(key, members) => self.change_members(key, members, false),
             _ => self.read(command),
-        }
-    }
-
-    /// The reply that an entry would get if it was applied now; `None` for an entry of a session. This copies the state, which
-    /// only nodes with the planted bug `ack-early` do.
-    pub(crate) fn preview(&self, entry: &Bytes) -> Option<Reply> {
-        match Operation::decode(entry)? {
-            (_, Operation::Plain(commands)) => Some(self.clone().apply_all(&commands)),
-            _ => None,
         }
     }
 
@@ -371,13 +362,7 @@ mod tests {
         let mut replies = Vec::new();
         for line in script.split(';') {
             let reply = match Command::parse(&words(line)).expect("a command") {
-                Ok(command) => {
-                    let entry = Proposal::Plain(Requests::One(words(line))).encode(0);
-                    let preview = machine.preview(&entry);
-                    let reply = machine.apply(&command);
-                    assert_eq!(preview.as_ref(), Some(&reply), "{line}");
-                    reply
-                }
+                Ok(command) => machine.apply(&command),
                 Err(reply) => reply,
             };
             replies.push(shown(&reply));

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Bytes, BytesMut};
+use smallvec::SmallVec;
 
 use super::types::NodeId;
 use crate::codec::{Codec, encode_fields};
@@ -58,7 +59,8 @@ impl Configuration {
     /// The greatest value that a quorum has reached; `None` without voters.
     pub fn reached_by<T: Ord + Copy>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         let reached = |set: &BTreeSet<NodeId>| {
-            let mut values: Vec<T> = set.iter().map(|&node| value(node)).collect();
+            // This runs several times for each message, and nearly every cluster fits on the stack.
+            let mut values: SmallVec<[T; 8]> = set.iter().map(|&node| value(node)).collect();
             values.sort_unstable_by(|a, b| b.cmp(a));
             values[majority(set.len()) - 1]
         };

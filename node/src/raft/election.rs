@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rafture_decision::decision;
 use rand::RngExt;
 
 use super::message::{AppendResult, Body, Message};
@@ -10,11 +11,10 @@ use super::progress::Progress;
 use super::read::Reads;
 use super::types::{EntryId, HardState, NodeId, Payload, Term, Time};
 use super::{Leader, Raft, Refusal, State};
-use crate::rules::Rule;
 
 /// What a candidate knows of its election.
 #[derive(Debug, Clone)]
-pub(super) struct Campaign {
+pub(crate) struct Campaign {
     /// The replies to its request.
     votes: BTreeMap<NodeId, bool>,
     /// When it repeats the request to those that have not replied.
@@ -35,15 +35,19 @@ impl Raft {
             self.maybe_repeat_requests();
         } else {
             self.fail_forwarded_reads();
-            match self.may_campaign() {
-                true if self.config.pre_vote && self.follows(Rule::ElectionsBeginWithPreVote) => {
-                    self.become_pre_candidate();
-                }
-                true => self.become_candidate(false),
+            if self.may_campaign() {
+                self.begin_election();
+            } else {
                 // A learner cannot lead.
-                false => self.reset_election_timer(),
+                self.reset_election_timer();
             }
         }
+    }
+
+    /// A node asks whether it could win before it begins a term (dissertation, 9.6).
+    #[decision]
+    fn begin_election(&mut self) {
+        if self.config.pre_vote { self.become_pre_candidate() } else { self.become_candidate(false) }
     }
 
     /// A voter that was removed may be the only node with the entry that says so. It must be able to lead until that entry is committed,
@@ -54,62 +58,69 @@ impl Raft {
             || since > self.commit && self.log.configuration_at(since.previous()).is_voter(self.config.id)
     }
 
-    /// Handles every message. A later term makes this node a follower. A request of an earlier term is refused, which
-    /// tells its sender the current term. A reply of an earlier term is ignored.
+    /// Handles every message (paper, Figure 2, "Rules for Servers"). A message by itself does not postpone an election.
+    #[decision]
     pub(super) fn receive(&mut self, message: Message) {
-        let Message { from, to, term, body } = message;
         // The sender may be a member that this node does not know yet. Otherwise a new node could never receive the
         // entry that adds its leader (dissertation, 4.1).
-        assert_eq!(to, self.config.id, "a message for another node");
-        if !self.follows(Rule::OnlyLeadersPostponeElections) {
-            self.reset_election_timer();
-        }
-        if term > self.term() {
-            match body {
-                // A pre-vote does not change the receiver, whatever the sender's term.
-                Body::PreVote { .. } => {}
-                Body::PreVoteReply { .. } if !self.follows(Rule::PreVoteRepliesTellTheTerm) => {}
-                Body::AppendEntriesReply { .. } if !self.follows(Rule::LaterTermEndsLeadership) => {}
-                // A node that has a leader does not vote for others, unless the leader transfers its leadership
-                // (dissertation, 4.2.3).
-                Body::RequestVote { transfer, .. }
-                    if !(transfer && self.follows(Rule::TransfersIgnoreTheLeader))
-                        && self.heard_leader_recently() =>
-                {
-                    return;
-                }
-                Body::AppendEntries { .. } | Body::InstallSnapshot { .. } | Body::TimeoutNow => {
-                    self.become_follower(term, Some(from));
-                }
-                _ => self.become_follower(term, None),
+        assert_eq!(message.to, self.config.id, "a message for another node");
+        if message.term > self.term() {
+            if self.keeps_leader(&message.body) {
+                return;
             }
+            self.adopt_term(&message);
         }
-        let is_stale = term < self.term();
+        if self.is_stale(&message) { self.refuse_stale(&message) } else { self.handle(message) }
+    }
+
+    /// A node that has a leader ignores other candidates, unless the leader transfers its leadership (dissertation, 4.2.3).
+    #[decision]
+    fn keeps_leader(&self, body: &Body) -> bool {
+        matches!(body, Body::RequestVote { transfer: false, .. }) && self.heard_leader_recently()
+    }
+
+    /// A later term makes this node a follower (paper, 5.1). A pre-vote does not change its receiver.
+    #[decision]
+    fn adopt_term(&mut self, message: &Message) {
+        match message.body {
+            Body::PreVote { .. } => {}
+            Body::AppendEntries { .. } | Body::InstallSnapshot { .. } | Body::TimeoutNow => {
+                self.become_follower(message.term, Some(message.from));
+            }
+            _ => self.become_follower(message.term, None),
+        }
+    }
+
+    /// A message counts only in its own term (paper, 5.1). Pre-votes name the term that they are about, and any node may ask for
+    /// a read index.
+    #[decision]
+    fn is_stale(&self, message: &Message) -> bool {
+        message.term < self.term()
+            && !matches!(
+                message.body,
+                Body::PreVote { .. } | Body::PreVoteReply { .. } | Body::ReadIndex { .. }
+            )
+    }
+
+    /// A request of an earlier term is refused, which tells its sender the current term. A reply of an earlier term is ignored.
+    fn refuse_stale(&mut self, message: &Message) {
+        let reply = match message.body {
+            Body::RequestVote { .. } => Body::RequestVoteReply { granted: false },
+            Body::AppendEntries { previous, round, .. } => {
+                let result = AppendResult::Rejected { previous: previous.index, hint: EntryId::default() };
+                Body::AppendEntriesReply { round, result }
+            }
+            Body::InstallSnapshot { ref snapshot, round, .. } => {
+                Body::InstallSnapshotReply { last: snapshot.last, received: 0, installed: false, round }
+            }
+            _ => return,
+        };
+        self.send_after_sync(message.from, reply);
+    }
+
+    fn handle(&mut self, Message { from, body, .. }: Message) {
         match body {
             Body::PreVote { next, last } => self.handle_pre_vote(from, next, last),
-            Body::RequestVote { .. } if is_stale => {
-                self.send_after_sync(from, Body::RequestVoteReply { granted: false });
-            }
-            Body::AppendEntries { previous, round, .. } if is_stale => {
-                let result = AppendResult::Rejected { previous: previous.index, hint: EntryId::default() };
-                self.send_after_sync(from, Body::AppendEntriesReply { round, result });
-            }
-            Body::InstallSnapshot { snapshot, round, .. } if is_stale => {
-                let body =
-                    Body::InstallSnapshotReply { last: snapshot.last, received: 0, installed: false, round };
-                self.send_after_sync(from, body);
-            }
-            Body::RequestVoteReply { granted } if is_stale && !self.follows(Rule::OldVotesDoNotCount) => {
-                self.handle_vote_reply(from, granted);
-            }
-            // A reply to a request of an earlier term. A reply to a PreVote names its own term, and its sender's term
-            // may be earlier.
-            Body::RequestVoteReply { .. }
-            | Body::AppendEntriesReply { .. }
-            | Body::InstallSnapshotReply { .. }
-            | Body::TimeoutNow
-            | Body::ReadIndexReply { .. }
-                if is_stale => {}
             Body::PreVoteReply { next, granted } => self.handle_pre_vote_reply(from, next, granted),
             // The node may have learned this term from another message. The lease of the old leader is still valid.
             Body::RequestVote { transfer: false, .. } if self.now < self.no_votes_until => {}
@@ -131,34 +142,16 @@ impl Raft {
         }
     }
 
+    /// Says whether this node would vote for the sender. Its term, vote and timer stay as they are (dissertation, 9.6).
+    #[decision]
     fn handle_pre_vote(&mut self, from: NodeId, next: Term, last: EntryId) {
         let granted = next > self.term() && !self.heard_leader_recently() && self.may_vote_for(last);
         self.send_after_sync(from, Body::PreVoteReply { next, granted });
-        let is_removed = !self.configuration().members().contains(&from);
-        if next > self.term()
-            && (!self.follows(Rule::PreVotesChangeNothing)
-                || is_removed && !self.follows(Rule::RemovedNodesAreHarmless))
-        {
-            self.become_follower(next, None);
-        }
     }
 
-    /// Whether a candidate whose log ends with `last` can get this node's vote. This ensures that a leader has all committed
-    /// entries (paper, 5.4.1).
-    fn may_vote_for(&self, last: EntryId) -> bool {
-        let own = self.log.last();
-        let is_up_to_date = match self.follows(Rule::LaterTermWins) {
-            true => last >= own,
-            false => last.term >= own.term && last.index >= own.index,
-        };
-        (is_up_to_date || !self.follows(Rule::VotersCompareLogs))
-            && (self.is_voter() || self.follows(Rule::EveryNodeVotes))
-    }
-
+    /// The voter's side (paper, Figure 2, "RequestVote RPC").
     fn handle_request_vote(&mut self, from: NodeId, last: EntryId) {
-        let is_same = |vote| vote == from && self.follows(Rule::VotesCanBeRepeated);
-        let is_free = self.hard_state.vote.is_none_or(is_same);
-        let granted = is_free && self.may_vote_for(last) && self.leader.is_none();
+        let granted = self.has_vote_for(from) && self.may_vote_for(last) && self.leader.is_none();
         if granted {
             self.set_hard_state(HardState { term: self.term(), vote: Some(from) });
             self.reset_election_timer();
@@ -166,12 +159,23 @@ impl Raft {
         self.send_vote(from, Body::RequestVoteReply { granted });
     }
 
-    /// Sends a message that contains this node's vote.
+    /// A node has one vote in each term. It repeats the vote if the same candidate asks again (paper, Figure 2).
+    #[decision]
+    fn has_vote_for(&self, candidate: NodeId) -> bool {
+        self.hard_state.vote.is_none_or(|vote| vote == candidate)
+    }
+
+    /// The log of a candidate must be at least as up to date as the voter's, so that a leader has all committed entries (paper,
+    /// 5.4.1). A node votes even if it does not know yet that it is a voter (dissertation, 4.1).
+    #[decision]
+    fn may_vote_for(&self, last: EntryId) -> bool {
+        last >= self.log.last()
+    }
+
+    /// A vote is on disk before it is sent (paper, Figure 2, "Persistent state").
+    #[decision]
     fn send_vote(&mut self, to: NodeId, body: Body) {
-        match self.follows(Rule::VotesWaitForTheDisk) {
-            true => self.send_after_sync(to, body),
-            false => self.send(to, body),
-        }
+        self.send_after_sync(to, body);
     }
 
     fn handle_pre_vote_reply(&mut self, from: NodeId, next: Term, granted: bool) {
@@ -187,33 +191,31 @@ impl Raft {
     }
 
     fn count_vote(&mut self, from: NodeId, granted: bool) {
-        let is_candidate = matches!(self.state, State::Candidate(_));
-        let configuration = self.electorate().into_owned();
-        let votes_min = match self.config.rules.has(Rule::ElectionNeedsMajority) {
-            true => usize::MAX,
-            false => (configuration.voters.len() / 2).max(1),
-        };
-        let (State::PreCandidate(Campaign { votes, .. }) | State::Candidate(Campaign { votes, .. })) =
-            &mut self.state
-        else {
+        let (State::PreCandidate(campaign) | State::Candidate(campaign)) = &mut self.state else {
             return;
         };
-        votes.insert(from, granted);
-        let has_won = configuration.is_quorum(|node| votes.get(&node) == Some(&true))
-            || votes.values().filter(|granted| **granted).count() >= votes_min;
-        // Even the missing replies may not be enough.
-        let may_win = configuration.is_quorum(|node| votes.get(&node) != Some(&false));
-        match (has_won, may_win) {
-            (true, _) if is_candidate => self.become_leader(),
-            (true, _) => self.become_candidate(false),
-            (false, true) => {}
-            (false, false) => self.become_follower(self.term(), None),
+        campaign.votes.insert(from, granted);
+        let votes = campaign.votes.clone();
+        if self.has_won(&votes) {
+            match self.state {
+                State::Candidate(_) => self.become_leader(),
+                _ => self.become_candidate(false),
+            }
+        } else if !self.electorate().is_quorum(|node| votes.get(&node) != Some(&false)) {
+            // Even the missing replies would not be enough.
+            self.become_follower(self.term(), None);
         }
+    }
+
+    /// A candidate needs the votes of a majority (paper, 5.2).
+    #[decision]
+    fn has_won(&self, votes: &BTreeMap<NodeId, bool>) -> bool {
+        self.electorate().is_quorum(|node| votes.get(&node) == Some(&true))
     }
 
     /// Follows in `term`. Does not reset the election timer. Only a vote, a message from the leader or a new election
     /// may do that. Otherwise a node with an old log could stop others from becoming candidates.
-    pub(super) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
+    pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
         let was_leader = match std::mem::replace(&mut self.state, State::Follower) {
             State::Leader(previous) => {
                 self.fail_leader_requests(*previous);
@@ -255,7 +257,7 @@ impl Raft {
     }
 
     /// `transfer`: the leader started this election.
-    pub(super) fn become_candidate(&mut self, transfer: bool) {
+    pub(crate) fn become_candidate(&mut self, transfer: bool) {
         self.state = State::Candidate(self.new_campaign(transfer));
         self.leader = None;
         self.fail_forwarded_reads();
@@ -286,10 +288,7 @@ impl Raft {
         let silent: Vec<NodeId> =
             self.peers.iter().copied().filter(|peer| !votes.contains_key(peer)).collect();
         for peer in silent {
-            match is_real {
-                true => self.send_vote(peer, body.clone()),
-                false => self.send(peer, body.clone()),
-            }
+            if is_real { self.send_vote(peer, body.clone()) } else { self.send(peer, body.clone()) }
         }
     }
 
@@ -306,9 +305,7 @@ impl Raft {
 
     fn become_leader(&mut self) {
         let last = self.log.last().index;
-        let rules = self.config.rules;
-        let followers =
-            self.peers().into_iter().map(|peer| (peer, Progress::new(last, self.now, rules))).collect();
+        let followers = self.peers.iter().map(|&peer| (peer, Progress::new(last, self.now))).collect();
         self.state = State::Leader(Box::new(Leader {
             followers,
             heartbeat_due: self.now,
@@ -319,11 +316,14 @@ impl Raft {
         }));
         self.leader = Some(self.config.id);
         self.report_status();
-        // Entries of earlier terms are committed together with an entry of this term (paper, 5.4.2 and 8).
-        if self.follows(Rule::LeadersBeginWithAnEntry) {
-            self.log.push(self.term(), Payload::Noop);
-        }
+        self.append_first_entry();
         self.maybe_heartbeat();
+    }
+
+    /// Entries of earlier terms are committed together with an entry of this term, so a leader begins with one (paper, 5.4.2 and 8).
+    #[decision]
+    fn append_first_entry(&mut self) {
+        self.log.push(self.term(), Payload::Noop);
     }
 
     /// CheckQuorum: a leader steps down if no quorum has replied within an election timeout. Then its clients look for
@@ -338,29 +338,26 @@ impl Raft {
     }
 
     /// The time at which the leader loses contact to a quorum.
-    pub(super) fn quorum_deadline(&self, leader: &Leader) -> Option<Time> {
+    #[decision]
+    pub(crate) fn quorum_deadline(&self, leader: &Leader) -> Option<Time> {
         // A member without a `Progress` is this node itself.
         let last_reply = |node| leader.followers.get(&node).map_or(self.now, |follower| follower.last_reply);
-        let last_contact = self.electorate().reached_by(last_reply)?;
-        if !self.follows(Rule::LeadersNeedContact) {
-            return None;
-        }
-        Some(last_contact + self.config.election_timeout.1)
+        Some(self.electorate().reached_by(last_reply)? + self.config.election_timeout.1)
     }
 
-    /// Whether a leader accepts requests. It may refuse them before it steps down, when no majority has replied for half of the time.
-    pub(super) fn accepts_requests(&self, leader: &Leader) -> bool {
-        let half = self.config.election_timeout.1 / 2;
-        self.follows(Rule::LeadersTryUntilTheyStepDown)
-            || self.quorum_deadline(leader).is_none_or(|deadline| self.now + half < deadline)
+    /// A leader accepts requests until it steps down (dissertation, 6.2).
+    #[decision]
+    pub(super) fn accepts_requests(&self) -> bool {
+        matches!(self.state, State::Leader(_))
     }
 
-    fn heard_leader_recently(&self) -> bool {
+    /// A node believes in its leader for the shortest election timeout after each message (dissertation, 4.2.3).
+    #[decision]
+    pub(crate) fn heard_leader_recently(&self) -> bool {
         let is_fresh = self.now < self.leader_heard + self.config.election_timeout.0;
-        self.follows(Rule::VotersKeepTheirLeader)
-            && (matches!(self.state, State::Leader(_))
-                || (self.leader.is_some() && is_fresh)
-                || self.now < self.no_votes_until)
+        matches!(self.state, State::Leader(_))
+            || (self.leader.is_some() && is_fresh)
+            || self.now < self.no_votes_until
     }
 
     fn set_hard_state(&mut self, hard_state: HardState) {
@@ -369,11 +366,10 @@ impl Raft {
         self.hard_state = hard_state;
     }
 
-    pub(super) fn reset_election_timer(&mut self) {
-        let (low, mut high) = self.config.election_timeout;
-        if !self.follows(Rule::TimeoutsAreRandom) {
-            high = low;
-        }
+    /// Election timeouts are random, so that one node wins before the others begin (paper, 5.2).
+    #[decision]
+    pub(crate) fn reset_election_timer(&mut self) {
+        let (low, high) = self.config.election_timeout;
         let nanoseconds = self.random.random_range(low.as_nanos() as u64..=high.as_nanos() as u64);
         self.election_deadline = self.now + Duration::from_nanos(nanoseconds);
     }

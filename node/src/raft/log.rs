@@ -8,11 +8,10 @@ use std::sync::Arc;
 
 use super::configuration::Configuration;
 use super::types::{Entry, EntryId, Index, Payload, Snapshot, Term};
-use crate::rules::{Rule, Rules};
 
 /// The log. Its entries follow the base without a gap.
 #[derive(Debug, Clone)]
-pub(super) struct Log {
+pub(crate) struct Log {
     /// The entry before the first one in memory. Everything up to it is committed.
     base: EntryId,
     base_chain: u32,
@@ -40,6 +39,13 @@ pub struct LogStart {
     pub entries: Vec<Entry>,
 }
 
+impl LogStart {
+    /// The end of the log, and its chained checksum.
+    pub(crate) fn last(&self) -> (EntryId, u32) {
+        self.entries.last().map_or((self.base, self.chain), |entry| (entry.id, entry.chain))
+    }
+}
+
 impl Log {
     /// Creates the log from recovered data, which are durable. `configuration` is the one in force at the snapshot, or
     /// at the base if there is no snapshot.
@@ -62,11 +68,11 @@ impl Log {
         log
     }
 
-    pub(super) fn base(&self) -> EntryId {
+    pub(crate) fn base(&self) -> EntryId {
         self.base
     }
 
-    pub(super) fn last(&self) -> EntryId {
+    pub(crate) fn last(&self) -> EntryId {
         self.entries.back().map_or(self.base, |entry| entry.id)
     }
 
@@ -78,7 +84,7 @@ impl Log {
         self.durable
     }
 
-    pub(super) fn get(&self, index: Index) -> Option<&Entry> {
+    pub(crate) fn get(&self, index: Index) -> Option<&Entry> {
         self.entries.get(self.offset(index)?)
     }
 
@@ -89,17 +95,17 @@ impl Log {
 
     /// Term and chained checksum of entry `index`; `None` before the base and after the end.
     pub(super) fn term_and_chain_at(&self, index: Index) -> Option<(Term, u32)> {
-        match index == self.base.index {
-            true => Some((self.base.term, self.base_chain)),
-            false => self.get(index).map(|entry| (entry.id.term, entry.chain)),
+        if index == self.base.index {
+            return Some((self.base.term, self.base_chain));
         }
+        self.get(index).map(|entry| (entry.id.term, entry.chain))
     }
 
-    pub(super) fn term_at(&self, index: Index) -> Option<Term> {
+    pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         self.term_and_chain_at(index).map(|(term, _)| term)
     }
 
-    pub(super) fn contains(&self, id: EntryId) -> bool {
+    pub(crate) fn contains(&self, id: EntryId) -> bool {
         self.term_at(id.index) == Some(id.term)
     }
 
@@ -113,7 +119,7 @@ impl Log {
     }
 
     /// The entries from `first` on that fit into `bytes`, but at least one if there is any.
-    pub(super) fn slice(&self, first: Index, bytes: usize) -> Vec<Entry> {
+    pub(crate) fn slice(&self, first: Index, bytes: usize) -> Vec<Entry> {
         let from = self.offset(first).expect("after the base").min(self.entries.len());
         let limit = self.end_before(from) + bytes as u64;
         let fitting = self.ends.partition_point(|&end| end <= limit).max(from + 1).min(self.entries.len());
@@ -121,13 +127,13 @@ impl Log {
     }
 
     /// The entries from `first` to `last`, inclusive.
-    pub(super) fn range(&self, first: Index, last: Index) -> Vec<Entry> {
+    pub(crate) fn range(&self, first: Index, last: Index) -> Vec<Entry> {
         let offset = |index| self.offset(index).expect("after the base");
         self.entries.range(offset(first)..=offset(last)).cloned().collect()
     }
 
     /// Bytes of the entries after `index`.
-    pub(super) fn bytes_after(&self, index: Index) -> u64 {
+    pub(crate) fn bytes_after(&self, index: Index) -> u64 {
         let offset = self.offset(index.next()).unwrap_or(0).min(self.entries.len());
         self.end_before(self.entries.len()) - self.end_before(offset)
     }
@@ -142,7 +148,7 @@ impl Log {
     }
 
     /// The index of the configuration in force.
-    pub(super) fn configuration_index(&self) -> Index {
+    pub(crate) fn configuration_index(&self) -> Index {
         self.configurations.last().expect("there is always a configuration").0
     }
 
@@ -158,7 +164,7 @@ impl Log {
     }
 
     /// Appends a new entry, as leader.
-    pub(super) fn push(&mut self, term: Term, payload: Payload) -> EntryId {
+    pub(crate) fn push(&mut self, term: Term, payload: Payload) -> EntryId {
         let id = EntryId { term, index: self.last().index.next() };
         self.append(Entry::new(id, payload, self.last_chain()));
         id
@@ -177,16 +183,10 @@ impl Log {
         self.ends.push_back(end);
     }
 
-    /// Stores entries from the leader. They follow an entry that this log contains. Existing entries stay, but the
-    /// first conflicting one is removed with all that follow it (paper, Figure 2, "AppendEntries RPC", steps 3 and 4).
-    /// Returns the index of that entry, if there was a conflict.
-    pub(super) fn merge(&mut self, entries: Vec<Entry>, rules: Rules) -> Option<Index> {
-        let is_known = |entry: &&Entry| {
-            self.contains(entry.id) && rules.has(Rule::MatchingEntriesStay)
-                || entry.id.index <= self.last().index && !rules.has(Rule::ConflictsAreReplaced)
-        };
-        let known = entries.iter().take_while(is_known).count();
-        let fresh = entries.get(known)?.id.index;
+    /// Stores entries from the leader. They follow an entry that this log contains, and replace all after it. Returns the index of
+    /// the first entry that was removed, if there was one.
+    pub(super) fn replace(&mut self, entries: Vec<Entry>) -> Option<Index> {
+        let fresh = entries.first()?.id.index;
         let cut = (fresh <= self.last().index).then_some(fresh);
         if cut.is_some() {
             let offset = self.offset(fresh).expect("a conflict is after the base");
@@ -198,7 +198,7 @@ impl Log {
             self.unwritten = self.unwritten.min(fresh);
             self.durable = self.durable.min(fresh.previous());
         }
-        entries.into_iter().skip(known).for_each(|entry| self.append(entry));
+        entries.into_iter().for_each(|entry| self.append(entry));
         cut
     }
 
@@ -213,7 +213,7 @@ impl Log {
     }
 
     /// Entries up to `index` are synced.
-    pub(super) fn became_durable(&mut self, index: Index) {
+    pub(crate) fn became_durable(&mut self, index: Index) {
         assert!(index < self.unwritten, "entry {index} synced before it was written");
         self.durable = self.durable.max(index);
     }
@@ -274,11 +274,11 @@ mod tests {
     }
 
     #[test]
-    fn merge_keeps_matching_entries_and_replaces_conflicting_ones() {
-        let mut mine = log(&[1, 1, 2, 2]);
-        assert_eq!(mine.merge(tail(&[1, 1, 2], 2), Rules::ALL), None, "a late message removes nothing");
+    fn new_entries_replace_all_from_the_first_one_on() {
+        let mut mine = log(&[1, 1, 2]);
+        assert_eq!(mine.replace(tail(&[1, 1, 2, 2], 4)), None);
         assert_eq!(mine.last().index, Index(4));
-        assert_eq!(mine.merge(tail(&[1, 1, 3], 3), Rules::ALL), Some(Index(3)));
+        assert_eq!(mine.replace(tail(&[1, 1, 3], 3)), Some(Index(3)));
         assert_eq!(mine.last(), EntryId { term: Term(3), index: Index(3) });
     }
 
@@ -290,7 +290,7 @@ mod tests {
         assert_eq!(mine.take_unwritten().len(), 4);
         mine.became_durable(Index(4));
         assert_eq!(*mine.configuration(), members(7));
-        mine.merge(tail(&[1, 1, 3], 3), Rules::ALL);
+        mine.replace(tail(&[1, 1, 3], 3));
         assert_eq!(mine.durable(), Index(2));
         assert_eq!(mine.take_unwritten().len(), 1);
         assert_eq!(*mine.configuration(), Arc::default(), "the previous one is in force again");

@@ -7,11 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rafture_decision::decision;
+
 use super::configuration::Configuration;
 use super::progress::Progress;
 use super::types::{Index, NodeId, Payload, Time};
 use super::{Output, Raft, Refusal, RequestId, State};
-use crate::rules::Rule;
 
 /// Rounds in which a learner may catch up before the change is aborted (dissertation, 4.2.1).
 const ROUNDS_MAX: u32 = 10;
@@ -76,11 +77,7 @@ impl Raft {
             return self.refuse(request, Refusal::NotLeader);
         };
         let current = Arc::clone(self.configuration());
-        // Until the leader has committed an entry of its own term, its latest configuration may be reverted, and
-        // another leader may have committed a different change (the bug in single-server changes, found in 2015).
-        let is_settled = (self.has_committed() || !self.follows(Rule::ChangesWaitForOwnTerm))
-            && self.log.configuration_index() <= self.commit;
-        if leader.pending_change.is_some() || current.is_joint() || !is_settled {
+        if leader.pending_change.is_some() || current.is_joint() || !self.may_change_members() {
             return self.refuse(request, Refusal::ChangeInProgress);
         }
         if leader.transfer.is_some() {
@@ -107,6 +104,20 @@ impl Raft {
         self.maybe_promote();
     }
 
+    /// A leader makes one change at a time, and only after it has committed an entry of its own term. Until then, its latest
+    /// configuration may be reverted, and another leader may have committed a different change (the bug in single-server changes,
+    /// found in 2015).
+    #[decision]
+    fn may_change_members(&self) -> bool {
+        self.has_committed() && self.log.configuration_index() <= self.commit
+    }
+
+    /// Every change of the voters goes through a joint configuration. A change of the learners does not (paper, 6).
+    #[decision]
+    fn needs_joint(&self, current: &Configuration, target: &Configuration) -> bool {
+        current.voters != target.voters
+    }
+
     fn set_pending_change(&mut self, pending_change: PendingChange) {
         if let State::Leader(leader) = &mut self.state {
             leader.pending_change = Some(pending_change);
@@ -117,11 +128,11 @@ impl Raft {
     fn push_configuration(&mut self, configuration: Configuration) {
         let id = self.log.push(self.term(), Payload::Configuration(Arc::new(configuration)));
         self.configuration_changed();
-        let (peers, now, rules) = (self.peers(), self.now, self.config.rules);
+        let (peers, now) = (self.peers(), self.now);
         if let State::Leader(leader) = &mut self.state {
             leader.followers.retain(|follower, _| peers.contains(follower));
-            for peer in peers {
-                leader.followers.entry(peer).or_insert_with(|| Progress::new(id.index, now, rules));
+            for &peer in &*peers {
+                leader.followers.entry(peer).or_insert_with(|| Progress::new(id.index, now));
             }
         }
         self.replicate();
@@ -181,7 +192,7 @@ impl Raft {
         }
     }
 
-    /// All new voters have caught up. Changed voters need a joint configuration, changed learners do not.
+    /// All new voters have caught up.
     fn begin_change(&mut self, current: &Configuration) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -189,23 +200,19 @@ impl Raft {
         let Some(PendingChange { request, target, .. }) = leader.pending_change.take() else {
             return;
         };
-        let changed = current.voters.symmetric_difference(&target.voters).count();
-        let is_single = changed == 1 && !self.follows(Rule::ChangesWaitForOwnTerm);
-        let stage = match changed == 0 || is_single {
-            true => {
-                self.push_configuration(target.clone());
-                Stage::Final
-            }
-            false => {
-                let mut joint = target.clone();
-                joint.outgoing.clone_from(&current.voters);
-                // A voter that becomes a learner does so only with the final configuration.
-                joint.learners.retain(|learner| !joint.outgoing.contains(learner));
-                let leaving = joint.outgoing.iter().map(|node| (*node, current.addresses[node].clone()));
-                joint.addresses.extend(leaving.collect::<Vec<_>>());
-                self.push_configuration(joint);
-                Stage::Joint
-            }
+        let stage = if self.needs_joint(current, &target) {
+            let mut joint = target.clone();
+            joint.outgoing.clone_from(&current.voters);
+            // A voter that becomes a learner does so only with the final configuration.
+            joint.learners.retain(|learner| !joint.outgoing.contains(learner));
+            joint
+                .addresses
+                .extend(current.voters.iter().map(|node| (*node, current.addresses[node].clone())));
+            self.push_configuration(joint);
+            Stage::Joint
+        } else {
+            self.push_configuration(target.clone());
+            Stage::Final
         };
         self.set_pending_change(PendingChange { request, target, stage });
         self.maybe_commit();

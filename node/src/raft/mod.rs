@@ -12,14 +12,13 @@
 //! - `progress`: a leader's view of a follower. `snapshot`: log compaction and InstallSnapshot.
 //! - `read`: linearizable reads without a log entry. `membership`: joint consensus. `transfer`: leadership transfer.
 //!
-//! `follows(Rule::…)` is true except with a planted bug (see [`crate::rules`]). `planted` has the longer ones.
+//! All code here is correct. `#[decision]` marks a function that a test can replace by a wrong one (see [`crate::rules`]).
 
 mod configuration;
 mod election;
 mod log;
 mod membership;
 mod message;
-mod planted;
 mod progress;
 mod read;
 mod replication;
@@ -33,6 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rafture_decision::decision;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -42,9 +42,12 @@ pub use log::LogStart;
 pub use membership::Change;
 pub use message::{AppendResult, Body, Message};
 pub use progress::Progress;
+pub(crate) use progress::Sendable;
+pub(crate) use read::ReadSource;
 pub use types::{Entry, EntryId, HardState, Index, NodeId, Payload, Snapshot, Term, Time};
 
-use crate::rules::{Rule, Rules};
+use crate::rules::Rules;
+use crate::testing::planted;
 use election::Campaign;
 use log::Log;
 use membership::PendingChange;
@@ -134,7 +137,7 @@ pub struct RequestId(pub u64);
 pub struct WriteId(pub u64);
 
 /// An event for the core.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum Input {
     /// Handle the timers. Due at [`Raft::deadline`].
     Tick,
@@ -265,38 +268,41 @@ pub enum Role {
 /// The Raft core of one node.
 #[derive(Debug, Clone)]
 pub struct Raft {
-    config: Config,
+    pub(crate) config: Config,
     random: ChaCha8Rng,
-    now: Time,
-    hard_state: HardState,
-    log: Log,
+    pub(crate) now: Time,
+    pub(crate) hard_state: HardState,
+    pub(crate) log: Log,
     /// All other members of the configuration in force.
-    peers: Vec<NodeId>,
+    peers: Arc<[NodeId]>,
     /// The latest snapshot.
-    snapshot: Option<Snapshot>,
+    pub(crate) snapshot: Option<Snapshot>,
     /// The snapshot that the leader is sending, and how many bytes of it were passed to the disk.
     receiving: Option<(Snapshot, u64)>,
     /// The term in which its first chunk arrived.
     receiving_since: Term,
-    commit: Index,
-    state: State,
-    leader: Option<NodeId>,
+    pub(crate) commit: Index,
+    pub(crate) state: State,
+    pub(crate) leader: Option<NodeId>,
     /// When the leader of this term last sent a message.
     leader_heard: Time,
     /// With leases, the node votes for no candidate until then. It has confirmed the lease of a leader, or may have
     /// done so before a restart.
     no_votes_until: Time,
-    election_deadline: Time,
+    /// When a node that is not the leader begins the next election.
+    pub(crate) election_deadline: Time,
     /// Reads that this node forwarded to the leader.
     forwarded_reads: ForwardedReads,
     /// The results of the current step. `flush` turns them into outputs.
-    ready: Ready,
-    unsynced: Unsynced,
+    pub(crate) ready: Ready,
+    pub(crate) unsynced: Unsynced,
+    /// Only the variants of decisions use it.
+    pub(crate) planted: planted::Memory,
 }
 
 /// The role with its own data.
 #[derive(Debug, Clone)]
-enum State {
+pub(crate) enum State {
     Follower,
     PreCandidate(Campaign),
     Candidate(Campaign),
@@ -304,10 +310,10 @@ enum State {
 }
 
 #[derive(Debug, Clone)]
-struct Leader {
-    followers: BTreeMap<NodeId, Progress>,
-    heartbeat_due: Time,
-    reads: Reads,
+pub(crate) struct Leader {
+    pub(crate) followers: BTreeMap<NodeId, Progress>,
+    pub(crate) heartbeat_due: Time,
+    pub(crate) reads: Reads,
     pending_change: Option<PendingChange>,
     transfer: Option<Transfer>,
     /// There was a leadership transfer in this term. Even if it was aborted, its target may still start an election
@@ -316,9 +322,9 @@ struct Leader {
 }
 
 #[derive(Debug, Clone, Default)]
-struct Ready {
-    outputs: Vec<Output>,
-    hard_state_changed: bool,
+pub(crate) struct Ready {
+    pub(crate) outputs: Vec<Output>,
+    pub(crate) hard_state_changed: bool,
     chunk: Option<Chunk>,
     configuration_changed: bool,
     /// Messages that depend on the hard state or on stored entries. They wait for the disk.
@@ -362,7 +368,7 @@ impl Raft {
             now,
             hard_state,
             log,
-            peers: Vec::new(),
+            peers: Arc::default(),
             snapshot,
             receiving: None,
             receiving_since: Term(0),
@@ -374,6 +380,7 @@ impl Raft {
             election_deadline: now,
             ready,
             unsynced: Unsynced::default(),
+            planted: planted::Memory::default(),
         };
         raft.update_peers();
         raft.reset_election_timer();
@@ -416,11 +423,6 @@ impl Raft {
             }
             State::Follower => self.election_deadline,
         }
-    }
-
-    /// When a node that is not the leader begins the next election.
-    pub(crate) fn election_deadline(&self) -> Time {
-        self.election_deadline
     }
 
     /// Role, term and leader.
@@ -517,23 +519,33 @@ impl Raft {
         }
     }
 
-    fn term(&self) -> Term {
+    pub(crate) fn term(&self) -> Term {
         self.hard_state.term
     }
 
-    /// Whether this node follows a rule. Only a planted bug breaks one.
-    fn follows(&self, rule: Rule) -> bool {
-        self.config.rules.has(rule)
+    /// What the leader knows of a follower; `None` if this node does not lead it.
+    pub(crate) fn follower_mut(&mut self, node: NodeId) -> Option<&mut Progress> {
+        let State::Leader(leader) = &mut self.state else { return None };
+        leader.followers.get_mut(&node)
     }
 
-    fn is_voter(&self) -> bool {
+    /// The configuration whose majorities decide: the latest one in the log. In a joint one, the old and the new majority must
+    /// both agree (paper, 6).
+    #[decision]
+    pub(crate) fn electorate(&self) -> &Configuration {
+        self.configuration()
+    }
+
+    pub(crate) fn is_voter(&self) -> bool {
         self.configuration().is_voter(self.config.id)
     }
 
-    fn peers(&self) -> Vec<NodeId> {
-        self.peers.clone()
+    fn peers(&self) -> Arc<[NodeId]> {
+        Arc::clone(&self.peers)
     }
 
+    /// Finds the other members of the configuration in force.
+    #[decision]
     fn update_peers(&mut self) {
         let mut members = self.configuration().members();
         members.remove(&self.config.id);
@@ -552,17 +564,11 @@ impl Raft {
 
     /// Writes are synced, so the messages that waited for them can go out. Only now the node's vote for itself and its
     /// own copies of entries count.
+    #[decision]
     fn written(&mut self, id: WriteId) {
-        let mut synced = self.unsynced.finish(id);
+        let synced = self.unsynced.finish(id);
         if let Some(last) = synced.last {
             self.log.became_durable(last);
-        }
-        if let Some(id) = synced.written
-            && !self.follows(Rule::EachWriteCountsForItself)
-            && self.log.contains(id)
-        {
-            self.log.became_durable(id.index);
-            synced.messages.extend(self.unsynced.messages_of(id));
         }
         if let Some(snapshot) = synced.snapshot {
             self.installed(snapshot);
@@ -578,13 +584,13 @@ impl Raft {
     }
 
     /// Sends a message that does not depend on the disk.
-    fn send(&mut self, to: NodeId, body: Body) {
+    pub(crate) fn send(&mut self, to: NodeId, body: Body) {
         let message = self.message(to, body);
         self.deliver(message);
     }
 
     /// Sends a message after everything that it depends on is synced.
-    fn send_after_sync(&mut self, to: NodeId, body: Body) {
+    pub(crate) fn send_after_sync(&mut self, to: NodeId, body: Body) {
         let message = self.message(to, body);
         self.ready.after_sync.push(message);
     }
@@ -598,7 +604,7 @@ impl Raft {
     }
 
     /// Combines all changes of a step into one write, with the messages that depend on it.
-    fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         if std::mem::take(&mut self.ready.configuration_changed) {
             self.ready.outputs.push(Output::ConfigurationChanged(Arc::clone(self.log.configuration())));
         }

@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 
 use super::Limits;
 use super::types::{EntryId, Index, Snapshot, Time};
-use crate::rules::{Rule, Rules};
 
 /// A leader's view of a follower (paper, Figure 2, "Volatile state on leaders").
 #[derive(Debug, Clone)]
@@ -21,9 +20,6 @@ pub struct Progress {
     pub(super) round: u64,
     /// When it last replied.
     pub last_reply: Time,
-    /// Messages that were on the way when the follower refused one.
-    refused: usize,
-    rules: Rules,
     state: State,
 }
 
@@ -46,7 +42,7 @@ struct InFlight {
 
 /// What may be sent to a follower now.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Sendable {
+pub(crate) enum Sendable {
     /// Entries from `next` on.
     Entries,
     /// A chunk of a snapshot, from this offset on.
@@ -56,25 +52,20 @@ pub(super) enum Sendable {
 }
 
 impl Progress {
-    pub(super) fn new(last: Index, now: Time, rules: Rules) -> Progress {
+    pub(super) fn new(last: Index, now: Time) -> Progress {
         let state = State::Probe { waiting: false };
-        Progress { matched: Index(0), next: last.next(), round: 0, last_reply: now, refused: 0, rules, state }
+        Progress { matched: Index(0), next: last.next(), round: 0, last_reply: now, state }
     }
 
-    pub(super) fn sendable(&self, limits: &Limits) -> Sendable {
+    pub(crate) fn sendable(&self, limits: &Limits) -> Sendable {
         match &self.state {
             State::Probe { waiting: false } => Sendable::Entries,
-            State::Replicate(window) if window.has_room(limits, self.leaked()) => Sendable::Entries,
+            State::Replicate(window) if window.has_room(limits) => Sendable::Entries,
             State::Snapshot { snapshot, offset, waiting: false, .. } => {
                 Sendable::Chunk(snapshot.clone(), *offset)
             }
             State::Probe { .. } | State::Replicate(_) | State::Snapshot { .. } => Sendable::Nothing,
         }
-    }
-
-    /// Messages that count as on the way although they were lost.
-    fn leaked(&self) -> usize {
-        if self.rules.has(Rule::LostMessagesLeaveTheWindow) { 0 } else { self.refused }
     }
 
     /// `probe`, `replicate` or `snapshot`, as in etcd.
@@ -140,11 +131,9 @@ impl Progress {
     /// The follower's log matches up to `index`. `matched` never decreases, because replies may arrive late. `base` is
     /// the entry before the first one in the leader's log: a follower that has it does not need a snapshot.
     pub(super) fn accepted(&mut self, index: Index, base: Index) {
-        self.matched =
-            if self.rules.has(Rule::MatchesNeverDecrease) { self.matched.max(index) } else { index };
+        self.matched = self.matched.max(index);
         self.next = self.next.max(self.matched.next());
         match &mut self.state {
-            State::Probe { .. } if self.refused > 0 && !self.rules.has(Rule::SuccessEndsTheBackoff) => {}
             State::Probe { .. } => self.become_replicate(),
             State::Replicate(window) => window.answered(index),
             // The snapshot is installed. If the log was compacted further meanwhile, another snapshot follows.
@@ -169,7 +158,6 @@ impl Progress {
             State::Snapshot { .. } => true,
         };
         if !stale {
-            self.refused += self.in_flight().0;
             let before = hint.min(previous.previous()).max(self.matched);
             self.next = before.next();
             self.state = State::Probe { waiting: false };
@@ -195,8 +183,8 @@ impl Progress {
 }
 
 impl InFlight {
-    fn has_room(&self, limits: &Limits, leaked: usize) -> bool {
-        let is_full = self.messages.len() + leaked >= limits.in_flight_messages_max
+    fn has_room(&self, limits: &Limits) -> bool {
+        let is_full = self.messages.len() >= limits.in_flight_messages_max
             || self.bytes >= limits.in_flight_bytes_max && !self.messages.is_empty();
         !is_full
     }
@@ -223,7 +211,7 @@ mod tests {
 
     #[test]
     fn messages_and_bytes_in_flight_are_limited() {
-        let mut progress = Progress::new(Index(0), Time(0), Rules::ALL);
+        let mut progress = Progress::new(Index(0), Time(0));
         progress.accepted(Index(0), Index(0));
         for message in 1..=4 {
             assert!(has_room(&progress));
@@ -241,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_rejection_returns_to_probing() {
-        let mut progress = Progress::new(Index(9), Time(0), Rules::ALL);
+        let mut progress = Progress::new(Index(9), Time(0));
         progress.accepted(Index(4), Index(0));
         progress.sent(Index(9), 1);
         assert!(progress.maybe_rejected(Index(9), Index(2)));
@@ -251,7 +239,7 @@ mod tests {
 
     #[test]
     fn late_replies_are_ignored() {
-        let mut progress = Progress::new(Index(9), Time(0), Rules::ALL);
+        let mut progress = Progress::new(Index(9), Time(0));
         progress.accepted(Index(7), Index(0));
         assert!(!progress.maybe_rejected(Index(6), Index(0)), "the rejection is older than the match");
         progress.accepted(Index(5), Index(0));
@@ -262,7 +250,7 @@ mod tests {
     fn snapshot_chunks_continue_where_the_follower_is() {
         let id = EntryId { index: Index(50), ..EntryId::default() };
         let snapshot = Snapshot { last: id, chain: 0, configuration: Default::default(), size: 30 };
-        let mut progress = Progress::new(Index(90), Time(0), Rules::ALL);
+        let mut progress = Progress::new(Index(90), Time(0));
         progress.become_snapshot(snapshot.clone());
         assert_eq!(progress.sendable(&LIMITS), Sendable::Chunk(snapshot.clone(), 0));
         progress.sent_chunk();

@@ -12,17 +12,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
 use std::time::Duration;
 
+use rafture_decision::decision;
+
 use super::message::Body;
 use super::types::{Index, NodeId, Time};
-use super::{Output, Raft, Refusal, RequestId, State};
-use crate::rules::Rule;
+use super::{Leader, Output, Raft, Refusal, RequestId, State};
 
 /// Most rounds in progress. Later reads share the next round.
 const ROUNDS_MAX: usize = 2;
 
 /// Reads that wait at the leader.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Reads {
+pub(crate) struct Reads {
     pub(super) round: u64,
     /// The latest round that a quorum has returned.
     confirmed: u64,
@@ -35,7 +36,7 @@ pub(super) struct Reads {
 
 /// The origin of a read.
 #[derive(Debug, Clone, Copy)]
-enum ReadSource {
+pub(crate) enum ReadSource {
     /// A client of this node.
     Client(RequestId),
     /// A follower that asks for its clients, and the id of its request.
@@ -55,7 +56,7 @@ impl Reads {
         self.round = now.0.max(self.round + 1);
     }
 
-    fn lease_end(&self, lease: Duration) -> Time {
+    pub(crate) fn lease_end(&self, lease: Duration) -> Time {
         match self.confirmed {
             0 => Time(0),
             confirmed => Time(confirmed) + lease,
@@ -84,12 +85,6 @@ impl ForwardedReads {
     pub(super) fn new(life: u64) -> ForwardedReads {
         ForwardedReads { life, count: 0, pending: BTreeMap::new(), waiting: BTreeMap::new() }
     }
-
-    /// Returns an id that no other request has, even across restarts. So a late reply cannot belong to another request.
-    fn next_id(&mut self) -> u128 {
-        self.count += 1;
-        u128::from(self.life) << 64 | u128::from(self.count)
-    }
 }
 
 impl Raft {
@@ -102,26 +97,22 @@ impl Raft {
         self.serve_reads(vec![ReadSource::Follower(from, read_id)]);
     }
 
-    /// Serves reads if this node leads, and refuses them otherwise.
+    /// Only the leader knows what is committed. It answers a read when it knows that it still leads (paper, 8).
+    #[decision]
     fn serve_reads(&mut self, sources: Vec<ReadSource>) {
-        if !self.follows(Rule::OnlyLeadersAnswer) {
-            return self.answer_reads(sources, Some(self.commit));
+        match &self.state {
+            _ if !self.accepts_requests() => self.answer_reads(sources, None),
+            State::Leader(leader) if self.knows_committed() && self.has_lease(leader) => {
+                self.answer_reads(sources, Some(self.commit));
+            }
+            _ => self.await_round(sources),
         }
-        let has_committed = self.knows_committed();
-        let lease = self.lease();
-        let (now, commit) = (self.now, self.commit);
-        if matches!(&self.state, State::Leader(leader) if !self.accepts_requests(leader)) {
-            return self.answer_reads(sources, None);
+    }
+
+    fn await_round(&mut self, sources: Vec<ReadSource>) {
+        if let State::Leader(leader) = &mut self.state {
+            leader.reads.waiting.extend(sources);
         }
-        let State::Leader(leader) = &mut self.state else {
-            return self.answer_reads(sources, None);
-        };
-        let reads = &mut leader.reads;
-        let has_lease = !leader.lease_disabled && lease.is_some_and(|lease| now < reads.lease_end(lease));
-        if has_committed && (has_lease || !self.config.rules.has(Rule::ReadsConfirmLeadership)) {
-            return self.answer_reads(sources, Some(commit));
-        }
-        reads.waiting.extend(sources);
         self.confirm_reads();
     }
 
@@ -161,9 +152,7 @@ impl Raft {
         let Some(confirmed) = self.electorate().reached_by(echoed) else {
             return;
         };
-        // The lease begins with the round, not with its last reply.
-        let lease_start =
-            if self.follows(Rule::LeasesAllowForDrift) { confirmed } else { confirmed.max(self.now.0) };
+        let lease_start = self.lease_start(confirmed);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -182,18 +171,29 @@ impl Raft {
         self.log.term_at(self.commit) == Some(self.term())
     }
 
-    /// Whether reads may be served at the commit index.
+    /// A leader serves reads only after it has committed an entry of its own term (dissertation, 6.4).
+    #[decision]
     fn knows_committed(&self) -> bool {
-        self.has_committed() || !self.follows(Rule::ReadsWaitForOwnTerm)
+        self.has_committed()
+    }
+
+    /// Only a lease lets a leader answer without a read round. A transfer ends the leases of a term (dissertation, 6.4.1).
+    #[decision]
+    fn has_lease(&self, leader: &Leader) -> bool {
+        !leader.lease_disabled && self.lease().is_some_and(|lease| self.now < leader.reads.lease_end(lease))
+    }
+
+    /// A lease begins with its round, not with the last reply to it.
+    #[decision]
+    fn lease_start(&self, round: u64) -> u64 {
+        round
     }
 
     /// Duration of a lease by this node's clock. A follower's clock may run too fast by the drift, and this one too
     /// slow.
-    fn lease(&self) -> Option<Duration> {
+    #[decision]
+    pub(crate) fn lease(&self) -> Option<Duration> {
         let drift = self.config.lease_drift?;
-        if !self.follows(Rule::LeasesAllowForDrift) {
-            return Some(self.config.election_timeout.0);
-        }
         Some(self.config.election_timeout.0.mul_f64((1.0 - drift) / (1.0 + drift)))
     }
 
@@ -203,7 +203,7 @@ impl Raft {
     }
 
     /// Answers reads: at `index`, or that this node does not lead.
-    fn answer_reads(&mut self, sources: Vec<ReadSource>, index: Option<Index>) {
+    pub(crate) fn answer_reads(&mut self, sources: Vec<ReadSource>, index: Option<Index>) {
         for source in sources {
             match (source, index) {
                 (ReadSource::Client(request), Some(index)) => {
@@ -222,13 +222,17 @@ impl Raft {
         let Some(leader) = self.leader.filter(|&leader| leader != self.config.id) else {
             return self.read(requests);
         };
-        let read_id = match self.follows(Rule::ReadIdsAreUnique) {
-            true => self.forwarded_reads.next_id(),
-            false => 0,
-        };
+        let read_id = self.next_read_id();
         let new = ForwardedRead { requests: Vec::new(), sent: self.now };
         self.forwarded_reads.pending.entry(read_id).or_insert(new).requests.extend(requests);
         self.send(leader, Body::ReadIndex { read_id });
+    }
+
+    /// Returns an id that no other request has, even across restarts. So a late reply cannot belong to another request.
+    #[decision]
+    fn next_read_id(&mut self) -> u128 {
+        self.forwarded_reads.count += 1;
+        u128::from(self.forwarded_reads.life) << 64 | u128::from(self.forwarded_reads.count)
     }
 
     /// Repeats requests whose message or reply may be lost. A later index is correct as well.

@@ -3,23 +3,20 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rafture_decision::decision;
 
 use super::message::{AppendResult, Body};
-use super::planted::shifted;
 use super::progress::{Progress, Sendable};
-use super::types::{Entry, EntryId, Index, NodeId, Payload, Term};
+use super::types::{Entry, EntryId, Index, NodeId, Payload};
 use super::{Leader, Output, Raft, Refusal, RequestId, State};
-use crate::rules::Rule;
 
 impl Raft {
     pub(super) fn propose(&mut self, proposals: Vec<(RequestId, Bytes)>) {
         let requests = proposals.iter().map(|(request, _)| *request);
-        let leader = match &self.state {
-            State::Leader(leader) if self.accepts_requests(leader) => leader,
-            _ => return self.refuse_all(requests, Refusal::NotLeader),
-        };
-        if leader.transfer.is_some() && self.follows(Rule::TransfersStopWrites) {
-            // The target must catch up, which it never does while the log grows (dissertation, 3.10).
+        if !self.accepts_requests() {
+            return self.refuse_all(requests, Refusal::NotLeader);
+        }
+        if self.stops_writes() {
             return self.refuse_all(requests, Refusal::Transferring);
         }
         for (request, command) in proposals {
@@ -40,16 +37,19 @@ impl Raft {
     /// Whether another `bytes` are too much to keep until they are committed and synced. A single entry always fits,
     /// however long.
     fn is_overloaded(&self, bytes: usize) -> bool {
-        let mut waiting = self.log.bytes_after(self.commit.min(self.log.durable()));
-        if !self.follows(Rule::WaitingBytesAreExact) {
-            waiting += 64 * self.log.last().index.0;
-        }
+        let waiting = self.waiting_bytes();
         waiting > 0 && waiting + bytes as u64 > self.config.limits.uncommitted_bytes_max
+    }
+
+    /// Bytes of the entries that are not committed, or not synced by the leader.
+    #[decision]
+    fn waiting_bytes(&self) -> u64 {
+        self.log.bytes_after(self.commit.min(self.log.durable()))
     }
 
     /// Sends missing entries to all followers.
     pub(super) fn replicate(&mut self) {
-        for peer in self.peers() {
+        for &peer in &*self.peers() {
             self.maybe_replicate(peer);
         }
     }
@@ -70,7 +70,7 @@ impl Raft {
 
     /// Sends every follower its missing entries, or an empty message. Both are a heartbeat and start a read round.
     pub(super) fn broadcast(&mut self) {
-        for peer in self.peers() {
+        for &peer in &*self.peers() {
             if !self.maybe_replicate(peer) {
                 self.send_append(peer, 0);
             }
@@ -79,28 +79,14 @@ impl Raft {
 
     /// Sends `peer` its missing entries, as far as the limits allow. Returns whether anything was sent.
     pub(super) fn maybe_replicate(&mut self, peer: NodeId) -> bool {
-        let rules = self.config.rules;
-        // A follower that needs this entry, or an earlier one, gets the snapshot.
-        let mut covered = self.log.base().index;
-        if !rules.has(Rule::SnapshotsCoverTheirEnd) {
-            covered = covered.previous();
-        }
         let mut any = false;
-        while let State::Leader(leader) = &mut self.state {
-            let Some(follower) = leader.followers.get_mut(&peer) else {
-                break;
-            };
-            match follower.sendable(&self.config.limits) {
+        while let Some(follower) = self.followers().and_then(|followers| followers.get(&peer)) {
+            match self.sendable(follower) {
                 Sendable::Nothing => break,
                 Sendable::Chunk(snapshot, offset) => self.send_chunk(peer, snapshot, offset),
-                Sendable::Entries
-                    if self.log.last() == self.log.base() && !rules.has(Rule::EmptyLogsNeedSnapshots) =>
-                {
-                    break;
-                }
-                Sendable::Entries if follower.next <= covered => {
+                Sendable::Entries if self.needs_snapshot(follower) => {
                     let snapshot = self.snapshot.clone().expect("the log is compacted only after a snapshot");
-                    follower.become_snapshot(snapshot);
+                    self.follower_mut(peer).expect("it was just there").become_snapshot(snapshot);
                     continue;
                 }
                 Sendable::Entries if follower.next > self.log.last().index => break,
@@ -111,51 +97,61 @@ impl Raft {
         any
     }
 
+    /// Flow control: only the messages that are in flight to a follower limit what it gets next.
+    #[decision]
+    fn sendable(&self, follower: &Progress) -> Sendable {
+        follower.sendable(&self.config.limits)
+    }
+
+    /// A follower gets the snapshot if the leader has removed the next entry that it needs (paper, 7).
+    #[decision]
+    fn needs_snapshot(&self, follower: &Progress) -> bool {
+        follower.next <= self.log.base().index
+    }
+
     /// Sends one AppendEntries with at most `bytes` of entries; with 0, none.
     fn send_append(&mut self, peer: NodeId, bytes: usize) {
-        let State::Leader(leader) = &mut self.state else {
+        let State::Leader(leader) = &self.state else {
             return;
         };
-        let Some(follower) = leader.followers.get_mut(&peer) else {
+        let Some(follower) = leader.followers.get(&peer) else {
             return;
         };
-        let known = |index: Index| Some(EntryId { term: self.log.term_at(index)?, index });
-        let rules = self.config.rules;
-        let is_removed = follower.next <= self.log.base().index;
-        let previous = match follower.snapshot() {
-            _ if is_removed
-                && !(rules.has(Rule::RemovedEntriesDoNotMatch)
-                    && rules.has(Rule::SnapshotsCoverTheirEnd)) =>
-            {
-                EntryId { term: Term(0), index: follower.next.previous() }
-            }
+        let (previous, round) = (self.previous_entry(follower), leader.reads.round);
+        let entries = if bytes == 0 { Vec::new() } else { self.next_entries(follower, bytes) };
+        // Otherwise it would be sent again and again.
+        assert!(bytes == 0 || !entries.is_empty(), "{peer} needs entries that the log does not have");
+        if let Some(last) = entries.last()
+            && let Some(follower) = self.follower_mut(peer)
+        {
+            follower.sent(last.id.index, entries.iter().map(Entry::size).sum());
+        }
+        self.send_entries(peer, Body::AppendEntries { previous, entries, commit: self.commit, round });
+    }
+
+    /// The entry that a follower must have to accept the next message (paper, Figure 2, `prevLogIndex` and `prevLogTerm`).
+    #[decision]
+    fn previous_entry(&self, follower: &Progress) -> EntryId {
+        let index = follower.next.previous();
+        match follower.snapshot() {
             // The follower accepts this as soon as the snapshot is installed.
             Some(snapshot) => snapshot.last,
             // A follower that needs entries before the base will get a snapshot. Until then, any entry will do for a
             // heartbeat.
-            None => known(follower.next.previous()).unwrap_or(self.log.base()),
-        };
-        let mut entries = match bytes {
-            0 => Vec::new(),
-            _ if is_removed => shifted(&self.log, bytes),
-            _ => self.log.slice(follower.next, bytes),
-        };
-        if !rules.has(Rule::MessagesHaveNoGaps)
-            && entries.len() > 2
-            && entries.last().is_some_and(|last| last.id != self.log.last())
-        {
-            entries.remove(entries.len() / 2);
+            None => self.log.term_at(index).map_or(self.log.base(), |term| EntryId { term, index }),
         }
-        // Otherwise it would be sent again and again.
-        assert!(bytes == 0 || !entries.is_empty(), "{peer} needs entries that the log does not have");
-        if let Some(last) = entries.last() {
-            follower.sent(last.id.index, entries.iter().map(Entry::size).sum());
-        }
-        let body = Body::AppendEntries { previous, entries, commit: self.commit, round: leader.reads.round };
-        match rules.has(Rule::HeartbeatsSkipTheDisk) {
-            true => self.send(peer, body),
-            false => self.send_after_sync(peer, body),
-        }
+    }
+
+    /// A message has the entries from `next` on, without a gap (paper, Figure 2, "Leaders").
+    #[decision]
+    fn next_entries(&self, follower: &Progress, bytes: usize) -> Vec<Entry> {
+        self.log.slice(follower.next, bytes)
+    }
+
+    /// Entries and heartbeats do not wait for the leader's disk (dissertation, 10.2.1).
+    #[decision]
+    fn send_entries(&mut self, to: NodeId, body: Body) {
+        self.send(to, body);
     }
 
     /// The follower's side (paper, Figure 2, "AppendEntries RPC").
@@ -170,24 +166,15 @@ impl Raft {
         self.heard_leader(from);
         // Entries before the base are committed, so they match.
         let (previous, entries) = self.skip_compacted(previous, entries);
-        let is_known = self.log.contains(previous) || self.mistakes(previous);
-        if !is_known || self.unsynced.has_snapshot() {
+        if !self.matches_leader(previous) || self.unsynced.has_snapshot() {
             let hint = self.log.last_at_most(previous.index, previous.term);
             let result = AppendResult::Rejected { previous: previous.index, hint };
-            let reply = Body::AppendEntriesReply { round, result };
-            // If a rejection waits, no entry can be written again before its first write has ended.
-            return match self.follows(Rule::EachWriteCountsForItself) {
-                true => self.send_after_sync(from, reply),
-                false => self.send(from, reply),
-            };
+            return self.reject(from, Body::AppendEntriesReply { round, result });
         }
         let is_heartbeat = entries.is_empty();
         let matched = Index(previous.index.0 + entries.len() as u64);
         self.store(entries);
-        // Entries after `matched` may still differ from the leader's.
-        let safe =
-            if self.follows(Rule::FollowersCommitWhatMatches) { matched } else { self.log.last().index };
-        self.commit_to(commit.min(safe));
+        self.follow_commit(commit, matched);
         if is_heartbeat && !self.ready.hard_state_changed && !self.unsynced.has_hard_state() {
             // A heartbeat does not wait for the disk. Otherwise a slow disk would make a healthy follower look dead.
             let result = AppendResult::Accepted { matched: matched.min(self.log.durable()) };
@@ -197,6 +184,25 @@ impl Raft {
             self.send_after_sync(from, Body::AppendEntriesReply { round, result });
         }
         self.resend_forwarded_reads();
+    }
+
+    /// A follower accepts entries only after one that it has (paper, Figure 2, "AppendEntries RPC", step 2).
+    #[decision]
+    fn matches_leader(&self, previous: EntryId) -> bool {
+        self.log.contains(previous)
+    }
+
+    /// A rejection waits for the disk. Then no entry can be written again before its first write has ended.
+    #[decision]
+    fn reject(&mut self, to: NodeId, reply: Body) {
+        self.send_after_sync(to, reply);
+    }
+
+    /// A follower commits what its leader has committed. But its entries after `matched` may still differ from the leader's
+    /// (step 5).
+    #[decision]
+    fn follow_commit(&mut self, commit: Index, matched: Index) {
+        self.commit_to(commit.min(matched));
     }
 
     /// Handles a sign of life of this term's leader.
@@ -230,63 +236,75 @@ impl Raft {
         (base, rest)
     }
 
+    /// Stores the entries that are new. The first conflicting entry is removed with all that follow it (steps 3 and 4).
+    #[decision]
     fn store(&mut self, entries: Vec<Entry>) {
-        self.maybe_cut_from_the_end(&entries);
         // Not its index: another configuration may replace it at the same one.
         let before = Arc::clone(self.configuration());
-        if let Some(cut) = self.log.merge(entries, self.config.rules) {
+        let mut entries = entries;
+        entries.drain(..entries.iter().take_while(|entry| self.keeps_entry(entry.id)).count());
+        if let Some(cut) = self.log.replace(entries) {
             assert!(cut > self.commit, "the leader replaces committed entry {cut}");
-            if self.follows(Rule::ReplacedEntriesAreNotDurable) {
-                self.unsynced.cut(cut);
-            }
+            self.forget_writes(cut);
         }
         if !Arc::ptr_eq(self.configuration(), &before) {
             self.configuration_changed();
         }
     }
 
+    /// An entry stays if the leader has the same one, because the message may be old (step 3).
+    #[decision]
+    fn keeps_entry(&self, id: EntryId) -> bool {
+        self.log.contains(id)
+    }
+
+    /// The entries from `cut` on were replaced. A write of the old ones that ends later does not make the new ones durable.
+    #[decision]
+    fn forget_writes(&mut self, cut: Index) {
+        self.unsynced.cut(cut);
+    }
+
     /// The leader's side of a reply.
     pub(super) fn handle_append_reply(&mut self, from: NodeId, round: u64, result: AppendResult) {
-        let base = self.log.base().index;
-        let Some(follower) = self.record_reply(from, round) else {
+        if self.record_reply(from, round).is_none() {
             return;
-        };
+        }
         match result {
             AppendResult::Accepted { matched } => {
-                follower.accepted(matched, base);
+                self.record_match(from, matched);
                 assert!(
                     matched <= self.log.last().index,
                     "{from} acknowledged entries that the leader does not have"
                 );
                 self.maybe_commit();
             }
-            AppendResult::Rejected { previous, hint } => {
-                let common = self.log.last_at_most(hint.index, hint.term).index;
-                // Before the base, the common entry is not known. Then `hint` decides, and the follower will get a
-                // snapshot.
-                let common = if hint.index < self.log.base().index { hint.index } else { common };
-                if let State::Leader(leader) = &mut self.state
-                    && let Some(follower) = leader.followers.get_mut(&from)
-                {
-                    follower.maybe_rejected(previous, common);
-                    if !self.config.rules.has(Rule::RejectionsProveNoMatch) {
-                        follower.matched = follower.matched.max(hint.index);
-                        follower.next = follower.next.max(hint.index.next());
-                        self.maybe_commit();
-                    }
-                }
-            }
+            AppendResult::Rejected { previous, hint } => drop(self.record_rejection(from, previous, hint)),
         }
         self.after_reply(from);
     }
 
+    /// A success moves `matched` and `next` forward, and never back: replies may arrive late (paper, Figure 2, "Leaders").
+    #[decision]
+    pub(super) fn record_match(&mut self, from: NodeId, matched: Index) {
+        let base = self.log.base().index;
+        if let Some(follower) = self.follower_mut(from) {
+            follower.accepted(matched, base);
+        }
+    }
+
+    /// A rejection moves `next` back, and says nothing about what matches (paper, 5.3). Returns whether it was news.
+    #[decision]
+    fn record_rejection(&mut self, from: NodeId, previous: Index, hint: EntryId) -> bool {
+        // Before the base, the common entry is not known. Then `hint` decides, and the follower will get a snapshot.
+        let common = self.log.last_at_most(hint.index, hint.term).index.min(hint.index);
+        self.follower_mut(from).is_some_and(|follower| follower.maybe_rejected(previous, common))
+    }
+
     /// Notes that a follower has replied.
     pub(super) fn record_reply(&mut self, from: NodeId, round: u64) -> Option<&mut Progress> {
-        let State::Leader(leader) = &mut self.state else {
-            return None;
-        };
-        let follower = leader.followers.get_mut(&from)?;
-        follower.last_reply = self.now;
+        let now = self.now;
+        let follower = self.follower_mut(from)?;
+        follower.last_reply = now;
         follower.round = follower.round.max(round);
         Some(follower)
     }
@@ -298,35 +316,41 @@ impl Raft {
         self.maybe_promote();
     }
 
-    /// Commits the entries that a quorum has stored, if the last of them is of the leader's own term. An entry of an
-    /// earlier term may be replaced even if a majority stores it (paper, 5.4.2 and Figure 8). The leader's copy counts
-    /// when it is synced.
-    pub(super) fn maybe_commit(&mut self) {
-        let State::Leader(leader) = &self.state else {
-            return;
-        };
-        let stored = |node| self.match_index(leader, node);
-        let Some(index) = self.miscounted(stored).or_else(|| self.electorate().reached_by(stored)) else {
-            return;
-        };
-        let is_own = |index| self.log.term_at(index) == Some(self.term());
-        let is_safe = is_own(index) || !self.follows(Rule::OldEntriesNeedANewOne);
-        if is_safe && (self.follows(Rule::CommitCoversEarlierTerms) || is_own(self.commit.next())) {
+    /// The leader's commit rule (paper, Figure 2, the last rule for leaders).
+    pub(crate) fn maybe_commit(&mut self) {
+        if let State::Leader(leader) = &self.state
+            && let Some(index) = self.stored_by_quorum(leader)
+            && self.may_commit(index)
+        {
             self.commit_to(index);
             self.confirm_reads();
             self.configuration_committed();
         }
     }
 
-    fn match_index(&self, leader: &Leader, node: NodeId) -> Index {
-        match node == self.config.id {
-            true if self.follows(Rule::LeadersSyncTheirCopy) => self.log.durable(),
-            true => self.log.last().index,
-            false => leader.followers.get(&node).map_or(Index(0), |follower| follower.matched),
-        }
+    /// The last entry that a majority of the voters has stored (paper, 5.3).
+    #[decision]
+    fn stored_by_quorum(&self, leader: &Leader) -> Option<Index> {
+        self.electorate().reached_by(|node| self.match_index(leader, node))
     }
 
-    pub(super) fn commit_to(&mut self, index: Index) {
+    /// How much of the leader's log a node has stored. The leader's own copy counts when it is synced (dissertation, 10.2.1).
+    #[decision]
+    pub(crate) fn match_index(&self, leader: &Leader, node: NodeId) -> Index {
+        if node == self.config.id {
+            return self.log.durable();
+        }
+        leader.followers.get(&node).map_or(Index(0), |follower| follower.matched)
+    }
+
+    /// A leader counts copies only for an entry of its own term, which commits all before it. An entry of an earlier term may be
+    /// replaced even if a majority stores it (paper, 5.4.2 and Figure 8).
+    #[decision]
+    fn may_commit(&self, index: Index) -> bool {
+        self.log.term_at(index) == Some(self.term())
+    }
+
+    pub(crate) fn commit_to(&mut self, index: Index) {
         if index <= self.commit {
             return;
         }

@@ -4,11 +4,11 @@
 //! sent, and writes those that arrive.
 
 use bytes::Bytes;
+use rafture_decision::decision;
 
 use super::message::Body;
-use super::types::{EntryId, HardState, Index, NodeId, Snapshot};
+use super::types::{EntryId, Index, NodeId, Snapshot};
 use super::{Chunk, Output, Raft, State};
-use crate::rules::Rule;
 
 impl Raft {
     /// The driver has saved a snapshot of its state machine.
@@ -54,9 +54,7 @@ impl Raft {
     ) {
         self.heard_leader(from);
         let last = snapshot.last;
-        let is_old = last.index <= self.commit || self.log.contains(last);
-        if is_old && self.follows(Rule::OldSnapshotsAreIgnored) {
-            // The log contains the whole snapshot (paper, Figure 13, step 6). Its entries are committed.
+        if self.has_snapshot(last) {
             self.commit_to(last.index);
             let body = Body::InstallSnapshotReply { last, received: snapshot.size, installed: true, round };
             return self.send_after_sync(from, body);
@@ -68,6 +66,12 @@ impl Raft {
         self.send_after_sync(from, Body::InstallSnapshotReply { last, received, installed, round });
     }
 
+    /// A snapshot never replaces a log that contains it. Its entries are committed (paper, Figure 13, step 6).
+    #[decision]
+    fn has_snapshot(&self, last: EntryId) -> bool {
+        last.index <= self.commit || self.log.contains(last)
+    }
+
     /// Accepts a chunk if it is the next one. Returns how many bytes of the snapshot are here.
     fn take_chunk(&mut self, snapshot: Snapshot, offset: u64, data: Bytes) -> u64 {
         if self.unsynced.has_snapshot() {
@@ -75,18 +79,13 @@ impl Raft {
             let (current, received) = self.receiving.as_ref().expect("its last chunk was received");
             return if current.last == snapshot.last { *received } else { 0 };
         }
-        // A late chunk of another snapshot must not interrupt this one. Only a first chunk starts a new snapshot.
-        let is_known = self.receiving.as_ref().is_some_and(|(current, _)| *current == snapshot);
-        // A leader never goes back to an older snapshot. Only the next leader may have one.
-        let is_late = self.receiving_since == self.term()
-            && self.receiving.as_ref().is_some_and(|(current, _)| snapshot.last < current.last);
-        if !is_known && offset == 0 && !is_late || !self.follows(Rule::FirstChunksBeginSnapshots) {
+        if self.begins_snapshot(&snapshot, offset) {
             self.receiving = Some((snapshot.clone(), offset));
             self.receiving_since = self.term();
-        } else if !is_known {
-            return 0;
         }
-        let (_, received) = self.receiving.as_mut().expect("it was just set");
+        let Some((_, received)) = self.receiving.as_mut().filter(|(current, _)| *current == snapshot) else {
+            return 0;
+        };
         let fits = offset == *received && *received + data.len() as u64 <= snapshot.size;
         if fits && !data.is_empty() {
             *received += data.len() as u64;
@@ -95,21 +94,29 @@ impl Raft {
         *received
     }
 
+    /// Only a first chunk begins a snapshot (paper, Figure 13, step 2). A late one must not interrupt a newer snapshot: a leader never
+    /// goes back to an older one, only the next leader may.
+    #[decision]
+    fn begins_snapshot(&self, snapshot: &Snapshot, offset: u64) -> bool {
+        let is_known_or_late = |(current, _): &(Snapshot, u64)| {
+            current == snapshot || self.receiving_since == self.term() && snapshot.last < current.last
+        };
+        offset == 0 && !self.receiving.as_ref().is_some_and(is_known_or_late)
+    }
+
+    /// A snapshot replaces the log and moves the commit index forward. Term and vote stay (paper, Figure 13, step 7).
+    #[decision]
+    fn replace_log(&mut self, snapshot: &Snapshot) {
+        let (commit, last) = (self.commit, snapshot.last.index);
+        assert!(last > commit, "{commit} was committed while a snapshot at {last} was installed");
+        self.log.reset(snapshot);
+        self.commit = last;
+    }
+
     /// A received snapshot is installed on disk. It replaces the log and the state machine.
     pub(super) fn installed(&mut self, snapshot: Snapshot) {
         self.receiving = None;
-        assert!(
-            snapshot.last.index > self.commit || !self.follows(Rule::OldSnapshotsAreIgnored),
-            "{} was committed while a snapshot at {} was installed",
-            self.commit,
-            snapshot.last.index
-        );
-        self.log.reset(&snapshot);
-        self.commit = snapshot.last.index;
-        if !self.follows(Rule::SnapshotsKeepTheTerm) {
-            self.hard_state = HardState { term: snapshot.last.term, vote: None };
-            self.ready.hard_state_changed = true;
-        }
+        self.replace_log(&snapshot);
         self.snapshot = Some(snapshot.clone());
         self.configuration_changed();
         self.ready.outputs.push(Output::Restore(snapshot));
@@ -129,13 +136,15 @@ impl Raft {
         installed: bool,
         round: u64,
     ) {
-        let (latest, base) = (self.snapshot.clone(), self.log.base().index);
+        if installed {
+            self.record_match(from, last.index);
+        }
+        let latest = self.snapshot.clone();
         let Some(follower) = self.record_reply(from, round) else {
             return;
         };
-        match installed {
-            true => follower.accepted(last.index, base),
-            false => follower.received(last, received),
+        if !installed {
+            follower.received(last, received);
         }
         // With a newer snapshot, the follower needs fewer entries afterwards. But a transfer that has started is
         // completed first.

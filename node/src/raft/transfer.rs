@@ -1,10 +1,11 @@
 //! Leadership transfer (dissertation, 3.10). The leader refuses new proposals, brings its target up to date, and then
 //! tells it to start an election.
 
+use rafture_decision::decision;
+
 use super::message::Body;
 use super::types::{Index, NodeId, Time};
 use super::{Output, Raft, Refusal, RequestId, State};
-use crate::rules::Rule;
 
 /// A transfer in progress.
 #[derive(Debug, Clone)]
@@ -35,7 +36,7 @@ impl Raft {
             Some(target) if voters.contains(&target) => {
                 // The election of the target ignores leases, and its messages may be late. So this term has no leases
                 // from now on.
-                leader.lease_disabled = self.config.rules.has(Rule::TransfersStopWrites);
+                leader.lease_disabled = true;
                 leader.transfer = Some(Transfer { request, target, deadline, is_sent: false });
                 self.maybe_replicate(target);
                 self.maybe_send_timeout_now();
@@ -44,19 +45,31 @@ impl Raft {
         }
     }
 
-    /// Tells the target to start an election when it has the whole log.
+    /// A leader refuses writes during a transfer. Otherwise the target would never catch up.
+    #[decision]
+    pub(super) fn stops_writes(&self) -> bool {
+        matches!(&self.state, State::Leader(leader) if leader.transfer.is_some())
+    }
+
+    /// The target needs the whole log, or it may lose its election.
+    #[decision]
+    fn may_take_over(&self, target: NodeId) -> bool {
+        let follower = self.followers().and_then(|followers| followers.get(&target));
+        follower.is_some_and(|follower| follower.matched == self.log.last().index)
+    }
+
+    /// Tells the target to start an election as soon as it is ready.
     pub(super) fn maybe_send_timeout_now(&mut self) {
-        let last = self.log.last().index;
-        let State::Leader(leader) = &mut self.state else {
+        let State::Leader(leader) = &self.state else {
             return;
         };
-        let Some(transfer) = leader.transfer.as_mut().filter(|transfer| !transfer.is_sent) else {
-            return;
-        };
-        let target = transfer.target;
-        let is_ready = leader.followers.get(&target).is_some_and(|follower| follower.matched == last);
-        if is_ready || !self.config.rules.has(Rule::TransfersStopWrites) {
+        let waiting = leader.transfer.as_ref().filter(|transfer| !transfer.is_sent);
+        if waiting.is_some_and(|transfer| self.may_take_over(transfer.target))
+            && let State::Leader(leader) = &mut self.state
+            && let Some(transfer) = &mut leader.transfer
+        {
             transfer.is_sent = true;
+            let target = transfer.target;
             self.send(target, Body::TimeoutNow);
         }
     }
@@ -74,9 +87,10 @@ impl Raft {
 
     /// This node lost leadership.
     pub(super) fn end_transfer(&mut self, transfer: &Transfer) {
-        match transfer.is_sent {
-            true => self.ready.outputs.push(Output::Done(transfer.request)),
-            false => self.refuse(transfer.request, Refusal::LeadershipLost),
+        if transfer.is_sent {
+            self.ready.outputs.push(Output::Done(transfer.request));
+        } else {
+            self.refuse(transfer.request, Refusal::LeadershipLost);
         }
     }
 

@@ -122,10 +122,11 @@ impl Payload {
 }
 
 fn chain(previous: u32, id: EntryId, payload: &Payload) -> u32 {
-    let mut chain = crc32c::crc32c_append(previous, &id.term.0.to_le_bytes());
-    chain = crc32c::crc32c_append(chain, &id.index.0.to_le_bytes());
     let (kind, bytes) = payload.parts();
-    crc32c::crc32c_append(crc32c::crc32c_append(chain, &[kind]), &bytes)
+    let mut head = [kind; 17];
+    head[..8].copy_from_slice(&id.term.0.to_le_bytes());
+    head[8..16].copy_from_slice(&id.index.0.to_le_bytes());
+    crc32c::crc32c_append(crc32c::crc32c_append(previous, &head), &bytes)
 }
 
 impl Index {

@@ -11,44 +11,48 @@ use super::types::{EntryId, Index, Snapshot};
 
 /// Writes that are not synced yet, oldest first.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Unsynced {
-    writes: VecDeque<PendingWrite>,
+pub(crate) struct Unsynced {
+    pub(crate) writes: VecDeque<PendingWrite>,
     latest: WriteId,
 }
 
-/// One write, or several that were synced together.
-#[derive(Debug, Clone, Default)]
-pub(super) struct PendingWrite {
-    id: WriteId,
+/// A write that is not synced yet.
+#[derive(Debug, Clone)]
+pub(crate) struct PendingWrite {
+    pub(crate) id: WriteId,
     hard_state: bool,
-    /// The last entry that is durable after it. Lower if the entries were replaced meanwhile.
-    pub(super) last: Option<Index>,
     /// The last entry that it writes.
-    pub(super) written: Option<EntryId>,
+    pub(crate) last: Option<EntryId>,
+    /// The log was cut after this index while the write was in progress.
+    cut_after: Index,
     /// The snapshot that it installs.
-    pub(super) snapshot: Option<Snapshot>,
+    snapshot: Option<Snapshot>,
     /// The messages that wait for it.
+    pub(crate) messages: Vec<Message>,
+}
+
+/// The result of one write, or of several that were synced together.
+#[derive(Debug, Default)]
+pub(super) struct Synced {
+    /// The last entry that is durable now.
+    pub(super) last: Option<Index>,
+    /// The snapshot that is installed now.
+    pub(super) snapshot: Option<Snapshot>,
+    /// The messages that may be sent now.
     pub(super) messages: Vec<Message>,
 }
 
 impl Unsynced {
-    pub(super) fn begin(
+    pub(crate) fn begin(
         &mut self,
         hard_state: bool,
-        written: Option<EntryId>,
+        last: Option<EntryId>,
         snapshot: Option<Snapshot>,
     ) -> WriteId {
         self.latest = WriteId(self.latest.0 + 1);
-        let (last, messages) = (written.map(|entry| entry.index), Vec::new());
-        self.writes.push_back(PendingWrite {
-            id: self.latest,
-            hard_state,
-            last,
-            written,
-            snapshot,
-            messages,
-        });
-        self.latest
+        let (id, cut_after, messages) = (self.latest, Index(u64::MAX), Vec::new());
+        self.writes.push_back(PendingWrite { id, hard_state, last, cut_after, snapshot, messages });
+        id
     }
 
     /// Keeps `message` until all current writes are synced. Returns it if there are none.
@@ -60,12 +64,6 @@ impl Unsynced {
             }
             None => Some(message),
         }
-    }
-
-    /// Takes the messages that wait for writes whose last entry is this one. Only a planted bug does so.
-    pub(super) fn messages_of(&mut self, entry: EntryId) -> Vec<Message> {
-        let same = self.writes.iter_mut().filter(|write| write.written == Some(entry));
-        same.flat_map(|write| std::mem::take(&mut write.messages)).collect()
     }
 
     /// Whether a write of the hard state is in progress.
@@ -80,19 +78,17 @@ impl Unsynced {
 
     /// The log was cut at `index`: entries written before from there on will not become durable.
     pub(super) fn cut(&mut self, index: Index) {
-        for last in self.writes.iter_mut().filter_map(|write| write.last.as_mut()) {
-            *last = (*last).min(index.previous());
+        for write in &mut self.writes {
+            write.cut_after = write.cut_after.min(index.previous());
         }
     }
 
     /// Write `id` and all earlier ones are synced. Returns them as one.
-    pub(super) fn finish(&mut self, id: WriteId) -> PendingWrite {
+    pub(super) fn finish(&mut self, id: WriteId) -> Synced {
         assert!(id <= self.latest, "write {id:?} does not exist");
-        let mut synced = PendingWrite::default();
-        while self.writes.front().is_some_and(|write| write.id <= id) {
-            let write = self.writes.pop_front().expect("the queue is not empty");
-            synced.last = synced.last.max(write.last);
-            synced.written = write.written.or(synced.written);
+        let mut synced = Synced::default();
+        while let Some(write) = self.writes.pop_front_if(|write| write.id <= id) {
+            synced.last = synced.last.max(write.last.map(|last| last.index.min(write.cut_after)));
             synced.snapshot = write.snapshot.or(synced.snapshot);
             synced.messages.extend(write.messages);
         }

@@ -1,33 +1,32 @@
 //! A replica without IO: the Raft core, the state machine, and the clients that wait for replies.
 //!
 //! Like the core, it receives events together with the time, and returns effects. The server and the simulator carry
-//! them out. The replica also decides when to make a snapshot. `request` are the requests of clients, `trace` is what a
-//! replica reports about its inner state. `planted` has the longer planted changes.
+//! them out. The replica also decides when to make a snapshot. `request` are the requests of clients. `observer` is the hook
+//! for traces and tests.
 
-mod planted;
+mod observer;
 mod request;
-mod trace;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rafture_decision::decision;
 
+pub use crate::testing::TraceRecord;
+pub(crate) use observer::{Event, Observer, State};
 pub use request::{ParseOutcome, ReportFormat, Request, Session, parse};
-pub use trace::TraceRecord;
 
-use crate::audit::Audit;
-use crate::machine::{Command, Machine};
+use crate::machine::{Command, Machine, Proposal};
 use crate::raft::{
     Config, Configuration, Entry, EntryId, Index, Input, Message, NodeId, Output, Payload, Raft, Refusal,
     RequestId, Role, Snapshot, Status, Time, Write,
 };
 use crate::resp::Reply;
-use crate::rules::{Rule, Rules};
 use crate::storage::Opened;
 
 /// Ids from this one on are requests of the replica itself. Nobody gets their replies.
-const OWN_REQUEST: RequestId = RequestId(1 << 63);
+pub(crate) const OWN_REQUEST: RequestId = RequestId(1 << 63);
 
 /// Settings of a replica, in addition to those of the core.
 #[derive(Debug, Clone)]
@@ -38,7 +37,7 @@ pub struct ReplicaOptions {
     pub addresses: BTreeMap<NodeId, String>,
     /// Whether the replica reports trace records.
     pub traced: bool,
-    /// Whether each step is checked. A wrong one is reported as [`TraceRecord::Mistake`].
+    /// Whether the replica runs its self-checks. One that fails is reported as [`TraceRecord::Mistake`].
     pub audited: bool,
 }
 
@@ -51,13 +50,11 @@ pub struct Clock {
     pub wall_ms: u64,
 }
 
-impl Clock {
-    /// The time for the core.
-    fn time(self, rules: Rules) -> Time {
-        match rules.has(Rule::TimersAreMonotonic) {
-            true => self.now,
-            false => Time(self.wall_ms * 1_000_000),
-        }
+impl Config {
+    /// Timers use the monotonic clock, because the wall clock can jump (dissertation, 6.4.1).
+    #[decision]
+    pub(crate) fn timer_time(&self, clock: Clock) -> Time {
+        clock.now
     }
 }
 
@@ -84,15 +81,14 @@ pub enum Effect {
 /// One replica of the state machine.
 #[derive(Debug)]
 pub struct Replica {
-    raft: Raft,
-    machine: Machine,
-    rules: Rules,
+    pub(crate) raft: Raft,
+    pub(crate) machine: Machine,
     options: ReplicaOptions,
-    clock: Clock,
+    pub(crate) clock: Clock,
     /// The leader to which clients are sent.
-    leader: Option<NodeId>,
+    pub(crate) leader: Option<NodeId>,
     /// Requests whose entries are in the log, in log order. They are answered when their entry is applied.
-    waiting_writes: VecDeque<(EntryId, RequestId)>,
+    pub(crate) waiting_writes: VecDeque<(EntryId, RequestId)>,
     /// Reads that are not confirmed yet.
     reads: BTreeMap<RequestId, Reading>,
     /// The clients that wait for the snapshot in progress, if there is one.
@@ -103,10 +99,8 @@ pub struct Replica {
     restored: Option<Bytes>,
     /// The disk is full, so writes are refused.
     is_full: bool,
-    /// A write that a planted change holds back.
-    held: Option<(RequestId, Bytes)>,
-    audit: Option<Box<Audit>>,
-    effects: Vec<Effect>,
+    pub(crate) observers: Vec<Box<dyn Observer>>,
+    pub(crate) effects: Vec<Effect>,
 }
 
 #[derive(Debug)]
@@ -125,15 +119,11 @@ impl Replica {
         let machine = content.map_or_else(Machine::default, |content| {
             Machine::from_image(content).expect("a snapshot with a valid checksum holds a state machine")
         });
-        let start = options.traced.then(|| TraceRecord::start(&recovered));
-        let restore = recovered.snapshot.clone().filter(|_| options.traced);
-        let rules = config.rules;
-        let snapshot_due = options.snapshot_bytes;
-        let audit = options.audited.then(|| Box::new(Audit::new(&config, &recovered, clock.now)));
+        let observers = crate::testing::observers(&config, &recovered, &options, clock.now);
+        let (now, snapshot_due) = (config.timer_time(clock), options.snapshot_bytes);
         let mut replica = Replica {
-            raft: Raft::new(config, recovered, clock.time(rules)),
+            raft: Raft::new(config, recovered, now),
             machine,
-            rules,
             options,
             clock,
             leader: None,
@@ -143,14 +133,10 @@ impl Replica {
             snapshot_due,
             restored: None,
             is_full: false,
-            held: None,
-            audit,
+            observers,
             effects: Vec::new(),
         };
-        replica.effects.extend(start.map(Effect::Trace));
-        if let Some(snapshot) = restore {
-            replica.trace(|machine| TraceRecord::restore(&snapshot, machine.digest()));
-        }
+        replica.observe(Event::Started);
         let configuration = Arc::clone(replica.raft.configuration());
         replica.effects.push(Effect::ConfigurationChanged(configuration));
         replica
@@ -177,12 +163,9 @@ impl Replica {
     }
 
     /// The time at which [`Replica::tick`] must be called.
+    #[decision]
     pub fn deadline(&self) -> Time {
-        let (deadline, now) = (self.raft.deadline(), self.clock.time(self.rules));
-        match self.rules.has(Rule::TimersAreMonotonic) {
-            true => deadline,
-            false => self.clock.now + (deadline - now),
-        }
+        self.raft.deadline()
     }
 
     /// Returns the effects since the last call, in order.
@@ -196,25 +179,11 @@ impl Replica {
         self.step(Input::Tick);
     }
 
-    /// Handles a message from another member. Ignores one that is for another node: an address may have had another owner.
+    /// Handles a message from another member.
     pub fn receive(&mut self, message: Message, clock: Clock) {
         self.clock = clock;
-        let (id, receiver) = (self.raft.id(), message.to);
-        if receiver != id && self.rules.has(Rule::MessagesNameTheirReceiver) {
-            return;
-        }
-        if self.audit.is_some() {
-            self.report_mistake(Audit::handles(&message, &self.raft));
-        }
-        self.step(Input::Receive(Message { to: id, ..message }));
-        if receiver != id {
-            // The connection counts, not what the node says.
-            for effect in &mut self.effects {
-                if let Effect::Send(reply) = effect {
-                    reply.from = receiver;
-                }
-            }
-        }
+        self.observe(Event::Arrived(&message));
+        self.deliver(message);
     }
 
     /// Handles requests of clients. Writes of one call share a disk write and a message.
@@ -222,9 +191,7 @@ impl Replica {
         self.clock = clock;
         let (mut proposals, mut reads, mut follower_reads) = (Vec::new(), Vec::new(), Vec::new());
         for (id, request) in requests {
-            if let (Some(audit), Request::Write(_) | Request::Read { .. }) = (&mut self.audit, &request) {
-                audit.submitted(id);
-            }
+            self.observe(Event::Submitted(id, &request));
             match request {
                 Request::Write(_) if self.is_full => {
                     let text = "FULL the disk is full, so writes are refused (hint: make room)";
@@ -241,9 +208,7 @@ impl Replica {
             }
         }
         if !proposals.is_empty() {
-            let previews = self.preview(&proposals);
-            self.step(Input::Propose(proposals));
-            self.answer_early(previews);
+            self.propose(proposals);
         }
         if !reads.is_empty() {
             self.step(Input::Read(reads));
@@ -257,11 +222,7 @@ impl Replica {
     pub fn written(&mut self, writes: &[Write], restored: Option<Bytes>, clock: Clock) {
         self.clock = clock;
         self.is_full = false;
-        if self.options.traced {
-            for record in writes.iter().flat_map(TraceRecord::written) {
-                self.effects.push(Effect::Trace(record));
-            }
-        }
+        self.observe(Event::Synced(writes));
         self.restored = restored.or(self.restored.take());
         if let Some(last) = writes.last() {
             self.step(Input::Written(last.id));
@@ -273,9 +234,7 @@ impl Replica {
     pub fn disk_is_full(&mut self, clock: Clock) {
         self.clock = clock;
         self.is_full = true;
-        if let Some(audit) = &mut self.audit {
-            audit.disk_is_full();
-        }
+        self.observe(Event::DiskFull);
         if self.raft.status().role == Role::Leader {
             self.step(Input::Transfer(OWN_REQUEST, None));
         }
@@ -293,18 +252,14 @@ impl Replica {
     pub fn saved(&mut self, result: Result<Snapshot, String>, clock: Clock) {
         self.clock = clock;
         let waiting = self.saving.take().expect("a snapshot was in progress");
-        if let Some(audit) = &mut self.audit {
-            audit.snapshot_ended(&self.raft);
-        }
+        self.observe(Event::SnapshotEnded);
         let reply = match result {
             Ok(snapshot) => {
                 let last = snapshot.last;
                 self.snapshot_due = self.options.snapshot_bytes;
                 self.step(Input::Compact(snapshot));
                 let in_use = self.raft.snapshots_in_use();
-                if let Some(audit) = &mut self.audit {
-                    audit.compacts(last, &in_use);
-                }
+                self.observe(Event::Compacted(last, &in_use));
                 self.effects.push(Effect::Compact(last, in_use));
                 Reply::Simple("OK")
             }
@@ -319,14 +274,30 @@ impl Replica {
         }
     }
 
-    fn step(&mut self, input: Input) {
-        let now = self.clock.now;
-        let before = self.audit.as_mut().map(|audit| audit.before(&self.raft, &input, now));
-        let outputs = self.raft.step(input, self.clock.time(self.rules));
-        if let (Some(audit), Some(before)) = (&mut self.audit, before) {
-            let checked = audit.after(&before, &self.raft, &outputs);
-            self.report_mistake(checked);
+    /// A node ignores a message for another one: its address may have had another owner.
+    #[decision]
+    fn deliver(&mut self, message: Message) {
+        if message.to == self.raft.id() {
+            self.step(Input::Receive(message));
         }
+    }
+
+    /// A write becomes one entry at once. The entry names the session, so that a repeat is applied once (dissertation, 6.3).
+    #[decision]
+    fn add_proposal(&mut self, id: RequestId, proposal: Proposal, proposals: &mut Vec<(RequestId, Bytes)>) {
+        proposals.push((id, proposal.encode(self.clock.wall_ms)));
+    }
+
+    /// The clients get no reply until their entries are committed and applied (paper, 5.3).
+    #[decision]
+    fn propose(&mut self, proposals: Vec<(RequestId, Bytes)>) {
+        self.step(Input::Propose(proposals));
+    }
+
+    fn step(&mut self, input: Input) {
+        self.observe(Event::StepBegins(&input));
+        let outputs = self.raft.step(input, self.raft.config.timer_time(self.clock));
+        self.observe(Event::Stepped(&outputs));
         for output in outputs {
             match output {
                 Output::Send(message) => self.effects.push(Effect::Send(message)),
@@ -335,7 +306,7 @@ impl Replica {
                 Output::Restore(snapshot) => self.restore(&snapshot),
                 Output::StatusChanged(status) => self.status_changed(status),
                 Output::ConfigurationChanged(configuration) => {
-                    self.trace(|_| TraceRecord::configuration(&configuration));
+                    self.observe(Event::ConfigurationChanged(&configuration));
                     self.effects.push(Effect::ConfigurationChanged(configuration));
                 }
                 Output::Proposed(request, at) => self.waiting_writes.push_back((at, request)),
@@ -347,33 +318,16 @@ impl Replica {
         if self.raft.bytes_after_snapshot() >= self.snapshot_due && self.saving.is_none() {
             self.save(None);
         }
-        if let Some(audit) = &self.audit {
-            let log_size = audit.log_size(self.options.snapshot_bytes, &self.raft);
-            self.report_mistake(audit.clients(self.leader, &self.raft).and(log_size));
-        }
-    }
-
-    fn report_mistake(&mut self, checked: Result<(), String>) {
-        if let Err(sentence) = checked {
-            self.effects.push(Effect::Trace(TraceRecord::Mistake { sentence }));
-        }
+        self.observe(Event::StepEnded);
     }
 
     fn apply(&mut self, entries: &[Entry]) {
-        let mut applied = Vec::new();
         for entry in entries {
             let reply = match &entry.payload {
                 Payload::Noop | Payload::Configuration(_) => Reply::Null,
-                Payload::Command(command) => {
-                    if !self.rules.has(Rule::StateDependsOnLog) {
-                        self.machine.advance(self.clock.wall_ms);
-                    }
-                    self.apply_command(entry.id.index, command)
-                }
+                Payload::Command(command) => self.apply_command(entry.id.index, command),
             };
-            if self.options.traced {
-                applied.push((entry.id.term.0, entry.chain, self.machine.digest()));
-            }
+            self.observe(Event::Applied(entry, &reply));
             while let Some(&(id, request)) = self.waiting_writes.front()
                 && id.index <= entry.id.index
             {
@@ -382,47 +336,41 @@ impl Replica {
                 self.answer(request, reply.clone());
             }
         }
-        if let (Some(first), Some(last), true) = (entries.first(), entries.last(), self.options.traced) {
-            let term = self.raft.status().term.0;
-            self.effects.push(Effect::Trace(TraceRecord::Commit { term, index: last.id.index.0 }));
-            self.effects
-                .push(Effect::Trace(TraceRecord::Apply { first: first.id.index.0, entries: applied }));
-        }
+        self.observe(Event::Committed);
     }
 
+    /// The state depends on the log alone, not on the clock of a node (dissertation, 6.3).
+    #[decision]
     fn apply_command(&mut self, index: Index, command: &Bytes) -> Reply {
-        let keys = self.machine.keys_digest();
-        let reply = self.machine.apply_entry(index.0, command);
-        if let Some(audit) = &mut self.audit {
-            let checked = audit.applied(self.raft.id(), command, &reply, &self.machine, keys);
-            self.report_mistake(checked);
-        }
-        reply
+        self.machine.apply_entry(index.0, command)
     }
 
     fn restore(&mut self, snapshot: &Snapshot) {
-        if let Some(audit) = &mut self.audit {
-            audit.restores();
-        }
         let content = self.restored.take().expect("storage returned the snapshot's content");
         self.machine =
             Machine::from_image(content).expect("a snapshot with a valid checksum holds a state machine");
-        self.trace(|machine| TraceRecord::restore(snapshot, machine.digest()));
+        self.observe(Event::Restored(snapshot));
     }
 
     fn status_changed(&mut self, status: Status) {
-        self.trace(|_| TraceRecord::role(status));
-        self.leader = match self.rules.has(Rule::LeaderHintIsCurrent) {
-            true => status.leader,
-            false => self.leader.or(status.leader),
-        };
+        self.observe(Event::StatusChanged(status));
+        self.update_leader(status.leader);
         if status.role != Role::Leader {
-            // The next leader may still commit these entries.
-            for (_, request) in std::mem::take(&mut self.waiting_writes) {
-                if self.rules.has(Rule::WaitingClientsAreTold) {
-                    self.refuse(request, Refusal::LeadershipLost);
-                }
-            }
+            self.fail_waiting_writes();
+        }
+    }
+
+    /// Clients are sent to the leader of the latest term (dissertation, 6.2).
+    #[decision]
+    fn update_leader(&mut self, leader: Option<NodeId>) {
+        self.leader = leader;
+    }
+
+    /// A node that loses leadership says so to the clients that wait. The next leader may still commit their entries.
+    #[decision]
+    fn fail_waiting_writes(&mut self) {
+        for (_, request) in std::mem::take(&mut self.waiting_writes) {
+            self.refuse(request, Refusal::LeadershipLost);
         }
     }
 
@@ -484,28 +432,23 @@ impl Replica {
             // A new snapshot would be the same as the last one.
             return request.into_iter().for_each(|request| self.answer(request, Reply::Simple("OK")));
         }
-        if let Some(audit) = &mut self.audit {
-            let checked = audit.snapshot(&snapshot, &self.raft);
-            self.report_mistake(checked);
-        }
         self.saving = Some(request.into_iter().collect());
-        self.trace(|_| TraceRecord::snapshot(&snapshot));
+        self.observe(Event::SnapshotBegun(&snapshot));
         self.effects.push(Effect::SaveSnapshot(Box::new((snapshot, self.machine.clone()))));
     }
 
-    fn answer(&mut self, request: RequestId, reply: Reply) {
-        if let Some(audit) = &mut self.audit {
-            let checked = audit.answered(request, &reply, &self.raft);
-            self.report_mistake(checked);
-        }
+    pub(crate) fn answer(&mut self, request: RequestId, reply: Reply) {
+        self.observe(Event::Answered(request, &reply));
         if request < OWN_REQUEST {
             self.effects.push(Effect::Reply(request, reply));
         }
     }
 
-    fn trace(&mut self, record: impl FnOnce(&Machine) -> TraceRecord) {
-        if self.options.traced {
-            self.effects.push(Effect::Trace(record(&self.machine)));
+    fn observe(&mut self, event: Event<'_>) {
+        let state =
+            State { raft: &self.raft, machine: &self.machine, leader: self.leader, now: self.clock.now };
+        for observer in &mut self.observers {
+            observer.observe(event, &state, &mut self.effects);
         }
     }
 }

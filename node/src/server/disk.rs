@@ -47,17 +47,17 @@ impl Jobs {
 
 /// Starts the log thread. It writes all jobs that arrived during one sync together (group commit). Jobs that can wait
 /// are collected for up to `lazy_sync`. `done` receives an event for each batch, in order. After an error, the thread
-/// ends. For an `audited` node, it reports what a power loss would destroy.
+/// ends. For a `checked` node, it reports what a power loss would destroy.
 pub(super) fn spawn(
     mut storage: NodeStorage,
-    audited: Option<NodeId>,
+    checked: Option<NodeId>,
     lazy_sync: Duration,
     done: UnboundedSender<DiskEvent>,
 ) -> io::Result<Jobs> {
     let (sender, jobs) = channel();
     let thread = std::thread::Builder::new().name("storage".into()).spawn(move || {
         // If there is no receiver, the node is stopping.
-        if let Err(error) = work(&mut storage, audited, &jobs, lazy_sync, &done) {
+        if let Err(error) = work(&mut storage, checked, &jobs, lazy_sync, &done) {
             let _ = done.send(DiskEvent::Failed(error));
         }
     })?;
@@ -66,17 +66,17 @@ pub(super) fn spawn(
 
 fn work(
     storage: &mut NodeStorage,
-    mut audited: Option<NodeId>,
+    mut checked: Option<NodeId>,
     jobs: &Receiver<(Job, bool)>,
     lazy_sync: Duration,
     done: &UnboundedSender<DiskEvent>,
 ) -> Result<(), StorageError> {
     let mut next = None;
     loop {
-        if let Some(sentence) = audited.and_then(|node| storage.disk().mistake(node)) {
-            let _ = done.send(DiskEvent::Mistake(sentence));
-            // The same mistake would follow after every write.
-            audited = None;
+        if let Some(sentence) = checked.and_then(|node| storage.disk().mistake(node)) {
+            let _ = done.send(DiskEvent::Finding(sentence));
+            // The same finding would follow after every write.
+            checked = None;
         }
         let Some((job, can_wait)) = next.take().or_else(|| jobs.recv().ok()) else { return Ok(()) };
         match job {
@@ -147,7 +147,7 @@ pub(super) fn save(
     node: NodeId,
     snapshot: Snapshot,
     machine: Machine,
-    is_audited: bool,
+    is_checked: bool,
     done: UnboundedSender<DiskEvent>,
 ) {
     let mut folder = Watched::new(Folder::open(folder));
@@ -156,8 +156,8 @@ pub(super) fn save(
         let image = machine.image();
         drop(machine);
         let saved = storage::save(&mut folder, node, snapshot, &image);
-        if let Some(sentence) = folder.mistake(node).filter(|_| is_audited && saved.is_ok()) {
-            let _ = done.send(DiskEvent::Mistake(sentence));
+        if let Some(sentence) = folder.mistake(node).filter(|_| is_checked && saved.is_ok()) {
+            let _ = done.send(DiskEvent::Finding(sentence));
         }
         let _ = done.send(DiskEvent::SnapshotSaved(saved));
     };

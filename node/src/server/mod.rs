@@ -2,12 +2,11 @@
 //!
 //! In reading order: [`run`] starts everything. `node` is the task that owns the state, and the events that it receives.
 //! `clients` and `peers` are the connections, `disk` the threads that write to disk. `inbox` and `timer` wait for events.
-//! `trace` and `report` describe the node's state. `late` delivers messages late or twice, for tests.
+//! `trace` and `report` describe the node's state.
 
 mod clients;
 mod disk;
 mod inbox;
-mod late;
 mod node;
 mod peers;
 mod report;
@@ -21,6 +20,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rafture_decision::decision;
 use thiserror::Error;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
@@ -29,12 +29,12 @@ use tokio::time::sleep;
 
 use crate::raft::{Config, Configuration, NodeId, Time};
 use crate::replica::{Clock, Replica, ReplicaOptions};
-use crate::rules::Rule;
 use crate::storage::{Folder, Lock, Pace, Storage, StorageError, StorageOptions, Watched};
+use crate::testing::LateMessages;
 use crate::wire::Hello;
 use inbox::Inbox;
-use late::LateMessages;
 use node::{Node, PendingRequests};
+pub(crate) use peers::Gate;
 use peers::Peer;
 use report::DiskMetrics;
 use timer::Timer;
@@ -76,7 +76,7 @@ pub struct Options {
     pub lazy_sync: Duration,
     /// The trace file, if any.
     pub trace: Option<PathBuf>,
-    /// Whether the node checks that it would survive a power loss. It reports mistakes in its trace.
+    /// Whether the node makes trial crashes. It reports those that fail in its trace.
     pub audits_disk: bool,
     /// Whether some messages of other nodes arrive late or twice.
     pub has_late_messages: bool,
@@ -126,24 +126,30 @@ pub enum NodeError {
     },
 }
 
-/// Runs a node on this thread until the process receives SIGTERM or SIGINT.
+/// Runs a node on this thread until the process receives SIGTERM or SIGINT. A node with a trace runs its self-checks.
 ///
 /// # Errors
 /// When the node cannot start, or its disk fails.
 pub fn run(options: Options) -> Result<(), NodeError> {
+    run_with(options, true)
+}
+
+/// As [`run`], but a node with a trace runs its self-checks only if `has_self_checks`.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with(options: Options, has_self_checks: bool) -> Result<(), NodeError> {
     // One thread for everything except the disk. A node mostly passes data on, and each switch between threads would
     // cost more than it saves.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(failed("start the node's runtime"))?.block_on(serve(options))
+    runtime.map_err(failed("start the node's runtime"))?.block_on(serve(options, has_self_checks))
 }
 
-async fn serve(options: Options) -> Result<(), NodeError> {
+async fn serve(options: Options, has_self_checks: bool) -> Result<(), NodeError> {
     let Membership { id, cluster, .. } = options.membership;
     let _lock = Lock::take(&options.data)?;
     let mut folder = Folder::open(&options.data);
-    folder
-        .prepare(options.segment_bytes, options.config.rules.has(Rule::LogIsSynced))
-        .map_err(failed("start a thread"))?;
+    folder.prepare(options.segment_bytes, options.uses_direct_io()).map_err(failed("start a thread"))?;
     let storage_options =
         StorageOptions { node: id, segment_bytes: options.segment_bytes, rules: options.config.rules };
     let (mut storage, opened) = Storage::open(Watched::at_start(folder), storage_options)?;
@@ -161,7 +167,7 @@ async fn serve(options: Options) -> Result<(), NodeError> {
             snapshot_bytes: options.snapshot_bytes,
             addresses: options.membership.addresses(),
             traced: options.trace.is_some(),
-            audited: options.trace.is_some(),
+            audited: has_self_checks && options.trace.is_some(),
         },
         clock(),
     );
@@ -179,9 +185,10 @@ async fn serve(options: Options) -> Result<(), NodeError> {
     if let Some(address) = options.metrics {
         tokio::spawn(report::serve(listen(address).await?, event_sender.clone()));
     }
-    let (events_of_peers, rules) = (event_sender.clone(), options.config.rules);
+    let (events_of_peers, gate) =
+        (event_sender.clone(), Gate { cluster, me: id, rules: options.config.rules });
     tokio::spawn(accept(members, move |stream| {
-        let received = peers::receive(stream, cluster, id, rules, events_of_peers.clone());
+        let received = peers::receive(stream, gate, events_of_peers.clone());
         async { received.await.err() }
     }));
     tokio::spawn(accept(clients, move |stream| clients::serve(stream, event_sender.clone())));
@@ -194,7 +201,7 @@ async fn serve(options: Options) -> Result<(), NodeError> {
         data: options.data,
         chunk_bytes: options.config.limits.chunk_bytes,
         snapshot_timer: options.snapshot_interval.map(|interval| (interval, now() + interval)),
-        audits_disk: options.audits_disk,
+        has_trial_crashes: options.audits_disk,
         late: options.has_late_messages.then(|| LateMessages::new(seed)),
         trace,
         jobs,
@@ -229,9 +236,10 @@ fn shutdown_signal() -> Result<impl Future<Output = ()>, NodeError> {
 }
 
 fn config(options: &Options) -> Config {
-    let configuration = match options.joins {
-        true => Configuration::default(),
-        false => Configuration::of(options.membership.addresses()),
+    let configuration = if options.joins {
+        Configuration::default()
+    } else {
+        Configuration::of(options.membership.addresses())
     };
     let clock = clock();
     // After a restart of the machine or a change of the wall clock, at least one of the two numbers is new.
@@ -250,6 +258,14 @@ fn clock() -> Clock {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH);
     // A wall clock before 1970 counts as 1970.
     Clock { now: now(), wall_ms: wall.map_or(0, |wall| wall.as_millis() as u64) }
+}
+
+impl Options {
+    /// The log is written with direct IO, which syncs each write in the same system call.
+    #[decision]
+    fn uses_direct_io(&self) -> bool {
+        true
+    }
 }
 
 impl Membership {

@@ -6,7 +6,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
 use std::mem::take;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,7 +16,6 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::disk::{self, Job, Jobs};
 use super::inbox::Inbox;
-use super::late::LateMessages;
 use super::peers::Peer;
 use super::report::DiskMetrics;
 use super::trace::Trace;
@@ -26,6 +24,7 @@ use crate::raft::{Body, Configuration, Limits, Message, NodeId, RequestId, Snaps
 use crate::replica::{Effect, Replica, ReportFormat, Request, TraceRecord};
 use crate::resp::Reply;
 use crate::storage::{Folder, StorageError, read_chunk};
+use crate::testing::LateMessages;
 use crate::wire::{Frame, Hello};
 
 /// Each chunk takes a round trip. So small chunks become larger if a snapshot would need more of them.
@@ -52,8 +51,8 @@ pub(super) enum DiskEvent {
     Written(Vec<Write>, Option<Bytes>, Duration),
     /// The disk is full. The write is repeated until there is room.
     Full(StorageError),
-    /// A power loss would destroy data. The sentence says why.
-    Mistake(String),
+    /// A self-check of the disk has failed. The sentence says why.
+    Finding(String),
     /// The disk failed.
     Failed(StorageError),
     /// A snapshot was saved, or saving it failed.
@@ -69,7 +68,7 @@ pub(super) struct Node {
     pub(super) chunk_bytes: u64,
     /// The time between snapshots, if it is limited, and when the next one is due.
     pub(super) snapshot_timer: Option<(Duration, Time)>,
-    pub(super) audits_disk: bool,
+    pub(super) has_trial_crashes: bool,
     pub(super) late: Option<LateMessages>,
     pub(super) trace: Trace,
     pub(super) jobs: Jobs,
@@ -154,15 +153,9 @@ impl Node {
     }
 
     fn receive(&mut self, message: Message) {
-        let Some(late) = &mut self.late else {
-            return self.replica.receive(message, clock());
-        };
-        if late.holds(&message, now()) {
-            return;
-        }
-        self.replica.receive(message.clone(), clock());
-        for copy in late.after(&message, self.replica.raft().status(), now()) {
-            self.replica.receive(copy, clock());
+        match &mut self.late {
+            Some(late) => late.deliver(message, &mut self.replica, clock()),
+            None => self.replica.receive(message, clock()),
         }
     }
 
@@ -188,7 +181,7 @@ impl Node {
                 self.replica.disk_is_full(clock());
                 return Ok(());
             }
-            DiskEvent::Mistake(sentence) => {
+            DiskEvent::Finding(sentence) => {
                 self.trace.write(now(), &TraceRecord::Mistake { sentence });
                 return Ok(());
             }
@@ -219,7 +212,7 @@ impl Node {
                         self.membership.id,
                         snapshot,
                         machine,
-                        self.audits_disk,
+                        self.has_trial_crashes,
                         self.done.clone(),
                     );
                 }
@@ -305,15 +298,6 @@ impl Node {
             Err(error) => {
                 let (id, last) = (self.membership.id, snapshot.last);
                 tracing::warn!("{id}: cannot read the snapshot at {last}: {error}");
-                let is_needed = self.replica.raft().followers().is_some()
-                    && self.replica.raft().snapshots_in_use().contains(&last);
-                if self.audits_disk && is_needed && error.kind() == ErrorKind::NotFound {
-                    let sentence = format!(
-                        "{id} has removed the snapshot at entry {}, but still sends it to {}",
-                        last.index, message.to
-                    );
-                    self.trace.write(now(), &TraceRecord::Mistake { sentence });
-                }
                 false
             }
         }

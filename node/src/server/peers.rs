@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use nix::sys::socket::{setsockopt, sockopt};
+use rafture_decision::decision;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
@@ -19,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::node::Event;
 use crate::raft::{Message, NodeId};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rules;
 use crate::wire::{self, HELLO_BYTES, Hello};
 
 /// Most bytes that wait for one node. Beyond it, messages are dropped. The core will notice and send the entries again.
@@ -145,13 +146,27 @@ async fn serve(mut stream: TcpStream, hello: Hello, link: &Link) -> std::io::Res
     }
 }
 
+/// Decides which connections a node accepts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Gate {
+    pub(super) cluster: u64,
+    pub(super) me: NodeId,
+    pub(crate) rules: Rules,
+}
+
+impl Gate {
+    /// A connection must be meant for this node: its address may have had another owner.
+    #[decision]
+    fn is_receiver(&self, hello: Hello) -> bool {
+        hello.to == self.me && hello.from != self.me
+    }
+}
+
 /// Receives messages until the connection ends or is invalid. The sender may be a member that this node does not know
 /// yet: its first message may contain that configuration.
 pub(super) async fn receive(
     mut stream: TcpStream,
-    cluster: u64,
-    me: NodeId,
-    rules: Rules,
+    gate: Gate,
     events: mpsc::Sender<Event>,
 ) -> Result<(), String> {
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
@@ -162,11 +177,11 @@ pub(super) async fn receive(
         Ok(Ok(_)) => {}
     }
     let hello = Hello::decode(&head).map_err(|error| error.to_string())?;
-    if hello.cluster != cluster {
+    if hello.cluster != gate.cluster {
         return Err(format!("refused: {} belongs to another cluster ({})", hello.from, hello.cluster));
     }
-    if (hello.to != me || hello.from == me) && rules.has(Rule::MessagesNameTheirReceiver) {
-        return Err(format!("refused: {} expects {} here, but this is {me}", hello.from, hello.to));
+    if !gate.is_receiver(hello) {
+        return Err(format!("refused: {} expects {} here, but this is {}", hello.from, hello.to, gate.me));
     }
     let mut buffer = BytesMut::with_capacity(64 << 10);
     loop {

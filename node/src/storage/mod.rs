@@ -1,20 +1,16 @@
 //! Term, vote, log and snapshots on disk.
 //!
 //! In reading order: `disk` is what storage needs of a disk. `record` is the format of the log's records, `segments` the
-//! log. `snapshots` are files that replace the start of the log. This file combines them. `inspect` reads the data of a stopped node.
-//! `audit` and `crashes` check that a running node would survive a power loss.
+//! log. `snapshots` are files that replace the start of the log. This file combines them.
 //!
 //! A failed write or sync is final for the process. Nobody knows what the disk holds after it, and a second sync may
 //! report success although data are lost ("fsyncgate", 2018). A full disk is the exception: storage continues where it
 //! stopped as soon as there is room.
 
-mod audit;
-mod crashes;
 mod disk;
-mod inspect;
-mod record;
-mod segments;
-mod snapshots;
+pub(crate) mod record;
+pub(crate) mod segments;
+pub(crate) mod snapshots;
 
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
@@ -26,10 +22,8 @@ use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use thiserror::Error;
 
-pub use audit::Watched;
-pub use crashes::Pace;
+pub use crate::testing::{Pace, Watched, inspect};
 pub use disk::{Disk, Folder};
-pub use inspect::inspect;
 pub use snapshots::{read_chunk, save};
 
 use crate::raft::{Chunk, Entry, EntryId, Index, LogStart, NodeId, Recovered, Snapshot, Write};
@@ -120,18 +114,18 @@ pub enum Damage {
 }
 
 /// Turns an error of the operating system into one that says what the node was doing.
-fn failed(action: &'static str, file: &str) -> impl FnOnce(io::Error) -> StorageError {
-    let file = file.to_owned();
-    move |source| StorageError::Io { action, file, source }
+pub(crate) fn failed(action: &'static str, file: &str) -> impl FnOnce(io::Error) -> StorageError {
+    move |source| StorageError::Io { action, file: file.to_owned(), source }
 }
 
 /// As `failed`, for operations that need room and change nothing if there is none. A sync is not one of them: after a failed
 /// sync, written data may be lost.
-fn failed_or_full(action: &'static str, file: &str) -> impl FnOnce(io::Error) -> StorageError {
-    let file = file.to_owned();
+pub(crate) fn failed_or_full(action: &'static str, file: &str) -> impl FnOnce(io::Error) -> StorageError {
     move |source| match source.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => StorageError::Full { action, file },
-        _ => StorageError::Io { action, file, source },
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            StorageError::Full { action, file: file.to_owned() }
+        }
+        _ => failed(action, file)(source),
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) const VERSION: u32 = 2;
 
 /// A record of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Record {
+pub(crate) enum Record {
     Header(Header),
     Batch { sequence: u64, position: u64, before: u32 },
     HardState(HardState),
@@ -37,7 +37,7 @@ pub(super) enum Record {
 
 /// The first record of a segment: all that a reader needs if earlier segments were removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Header {
+pub(crate) struct Header {
     pub(super) node: NodeId,
     /// Segments are numbered from 1.
     pub(super) sequence: u64,
@@ -83,7 +83,7 @@ impl Record {
 
     /// Decodes the record at the start of `bytes`. `before` is the sum of the previous record. Returns the record, its length
     /// and its sum; `None` if it is incomplete or damaged.
-    pub(super) fn decode(bytes: &Bytes, before: u32) -> Option<(Record, usize, u32)> {
+    pub(crate) fn decode(bytes: &Bytes, before: u32) -> Option<(Record, usize, u32)> {
         let mut head = bytes.get(..HEAD)?;
         let (length, sum) = (head.get_u32_le() as usize, head.get_u32_le());
         let end = HEAD.checked_add(length).filter(|&end| length > 0 && end <= bytes.len())?;

@@ -10,24 +10,24 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use rafture_decision::decision;
 
 use super::disk::Disk;
 use super::record::{BATCH_BODY, HEAD, Header, Record};
 use super::{Damage, StorageError, StorageOptions, failed, failed_or_full};
 use crate::raft::{Entry, EntryId, HardState, Index, LogStart, Write};
-use crate::rules::Rule;
 
 /// The log on disk.
 #[derive(Debug)]
-pub(super) struct Segments {
-    options: StorageOptions,
+pub(crate) struct Segments {
+    pub(crate) options: StorageOptions,
     /// The segments that were not removed yet. The last one is being written.
     live: VecDeque<Segment>,
     /// Offset of the next batch in the last segment.
-    position: u64,
+    pub(crate) position: u64,
     /// The sum of the last record.
-    sum: u32,
-    pub(super) hard_state: HardState,
+    pub(crate) sum: u32,
+    pub(crate) hard_state: HardState,
     /// The last entry and its chained checksum.
     last: EntryId,
     chain: u32,
@@ -47,7 +47,7 @@ fn name(sequence: u64) -> String {
 }
 
 /// The number of the segment with this name; `None` for other files.
-pub(super) fn sequence(name: &str) -> Option<u64> {
+pub(crate) fn sequence(name: &str) -> Option<u64> {
     u64::from_str_radix(name.strip_prefix("log-")?, 16).ok()
 }
 
@@ -100,7 +100,7 @@ impl Segments {
                 disk.sync(&file).map_err(failed("sync", &file))?;
             }
         }
-        (reader.segments.last, reader.segments.chain) = reader.last();
+        (reader.segments.last, reader.segments.chain) = reader.log.last();
         Ok(reader)
     }
 
@@ -130,15 +130,13 @@ impl Segments {
 
     /// Writes a batch and syncs it.
     pub(super) fn write(&mut self, disk: &mut dyn Disk, writes: &[Write]) -> Result<(), StorageError> {
-        let StorageOptions { segment_bytes, rules, .. } = self.options;
-        let (saves_vote, saves_log) = (rules.has(Rule::VoteIsPersistent), rules.has(Rule::LogIsPersistent));
-        let has_hard_state = saves_vote && writes.iter().any(|write| write.hard_state.is_some());
-        let has_entries = saves_log && writes.iter().any(|write| !write.entries.is_empty());
-        if !has_hard_state && !has_entries {
+        let saved = || writes.iter().map(|write| self.persistent_state(write));
+        if saved().all(|(hard_state, entries)| hard_state.is_none() && entries.is_empty()) {
             return Ok(());
         }
         let room: usize = writes.iter().flat_map(|write| &write.entries).map(|entry| entry.size() + 64).sum();
-        if self.position > HEAD as u64 + 100 && self.position + room as u64 + 256 > segment_bytes {
+        if self.position > HEAD as u64 + 100 && self.position + room as u64 + 256 > self.options.segment_bytes
+        {
             self.begin_segment(disk)?;
         }
         let sequence = self.live.back().expect("there is always a segment").sequence;
@@ -147,26 +145,18 @@ impl Segments {
         let mut sum = batch.encode(self.sum, &mut buffer);
         let (mut hard_state, mut last, mut chain) = (self.hard_state, self.last, self.chain);
         let mut lowest = Index(u64::MAX);
-        for write in writes {
-            if let Some(new) = write.hard_state.filter(|_| saves_vote) {
+        for (new, entries) in writes.iter().map(|write| self.persistent_state(write)) {
+            if let Some(new) = new {
                 sum = Record::HardState(new).encode(sum, &mut buffer);
                 hard_state = new;
             }
-            for entry in write.entries.iter().filter(|_| saves_log) {
+            for entry in entries {
                 sum = Record::Entry(entry.clone()).encode(sum, &mut buffer);
                 (last, chain) = (entry.id, entry.chain);
                 lowest = lowest.min(entry.id.index);
             }
         }
-        let file = name(sequence);
-        if !rules.has(Rule::SyncFollowsTheWrite) {
-            disk.sync(&file).map_err(failed("sync", &file))?;
-        }
-        disk.write_at(&file, self.position, &buffer).map_err(failed_or_full("write to", &file))?;
-        let is_synced = if has_entries { Rule::LogIsSynced } else { Rule::VoteIsSynced };
-        if rules.has(is_synced) && rules.has(Rule::SyncFollowsTheWrite) {
-            disk.sync(&file).map_err(failed("sync", &file))?;
-        }
+        self.write_durably(disk, &name(sequence), &buffer)?;
         self.position += buffer.len() as u64;
         (self.sum, self.hard_state, self.last, self.chain) = (sum, hard_state, last, chain);
         let segment = self.live.back_mut().expect("there is always a segment");
@@ -174,7 +164,27 @@ impl Segments {
         Ok(())
     }
 
-    /// Continues the log after a snapshot, and removes all earlier segments.
+    /// Term, vote and log are all written to disk (paper, Figure 2, "Persistent state").
+    #[decision]
+    fn persistent_state<'w>(&self, write: &'w Write) -> (Option<HardState>, &'w [Entry]) {
+        (write.hard_state, &write.entries)
+    }
+
+    /// A batch is written first and synced then, before anything depends on it.
+    #[decision]
+    fn write_durably(&self, disk: &mut dyn Disk, file: &str, batch: &[u8]) -> Result<(), StorageError> {
+        disk.write_at(file, self.position, batch).map_err(failed_or_full("write to", file))?;
+        disk.sync(file).map_err(failed("sync", file))
+    }
+
+    /// Unreadable bytes in the last segment are an incomplete write, unless a later batch proves that they were synced.
+    #[decision]
+    fn is_torn(&self, content: &Bytes, at: usize, sequence: u64) -> bool {
+        !has_batch_after(content, at, sequence)
+    }
+
+    /// Continues the log after a snapshot, and removes all earlier segments. The new segment has term and vote in its header.
+    #[decision]
     pub(super) fn restart(
         &mut self,
         disk: &mut dyn Disk,
@@ -182,9 +192,6 @@ impl Segments {
         chain: u32,
     ) -> Result<(), StorageError> {
         (self.last, self.chain) = (last, chain);
-        if !self.options.rules.has(Rule::NewLogsKeepTheVote) {
-            self.hard_state = HardState::default();
-        }
         self.begin_segment(disk)?;
         self.drop_first(disk, self.live.len() - 1)
     }
@@ -294,9 +301,7 @@ impl Reader {
         if end == at as u64 {
             return Ok(Tail::Clean);
         }
-        let rules = self.segments.options.rules;
-        let was_synced = has_batch_after(content, at, sequence) && rules.has(Rule::SyncedDamageIsFatal);
-        if !is_last || was_synced || !rules.has(Rule::TornWritesAreCleared) {
+        if !is_last || !self.segments.is_torn(content, at, sequence) {
             return Err(Damage::Middle { at });
         }
         self.torn_bytes += end - at as u64;
@@ -319,7 +324,7 @@ impl Reader {
             }
             Some(_) => {
                 // If the segment does not continue the previous one, it continues a snapshot.
-                if header.base != self.last().0 || header.chain != self.last().1 {
+                if header.base != self.log.last().0 || header.chain != self.log.last().1 {
                     let entries = Vec::new();
                     self.log = LogStart { base: header.base, chain: header.chain, entries };
                 }
@@ -331,11 +336,6 @@ impl Reader {
         let (sequence, base) = (header.sequence, header.base.index);
         self.segments.live.push_back(Segment { sequence, base, lowest: Index(u64::MAX) });
         Ok(())
-    }
-
-    fn last(&self) -> (EntryId, u32) {
-        let last = self.log.entries.last();
-        last.map_or((self.log.base, self.log.chain), |entry| (entry.id, entry.chain))
     }
 
     fn take(&mut self, record: Record, at: usize) -> Result<(), Damage> {
@@ -363,19 +363,24 @@ impl Reader {
             return None;
         }
         self.log.entries.truncate(before);
-        let expected = Entry::new(entry.id, entry.payload.clone(), self.last().1);
+        let expected = Entry::new(entry.id, entry.payload.clone(), self.log.last().1);
         (expected.chain == entry.chain).then(|| self.log.entries.push(entry))
     }
 }
 
 /// The end of the last byte after `at` that is not zero; `at` if there is none.
 fn end_of_content(content: &Bytes, at: usize) -> u64 {
-    content[at..].iter().rposition(|&byte| byte != 0).map_or(at, |last| at + last + 1) as u64
+    const ZEROS: [u8; 256] = [0; 256];
+    // Most of a segment is zeros, and whole blocks are compared much faster than bytes.
+    let blocks = content[at..].rchunks_exact(ZEROS.len()).take_while(|block| *block == ZEROS).count();
+    let rest = &content[at..content.len() - blocks * ZEROS.len()];
+    rest.iter().rposition(|&byte| byte != 0).map_or(at, |last| at + last + 1) as u64
 }
 
 fn has_batch_after(content: &Bytes, damage: usize, sequence: u64) -> bool {
     let length = (BATCH_BODY as u32).to_le_bytes();
-    let candidates = damage + 1..content.len().saturating_sub(HEAD + BATCH_BODY - 1);
+    let candidates = damage + 1
+        ..content.len().saturating_sub(HEAD + BATCH_BODY - 1).min(end_of_content(content, damage) as usize);
     let mut at_length = candidates.filter(|&at| content[at..at + 4] == length);
     at_length.any(|at| Record::is_batch(&content[at..], sequence, at as u64))
 }

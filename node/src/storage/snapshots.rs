@@ -26,12 +26,12 @@ pub(super) const SUM: usize = 4;
 const WRITE_BYTES: usize = 1 << 20;
 
 /// Whether this file is an incomplete snapshot, which recovery removes.
-pub(super) fn is_temporary(name: &str) -> bool {
+pub(crate) fn is_temporary(name: &str) -> bool {
     [RECEIVING, MAKING].contains(&name)
 }
 
 /// Whether this file is a complete snapshot.
-pub(super) fn is_complete(name: &str) -> bool {
+pub(crate) fn is_complete(name: &str) -> bool {
     name.starts_with("snapshot-")
 }
 

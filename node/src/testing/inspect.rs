@@ -6,11 +6,11 @@ use std::path::Path;
 
 use bytes::{Bytes, BytesMut};
 
-use super::{
-    Disk, Folder, SEGMENT_BYTES, Storage, StorageError, StorageOptions, failed, segments, snapshots,
-};
 use crate::raft::{NodeId, Recovered};
 use crate::rules::Rules;
+use crate::storage::{
+    Disk, Folder, SEGMENT_BYTES, Storage, StorageError, StorageOptions, failed, segments, snapshots,
+};
 
 /// What `node`, which does not run, would recover from `folder` at its next start.
 ///
@@ -23,7 +23,7 @@ pub fn inspect(folder: &Path, node: NodeId) -> Result<Recovered, StorageError> {
 }
 
 /// The log and the snapshots of a node, in memory.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct DiskCopy {
     files: BTreeMap<String, Bytes>,
     /// What happens to the next write.

@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Before, Cause, Check, ensure, has_committed};
+use smallvec::SmallVec;
+
+use super::step::Step;
 use crate::raft::{Configuration, Entry, Index, NodeId, Output, Payload, Raft, Recovered, Role, Snapshot};
+use crate::testing::findings::Findings;
 
 #[derive(Debug)]
 pub(super) struct Members {
@@ -28,56 +31,65 @@ impl Members {
         (*since, configuration)
     }
 
-    pub(super) fn after_step(&mut self, before: &Before, raft: &Raft, outputs: &[Output]) -> Check {
-        let (me, status) = (raft.id(), raft.status());
-        let mut checked = Ok(());
-        for output in outputs {
+    pub(super) fn after_step(&mut self, step: &Step<'_>) {
+        for output in step.outputs {
             match output {
                 Output::Write(write) => {
                     let Some(first) = write.entries.first() else { continue };
-                    self.log.retain(|&index, _| index < first.id.index || index == Index(0));
+                    while self
+                        .log
+                        .last_key_value()
+                        .is_some_and(|(&index, _)| index >= first.id.index.max(Index(1)))
+                    {
+                        self.log.pop_last();
+                    }
                     for (index, configuration) in configurations(&write.entries) {
-                        if status.role == Role::Leader {
-                            checked = checked.and(self.check_change(index, &configuration, raft));
+                        if step.leads() {
+                            self.check_change(index, &configuration, step);
                         }
                         self.log.insert(index, configuration);
                     }
                 }
                 Output::Restore(snapshot) => {
-                    self.log = [(Index(0), Arc::clone(&snapshot.configuration))].into();
+                    self.log = [(Index(0), Arc::clone(&snapshot.configuration))].into()
                 }
                 _ => {}
             }
         }
-        checked?;
-        let (since, latest) = self.at(raft.last().index);
-        ensure(raft.configuration() == latest, || {
-            format!("{me} does not use the latest configuration in its log")
-        })?;
-        let is_announced =
-            outputs.iter().any(|output| matches!(output, Output::ConfigurationChanged(new) if new == latest));
-        ensure(is_announced || *latest == before.configuration, || {
-            format!("{me} has a new configuration, but does not update its peers")
-        })?;
-        let is_committed = since <= raft.commit();
-        match status.role {
-            _ if votes(latest, me) => Ok(()),
-            Role::Leader => ensure(!is_committed || !has_committed(raft), || {
-                format!("{me} leads after it has committed its own removal")
-            }),
-            // It may be the only node that can commit its removal (dissertation, 4.2.2).
-            Role::PreCandidate | Role::Candidate if before.status.role == Role::Follower => {
-                ensure(!is_committed && votes(self.at(since.previous()).1, me), || {
-                    format!("{me} begins an election, but is not a voter")
-                })
+        let (me, (since, latest)) = (step.raft.id(), self.at(step.raft.last().index));
+        step.check(
+            "latest-configuration",
+            step.raft.configuration() == latest,
+            || "does not use the latest configuration in its log",
+        );
+        let announces =
+            |output: &Output| matches!(output, Output::ConfigurationChanged(new) if new == latest);
+        step.check(
+            "update-peers",
+            *latest == step.before.configuration || step.outputs.iter().any(announces),
+            || "has a new configuration, but does not update its peers",
+        );
+        if votes(latest, me) {
+            return;
+        }
+        // It may be the only node that can commit its removal (dissertation, 4.2.2).
+        let is_committed = since <= step.raft.commit();
+        let is_leaving = !is_committed && votes(self.at(since.previous()).1, me);
+        match step.status.role {
+            Role::Leader => step.check(
+                "removed-leader",
+                !is_committed || !step.has_committed(),
+                || "leads after it has committed its own removal",
+            ),
+            Role::PreCandidate | Role::Candidate if step.before.status.role == Role::Follower => {
+                step.check("only-voters-campaign", is_leaving, || "begins an election, but is not a voter");
             }
-            Role::Follower if matches!(before.cause, Cause::Tick) && before.now >= before.deadline => {
-                let was_voter = !is_committed && votes(self.at(since.previous()).1, me);
-                ensure(!was_voter || before.status.role == Role::Leader, || {
-                    format!("{me} does not begin an election, although its removal is not committed")
-                })
-            }
-            _ => Ok(()),
+            Role::Follower if step.is_timeout() => step.check(
+                "leaving-voter-campaigns",
+                !is_leaving,
+                || "does not begin an election, although its removal is not committed",
+            ),
+            _ => {}
         }
     }
 
@@ -88,35 +100,37 @@ impl Members {
     }
 
     /// A leader makes one change at a time. Each majority of the old members must overlap each majority of the new ones.
-    fn check_change(&self, index: Index, new: &Configuration, raft: &Raft) -> Check {
-        let (me, (since, old)) = (raft.id(), self.at(index));
-        ensure(since <= raft.commit(), || {
-            format!("{me} changes the members before the previous change is committed")
-        })?;
-        ensure(new.members().iter().all(|node| new.addresses.contains_key(node)), || {
-            format!("{me} has no address for a member in entry {index}")
-        })?;
+    fn check_change(&self, index: Index, new: &Configuration, step: &Step<'_>) {
+        let (since, old) = self.at(index);
+        step.check(
+            "one-change",
+            since <= step.raft.commit(),
+            || "changes the members before the previous change is committed",
+        );
+        step.check("addresses", new.members().iter().all(|node| new.addresses.contains_key(node)), || {
+            format!("has no address for a member in entry {index}")
+        });
         let changed = old.voters.symmetric_difference(&new.voters).count();
         let overlaps = match (old.is_joint(), new.is_joint()) {
             (false, false) => changed <= 1,
             (false, true) => new.outgoing == old.voters,
             (true, _) => changed == 0 || new.voters == old.outgoing,
         };
-        ensure(overlaps, || {
-            format!(
-                "{me} changes the members in entry {index}, so that old and new majorities need not overlap"
-            )
-        })?;
-        ensure(old.is_joint() || has_committed(raft), || {
-            format!("{me} changes the members before it has committed an entry of its term")
-        })
+        step.check("majorities-overlap", overlaps, || {
+            format!("changes the members in entry {index}, so that old and new majorities need not overlap")
+        });
+        step.check(
+            "change-own-term",
+            old.is_joint() || step.has_committed(),
+            || "changes the members before it has committed an entry of its term",
+        );
     }
 
-    pub(super) fn check_snapshot(&self, me: NodeId, snapshot: &Snapshot) -> Check {
+    pub(super) fn check_snapshot(&self, snapshot: &Snapshot, found: &Findings) {
         let index = snapshot.last.index;
-        ensure(*self.at(index).1 == snapshot.configuration, || {
-            format!("{me} makes a snapshot at entry {index} with the members of another entry")
-        })
+        found.check("snapshot-members", *self.at(index).1 == snapshot.configuration, || {
+            format!("makes a snapshot at entry {index} with the members of another entry")
+        });
     }
 }
 
@@ -145,7 +159,7 @@ pub(super) fn reached_by<T: Ord + Copy>(
     value: impl Fn(NodeId) -> T,
 ) -> Option<T> {
     let median = |voters: &BTreeSet<NodeId>| {
-        let mut values: Vec<T> = voters.iter().map(|&node| value(node)).collect();
+        let mut values: SmallVec<[T; 8]> = voters.iter().map(|&node| value(node)).collect();
         let middle = values.len().checked_sub(1)? / 2;
         Some(*values.select_nth_unstable(middle).1)
     };

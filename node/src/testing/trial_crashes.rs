@@ -12,19 +12,20 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::findings::Finding;
 use super::inspect::{DiskCopy, Failure};
-use super::{Disk, Opened, Storage, StorageError, StorageOptions, save};
 use crate::raft::{
     Chunk, Entry, EntryId, HardState, Index, Payload, Recovered, Snapshot, Time, Write, WriteId,
 };
+use crate::storage::{Disk, Opened, Storage, StorageError, StorageOptions, save};
 
 /// To read a longer log would delay the next write too much.
 const ENTRIES_MAX: u64 = 5000;
-/// After a trial, the node works so many times as long before the next one at the same point.
+/// After a trial, the node works this many times as long before the next one at the same point.
 const WORK_PER_TRIAL: u32 = 200;
 /// A pause of the process can make a trial very long.
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
-/// Without a clock, one in so many frequent writes has a trial.
+/// Without a clock, one in this many frequent writes has a trial.
 const WRITES_PER_TRIAL: u64 = 64;
 
 /// How often a node makes trials.
@@ -76,7 +77,7 @@ impl Crashes {
         Crashes {
             options,
             hard_state,
-            last: last_entry(recovered).0,
+            last: recovered.log.last().0,
             covered,
             pace,
             due: BTreeMap::new(),
@@ -107,7 +108,7 @@ impl Crashes {
         point: Point,
         disk: &dyn Disk,
         torn: Option<(&str, u64, &[u8])>,
-    ) -> Option<String> {
+    ) -> Option<Finding> {
         let began = match self.pace {
             Pace::Time(now) => now().0,
             Pace::Count => self.writes,
@@ -117,25 +118,18 @@ impl Crashes {
         {
             return None;
         }
-        // An error of the disk is no mistake of the node.
+        // An error of the disk is not a fault of the node.
         let mut copy = DiskCopy::of(disk).ok()?;
         if let Some((name, offset, bytes)) = torn {
             copy.write_at(name, offset, bytes).ok()?;
         }
-        let moment = match point {
-            Point::TornHeader => "while it begins a log segment",
-            Point::TornBatch => "in the middle of a write",
-            Point::Renamed => "while it installs a snapshot",
-            Point::Removed => "while it removes old files",
-            Point::Appended | Point::Changed => "after a sync",
-        };
-        let survived = self.recover(copy, point).map_err(|problem| format!("a crash {moment}: {problem}"));
-        let survived = survived.and_then(|copy| match point {
+        let survived = self.recover(copy, point).and_then(|copy| match point {
             Point::Appended => self.try_bad_disk(copy),
-            Point::Changed => self
-                .try_transfers(copy.clone())
-                .and_then(|()| self.try_installation(copy))
-                .map_err(|problem| format!("an interrupted snapshot transfer: {problem}")),
+            Point::Changed => {
+                let transferred = self.try_transfers(copy.clone());
+                transferred.map_err(fatal("snapshot-transfer", "an interrupted snapshot transfer"))?;
+                self.try_installation(copy)
+            }
             _ => Ok(()),
         });
         let due = match (self.pace, point) {
@@ -145,29 +139,38 @@ impl Crashes {
             (Pace::Count, Point::TornBatch | Point::Appended) => began + WRITES_PER_TRIAL,
         };
         self.due.insert(point, due);
-        survived.err().map(|what| format!("would not survive {what}"))
+        survived.err()
     }
 
     /// Returns the files after the second recovery.
-    fn recover(&self, copy: DiskCopy, point: Point) -> Result<DiskCopy, String> {
+    fn recover(&self, copy: DiskCopy, point: Point) -> Result<DiskCopy, Finding> {
+        let crash = match point {
+            Point::TornHeader => "a crash while it begins a log segment",
+            Point::TornBatch => "a crash in the middle of a write",
+            Point::Renamed => "a crash while it installs a snapshot",
+            Point::Removed => "a crash while it removes old files",
+            Point::Appended | Point::Changed => "a crash after a sync",
+        };
         // Every second append begins a segment. What the recovery has left in the old one is then in the middle of the log.
         let segment_bytes = if self.writes.is_multiple_of(2) { self.options.segment_bytes } else { 0 };
-        let (storage, opened) = open(copy, StorageOptions { segment_bytes, ..self.options })?;
+        let (storage, opened) = open(copy, StorageOptions { segment_bytes, ..self.options })
+            .map_err(fatal("crash-recovery", crash))?;
         let (recovered, is_idle) = (opened.recovered, matches!(point, Point::Appended | Point::Changed));
-        let (hard_state, (last, _)) = (recovered.hard_state, last_entry(&recovered));
+        let (hard_state, (last, _)) = (recovered.hard_state, recovered.log.last());
         if hard_state.term < self.hard_state.term || is_idle && hard_state != self.hard_state {
-            return Err(format!("it loses its term or vote of term {}", self.hard_state.term));
+            let problem = format!("it loses its term or vote of term {}", self.hard_state.term);
+            return Err(fatal("crash-keeps-vote", crash)(problem));
         }
         // A snapshot of committed entries can reach the disk before these entries do. Then it replaces the log.
         let is_replaced = recovered.snapshot.as_ref().is_some_and(|snapshot| snapshot.last == last)
             && (last.index > self.last.index || last.term != self.last.term);
         if is_idle && last != self.last && !is_replaced {
-            return Err(format!("it has synced its log up to {}, but recovers it up to {last}", self.last));
+            let problem = format!("it has synced its log up to {}, but recovers it up to {last}", self.last);
+            return Err(fatal("crash-keeps-log", crash)(problem));
         }
-        let (copy, _) = self
-            .append(storage, &recovered)
-            .map_err(|problem| format!("at the second restart, {problem}"))?;
-        Ok(copy)
+        let appended =
+            self.append(storage, &recovered).map_err(|problem| format!("at the second restart, {problem}"));
+        appended.map(|(copy, _)| copy).map_err(fatal("second-restart", crash))
     }
 
     /// Appends an entry, and recovers the files. The entry must be there if its write has succeeded.
@@ -176,7 +179,7 @@ impl Crashes {
         mut storage: Storage<DiskCopy>,
         before: &Recovered,
     ) -> Result<(DiskCopy, Opened), String> {
-        let (last, chain) = last_entry(before);
+        let (last, chain) = before.log.last();
         let next = EntryId { index: last.index.next(), ..last };
         let entries = vec![Entry::new(next, Payload::Noop, chain)];
         let writes = [Write { id: WriteId(0), hard_state: None, entries, chunk: None }];
@@ -187,16 +190,16 @@ impl Crashes {
         storage.disk().failure = None;
         let (storage, opened) = open(storage.into_disk(), self.options)?;
         let expected = (before.hard_state, if written.is_ok() { next } else { last });
-        match (opened.recovered.hard_state, last_entry(&opened.recovered).0) == expected {
-            true => Ok((storage.into_disk(), opened)),
-            false => Err("it loses synced data".into()),
+        if (opened.recovered.hard_state, opened.recovered.log.last().0) != expected {
+            return Err("it loses synced data".into());
         }
+        Ok((storage.into_disk(), opened))
     }
 
     /// Receives a part of one snapshot, and then the whole of another, as after a change of the leader. Recovery must find the second.
     fn try_transfers(&self, copy: DiskCopy) -> Result<(), String> {
         let (mut storage, opened) = open(copy, self.options)?;
-        let (end, _) = last_entry(&opened.recovered);
+        let (hard_state, (end, _)) = (opened.recovered.hard_state, opened.recovered.log.last());
         let snapshot = |ahead, size| {
             let last = EntryId { index: Index(end.index.0 + ahead), ..end };
             Snapshot { last, chain: 0, configuration: Arc::default(), size }
@@ -208,45 +211,54 @@ impl Crashes {
             let write = Write { id: WriteId(0), hard_state: None, entries: Vec::new(), chunk };
             storage.write(&[write]).map_err(|error| error.to_string())?;
         }
-        let (_, opened) = open(storage.into_disk(), self.options)?;
-        match (opened.recovered.snapshot, opened.content) == (Some(new), Some(state.into())) {
-            true => Ok(()),
-            false => Err("it loses the snapshot that it installs next".into()),
+        let (_, Opened { recovered, content, .. }) = open(storage.into_disk(), self.options)?;
+        if (recovered.hard_state, recovered.snapshot, content) != (hard_state, Some(new), Some(state.into()))
+        {
+            return Err("it loses its vote, or the snapshot that it installs next".into());
         }
+        Ok(())
     }
 
     /// Crashes after a snapshot is complete, and before it has replaced the log. The snapshot ends after the log, or with another
     /// entry at the same index.
-    fn try_installation(&self, mut copy: DiskCopy) -> Result<(), String> {
-        let (end, _) = last_entry(&open(copy.clone(), self.options)?.1.recovered);
-        let last = EntryId { term: end.term.next(), index: Index(end.index.0 + self.writes % 2) };
-        let snapshot = Snapshot { last, chain: 0, configuration: Arc::default(), size: 0 };
-        save(&mut copy, self.options.node, snapshot, &[]).map_err(|error| error.to_string())?;
-        let (storage, opened) = open(copy, self.options)?;
-        self.append(storage, &opened.recovered).map(drop)
+    pub(super) fn try_installation(&self, mut copy: DiskCopy) -> Result<(), Finding> {
+        let install = || {
+            let (end, _) = open(copy.clone(), self.options)?.1.recovered.log.last();
+            let last = EntryId { term: end.term.next(), index: Index(end.index.0 + self.writes % 2) };
+            let snapshot = Snapshot { last, chain: 0, configuration: Arc::default(), size: 0 };
+            save(&mut copy, self.options.node, snapshot, &[]).map_err(|error| error.to_string())?;
+            let (storage, opened) = open(copy, self.options)?;
+            self.append(storage, &opened.recovered).map(drop)
+        };
+        install().map_err(fatal("snapshot-installation", "an interrupted installation of a snapshot"))
     }
 
     /// Lets one write fail, or flips one bit. The node may stop, but it must not continue with other data.
-    fn try_bad_disk(&self, copy: DiskCopy) -> Result<(), String> {
+    fn try_bad_disk(&self, copy: DiskCopy) -> Result<(), Finding> {
         let mut random = ChaCha8Rng::seed_from_u64(self.last.index.0);
         let flip = flipped_byte(&copy, &mut random);
-        let (mut storage, opened) =
-            Storage::open(copy, self.options).map_err(|error| format!("a restart: {error}"))?;
+        let (mut storage, opened) = open(copy, self.options).map_err(fatal("crash-recovery", "a restart"))?;
         let (failure, words) = FAILURES.get(random.random_range(0..=FAILURES.len())).copied().unzip();
         storage.disk().failure = failure;
         let appended = self.append(storage, &opened.recovered);
-        let (mut copy, intact) =
-            appended.map_err(|problem| format!("{}: {problem}", words.unwrap_or("a restart")))?;
+        let (mut copy, intact) = appended.map_err(fatal("failed-write", words.unwrap_or("a restart")))?;
         // Without a later write, the damage could be that of a torn write.
         let Some((name, offset, byte)) = flip.filter(|_| failure.is_none()) else { return Ok(()) };
         copy.write_at(&name, offset, &[byte]).expect("an append removes no file");
         match Storage::open(copy, self.options) {
-            Ok((_, damaged)) if damaged != intact => Err(format!(
-                "a flipped bit in byte {offset} of `{name}`: it starts with other data than it has synced"
-            )),
+            Ok((_, damaged)) if damaged != intact => {
+                let problem =
+                    format!("it starts with other data than it has synced in byte {offset} of `{name}`");
+                Err(fatal("flipped-bit", "a flipped bit")(problem))
+            }
             _ => Ok(()),
         }
     }
+}
+
+/// The finding of the check `name`: the node would not survive `event`, because of a problem.
+fn fatal(name: &'static str, event: &'static str) -> impl FnOnce(String) -> Finding {
+    move |problem| Finding::new(name, format!("would not survive {event}: {problem}"))
 }
 
 /// Recovers a copy. Its log must continue its snapshot.
@@ -254,10 +266,10 @@ fn open(copy: DiskCopy, options: StorageOptions) -> Result<(Storage<DiskCopy>, O
     let (storage, opened) = Storage::open(copy, options).map_err(|error| error.to_string())?;
     let Recovered { snapshot, log, .. } = &opened.recovered;
     let last = snapshot.as_ref().map_or(EntryId::default(), |snapshot| snapshot.last);
-    match log.base == last || log.entries.iter().any(|entry| entry.id == last) {
-        true => Ok((storage, opened)),
-        false => Err(format!("its snapshot ends with {last}, but its log does not have that entry")),
+    if log.base != last && log.entries.iter().all(|entry| entry.id != last) {
+        return Err(format!("its snapshot ends with {last}, but its log does not have that entry"));
     }
+    Ok((storage, opened))
 }
 
 /// A byte that is in use, with one bit flipped: its file, its offset and its new value.
@@ -266,9 +278,4 @@ fn flipped_byte(copy: &DiskCopy, random: &mut ChaCha8Rng) -> Option<(String, u64
     let content = copy.read(&name).ok()?;
     let offset = random.random_range(0..=content.iter().rposition(|&byte| byte != 0)?);
     Some((name, offset as u64, content[offset] ^ (1 << random.random_range(0..8))))
-}
-
-/// The end of the log, and its chained checksum.
-fn last_entry(Recovered { log, .. }: &Recovered) -> (EntryId, u32) {
-    log.entries.last().map_or((log.base, log.chain), |entry| (entry.id, entry.chain))
 }

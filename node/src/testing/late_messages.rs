@@ -1,4 +1,4 @@
-//! Delivers some messages late or twice, for tests.
+//! Delivers some messages late or twice.
 //!
 //! Raft must tolerate messages that come twice, late or out of order. TCP hides all of that, whatever a fault does to its packets.
 
@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::raft::{AppendResult, Body, Message, Status, Time};
+use crate::replica::{Clock, Replica};
 
 /// Most copies that wait.
 const COPIES_MAX: usize = 256;
@@ -20,7 +21,7 @@ const HOLD_INTERVAL: Duration = Duration::from_millis(300);
 const DELAY_EXPONENT_MAX: u32 = 13;
 
 /// Copies of the messages that a node has received.
-pub(super) struct LateMessages {
+pub(crate) struct LateMessages {
     random: ChaCha8Rng,
     /// Each copy, and the time from which it is due.
     copies: Vec<(Time, Message)>,
@@ -32,7 +33,7 @@ pub(super) struct LateMessages {
 }
 
 impl LateMessages {
-    pub(super) fn new(seed: u64) -> LateMessages {
+    pub(crate) fn new(seed: u64) -> LateMessages {
         LateMessages {
             random: ChaCha8Rng::seed_from_u64(seed),
             copies: Vec::new(),
@@ -42,8 +43,19 @@ impl LateMessages {
         }
     }
 
+    /// Passes a message that has arrived to the replica, now or later. Copies of earlier ones may follow it.
+    pub(crate) fn deliver(&mut self, message: Message, replica: &mut Replica, clock: Clock) {
+        if self.holds(&message, clock.now) {
+            return;
+        }
+        replica.receive(message.clone(), clock);
+        for copy in self.after(&message, replica.raft().status(), clock.now) {
+            replica.receive(copy, clock);
+        }
+    }
+
     /// The copies that arrive right after `message`. `status` is that of the node after it has handled the message.
-    pub(super) fn after(&mut self, message: &Message, status: Status, now: Time) -> Vec<Message> {
+    fn after(&mut self, message: &Message, status: Status, now: Time) -> Vec<Message> {
         // An old message does most harm in a new role or term.
         let has_changed = self.status.replace(status) != Some(status);
         let arrives = |(due, copy): &mut (Time, Message)| match copy.term < status.term {
@@ -54,12 +66,12 @@ impl LateMessages {
     }
 
     /// Drops all copies. A new member may have the name of an old one, and must not answer for its messages.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.copies.clear();
     }
 
     /// Keeps a copy of some messages. Returns whether the message itself is dropped, so that only the copy arrives.
-    pub(super) fn holds(&mut self, message: &Message, now: Time) -> bool {
+    fn holds(&mut self, message: &Message, now: Time) -> bool {
         let is_frequent = matches!(
             message.body,
             Body::AppendEntries { .. }
