@@ -310,16 +310,15 @@ impl World {
     /// Whether Raft stays safe if this node returns with its name and an empty disk. All that ever were members must have stored its
     /// removal. Otherwise one of them could win an election with its vote.
     fn may_lose_disk(&self, node: usize) -> bool {
-        let (own, configurations) = (&self.nodes[node], &self.invariants.committed_configurations);
+        let (own, configurations) = (&self.nodes[node], &self.records.configurations);
         let leader = self.leader().and_then(|leader| self.nodes[leader].replica()).map(Replica::raft);
-        let Some((leader, (&index, latest))) = leader.zip(configurations.last_key_value()) else {
+        let Some((leader, (&index, (latest, entry)))) = leader.zip(configurations.last_key_value()) else {
             return false;
         };
-        let entry = self.invariants.committed[index.0 as usize - 1];
         let first = (1..=self.plan.options.nodes as u32).map(NodeId);
         let members: BTreeSet<NodeId> =
-            configurations.values().flat_map(|known| known.members()).chain(first).collect();
-        let has_stored = |id: &NodeId| self.nodes[id.0 as usize - 1].synced.holds(index, entry);
+            configurations.values().flat_map(|(known, _)| known.members()).chain(first).collect();
+        let has_stored = |id: &NodeId| self.nodes[id.0 as usize - 1].synced.holds(index, *entry);
         members.contains(&own.id)
             && !latest.members().contains(&own.id)
             // An old leader may be adding it again.
@@ -328,7 +327,7 @@ impl World {
             && own.replica().is_some_and(|replica| replica.raft().status().term <= leader.status().term)
             && members.iter().filter(|&&id| id != own.id).all(has_stored)
             // While it catches up, it uses the old configurations again.
-            && !configurations.values().any(|known| known.is_quorum(|voter| voter == own.id))
+            && !configurations.values().any(|(known, _)| known.is_quorum(|voter| voter == own.id))
     }
 
     /// Makes exactly those nodes voters that were members at the start.

@@ -1,8 +1,8 @@
 //! A simulated cluster: Raft nodes with their disks, clocks and network in one thread, on virtual time.
 //!
 //! The nodes run the same core, state machine and storage as real ones. Only their surroundings are simulated. All random
-//! numbers come from one seed, so a run can be repeated to the byte. After every event the invariants of Raft are checked
-//! for all nodes at once, which is not possible from outside.
+//! numbers come from one seed, so a run can be repeated to the byte. After every event the checker holds the trace
+//! records of the nodes against the invariants of Raft.
 //!
 //! In reading order:
 //!
@@ -13,18 +13,18 @@
 //! | `node`, `disk`, `clock`, `network` | the parts of the cluster |
 //! | `client` | what clients want |
 //! | `fault` | how faults are injected |
-//! | `invariants` | what must always hold |
+//! | `broken` | the names of the checks |
 //! | [`mod@run`] | a run from its plan to its result, and how a failing plan is made smaller |
 //! | [`search`] | which run comes next: a new seed, or a variation of an earlier run |
 //! | [`scenario`] | named scenarios, such as the tests of MIT's Raft labs |
 //! | [`elections`] | a smaller simulation, which measures hundreds of thousands of elections |
 
+mod broken;
 mod client;
 mod clock;
 mod disk;
 pub mod elections;
 mod fault;
-mod invariants;
 mod network;
 mod node;
 mod panics;
@@ -35,7 +35,7 @@ pub mod search;
 mod trace;
 mod world;
 
-pub use invariants::Broken;
+pub use broken::Broken;
 pub use plan::{Plan, PlanOptions};
 pub use run::{Finding, Outcome, run, shrink};
 pub use search::{Search, Strategy};

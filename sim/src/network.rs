@@ -6,6 +6,7 @@ use rafture_nemesis::hosts::Link;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 /// Most nodes of a cluster, including spare ones.
 const NODES_MAX: usize = 64;
@@ -67,10 +68,18 @@ impl Network {
     }
 
     /// The times at which a message arrives that is sent at `now`: none if it is lost, two if it is duplicated.
-    pub(crate) fn arrivals(&mut self, from: usize, to: usize, now: u64, random: &mut ChaCha8Rng) -> Vec<u64> {
+    pub(crate) fn arrivals(
+        &mut self,
+        from: usize,
+        to: usize,
+        now: u64,
+        random: &mut ChaCha8Rng,
+    ) -> SmallVec<[u64; 2]> {
         if self.cuts.values().any(|links| links.contains(&Link { from, to })) {
             let is_held = now < self.holds_until && random.random_bool(HELD);
-            return Vec::from_iter(is_held.then(|| self.holds_until + random.random_range(0..RELEASE_NS)));
+            return SmallVec::from_iter(
+                is_held.then(|| self.holds_until + random.random_range(0..RELEASE_NS)),
+            );
         }
         let affects = |nodes: &BTreeSet<usize>| nodes.contains(&from) || nodes.contains(&to);
         let active = self.impairments.values().filter(|(nodes, _)| affects(nodes));
@@ -81,7 +90,7 @@ impl Network {
             reordered: sum.reordered.max(one.reordered),
         });
         if random.random_bool(sum.loss.max(self.quality.loss)) {
-            return Vec::new();
+            return SmallVec::new();
         }
         let copies = 1 + usize::from(random.random_bool(sum.duplicates.max(self.quality.duplicates)));
         (0..copies).map(|copy| self.arrival((from, to), copy, sum, now, random)).collect()

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rafture_checker::invariants::FinalLog;
 use rafture_checker::situations::{Membership, NodeState, Writing};
 use rafture_checker::trace;
 use rafture_nemesis::disk::Full;
@@ -47,6 +48,10 @@ pub(crate) struct Node {
     pub(crate) filled_by: BTreeMap<u64, Full>,
     /// What its disk certainly has.
     pub(crate) synced: Synced,
+    /// Its number in the monitor of the invariants. It gets a new one with a new disk.
+    pub(crate) monitored: Option<usize>,
+    /// Whether it leads, according to its trace.
+    pub(crate) leads: bool,
 }
 
 /// The process of a node.
@@ -94,7 +99,6 @@ pub(crate) enum Requester {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Synced {
     pub(crate) term: Term,
-    pub(crate) vote: Option<NodeId>,
     base: Index,
     base_chain: (Term, u32),
     entries: Vec<(Term, u32)>,
@@ -105,7 +109,6 @@ impl Synced {
         let (hard_state, log) = (opened.recovered.hard_state, &opened.recovered.log);
         Synced {
             term: hard_state.term,
-            vote: hard_state.vote,
             base: log.base.index,
             base_chain: (log.base.term, log.chain),
             entries: log.entries.iter().map(|entry| (entry.id.term, entry.chain)).collect(),
@@ -114,7 +117,7 @@ impl Synced {
 
     pub(crate) fn written(&mut self, write: &Write) {
         if let Some(hard_state) = write.hard_state {
-            (self.term, self.vote) = (hard_state.term, hard_state.vote);
+            self.term = hard_state.term;
         }
         // A snapshot may cover entries that were still being written.
         let beyond = write.entries.iter().filter(|entry| entry.id.index > self.base);
@@ -137,7 +140,13 @@ impl Synced {
         }
     }
 
-    pub(crate) fn last(&self) -> Index {
+    pub(crate) fn final_log(&self) -> FinalLog {
+        let entries =
+            [&self.base_chain].into_iter().chain(&self.entries).map(|&(term, chain)| (term.0, chain));
+        FinalLog { first: self.base.0, entries: entries.collect() }
+    }
+
+    fn last(&self) -> Index {
         Index(self.base.0 + self.entries.len() as u64)
     }
 
@@ -169,6 +178,8 @@ impl Node {
             downed_by: BTreeSet::new(),
             filled_by: BTreeMap::new(),
             synced: Synced::default(),
+            monitored: None,
+            leads: false,
         }
     }
 
@@ -176,7 +187,7 @@ impl Node {
     ///
     /// # Errors
     /// If the storage cannot be opened. No simulated fault may cause that.
-    pub(crate) fn start(&mut self, plan: &Plan, now: u64, traced: bool) -> Result<(), StorageError> {
+    pub(crate) fn start(&mut self, plan: &Plan, now: u64) -> Result<(), StorageError> {
         let Some(mut disk) = self.disk.take() else {
             return Ok(());
         };
@@ -216,7 +227,7 @@ impl Node {
         let options = ReplicaOptions {
             snapshot_bytes: plan.snapshot_bytes,
             addresses: BTreeMap::new(),
-            traced,
+            traced: true,
             audited: true,
         };
         self.running = Some(Running {
@@ -298,6 +309,7 @@ impl Node {
     /// Gives an empty disk to a node that is down.
     pub(crate) fn wipe(&mut self) {
         (self.disk, self.synced, self.was_wiped) = (Some(SimDisk::default()), Synced::default(), true);
+        self.monitored = None;
     }
 
     /// What decides its situation; `None` if it is down.

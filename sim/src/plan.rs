@@ -125,7 +125,7 @@ pub struct Plan {
     pub has_late_messages: bool,
     /// Whether a node is cut off at the end, and must catch up when nobody writes any more.
     pub leaves_behind: bool,
-    /// Whether nodes try crashes on copies of their files, as with `rafture run --audit-disks`.
+    /// Whether nodes try crashes on copies of their files, as with `rafture run --trial-crashes`.
     #[serde(default)]
     pub audits_disks: bool,
     /// Whether the healed cluster must add a member and remove it again.

@@ -12,14 +12,14 @@ use rafture_nemesis::fault::Simulated;
 use rafture_nemesis::hosts::Link;
 use rafture_nemesis::schedule::reduce::reduce;
 use rafture_nemesis::schedule::{PlannedFault, Schedule};
-use rafture_node::raft::{Change, Index, NodeId};
+use rafture_node::raft::{Change, NodeId};
 use rafture_node::replica::Request;
 use rafture_node::resp::Reply;
 use rand::RngExt;
 
+use crate::broken::{Broken, RECOVERY, SELF_CHECK};
 use crate::disk::Crash;
 use crate::fault::LONGEST_SYNC_US;
-use crate::invariants::{Broken, Leadership, STEPS};
 use crate::node::address;
 use crate::panics;
 use crate::plan::Plan;
@@ -88,7 +88,9 @@ pub enum Finding {
 impl std::fmt::Display for Finding {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Finding::Invariant(Broken { number, sentence }) => write!(f, "invariant {number}: {sentence}"),
+            // The sentence of a self-check has its name.
+            Finding::Invariant(broken) if broken.name() == SELF_CHECK => f.write_str(&broken.sentence),
+            Finding::Invariant(broken) => write!(f, "{}: {}", broken.name(), broken.sentence),
             Finding::Crash(panic) => write!(f, "a node crashed: {panic}"),
             Finding::History(sentence) => write!(f, "history of the clients: {sentence}"),
             Finding::Vacuous(sentence) => write!(f, "the run proves nothing: {sentence}"),
@@ -101,8 +103,8 @@ impl Finding {
     /// The check that has found it.
     pub fn check(&self) -> &'static str {
         match self {
-            Finding::Invariant(Broken { number: STEPS, .. }) => "steps",
-            Finding::Invariant(Broken { number: 13, .. }) => "recovery",
+            Finding::Invariant(broken) if broken.name() == SELF_CHECK => "steps",
+            Finding::Invariant(broken) if broken.name() == RECOVERY => "recovery",
             Finding::Invariant(_) => "invariants",
             Finding::Crash(_) => "crashes",
             Finding::History(_) => "history",
@@ -135,7 +137,7 @@ impl Outcome {
         Outcome {
             finding,
             acknowledged: world.acknowledged,
-            committed: world.invariants.committed.len() as u64,
+            committed: world.records.committed,
             events: world.events,
             messages: (world.messages, world.message_bytes),
             simulated: Duration::from_nanos(world.now),
@@ -234,7 +236,7 @@ fn check_changes(world: &mut World) {
     for (change, what) in [(add, "add"), (Change { remove: [id].into(), ..Change::default() }, "remove")] {
         if !(0..ATTEMPTS).any(|_| is_made(world, &change)) {
             let sentence = format!("a healthy cluster did not {what} the member {id} in {ATTEMPTS} attempts");
-            world.broken.get_or_insert(Broken { number: 13, sentence });
+            world.fail_check(RECOVERY, sentence);
         }
         check_convergence(world);
     }
@@ -278,22 +280,18 @@ fn check_transfer(world: &mut World) {
         world.run_until(world.now + nanoseconds(CALM_TIMEOUTS * options.election_timeout.1));
     }
     let sentence = format!("a healthy cluster did not transfer its leadership in {ATTEMPTS} attempts");
-    world.broken = world.broken.take().or(Some(Broken { number: 13, sentence }));
+    world.fail_check(RECOVERY, sentence);
 }
 
-/// 7: after a power loss of all nodes, a quorum still has all committed entries. The checksum of the last one covers the others.
+/// After a power loss of all nodes, a quorum still has all committed entries.
 fn check_final_logs(world: &mut World) {
-    let leader =
-        world.leader().filter(|_| world.broken.is_none()).and_then(|node| world.nodes[node].replica());
-    let Some((leader, &entry)) = leader.zip(world.invariants.committed.last()) else { return };
-    let (voters, index) =
-        (leader.raft().configuration().clone(), Index(world.invariants.committed.len() as u64));
+    let Some(leader) = world.leader().filter(|_| world.broken.is_none()) else { return };
+    let voters = world.nodes[leader].replica().expect("it leads").raft().configuration().voters.clone();
     (0..world.nodes.len()).for_each(|node| world.crash(node, Crash::Torn, 0));
     (0..world.nodes.len()).for_each(|node| world.start(node));
-    if !voters.is_quorum(|NodeId(id)| world.nodes[id as usize - 1].synced.holds(index, entry)) {
-        let sentence = format!("entry {index} was committed, but after a power loss no quorum has it");
-        world.broken.get_or_insert(Broken { number: 7, sentence });
-    }
+    let log = |id: NodeId| (id.to_string(), Some(world.nodes[id.0 as usize - 1].synced.final_log()));
+    world.records.monitor.check_final_logs(&voters.into_iter().map(log).collect());
+    world.notice_violation();
 }
 
 fn nanoseconds(duration: Duration) -> u64 {
@@ -335,7 +333,7 @@ fn follow_schedule(world: &mut World, schedule: &Schedule) {
     world.repair_disks(0);
 }
 
-/// 13: without new requests, all members reach the same entry and the same state.
+/// Without new requests, all members reach the same entry and the same state.
 fn check_convergence(world: &mut World) {
     world.is_closed = true;
     let end = world.now + nanoseconds(CONVERGENCE_TIMEOUT);
@@ -349,7 +347,7 @@ fn check_convergence(world: &mut World) {
     }
     if let Err(difference) = difference {
         let sentence = format!("{CONVERGENCE_TIMEOUT:?} after the last fault, {difference}");
-        world.broken.get_or_insert(Broken { number: 13, sentence });
+        world.fail_check(RECOVERY, sentence);
     }
 }
 
@@ -400,7 +398,7 @@ fn check_history(world: &World) -> Option<Finding> {
     };
     if last_success.time < nanoseconds(world.plan.faults_end()) {
         let sentence = "no operation succeeded after the last fault".to_owned();
-        return Some(Finding::Invariant(Broken { number: 13, sentence }));
+        return Some(Finding::Invariant(Broken::new(RECOVERY, sentence)));
     }
     let history = match History::of(&world.history) {
         Ok(history) => history,
@@ -452,7 +450,7 @@ fn check_leaderships(world: &World) -> Option<Finding> {
         return None;
     }
     let calm_ns = nanoseconds(CALM_TIMEOUTS * options.election_timeout.1);
-    let is_needless = |&&Leadership { node, to_ns }: &&Leadership| {
+    let is_needless = |&&(node, to_ns): &&(NodeId, u64)| {
         let calm = to_ns.saturating_sub(calm_ns)..to_ns;
         let is_healthy = |name: &String| {
             let mut spans =
@@ -463,15 +461,14 @@ fn check_leaderships(world: &World) -> Option<Finding> {
         healthy > options.nodes / 2 && is_healthy(&node.to_string())
     };
     // The transfer at the end is not needless.
-    let ended =
-        world.invariants.ended.iter().filter(|ended| ended.to_ns < nanoseconds(world.plan.faults_end()));
-    let needless: Vec<&Leadership> = ended.filter(is_needless).collect();
-    let [first, _, ..] = needless[..] else { return None };
+    let ended = world.records.ended.iter().filter(|(_, to_ns)| *to_ns < nanoseconds(world.plan.faults_end()));
+    let needless: Vec<_> = ended.filter(is_needless).collect();
+    let [&(first, to_ns), _, ..] = needless[..] else { return None };
     Some(Finding::Stall(format!(
         "{} leaders lost their leadership without need, the first one ({}) at {:.3} s",
         needless.len(),
-        first.node,
-        first.to_ns as f64 / 1e9
+        first,
+        to_ns as f64 / 1e9
     )))
 }
 

@@ -1,8 +1,9 @@
 //! The trace of a simulated run: one line for each event, in order.
 
+use rafture_checker::trace::{Role, TraceBody};
 use rafture_node::machine::{Proposal, Requests};
 use rafture_node::raft::{AppendResult, Body, Configuration, Message};
-use rafture_node::replica::{Request, TraceRecord};
+use rafture_node::replica::Request;
 
 /// The lines, if the run is traced.
 #[derive(Debug, Default)]
@@ -13,10 +14,6 @@ pub(crate) struct Trace {
 impl Trace {
     pub(crate) fn new(wanted: bool) -> Trace {
         Trace { lines: wanted.then(Vec::new) }
-    }
-
-    pub(crate) fn is_wanted(&self) -> bool {
-        self.lines.is_some()
     }
 
     /// Adds a line: the time in milliseconds, the subject, and what happened to it.
@@ -106,34 +103,36 @@ pub(crate) fn configuration(configuration: &Configuration) -> String {
 }
 
 /// A record of a node's own trace.
-pub(crate) fn record(record: &TraceRecord) -> String {
+pub(crate) fn record(record: &TraceBody) -> String {
     match record {
-        TraceRecord::Start { term, vote, last_index, .. } => {
+        TraceBody::Start { term, vote, last_index, .. } => {
             let vote = vote.as_ref().map(|vote| format!(", vote for {vote}")).unwrap_or_default();
             format!("recovers term {term}{vote}, log up to {last_index}")
         }
-        TraceRecord::Save { term, vote: Some(vote) } => {
+        TraceBody::Save { term, vote: Some(vote) } => {
             format!("has synced its vote for {vote} in term {term}")
         }
-        TraceRecord::Save { term, vote: None } => format!("has synced term {term}"),
-        TraceRecord::Append { first, entries } => {
+        TraceBody::Save { term, vote: None } => format!("has synced term {term}"),
+        TraceBody::Append { first, entries } => {
             format!("has synced entries {first} to {}", first + entries.len() as u64 - 1)
         }
-        TraceRecord::Role { role, term, leader } => {
-            let leader = leader.as_ref().filter(|_| *role != "leader");
+        TraceBody::Role { role, term, leader } => {
+            let leader = leader.as_ref().filter(|_| *role != Role::Leader);
             let leader = leader.map(|leader| format!(" of {leader}")).unwrap_or_default();
+            let role = serde_json::to_value(role).expect("a name");
+            let role = role.as_str().unwrap_or_default();
             format!("is {role}{leader} in term {term}")
         }
-        TraceRecord::Commit { index, .. } => format!("has committed up to {index}"),
-        TraceRecord::Apply { first, entries } => {
+        TraceBody::Commit { index, .. } => format!("has committed up to {index}"),
+        TraceBody::Apply { first, entries } => {
             format!("has applied {first} to {}", first + entries.len() as u64 - 1)
         }
-        TraceRecord::Receive { index, .. } => format!("begins to receive a snapshot at {index}"),
-        TraceRecord::Install { index, .. } => format!("has installed a snapshot at {index}"),
-        TraceRecord::Restore { index, .. } => format!("has restored the state of a snapshot at {index}"),
-        TraceRecord::Mistake { sentence } => format!("makes a mistake: {sentence}"),
-        TraceRecord::Snapshot { index, .. } => format!("starts to write a snapshot at {index}"),
-        TraceRecord::Configuration { voters, outgoing, learners } => {
+        TraceBody::Receive { index, .. } => format!("begins to receive a snapshot at {index}"),
+        TraceBody::Install { index, .. } => format!("has installed a snapshot at {index}"),
+        TraceBody::Restore { index, .. } => format!("has restored the state of a snapshot at {index}"),
+        TraceBody::Mistake { sentence } => format!("fails a self-check: {sentence}"),
+        TraceBody::Snapshot { index, .. } => format!("starts to write a snapshot at {index}"),
+        TraceBody::Configuration { voters, outgoing, learners } => {
             let also = |what: &str, nodes: &[String]| match nodes {
                 [] => String::new(),
                 nodes => format!(", {what} {}", nodes.join(" ")),

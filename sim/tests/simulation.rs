@@ -92,13 +92,15 @@ fn find(defect: &Defect) -> Option<(u64, Plan, Finding)> {
 
 #[test]
 fn a_smaller_schedule_still_shows_a_bug() {
+    let mut removed = 0;
     for defect in Defect::ALL.iter().step_by(10) {
-        let Some((seed, plan, finding)) = find(defect) else { continue };
-        println!("{defect}: SEED={seed}: {finding}");
+        let (seed, plan, finding) = find(defect).unwrap_or_else(|| panic!("{defect} is not found"));
         let small = shrink(&plan, &finding, 5);
-        assert!(small.schedule.faults.len() <= plan.schedule.faults.len());
-        assert!(run(&small, false).finding.is_some());
+        let again = run(&small, false).finding;
+        assert_eq!(again.map(|again| again.check()), Some(finding.check()), "{defect}: SEED={seed}");
+        removed += plan.schedule.faults.len() - small.schedule.faults.len();
     }
+    assert!(removed > 0, "no schedule got smaller");
 }
 
 /// Bugs of tier 5 can need longer. Their saved scenarios keep them caught.

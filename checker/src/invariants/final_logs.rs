@@ -18,7 +18,7 @@ pub struct FinalLog {
 }
 
 impl FinalLog {
-    fn lacks(&self, index: u64, applied: &Applied<'_>) -> bool {
+    fn lacks(&self, index: u64, applied: &Applied) -> bool {
         let offset = index.checked_sub(self.first);
         offset.is_some_and(|offset| self.entries.get(offset as usize) != Some(&(applied.term, applied.chain)))
     }
@@ -26,7 +26,7 @@ impl FinalLog {
 
 /// An entry is lost if a majority lacks it, because that majority can elect a leader.
 pub(super) fn check(
-    cluster: &Cluster<'_>,
+    cluster: &Cluster,
     logs: &BTreeMap<String, Option<FinalLog>>,
     violations: &mut Violations,
 ) {
@@ -39,7 +39,7 @@ pub(super) fn check(
     let nodes: Vec<String> = lacking(index, applied).map(|(node, _)| format!("`{node}`")).collect();
     let sentence = format!(
         "`{}` applied entry {index}, but the final logs of {} do not have it ({} of {} applied entries are lost)",
-        applied.source.node,
+        violations.name(applied.source),
         nodes.join(", "),
         lost.count(),
         cluster.applied.len()

@@ -4,6 +4,8 @@
 //! violation is certain, whatever the network and the clocks did. A trace may miss the last changes before a kill, and no rule relies on
 //! such a line.
 //!
+//! The traces can come from any system. [`check`] reads them from files, and a [`Monitor`] follows them while they are written.
+//!
 //! `cluster` combines the traces of all nodes, `replay` follows the disk of one node, and `progress` says whether it catches up.
 //! `final_logs` looks for the acknowledged entries in the files that the nodes left.
 
@@ -22,6 +24,8 @@ use crate::trace::{Role, Trace, TraceBody};
 use crate::verdict::Verdict;
 use cluster::{Cluster, Source};
 pub use final_logs::FinalLog;
+use progress::Progress;
+use replay::{Disk, Replay};
 
 /// One bug can cause thousands of violations. This many of each invariant are reported.
 const VIOLATIONS_MAX: usize = 5;
@@ -54,46 +58,69 @@ pub struct Violation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Invariant {
-    /// 1: a term has at most one leader.
+    /// A term has at most one leader.
     ElectionSafety,
-    /// 2: a node votes at most once in a term, and term, vote and log survive a restart.
+    /// A node votes at most once in a term, and term, vote and log survive a restart.
     DurableState,
-    /// 3: if two entries have the same index and term, they and all entries before them are equal.
+    /// If two entries have the same index and term, they and all entries before them are equal.
     LogMatching,
-    /// 4: the log of each leader contains all entries that earlier leaders committed.
+    /// The log of each leader contains all entries that earlier leaders committed.
     LeaderCompleteness,
-    /// 5: all nodes apply the same entry at the same index.
+    /// All nodes apply the same entry at the same index.
     StateMachineSafety,
-    /// 6: a node never overwrites an entry that it has applied.
+    /// A node never overwrites an entry that it has applied.
     CommittedImmutable,
-    /// 7: each step of a node follows the protocol: its terms, votes, timers, commits and answers.
+    /// No self-check of a node fails.
     CorrectSteps,
-    /// 8: every healthy node gets all entries.
+    /// Every healthy node gets all entries.
     Progress,
-    /// 9: at the end, each entry that was applied is on the disks of a majority.
+    /// At the end, each entry that was applied is on the disks of a majority.
     FinalLogs,
 }
 
 impl Invariant {
-    /// Its number, from 1.
+    /// Its name, as in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Invariant::ElectionSafety => "election-safety",
+            Invariant::DurableState => "durable-state",
+            Invariant::LogMatching => "log-matching",
+            Invariant::LeaderCompleteness => "leader-completeness",
+            Invariant::StateMachineSafety => "state-machine-safety",
+            Invariant::CommittedImmutable => "committed-immutable",
+            Invariant::CorrectSteps => "self-check",
+            Invariant::Progress => "progress",
+            Invariant::FinalLogs => "final-logs",
+        }
+    }
+
+    /// Its position in this list, from 1. Prefer [`Invariant::name`].
     pub fn number(self) -> u8 {
         self as u8 + 1
     }
 }
 
 #[derive(Default)]
-struct Violations(Vec<Violation>);
+struct Violations {
+    /// The names of the nodes.
+    names: Vec<String>,
+    found: Vec<Violation>,
+}
 
 impl Violations {
+    fn name(&self, source: Source) -> &str {
+        &self.names[source.node]
+    }
+
     /// The first source is the node that violated the invariant.
-    fn add(&mut self, invariant: Invariant, sources: &[Source<'_>], sentence: String) {
+    fn add(&mut self, invariant: Invariant, sources: &[Source], sentence: String) {
         let same = |violation: &&Violation| violation.invariant == invariant;
         // A node may make the same mistake again and again.
-        let is_new = !self.0.iter().any(|violation| violation.sentence == sentence);
-        if is_new && self.0.iter().filter(same).count() < VIOLATIONS_MAX {
-            self.0.push(Violation {
+        let is_new = !self.found.iter().any(|violation| violation.sentence == sentence);
+        if is_new && self.found.iter().filter(same).count() < VIOLATIONS_MAX {
+            self.found.push(Violation {
                 invariant,
-                nodes: sources.iter().map(|source| source.node.to_owned()).collect(),
+                nodes: sources.iter().map(|source| self.name(*source).to_owned()).collect(),
                 times_ns: sources.iter().map(|source| source.time).collect(),
                 sentence,
             });
@@ -113,18 +140,70 @@ pub struct Circumstances {
     pub final_logs: BTreeMap<String, Option<FinalLog>>,
 }
 
+/// Checks the events of all nodes in the order in which they happen, so that a violation is found at once.
+#[derive(Default)]
+pub struct Monitor {
+    cluster: Cluster,
+    disks: Vec<Disk>,
+    violations: Violations,
+}
+
+impl Monitor {
+    /// Adds a node with an empty disk, and returns its number. A node that has lost its disk is a new one.
+    pub fn add_node(&mut self, name: &str) -> usize {
+        self.violations.names.push(name.to_owned());
+        self.disks.push(Disk::default());
+        self.disks.len() - 1
+    }
+
+    /// Checks the next event of a node.
+    ///
+    /// # Panics
+    /// If no node has this number.
+    pub fn add(&mut self, node: usize, time_ns: u64, event: &TraceBody) {
+        let source = Source { node, time: time_ns };
+        self.cluster.add(source, event, &mut self.violations);
+        self.replay(source, event);
+    }
+
+    /// Checks that most of these logs, one for each voter, have all entries that were applied.
+    pub fn check_final_logs(&mut self, logs: &BTreeMap<String, Option<FinalLog>>) {
+        final_logs::check(&self.cluster, logs, &mut self.violations);
+    }
+
+    /// The first few violations of each invariant, in the order in which they were found.
+    pub fn violations(&self) -> &[Violation] {
+        &self.violations.found
+    }
+
+    fn replay(&mut self, source: Source, event: &TraceBody) {
+        let Monitor { cluster, disks, violations } = self;
+        Replay { disk: &mut disks[source.node], cluster, violations, source }.add(event);
+    }
+}
+
 /// Checks the traces of nodes, by their names, against all invariants.
 pub fn check<T: Trace>(traces: &BTreeMap<String, T>, circumstances: &Circumstances) -> Outcome {
-    let mut violations = Violations::default();
-    let cluster = Cluster::of(traces, circumstances, &mut violations);
-    for (node, trace) in traces {
-        let has_data_loss = circumstances.nodes_with_data_loss.contains(node);
-        replay::replay(node, trace, &cluster, has_data_loss, &mut violations);
+    let (mut monitor, mut progress, mut events) = (Monitor::default(), Progress::new(circumstances), 0);
+    // Files do not say in which order different nodes acted. So all are combined first, and then each disk is followed.
+    for (name, trace) in traces {
+        let node = monitor.add_node(name);
+        monitor.disks[node].has_data_loss = circumstances.nodes_with_data_loss.contains(name);
+        let mut own = Progress::of_node(node, name, circumstances);
+        for event in trace.events() {
+            events += 1;
+            monitor.cluster.add(Source { node, time: event.time }, &event.body, &mut monitor.violations);
+            progress.add(&mut own, event.time, &event.body);
+        }
+        progress.end_before(&mut own, u64::MAX);
     }
-    final_logs::check(&cluster, &circumstances.final_logs, &mut violations);
-    let Violations(mut violations) = violations;
+    progress.check(&mut monitor.violations);
+    for (node, trace) in traces.values().enumerate() {
+        trace.events().for_each(|event| monitor.replay(Source { node, time: event.time }, &event.body));
+    }
+    monitor.check_final_logs(&circumstances.final_logs);
+    let mut violations = monitor.violations.found;
     violations.sort_by_key(|violation| violation.invariant);
-    let events = cluster.events;
     let verdict = match (violations.is_empty(), events) {
         (false, _) => Verdict::Invalid,
         (true, 0) => Verdict::Unknown,

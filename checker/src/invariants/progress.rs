@@ -15,7 +15,7 @@ pub(super) struct Progress<'t> {
     /// For the start of each of these times, the last entry that was applied anywhere until then.
     reached: BTreeMap<u64, u64>,
     /// The times that have ended, and the last entry that the node had applied.
-    ended: Vec<(&'t Range<u64>, u64, Source<'t>)>,
+    ended: Vec<(&'t Range<u64>, u64, Source)>,
 }
 
 /// The progress of one node while its trace is read.
@@ -23,7 +23,7 @@ pub(super) struct NodeProgress<'t> {
     healthy: &'t [Range<u64>],
     last: u64,
     /// The line that says so.
-    source: Source<'t>,
+    source: Source,
 }
 
 impl<'t> Progress<'t> {
@@ -32,8 +32,8 @@ impl<'t> Progress<'t> {
         Progress { reached: starts.collect(), ended: Vec::new() }
     }
 
-    pub(super) fn of_node(node: &'t str, circumstances: &'t Circumstances) -> NodeProgress<'t> {
-        let healthy = circumstances.healthy.get(node).map_or(&[][..], |healthy| healthy);
+    pub(super) fn of_node(node: usize, name: &str, circumstances: &'t Circumstances) -> NodeProgress<'t> {
+        let healthy = circumstances.healthy.get(name).map_or(&[][..], |healthy| healthy);
         NodeProgress { healthy, last: 0, source: Source { node, time: 0 } }
     }
 
@@ -77,7 +77,7 @@ impl<'t> Progress<'t> {
         for (healthy, last, source) in self.ended {
             let all = self.reached[&healthy.start];
             if source.time + STUCK_NS < healthy.end && last < all {
-                let (node, seconds) = (source.node, (healthy.end - healthy.start) as f64 / 1e9);
+                let (node, seconds) = (violations.name(source), (healthy.end - healthy.start) as f64 / 1e9);
                 let sentence = format!(
                     "`{node}` has only {last} of {all} entries, although it and a majority were healthy for {seconds:.1} s"
                 );

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rafture_checker::invariants::{Circumstances, FinalLog, check, leader_changes};
+use rafture_checker::invariants::{Circumstances, FinalLog, Monitor, check, leader_changes};
 use rafture_checker::trace::{TraceEvent, parse_trace};
 use rafture_checker::verdict::Verdict;
 
@@ -36,13 +36,22 @@ fn traces(n1: &str, n2: &str) -> Traces {
     Traces::from([("n1".into(), trace(n1)), ("n2".into(), trace(n2))])
 }
 
-/// Each violation with the number of its invariant.
+/// Each violation with the name of its invariant.
 fn broken(n1: &str, n2: &str) -> Vec<String> {
     let outcome = check(&traces(n1, n2), &Circumstances::default());
     assert_eq!(outcome.verdict == Verdict::Valid, outcome.violations.is_empty());
     let line = |violation: &rafture_checker::invariants::Violation| {
-        format!("{}: {}", violation.invariant.number(), violation.sentence)
+        format!("{}: {}", violation.invariant.name(), violation.sentence)
     };
+    let traces = traces(n1, n2);
+    let mut events = Vec::from_iter(
+        traces.values().enumerate().flat_map(|(node, all)| all.iter().map(move |one| (node, one))),
+    );
+    events.sort_by_key(|(_, event)| event.time);
+    let mut monitor = Monitor::default();
+    assert!(traces.keys().map(|name| monitor.add_node(name)).eq(0..2));
+    events.into_iter().for_each(|(node, event)| monitor.add(node, event.time, &event.body));
+    assert_eq!(monitor.violations().is_empty(), outcome.violations.is_empty(), "a monitor agrees");
     outcome.violations.iter().map(line).collect()
 }
 
@@ -68,7 +77,7 @@ fn two_leaders_of_a_term() {
 {"event":"append","time":5,"first""#,
     );
     let n2 = with(&n2, r#"{"event":"append","time":5,"role""#, r#"{"time":5,"role""#);
-    assert_eq!(broken(N1, &n2), ["1: `n2` and `n1` were both leader of term 1"]);
+    assert_eq!(broken(N1, &n2), ["election-safety: `n2` and `n1` were both leader of term 1"]);
 }
 
 #[test]
@@ -78,19 +87,19 @@ fn votes_terms_and_entries_lost_in_a_restart() {
     let cases = [
         (
             r#""time":20,"term":0,"vote":null,"last_index":2,"last_term":1,"last_chain":12"#,
-            "2: `n1` went back from term 1 to term 0 after a restart",
+            "durable-state: `n1` went back from term 1 to term 0 after a restart",
         ),
         (
             r#""time":20,"term":1,"vote":null,"last_index":2,"last_term":1,"last_chain":12"#,
-            "2: `n1` lost its vote for `n1` in term 1 after a restart",
+            "durable-state: `n1` lost its vote for `n1` in term 1 after a restart",
         ),
         (
             r#""time":20,"term":1,"vote":"n1","last_index":1,"last_term":1,"last_chain":11"#,
-            "2: `n1` lost synced entries 2 to 2 of its log in a restart",
+            "durable-state: `n1` lost synced entries 2 to 2 of its log in a restart",
         ),
         (
             r#""time":20,"term":1,"vote":"n1","last_index":0,"last_term":0,"last_chain":0"#,
-            "2: `n1` lost synced entries 1 to 2 of its log in a restart",
+            "durable-state: `n1` lost synced entries 1 to 2 of its log in a restart",
         ),
     ];
     for (to, expected) in cases {
@@ -104,14 +113,17 @@ fn votes_terms_and_entries_lost_in_a_restart() {
         assert_eq!([with_data_loss("n1"), with_data_loss("n2")], [Verdict::Valid, Verdict::Invalid], "{to}");
     }
     let twice = with(N2, r#""term":2,"vote":"n2"}"#, r#""term":1,"vote":"n2"}"#);
-    assert_eq!(broken(N1, &twice), ["2: `n2` voted for both `n1` and `n2` in term 1"]);
+    assert_eq!(broken(N1, &twice), ["durable-state: `n2` voted for both `n1` and `n2` in term 1"]);
 }
 
 #[test]
 fn equal_entries_after_different_logs() {
     let n2 = with(N2, r#""first":1,"entries":[[1,11],[1,12]]"#, r#""first":1,"entries":[[1,11],[1,99]]"#);
     let found = broken(N1, &n2);
-    assert_eq!(found[0], "3: entry 2 of term 1 has the checksum 00000063 on `n2`, but 0000000c on `n1`");
+    assert_eq!(
+        found[0],
+        "log-matching: entry 2 of term 1 has the checksum 00000063 on `n2`, but 0000000c on `n1`"
+    );
 }
 
 #[test]
@@ -125,7 +137,7 @@ fn a_leader_without_a_committed_entry() {
     assert_eq!(
         broken(&n1, n2),
         [
-            "4: `n2` became leader of term 2 without entry 2, which `n1` had committed in term 1: its log ended at 1"
+            "leader-completeness: `n2` became leader of term 2 without entry 2, which `n1` had committed in term 1: its log ended at 1"
         ]
     );
     // Its log is long enough, but has another entry at the committed index.
@@ -133,7 +145,7 @@ fn a_leader_without_a_committed_entry() {
     assert_eq!(
         broken(&n1, &n2),
         [
-            "4: `n2` became leader of term 2 without entry 2, which `n1` had committed in term 1: its log had another entry there"
+            "leader-completeness: `n2` became leader of term 2 without entry 2, which `n1` had committed in term 1: its log had another entry there"
         ]
     );
 }
@@ -143,10 +155,15 @@ fn different_entries_or_states_at_one_index() {
     let n2 = with(N2, "[2,23,102]", "[2,23,999]");
     assert_eq!(
         broken(N1, &n2),
-        ["5: `n2` and `n1` applied the same entry at index 3, but have different states after it"]
+        [
+            "state-machine-safety: `n2` and `n1` applied the same entry at index 3, but have different states after it"
+        ]
     );
     let n2 = with(N2, "[1,12,101]", "[0,12,101]");
-    assert_eq!(broken(N1, &n2), ["5: `n2` applied an entry of term 0 at index 2, but `n1` one of term 1"]);
+    assert_eq!(
+        broken(N1, &n2),
+        ["state-machine-safety: `n2` applied an entry of term 0 at index 2, but `n1` one of term 1"]
+    );
 }
 
 #[test]
@@ -154,14 +171,16 @@ fn an_overwritten_applied_entry() {
     let n1 = with(N1, r#""first":3,"entries":[[2,23]]"#, r#""first":2,"entries":[[0,7],[2,23]]"#);
     assert_eq!(
         broken(&n1, N2),
-        ["6: `n1` overwrote entry 2 of term 1, which it had applied, with an entry of term 0"]
+        [
+            "committed-immutable: `n1` overwrote entry 2 of term 1, which it had applied, with an entry of term 0"
+        ]
     );
 }
 
 #[test]
 fn a_wrong_step() {
     let mistake = r#"{"event":"mistake","time":15,"sentence":"n2 votes for n1"}"#;
-    assert_eq!(broken(N1, &format!("{N2}{mistake}\n")), ["7: n2 votes for n1"]);
+    assert_eq!(broken(N1, &format!("{N2}{mistake}\n")), ["self-check: n2 votes for n1"]);
 }
 
 #[test]
@@ -199,11 +218,14 @@ fn an_applied_entry_that_most_final_logs_lack() {
 #[test]
 fn a_node_may_crash_after_it_removed_entries_that_are_not_committed() {
     let tail = with(N1, "[[1,11],[1,12]]}", "[[1,11],[1,12],[1,13]]}");
-    assert_eq!(broken(&tail, N2), ["2: `n1` lost synced entries 3 to 3 of its log in a restart"]);
+    assert_eq!(broken(&tail, N2), ["durable-state: `n1` lost synced entries 3 to 3 of its log in a restart"]);
     let cut = with(&tail, r#""time":20,"term":1,"vote":"n1""#, r#""time":20,"term":2,"vote":null"#);
     assert_eq!(broken(&cut, N2), [""; 0], "the leader of term 2 has another entry 3");
     let committed = with(&cut, r#"2,"last_term":1,"last_chain":12"#, r#"1,"last_term":1,"last_chain":11"#);
-    assert_eq!(broken(&committed, N2), ["2: `n1` lost synced entries 2 to 3 of its log in a restart"]);
+    assert_eq!(
+        broken(&committed, N2),
+        ["durable-state: `n1` lost synced entries 2 to 3 of its log in a restart"]
+    );
 }
 
 #[test]

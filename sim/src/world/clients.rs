@@ -10,8 +10,8 @@ use rafture_workloads::workload::last_operations;
 use rand::RngExt;
 
 use super::{MS, SimEvent, World};
+use crate::broken::{Broken, SESSIONS};
 use crate::client::{self, Client, ClientKind};
-use crate::invariants::Broken;
 use crate::node::Requester;
 
 /// A client waits this long for the outcome of an operation.
@@ -139,7 +139,7 @@ impl World {
             (None, Reply::Integer(session)) => {
                 if own.opened.contains(session) {
                     let sentence = format!("a new session has the id {session} of an earlier one");
-                    self.broken = Some(Broken { number: 14, sentence });
+                    self.broken = Some(Broken::new(SESSIONS, sentence));
                 }
                 own.opened.push(*session);
                 own.session = Some(session.cast_unsigned());
@@ -153,7 +153,7 @@ impl World {
                     });
                     let sentence =
                         format!("write {serial} of session {session} reports {found} instead of {expected}");
-                    self.broken = Some(Broken { number: 14, sentence });
+                    self.broken = Some(Broken::new(SESSIONS, sentence));
                 }
                 if self.plan.has_late_messages && serial.is_multiple_of(3) {
                     let requests = own.extra_requests(session);
@@ -184,7 +184,7 @@ impl World {
             }
             (_, reply) => {
                 let sentence = format!("unexpected reply in a session: {reply:?}");
-                self.broken = Some(Broken { number: 14, sentence });
+                self.broken = Some(Broken::new(SESSIONS, sentence));
             }
         }
         self.acknowledged += 1;

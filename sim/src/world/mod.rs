@@ -1,10 +1,11 @@
 //! The simulated world and its virtual time: events happen one after the other, in the order of their times.
 //!
-//! An event happens to one node (`nodes.rs`) or to one client (`clients.rs`), and causes more events. After each event,
-//! the invariants of Raft are checked for the node that it happened to.
+//! An event happens to one node (`nodes.rs`) or to one client (`clients.rs`), and causes more events. The trace
+//! records of each event are checked against the invariants of Raft (`records.rs`).
 
 mod clients;
 mod nodes;
+mod records;
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
@@ -20,14 +21,15 @@ use rafture_workloads::workload::{self, Workload};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::broken::{Broken, RECOVERY};
 use crate::client::Client;
 use crate::clock::NodeClock;
 use crate::fault::MovingPartition;
-use crate::invariants::{Broken, Invariants};
 use crate::network::Network;
 use crate::node::{Node, Requester};
 use crate::plan::{Plan, SPARES};
 use crate::trace::Trace;
+use records::Records;
 
 /// Nanoseconds of a millisecond.
 const MS: u64 = 1_000_000;
@@ -49,7 +51,7 @@ pub(crate) struct World {
     pub(crate) clients: Vec<Client>,
     pub(crate) trace: Trace,
     pub(crate) history: Vec<Event>,
-    pub(crate) invariants: Invariants,
+    pub(crate) records: Records,
     pub(crate) situations: Situations,
     /// Which nodes could not be relied on, and when.
     pub(crate) affected: Vec<AffectedSpan>,
@@ -75,6 +77,8 @@ pub(crate) struct World {
     busy_until: u64,
     queue: BinaryHeap<Reverse<QueuedEvent>>,
     latest_event: u64,
+    /// Room for the messages of one event.
+    outgoing: Vec<Message>,
     /// Events of paused nodes, which happen when the node is resumed.
     delayed: Vec<(usize, SimEvent)>,
 }
@@ -166,10 +170,11 @@ impl World {
             replies: BTreeMap::new(),
             latest_submission: 0,
             busy_until: 0,
-            invariants: Invariants::default(),
+            records: Records::default(),
             situations: Situations::default(),
             queue: BinaryHeap::new(),
             latest_event: 0,
+            outgoing: Vec::new(),
             delayed: Vec::new(),
         };
         (0..count).for_each(|node| world.start(node));
@@ -191,12 +196,17 @@ impl World {
             {
                 let seconds = next.at as f64 / 1e9;
                 let sentence = format!("the nodes never rest: {} events in {seconds:.0} s", self.events);
-                self.broken = Some(Broken { number: 13, sentence });
+                self.broken = Some(Broken::new(RECOVERY, sentence));
                 return;
             }
             self.handle(next.event);
         }
         self.now = self.now.max(end);
+    }
+
+    /// Ends the run because the check `name` has failed, unless another one has failed before.
+    pub(crate) fn fail_check(&mut self, name: &str, sentence: String) {
+        self.broken.get_or_insert(Broken::new(name, sentence));
     }
 
     fn schedule(&mut self, at: u64, event: SimEvent) {

@@ -2,15 +2,15 @@
 
 use rafture_checker::liveness::AffectedSpan;
 use rafture_node::raft::{Body, Message, RequestId, Role};
-use rafture_node::replica::{Effect, Request, TraceRecord};
+use rafture_node::replica::{Effect, Request};
 use rafture_node::resp::Reply;
 use rafture_node::storage::{self, StorageError};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::{MS, SimEvent, World};
+use crate::broken::{FRESH_READS, RECOVERY, SELF_CHECK};
 use crate::disk::Crash;
-use crate::invariants::{self, Broken};
 use crate::node::Requester;
 use crate::trace;
 
@@ -21,22 +21,15 @@ const LATE_TRANSFER_MAX: u64 = 600 * MS;
 
 impl World {
     pub(crate) fn start(&mut self, node: usize) {
-        let (now, traced) = (self.now, self.trace.is_wanted());
         if self.nodes[node].running.is_some() {
             return;
         }
-        let (term, vote) = (self.nodes[node].synced.term, self.nodes[node].synced.vote);
-        if let Err(error) = self.nodes[node].start(&self.plan, now, traced) {
+        if let Err(error) = self.nodes[node].start(&self.plan, self.now) {
             let error = format!("n{} cannot start: {error}", node + 1);
-            self.broken = self.broken.take().or(Some(Broken { number: 13, sentence: error }));
+            self.fail_check(RECOVERY, error);
             return;
         }
         self.trace_node(node, || "starts".into());
-        let synced = &self.nodes[node].synced;
-        if synced.term < term || synced.term == term && vote.is_some() && synced.vote != vote {
-            let sentence = format!("n{} has lost its term or its vote in a restart", node + 1);
-            self.broken = self.broken.take().or(Some(Broken { number: 2, sentence }));
-        }
         self.after_event(node);
     }
 
@@ -45,8 +38,7 @@ impl World {
         self.crash(node, Crash::Process, u32::MAX);
         let is_damaged = self.nodes[node].damage(random);
         self.trace_node(node, || format!("is damaged: {is_damaged}"));
-        let (now, traced) = (self.now, self.trace.is_wanted());
-        match self.nodes[node].start(&self.plan, now, traced) {
+        match self.nodes[node].start(&self.plan, self.now) {
             Ok(()) => {
                 self.after_event(node);
                 true
@@ -214,7 +206,7 @@ impl World {
         let own = &mut self.nodes[node];
         let running = own.running.as_mut().filter(|_| self.plan.audits_disks);
         if let Some(sentence) = running.and_then(|running| running.storage.disk().mistake(own.id)) {
-            self.broken.get_or_insert(Broken { number: invariants::STEPS, sentence });
+            self.fail_check(SELF_CHECK, sentence);
         }
     }
 
@@ -276,7 +268,7 @@ impl World {
         let id = RequestId(running.latest_request);
         running.requesters.insert(id, requester);
         if matches!(request, Request::Read { .. }) {
-            running.reads.insert(id, self.invariants.committed.len() as u64);
+            running.reads.insert(id, self.records.committed);
         }
         running.replica.submit(vec![(id, request)], clock);
         self.after_event(node);
@@ -291,19 +283,17 @@ impl World {
         let Some(running) = &mut self.nodes[node].running else {
             return;
         };
-        let (mut messages, mut saved) = (Vec::new(), None);
+        let (mut messages, commit) = (std::mem::take(&mut self.outgoing), running.replica.raft().commit().0);
         for effect in running.replica.effects() {
             match effect {
                 Effect::Send(message) => messages.push(message),
                 Effect::Write(write) => {
-                    let checked = self.invariants.before_write(self.nodes[node].id, &write);
-                    self.broken = self.broken.take().or(checked.err());
+                    self.records.note_write(&write);
                     if let Some(running) = &mut self.nodes[node].running {
                         running.queue.push(write);
                     }
                 }
                 Effect::SaveSnapshot(save) => {
-                    saved = Some(save.0.clone());
                     let at = now + self.random.random_range(MS..40 * MS);
                     let incarnation = self.nodes[node].incarnation;
                     self.schedule(at, SimEvent::Saved { node, incarnation });
@@ -319,9 +309,14 @@ impl World {
                 Effect::Reply(request, reply) => {
                     let read =
                         self.nodes[node].running.as_mut().and_then(|running| running.reads.remove(&request));
-                    if let Some(committed) = read.filter(|_| !matches!(reply, Reply::Error(_))) {
-                        let checked = invariants::check_read(&self.nodes[node], committed);
-                        self.broken = self.broken.take().or(checked.err());
+                    if let Some(committed) =
+                        read.filter(|&known| commit < known && !matches!(reply, Reply::Error(_)))
+                    {
+                        let sentence = format!(
+                            "n{} answered a read at entry {commit}, although {committed} was committed before",
+                            node + 1
+                        );
+                        self.fail_check(FRESH_READS, sentence);
                     }
                     let running = self.nodes[node].running.as_mut();
                     match running.and_then(|running| running.requesters.remove(&request)) {
@@ -341,22 +336,13 @@ impl World {
                         format!("uses the configuration: {}", trace::configuration(&configuration))
                     });
                 }
-                Effect::Trace(TraceRecord::Mistake { sentence }) => {
-                    self.broken = self.broken.take().or(Some(Broken { number: invariants::STEPS, sentence }));
-                }
-                Effect::Trace(record) => self.trace_node(node, || trace::record(&record)),
+                Effect::Trace(record) => self.add_record(node, record),
             }
         }
-        for message in messages {
-            self.send(node, message);
-        }
+        messages.drain(..).for_each(|message| self.send(node, message));
+        self.outgoing = messages;
         self.set_timer(node);
         self.notice_usual_voters(node);
-        let checked = self.invariants.after_event(node, &self.nodes, now).and_then(|()| match &saved {
-            Some(snapshot) => self.invariants.check_snapshot(self.nodes[node].id, snapshot),
-            None => Ok(()),
-        });
-        self.broken = self.broken.take().or(checked.err());
         // After the checks, because the node may crash in this write.
         self.start_write(node);
         self.situations.update(now, node, self.nodes[node].state());
@@ -382,8 +368,6 @@ impl World {
     }
 
     fn send(&mut self, node: usize, mut message: Message) {
-        let checked = self.invariants.before_send(&self.nodes[node], &message, &self.nodes);
-        self.broken = self.broken.take().or(checked.err());
         if let Body::InstallSnapshot { snapshot, offset, data, .. } = &mut message.body {
             let running = self.nodes[node].running.as_mut().expect("a node that sends is running");
             match storage::read_chunk(running.storage.disk(), snapshot, *offset, self.plan.limits.chunk_bytes)
@@ -403,13 +387,8 @@ impl World {
         if arrivals.is_empty() {
             self.trace_node(node, || format!("sends a message that is lost: {}", trace::message(&message)));
         }
-        let mut message = Some(Box::new(message));
-        for (copy, at) in arrivals.iter().enumerate() {
-            let copy = match copy + 1 == arrivals.len() {
-                true => message.take(),
-                false => message.clone(),
-            };
-            self.schedule(*at, SimEvent::Message(copy.expect("only the last copy takes it")));
+        for (&at, copy) in arrivals.iter().zip(std::iter::repeat_n(message, arrivals.len())) {
+            self.schedule(at, SimEvent::Message(Box::new(copy)));
         }
     }
 
@@ -428,10 +407,10 @@ impl World {
     /// No simulated fault may make a disk unusable, so an error of the storage is a finding.
     fn fail(&mut self, node: usize, what: &str, error: &dyn std::fmt::Display) {
         let sentence = format!("n{} {what}: {error}", node + 1);
-        self.broken = Some(Broken { number: 13, sentence });
+        self.fail_check(RECOVERY, sentence);
     }
 
-    fn trace_node(&mut self, node: usize, what: impl FnOnce() -> String) {
+    pub(super) fn trace_node(&mut self, node: usize, what: impl FnOnce() -> String) {
         self.trace.add(self.now, format_args!("n{}", node + 1), what);
     }
 }
