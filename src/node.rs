@@ -39,6 +39,9 @@ pub struct NodeArguments {
     /// File for the trace of the node's inner state, in JSON lines
     #[arg(long)]
     trace: Option<PathBuf>,
+    /// Check each step, and write the self-checks that fail to the trace. Only a node with --trace does so
+    #[arg(long, default_value = "on", value_name = "on|off", value_parser = BoolishValueParser::new(), action = ArgAction::Set)]
+    self_checks: bool,
     /// Address to serve metrics on for Prometheus, at /metrics
     #[arg(long, value_name = "ADDRESS")]
     metrics: Option<SocketAddr>,
@@ -96,8 +99,8 @@ pub struct NodeArguments {
     /// Seed of the random election timeouts
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// For tests: check that the data would survive a power loss, and write mistakes to the trace
-    #[arg(long, requires = "trace")]
+    /// For tests: check that the data would survive a power loss, and write the self-checks that fail to the trace
+    #[arg(long = "trial-crashes", alias = "audit-disk", requires = "trace")]
     audit_disk: bool,
     /// For tests: handle some messages of other nodes late or twice
     #[arg(long)]
@@ -170,7 +173,7 @@ pub fn node(arguments: NodeArguments) -> Result<(), Error> {
         audits_disk: arguments.audit_disk,
         has_late_messages: arguments.late_messages,
     };
-    server::run(options).map_err(|error| match error {
+    server::run_with(options, arguments.self_checks).map_err(|error| match error {
         NodeError::Listen { .. } => Error::Argument(format!("{id}: {error}")),
         NodeError::Storage(_) | NodeError::Io { .. } => Error::Cluster(format!("{id}: {error}")),
     })

@@ -168,7 +168,7 @@ fn trace_line(event: &TraceEvent, start_ns: u64) -> Option<Line> {
         TraceBody::Role { role: Role::Follower, term, leader: None } => {
             format!("knows no leader in term {term}")
         }
-        TraceBody::Mistake { sentence } => format!("made a mistake: {sentence}"),
+        TraceBody::Mistake { sentence } => format!("failed a self-check: {sentence}"),
         TraceBody::Install { index, .. } => format!("installed a snapshot up to index {index}"),
         TraceBody::Configuration { voters, .. } => {
             format!("has a new configuration with the voters {}", voters.join(" "))

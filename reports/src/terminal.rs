@@ -38,7 +38,10 @@ pub fn summary(results: &Results, screen: Screen) -> String {
             line(&mut text, "");
         }
     }
-    let notes = wording::further_reasons(results).into_iter().chain([&*results.note]);
+    let notes = wording::further_reasons(results)
+        .into_iter()
+        .chain(wording::self_checks(results))
+        .chain([&*results.note]);
     for note in notes.filter(|note| !note.is_empty()) {
         line(&mut text, &format!("note: {}", visible(note)));
     }

@@ -28,6 +28,13 @@ pub(crate) fn verdict_sentence(results: &Results) -> String {
     reason.map_or_else(|| "No reason was recorded.".to_owned(), |reason| capitalized(&reason))
 }
 
+/// The warning for a run whose nodes have spent time on self-checks.
+pub(crate) fn self_checks(results: &Results) -> Option<&'static str> {
+    let has_them =
+        results.checkers.values().any(|checker| checker.details.get("self_checks") == Some(&true.into()));
+    has_them.then_some("The latencies include the self-checks of the nodes.")
+}
+
 /// The reasons that [`verdict_sentence`] does not already contain, and how far the run came if it was stopped.
 pub(crate) fn further_reasons(results: &Results) -> Vec<&str> {
     let sentence = verdict_sentence(results);

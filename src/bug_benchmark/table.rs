@@ -90,6 +90,11 @@ impl<'t> Row<'t> {
         joined(self.findings().map(|found| &*found.oracle))
     }
 
+    /// The same for people. JSON keeps the word `steps`, because programs compare it.
+    fn named_oracles(&self) -> String {
+        self.oracles().replace("steps", "self-checks")
+    }
+
     /// How often it was found, the median time, and the median number of operations.
     fn figures(&self) -> [String; 3] {
         [
@@ -109,7 +114,11 @@ pub(super) fn terminal(rows: &[Row<'_>]) -> String {
         let [count, time, operations] = row.figures();
         let _ = write!(text, "{}: found in {count} searches", row.defect);
         if let Some(Found { sentence, faults, command, .. }) = row.smallest() {
-            let _ = writeln!(text, "; median {time} and {operations} operations; oracle: {}", row.oracles());
+            let _ = writeln!(
+                text,
+                "; median {time} and {operations} operations; oracle: {}",
+                row.named_oracles()
+            );
             text.extend(faults.iter().chain([sentence]).map(|line| format!("  {line}\n")));
             let _ = write!(text, "  repeat: {}", as_started(command));
         }
@@ -144,7 +153,7 @@ pub(super) fn page(trials: &[Trial]) -> String {
             let smallest = row
                 .smallest()
                 .map_or("|".into(), |found| format!("{} | `{}`", found.faults.len(), found.command));
-            let _ = writeln!(page, "| `{id}` | {tier} | {figures} | {} | {smallest} |", row.oracles());
+            let _ = writeln!(page, "| `{id}` | {tier} | {figures} | {} | {smallest} |", row.named_oracles());
         }
     }
     page

@@ -42,7 +42,7 @@ const EXAMPLES: &[&str] = &[
     "heartbeat = '20ms'",
     "defect = 'read-local'",
     "fail-fast = true",
-    "audit-disks = true; faults = 'kill'",
+    "trial-crashes = true; faults = 'kill'",
     "late-messages = true; faults = 'kill'",
     "serve-within = '4s'",
     "files = '*.wal'",

@@ -122,7 +122,7 @@ pub struct RunArguments {
     #[arg(long)]
     pub fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
-    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(long = "trial-crashes", alias = "audit-disks", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     pub audit_disks: Option<bool>,
     /// The built-in nodes get some messages late or twice [default: with `loss`, `duplicate` or `reorder` in --faults]
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
@@ -258,7 +258,7 @@ impl RunArguments {
             ("heartbeat", texts([self.heartbeat])),
             ("defect", texts(&self.defect)),
             ("fail-fast", texts([self.fail_fast])),
-            ("audit-disks", texts(self.audit_disks)),
+            ("trial-crashes", texts(self.audit_disks)),
             ("late-messages", texts(self.late_messages)),
             ("serve-within", texts(self.serve_within)),
             ("files", texts([&self.files])),

@@ -53,6 +53,11 @@ impl TestCluster {
         let settings = Settings { traced: !hosts.is_remote(), ..settings(plan, &rafture) };
         let mut specs: Vec<NodeSpec> =
             (0..plan.arguments.nodes).map(|node| node_spec(&*system, node, &layout, &settings)).collect();
+        if system.has_planted_bugs() && settings.traced && !plan.has_self_checks() {
+            for arguments in specs.iter_mut().flat_map(|spec| [&mut spec.arguments, &mut spec.joining]) {
+                arguments.extend(["--self-checks", "off"].map(Into::into));
+            }
+        }
         if let Some(program) = &plan.arguments.program {
             // On other machines, it may be elsewhere than here.
             let program = if hosts.is_remote() { program.clone() } else { program.canonicalize()? };

@@ -42,7 +42,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the free space and memory of the machine are checked.
 const RESERVES_INTERVAL: Duration = Duration::from_millis(200);
 /// How often the traces of the nodes are read with `--fail-fast`.
-const MISTAKE_INTERVAL: Duration = Duration::from_millis(20);
+const SELF_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -206,9 +206,9 @@ async fn execute_load(
             shortage.replace(Some(await_shortage(folder).await));
             halt.send_replace(true);
         };
-        let mistakes = async {
+        let self_checks = async {
             if plan.arguments.fail_fast {
-                await_mistake(&folders).await;
+                await_failed_self_check(&folders).await;
                 halt.send_replace(true);
             }
         };
@@ -217,7 +217,7 @@ async fn execute_load(
             leader,
             shown,
             reserves,
-            mistakes,
+            self_checks,
             forward_stop(stop.clone(), &halt),
             checks.run_at_any_time(&halt)
         )
@@ -267,10 +267,10 @@ async fn execute_load(
 }
 
 /// Waits until a node writes into its trace that it has broken a rule of Raft.
-async fn await_mistake(folders: &[PathBuf]) {
+async fn await_failed_self_check(folders: &[PathBuf]) {
     let mut watch = TriggerWatch::since_start(RaftEvent::Mistake, folders);
     while watch.poll().is_none() {
-        sleep(MISTAKE_INTERVAL).await;
+        sleep(SELF_CHECK_INTERVAL).await;
     }
 }
 

@@ -145,7 +145,7 @@ mod tests {
         for line in [
             "--system galera --seed 1",
             "--system galera --nodes 5 --workload set --seed 1",
-            "--seed 1 --exact --pack --name true --fail-fast --audit-disks --late-messages false",
+            "--seed 1 --exact --pack --name true --fail-fast --trial-crashes --late-messages false",
             "--seed 1 --store 'my runs' --name=-x",
         ] {
             assert_eq!(command_line(&arguments(&format!("run {line}"))), format!("rafture run {line}"));

@@ -290,7 +290,7 @@ fn conclude(
     fault_kinds.sort();
     fault_kinds.dedup();
     let history_file = folder.path().join("history.jsonl");
-    let checkers = verdict::judge(&Evidence {
+    let mut checkers = verdict::judge(&Evidence {
         history: &record.history,
         read_values: &|workload| read_values(&history_file, workload).map_err(|error| error.to_string()),
         online: &record.online,
@@ -315,6 +315,9 @@ fn conclude(
         failure: record.failure.as_ref().map(Error::to_string),
     });
     let figures = measure(&record.history, &faults, &leaders);
+    if let Some(invariants) = checkers.get_mut(verdict::INVARIANTS) {
+        invariants.details.insert("self_checks".into(), plan.has_self_checks().into());
+    }
     let failure = checkers.values().find_map(CheckerResult::failure);
     let results = Results {
         verdict: Verdict::worst(checkers.values().map(|checker| checker.verdict)),

@@ -124,7 +124,7 @@ impl Plan {
         check_upgrade(&arguments, &schedule)?;
         require(
             arguments.audit_disks != Some(true) || !schedule.loses_synced_data(),
-            "`--audit-disks` does not work with faults that destroy synced data (hint: leave it out)",
+            "`--trial-crashes` does not work with faults that destroy synced data (hint: leave it out)",
         )?;
         Ok(Plan {
             rafture: env!("CARGO_PKG_VERSION").into(),
@@ -156,6 +156,13 @@ impl Plan {
         let faults = folder.faults()?;
         let injected = |id| faults.iter().find(|fault| fault.id == id && fault.planned_ns > 0);
         Ok(self.schedule.as_postponed(|id| injected(id).map(|fault| fault.planned_ns / 1_000_000)))
+    }
+
+    /// Whether the nodes run their self-checks. A run with `--rate` measures latency, so it has none unless another flag needs them.
+    pub(super) fn has_self_checks(&self) -> bool {
+        let RunArguments { system, hosts, rate, defect, fail_fast, audit_disks, .. } = &self.arguments;
+        let is_needed = defect.is_some() || *fail_fast || *audit_disks == Some(true);
+        system == "rafture" && hosts.is_none() && (rate.is_none() || is_needed)
     }
 
     /// How long faults are injected.
@@ -235,7 +242,7 @@ fn check_abilities(arguments: &RunArguments, system: &dyn System) -> Result<(), 
     }
     for (flag, is_given) in [
         ("fail-fast", arguments.fail_fast),
-        ("audit-disks", arguments.audit_disks == Some(true)),
+        ("trial-crashes", arguments.audit_disks == Some(true)),
         ("late-messages", arguments.late_messages == Some(true)),
     ] {
         require(
@@ -382,7 +389,7 @@ mod tests {
         for flags in [
             "",
             "--nodes 3 --seed 7",
-            "--faults power-loss,loss --audit-disks false",
+            "--faults power-loss,loss --trial-crashes false",
             "--system etcd --option read=serializable",
             "--rate 500 --faults kill@leader --time-limit 90s --name nightly",
         ] {
@@ -397,10 +404,10 @@ mod tests {
     fn faults_turn_flags_of_the_node_on_unless_the_user_turns_them_off() {
         for (flags, expected) in [
             ("--faults kill", (None, None)),
-            ("--faults kill --audit-disks", (Some(true), None)),
+            ("--faults kill --trial-crashes", (Some(true), None)),
             ("--faults power-loss,loss", (Some(true), Some(true))),
             (
-                "--faults power-loss,loss --audit-disks false --late-messages false",
+                "--faults power-loss,loss --trial-crashes false --late-messages false",
                 (Some(false), Some(false)),
             ),
         ] {
@@ -525,7 +532,7 @@ lasts = "1s"
             ("--system etcd --defect read-local", "`etcd` has no planted bugs"),
             ("--system etcd --fail-fast", "`--fail-fast` is only for the built-in node"),
             ("--system etcd --late-messages", "`--late-messages` is only for the built-in node"),
-            ("--faults bit-flip --audit-disks", "`--audit-disks` does not work with faults that destroy"),
+            ("--faults bit-flip --trial-crashes", "`--trial-crashes` does not work with faults that destroy"),
             ("--program /bin/true", "`--program` does not work with `rafture`"),
             ("--system etcd --program /no/etcd", "cannot read `/no/etcd`: "),
             ("--workload chess", "unknown workload `chess` (hint: one of"),

@@ -32,7 +32,7 @@ pub(crate) fn summary_markdown(results: &Results) -> String {
             text += &table(&rows);
         }
     }
-    text
+    text + &wording::self_checks(results).map(|sentence| format!("\n{sentence}\n")).unwrap_or_default()
 }
 
 /// An empty line and the table.

@@ -8,7 +8,7 @@ use super::{outages, overview, prose, table};
 use crate::fault::FaultSpan;
 use crate::figures;
 use crate::results::{CheckerResult, FaultRecovery, Results};
-use crate::wording::{duration, duration_or_dash, seconds};
+use crate::wording::{duration, duration_or_dash, seconds, self_checks};
 use crate::write::RunView;
 
 pub(super) fn faults(run: &RunView<'_>) -> Markup {
@@ -112,6 +112,7 @@ pub(super) fn operations(results: &Results) -> Markup {
                 b { "fail: " } "the operation certainly did not take effect. "
                 b { "info: " } "the outcome is unknown. The operation may have taken effect, or may still do so. "
                 b { "Latency: " } "of successful operations, from their intended start."
+                @if let Some(sentence) = self_checks(results) { " " b { (sentence) } }
             }
         }
     }

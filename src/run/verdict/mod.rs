@@ -83,7 +83,7 @@ impl Evidence<'_> {
 const CLOCK: &str = "clock";
 
 /// The name of the checker of traces.
-const INVARIANTS: &str = "raft-invariants";
+pub(super) const INVARIANTS: &str = "raft-invariants";
 /// The name under which the results show why the suite could not finish a run.
 pub(super) const HARNESS: &str = "harness";
 

@@ -141,6 +141,10 @@ impl System for Rafture {
         if settings.traced {
             flags.push(("--trace", path(TRACE)));
         }
+        if settings.traced && !settings.varies {
+            // The nodes are measured, and self-checks would slow them down.
+            flags.push(("--self-checks", "off".into()));
+        }
         if let Some(pre_vote) = settings.pre_vote {
             flags.push(("--pre-vote", if pre_vote { "on" } else { "off" }.into()));
         }
