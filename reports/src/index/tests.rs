@@ -251,6 +251,9 @@ fn the_documented_queries_run_and_the_documented_columns_exist() {
         text.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert!(queries.len() >= 5, "{} queries", queries.len());
     let store = store_of(3);
+    let mut without_effect = run(3);
+    without_effect.faults.values_mut().for_each(|counts| counts.proven = 0);
+    put(store.path(), "register", &without_effect);
     let index = synced(store.path());
     let mut answers = 0;
     for query in queries {
