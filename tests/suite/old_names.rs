@@ -56,6 +56,7 @@ fn subcommands_can_be_called() {
     assert_refused(shrink::shrink(&parsed("shrink DIR/none", folder), stopped), "not a stored run");
     assert_refused(sim::sim(&parsed("sim --faults meteor", folder)), "meteor");
     // These have no result without side effects. Their types must fit.
+    #[expect(clippy::type_complexity, reason = "the old signature is what is tested")]
     let _: (fn(), fn(node::NodeArguments) -> Result<(), Error>) = (lists::systems, node::node);
     let _: fn(serve::ServeArguments) -> Result<Verdict, Error> = serve::serve;
     let _: campaign::MergeArguments = parsed("merge one --store other", folder);

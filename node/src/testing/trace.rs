@@ -63,7 +63,7 @@ impl Observer for Tracer {
             }
             Event::Restored(snapshot) => add(restore(snapshot)),
             Event::SnapshotBegun(Snapshot { last, .. }) => {
-                add(TraceRecord::Snapshot { index: last.index.0, term: last.term.0 })
+                add(TraceRecord::Snapshot { index: last.index.0, term: last.term.0 });
             }
             _ => {}
         }

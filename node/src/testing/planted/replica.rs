@@ -41,7 +41,7 @@ pub(crate) const deliver: Variants<fn(&mut Replica, Message)> =
 pub(crate) const add_proposal: Variants<fn(&mut Replica, RequestId, Proposal, &mut Proposals)> = &[
     (RepeatsApplyOnce, |replica, id, proposal, proposals| match proposal {
         Proposal::Session(_, _, requests) => {
-            replica.correct_add_proposal(id, Proposal::Plain(requests), proposals)
+            replica.correct_add_proposal(id, Proposal::Plain(requests), proposals);
         }
         _ => replica.correct_add_proposal(id, proposal, proposals),
     }),
@@ -60,7 +60,7 @@ fn propose_twice_or_late(
     let entry = proposal.encode(replica.clock.wall_ms);
     match proposal {
         Proposal::Session(..) if !rules.has(RequestsAddOneEntry) => {
-            proposals.extend([(id, entry.clone()), (own, entry)])
+            proposals.extend([(id, entry.clone()), (own, entry)]);
         }
         Proposal::Plain(_) if !rules.has(WritesAreProposedAtOnce) && id.0.is_multiple_of(HELD_EVERY) => {
             proposals.extend(replica.raft.planted.held.replace((own, entry)));

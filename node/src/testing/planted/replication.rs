@@ -115,7 +115,7 @@ pub(crate) const record_match: Variants<fn(&mut Raft, NodeId, Index)> = &[
         let has_refused = refused(raft, from) > 0;
         match raft.follower_mut(from) {
             Some(follower) if has_refused && follower.state_name() == "probe" => {
-                raise_match(follower, matched)
+                raise_match(follower, matched);
             }
             _ => raft.correct_record_match(from, matched),
         }

@@ -102,7 +102,7 @@ impl Clients {
             }
             Output::Refused(request, _) => drop(self.reads.remove(&request)),
             Output::Send(Message { body: Body::ReadIndex { read_id }, .. }) => {
-                self.asks_leader(read_id, step.now)
+                self.asks_leader(read_id, step.now);
             }
             Output::Send(Message { to, term, body: Body::ReadIndexReply { read_id, index }, .. }) => {
                 self.sample.take_if(|sample| sample.reader == Reader::Follower(to, read_id));

@@ -51,7 +51,7 @@ impl Members {
                     }
                 }
                 Output::Restore(snapshot) => {
-                    self.log = [(Index(0), Arc::clone(&snapshot.configuration))].into()
+                    self.log = [(Index(0), Arc::clone(&snapshot.configuration))].into();
                 }
                 _ => {}
             }

@@ -114,7 +114,7 @@ impl SelfChecks {
             Event::SnapshotEnded => self.persistence.end_snapshot(raft),
             Event::Compacted(last, in_use) => self.persistence.note_compaction(last, in_use),
             Event::Answered(id, reply) => {
-                self.clients.check_answer(id, reply, raft, self.persistence.is_full, found)
+                self.clients.check_answer(id, reply, raft, self.persistence.is_full, found);
             }
             _ => {}
         }
@@ -134,7 +134,7 @@ impl SelfChecks {
                 self.clients.before_receipt(raft, message, now);
             }
             (Input::Read(requests) | Input::FollowerRead(requests), _) => {
-                self.clients.asked(requests, raft, now)
+                self.clients.asked(requests, raft, now);
             }
             (Input::Written(id), _) => self.persistence.note_sync(*id),
             _ => {}

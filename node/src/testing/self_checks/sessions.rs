@@ -48,7 +48,7 @@ impl Sessions {
                 found.check("session-id", earlier.is_none(), || format!("gives two sessions the id {id}"));
             }
             (Operation::Close(id), _) => {
-                drop(self.known.entry(id).and_modify(|session| session.expires_ms = None))
+                self.known.entry(id).and_modify(|session| session.expires_ms = None);
             }
             (Operation::Session(id, serial, _), _) => {
                 if let Some(session) = self.known.get_mut(&id) {

@@ -127,7 +127,6 @@ macro_rules! sent {
 }
 
 #[rustfmt::skip]
-#[expect(dropping_copy_types, reason = "`when!` drops whatever its action returns")]
 pub(super) fn cases() -> Vec<(&'static str, Wrong)> {
     use {Rule::*, Wrong::*};
     let counts_all_as_durable = Step(|s| s.raft.log.became_durable(s.raft.last().index));
@@ -304,7 +303,7 @@ impl Observer for Spy {
                 checks.judge(Event::Stepped(&seen.outputs), &State { raft: &seen.raft, ..*state }, &found);
             }
             (Event::Answered(id, Reply::Error(_)), Wrong::Answers(reply)) => {
-                checks.judge(Event::Answered(id, &reply()), state, &found)
+                checks.judge(Event::Answered(id, &reply()), state, &found);
             }
             (Event::SnapshotBegun(snapshot), Wrong::Saves(change)) => {
                 let mut snapshot = snapshot.clone();
