@@ -1,4 +1,4 @@
-//! The faults of a run whose user names none. `docs/faults.md` says what they found.
+//! The faults of a run whose user names none. `docs/faults.md` lists them.
 
 use std::time::Duration;
 
