@@ -36,6 +36,19 @@ fn count(results: &Value, kind: &str, what: &str) -> u64 {
 }
 
 #[test]
+fn a_run_that_measures_latency_has_no_self_checks_and_another_one_says_so() {
+    for (load, has_self_checks) in [("--rate 200", false), ("--concurrency 1", true)] {
+        let store = tempfile::tempdir().expect("a folder");
+        let (_, results) = run(store.path(), &format!("--nodes 1 --faults none --time-limit 1s {load}"));
+        assert_eq!(results["checkers"]["raft-invariants"]["self_checks"], has_self_checks, "{results:#}");
+        for page in ["report.html", "summary.md"] {
+            let text = fs::read_to_string(store.path().join("latest").join(page)).expect(page);
+            assert_eq!(text.contains("latencies include the self-checks"), has_self_checks, "{page}");
+        }
+    }
+}
+
+#[test]
 fn a_run_with_all_faults_is_valid_and_its_history_can_be_checked_again() {
     let store = tempfile::tempdir().expect("a folder");
     let (code, results) =
