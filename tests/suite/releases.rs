@@ -418,6 +418,9 @@ fn a_description_still_describes_its_system() {
     let ended = stored.run(
         "run --system store.toml --nodes 3 --faults none --time-limit 1s --recovery-time 0s --rate 50 --json",
     );
+    if ended.code == 4 && ended.err.contains("cannot run here") {
+        return skip(ended.err.trim_end());
+    }
     assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
     let operations = &lines(&ended.out)[0]["operations"];
     assert!(["read", "write"].iter().all(|f| operations[f]["ok"].as_u64() > Some(0)), "{operations}");
