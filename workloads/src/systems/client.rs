@@ -152,8 +152,8 @@ impl<P: Protocol> RetryingClient<P> {
                     }
                     Attempt::Refused(refusal) => refusal,
                 };
-            self.node =
-                leader.filter(|leader| *leader != node && self.nodes.contains(leader)).unwrap_or(next);
+            let leader = leader.filter(|leader| self.nodes.contains(leader));
+            self.node = leader.filter(|&leader| leader != node).unwrap_or(next);
             if Instant::now() + RETRY_INTERVAL >= last_start {
                 let end = if is_unknown { Completion::Info(reason) } else { Completion::Fail(reason) };
                 return (end, node);

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::operation::{Completion, Operation};
-use crate::systems::client::{self, Attempt, Protocol, Refusal};
-use crate::systems::{Boxed, Client, Route, Status};
+use crate::systems::client::{Attempt, Protocol, Refusal};
+use crate::systems::Status;
 
 /// A node that has answered a client counts as ready for this long.
 const HEARD_TIME: Duration = Duration::from_millis(300);
@@ -108,55 +108,10 @@ impl<P: Protocol> Protocol for Watched<P> {
     }
 }
 
-/// A client that asks only `node`, whatever the node answers.
-pub(super) fn at_one_node(protocol: impl Protocol + 'static, node: usize) -> Box<dyn Client> {
-    Box::new(Stays { node, client: client::new(OneNode { protocol, node }, 1, Route::Fixed(0)) })
-}
-
-/// A protocol for a cluster whose only node is `node`.
-struct OneNode<P> {
-    protocol: P,
-    node: usize,
-}
-
-impl<P: Protocol> Protocol for OneNode<P> {
-    type Connection = P::Connection;
-
-    async fn connect(&mut self, _: usize, previous: Option<P::Connection>) -> Result<P::Connection, Refusal> {
-        self.protocol.connect(self.node, previous).await
-    }
-
-    async fn execute(&mut self, connection: &mut P::Connection, operation: &Operation) -> Attempt {
-        match self.protocol.execute(connection, operation).await {
-            Attempt::Refused(refusal) => Attempt::Refused(Refusal { leader: None, ..refusal }),
-            attempt => attempt,
-        }
-    }
-}
-
-/// Gives that node its number in the real cluster.
-struct Stays {
-    node: usize,
-    client: Box<dyn Client>,
-}
-
-impl Client for Stays {
-    fn node(&self) -> usize {
-        self.node
-    }
-
-    fn invoke<'a>(
-        &'a mut self,
-        operation: &'a Operation,
-        deadline: Instant,
-    ) -> Boxed<'a, (Completion, usize)> {
-        Box::pin(async move { (self.client.invoke(operation, deadline).await.0, self.node) })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::systems::{Route, client};
 
     /// Node 1 carries out operations. The others redirect to it.
     struct Redirecting;
@@ -190,7 +145,7 @@ mod tests {
     #[tokio::test]
     async fn a_local_reader_follows_no_redirect() {
         let deadline = Instant::now() + Duration::from_millis(50);
-        let (completion, node) = at_one_node(Redirecting, 2).invoke(&Operation::read("k"), deadline).await;
+        let (completion, node) = client::only_at(Redirecting, 2).invoke(&Operation::read("k"), deadline).await;
         assert_eq!((completion, node), (Completion::Fail("ask n2".into()), 2));
     }
 }

@@ -50,7 +50,7 @@ use super::{
 };
 use crate::node_commands;
 use crate::operation::Operation;
-use clients::{Accepting, Watched, at_one_node};
+use clients::{Accepting, Watched};
 pub use description::EXAMPLE;
 use description::{Description, Speaks, Time};
 use exec::ExecProtocol;
@@ -440,13 +440,13 @@ impl System for Described {
         let description = &self.description;
         match description.client {
             _ if !description.has_local_reads() => None,
-            Speaks::Http => Some(at_one_node(HttpProtocol::new(layout, description, true), node)),
+            Speaks::Http => Some(client::only_at(HttpProtocol::new(layout, description, true), node)),
             Speaks::Resp => {
                 let dialect = &description.resp;
-                Some(at_one_node(rafture::RespProtocol::new(layout, dialect, &dialect.local_reads), node))
+                Some(client::only_at(rafture::RespProtocol::new(layout, dialect, &dialect.local_reads), node))
             }
             Speaks::Exec => {
-                Some(at_one_node(ExecProtocol::new(&layout, description, &description.local_exec), node))
+                Some(client::only_at(ExecProtocol::new(&layout, description, &description.local_exec), node))
             }
             Speaks::Etcd => None,
         }
