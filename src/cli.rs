@@ -71,12 +71,12 @@ enum Command {
     /// List the systems and workloads, and whether each system can run on this machine
     Systems,
     Defects(DefectsArguments),
-    /// Show what this machine allows, and which faults need more. With a description, try each of its parts
+    /// Show what this machine allows, and which faults need more. With a description or an adaptor, try each of its parts
     Doctor(DoctorArguments),
     /// Remove what a killed run left behind, as every run does at its start
     Clean(StoreArguments),
     Tune(TuneArguments),
-    Sim(SimArguments),
+    Sim(Box<SimArguments>),
     Bench(BenchArguments),
     Init(InitArguments),
     Node(NodeArguments),

@@ -4,6 +4,7 @@
 //!
 //! - [`cli`]: the subcommands and their exit codes;
 //! - [`run`]: one test, from the plan to the verdict; start here to embed a run in your own tests;
+//! - `adaptor`: any library in the simulator;
 //! - `campaign`: many runs from one file;
 //! - `hunt`: a guided search for a run that fails;
 //! - `bug_benchmark` and `track_record`: how soon planted bugs are found, and known bugs of real systems;
@@ -11,6 +12,7 @@
 //! - `commands`: the other subcommands, one file each;
 //! - [`error`]: why a command failed.
 
+mod adaptor;
 mod bug_benchmark;
 #[doc(hidden)]
 pub mod campaign;
@@ -22,6 +24,7 @@ mod git;
 mod history_reader;
 mod hunt;
 mod interrupt;
+mod line_program;
 mod maelstrom_node;
 mod model_program;
 #[doc(hidden)]

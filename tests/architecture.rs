@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 9] = [
+const PARTS: [(&str, &[&str]); 11] = [
     ("trace", &[]),
     ("node/decision", &[]),
     ("node", &["decision", "trace"]),
@@ -13,7 +13,9 @@ const PARTS: [(&str, &[&str]); 9] = [
     ("nemesis", &[]),
     ("workloads", &["checker"]),
     ("reports", &["checker"]),
-    ("sim", &["node", "checker", "nemesis", "workloads"]),
+    ("simulator/adaptor", &[]),
+    ("simulator", &["adaptor", "checker"]),
+    ("sim", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
     ("exact", &[]),
 ];
 
@@ -162,6 +164,7 @@ fn pure_parts_do_no_io() {
         "node/src/replica",
         "node/src/testing/self_checks",
         "checker/src",
+        "simulator/src",
         "sim/src",
     ];
     for folder in pure {

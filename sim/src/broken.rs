@@ -1,6 +1,7 @@
 //! What a simulated cluster has done wrong: an invariant of Raft, which the checker names, or a check of the simulator itself.
 
 use rafture_checker::invariants::Invariant;
+use rafture_simulator::Violation;
 
 /// A check that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +39,21 @@ impl Broken {
     pub(crate) fn new(name: &str, sentence: String) -> Broken {
         let (number, _) = *NUMBERS.iter().find(|(_, known)| *known == name).expect("each check is listed");
         Broken { number, sentence }
+    }
+
+    /// The check of this list that is nearest to a check for any library.
+    pub(crate) fn general(violation: &Violation) -> Broken {
+        let name = match violation.check() {
+            "one-leader" => Invariant::ElectionSafety.name(),
+            "term" | "vote" => Invariant::DurableState.name(),
+            "log" => Invariant::LogMatching.name(),
+            "durable" => Invariant::LeaderCompleteness.name(),
+            "state" | "answer" | "once" => Invariant::StateMachineSafety.name(),
+            "fresh-read" => FRESH_READS,
+            "rest" => RECOVERY,
+            _ => SELF_CHECK,
+        };
+        Broken::new(name, violation.sentence().to_owned())
     }
 
     /// The name of the invariant or check, such as `election-safety`.

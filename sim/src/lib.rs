@@ -1,4 +1,7 @@
-//! A simulated cluster: Raft nodes with their disks, clocks and network in one thread, on virtual time.
+//! The built-in node in one thread, on virtual time.
+//!
+//! [`adaptor`] puts it into the simulator for any library. The other modules run it with what only this node has: the workloads and
+//! fault schedules of real runs, and its traces.
 //!
 //! The nodes run the same core, state machine and storage as real ones. Only their surroundings are simulated. All random
 //! numbers come from one seed, so a run can be repeated to the byte. After every event the checker holds the trace
@@ -19,6 +22,7 @@
 //! | [`scenario`] | named scenarios, such as the tests of MIT's Raft labs |
 //! | [`elections`] | a smaller simulation, which measures hundreds of thousands of elections |
 
+pub mod adaptor;
 mod broken;
 mod client;
 mod clock;
@@ -27,7 +31,6 @@ pub mod elections;
 mod fault;
 mod network;
 mod node;
-mod panics;
 pub mod plan;
 pub mod run;
 pub mod scenario;

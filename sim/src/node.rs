@@ -8,7 +8,7 @@ use rafture_checker::trace;
 use rafture_nemesis::disk::Full;
 use rafture_node::machine::Machine;
 use rafture_node::raft::{
-    Config, Configuration, EntryId, Index, NodeId, RequestId, Role, Snapshot, Term, Write,
+    Body, Config, Configuration, EntryId, Index, Message, NodeId, RequestId, Role, Snapshot, Term, Write,
 };
 use rafture_node::replica::{Replica, ReplicaOptions};
 use rafture_node::storage::{Opened, Pace, Storage, StorageError, StorageOptions, Watched};
@@ -52,6 +52,14 @@ pub(crate) struct Node {
     pub(crate) monitored: Option<usize>,
     /// Whether it leads, according to its trace.
     pub(crate) leads: bool,
+    pub(crate) observers: Observers,
+}
+
+/// Whether a node reports its trace, and whether it runs its self-checks.
+#[derive(Clone, Copy)]
+pub(crate) struct Observers {
+    pub(crate) traced: bool,
+    pub(crate) audited: bool,
 }
 
 /// The process of a node.
@@ -80,6 +88,23 @@ impl Running {
     pub(crate) fn may_compact(&self) -> bool {
         let mut unwritten = self.writing.iter().chain(&self.queue).filter_map(|write| write.entries.first());
         self.obsolete.as_ref().is_some_and(|(last, _)| unwritten.all(|entry| entry.id.index > last.index))
+    }
+
+    /// Removes the old files, if it may.
+    pub(crate) fn compact(&mut self) -> Result<(), StorageError> {
+        let may_compact = self.may_compact();
+        self.obsolete
+            .take_if(|_| may_compact)
+            .map_or(Ok(()), |(last, in_use)| self.storage.compact(last, &in_use))
+    }
+
+    /// Reads the data of a snapshot chunk into its message.
+    pub(crate) fn fill_chunk(&mut self, message: &mut Message, bytes: u64) -> Result<(), String> {
+        if let Body::InstallSnapshot { snapshot, offset, data, .. } = &mut message.body {
+            *data = rafture_node::storage::read_chunk(self.storage.disk(), snapshot, *offset, bytes)
+                .map_err(|error| error.to_string())?;
+        }
+        Ok(())
     }
 }
 
@@ -180,6 +205,7 @@ impl Node {
             synced: Synced::default(),
             monitored: None,
             leads: false,
+            observers: Observers { traced: true, audited: true },
         }
     }
 
@@ -227,8 +253,8 @@ impl Node {
         let options = ReplicaOptions {
             snapshot_bytes: plan.snapshot_bytes,
             addresses: BTreeMap::new(),
-            traced: true,
-            audited: true,
+            traced: self.observers.traced,
+            audited: self.observers.audited,
         };
         self.running = Some(Running {
             replica: Replica::new(config, opened, options, self.clock.read(now)),
@@ -258,11 +284,7 @@ impl Node {
             let (snapshot, machine) = *save;
             let _ = rafture_node::storage::save(running.storage.disk(), self.id, snapshot, &machine.image());
         }
-        if running.may_compact()
-            && let Some((last, in_use)) = running.obsolete.take()
-        {
-            let _ = running.storage.compact(last, &in_use);
-        }
+        let _ = running.compact();
         let mut disk = running.storage.into_disk().into_inner();
         disk.crash(crash, random);
         self.disk = Some(disk);
@@ -351,4 +373,14 @@ impl Node {
 /// The addresses of a node, for peers and for clients. They only have to be different.
 pub(crate) fn address(id: NodeId) -> String {
     format!("{id}:1/{id}:2")
+}
+
+/// The approximate size of a message on the network, in bytes.
+pub(crate) fn size(message: &Message) -> u64 {
+    let body = match &message.body {
+        Body::AppendEntries { entries, .. } => entries.iter().map(rafture_node::raft::Entry::size).sum(),
+        Body::InstallSnapshot { data, .. } => data.len(),
+        _ => 0,
+    };
+    48 + body as u64
 }

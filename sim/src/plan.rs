@@ -69,6 +69,19 @@ impl PlanOptions {
         }
     }
 
+    /// Three nodes with the usual timeouts.
+    pub(crate) fn without_faults(rules: Rules) -> PlanOptions {
+        let second = Duration::from_secs(1);
+        PlanOptions {
+            nodes: 3,
+            time_limit: second,
+            interval: second,
+            faults: Vec::new(),
+            workload: "register".into(),
+            ..PlanOptions::of_seed(0, rules)
+        }
+    }
+
     /// Its faults, without those that a cluster of `nodes` or a run of `time_limit` is too small for.
     pub fn faults_for(&self, nodes: usize, time_limit: Duration) -> Vec<FaultSpec> {
         let possible = self.faults.iter().filter(|spec| spec.check(nodes).is_ok());

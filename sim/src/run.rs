@@ -22,7 +22,6 @@ use crate::broken::{Broken, RECOVERY, SELF_CHECK};
 use crate::disk::Crash;
 use crate::fault::LONGEST_SYNC_US;
 use crate::node::address;
-use crate::panics;
 use crate::plan::Plan;
 use crate::world::World;
 
@@ -151,7 +150,7 @@ impl Outcome {
 /// Runs a plan. If `traced`, the outcome has a line for each event.
 pub fn run(plan: &Plan, traced: bool) -> Outcome {
     let mut world = World::new(plan, traced);
-    let played = panics::catch(|| {
+    let played = catch_panic(|| {
         follow_schedule(&mut world, &plan.schedule);
         if world.broken.is_none() {
             world.run_until(nanoseconds(plan.faults_end() + QUIET_WINDOW));
@@ -175,6 +174,11 @@ pub fn run(plan: &Plan, traced: bool) -> Outcome {
     let finding = finding.or_else(|| check_history(&world)).or_else(|| check_liveness(&world));
     let finding = finding.or_else(|| check_leaderships(&world));
     Outcome::of(world, finding)
+}
+
+/// Calls `simulate`. If a node panics, returns its place and message. A panic of the simulation itself goes on.
+pub(crate) fn catch_panic<T>(simulate: impl FnOnce() -> T) -> Result<T, String> {
+    rafture_adaptor::catch(|file| !file.is_empty() && !file.contains("sim/src/"), simulate)
 }
 
 /// Lets the clients carry out the last operations of the workload.

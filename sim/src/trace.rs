@@ -33,7 +33,11 @@ impl Trace {
 /// A message, in the terms of the Raft paper.
 pub(crate) fn message(message: &Message) -> String {
     let Message { from, to, term, body } = message;
-    let body = match body {
+    format!("{from} to {to}, term {term}: {}", self::body(body))
+}
+
+pub(crate) fn body(body: &Body) -> String {
+    match body {
         Body::PreVote { next, last } => format!("PreVote for term {next}, last entry {last}"),
         Body::PreVoteReply { next, granted } => format!("PreVote for term {next} {}", vote(*granted)),
         Body::RequestVote { last, transfer } => {
@@ -66,8 +70,7 @@ pub(crate) fn message(message: &Message) -> String {
         Body::ReadIndex { .. } => "request for a read index".into(),
         Body::ReadIndexReply { index: Some(index), .. } => format!("read index {index}"),
         Body::ReadIndexReply { index: None, .. } => "no read index: not the leader".into(),
-    };
-    format!("{from} to {to}, term {term}: {body}")
+    }
 }
 
 fn vote(granted: bool) -> &'static str {

@@ -1,4 +1,4 @@
-//! `rafture init`: writes a description of a program, to be filled in.
+//! `rafture init`: writes a description of a program or an adaptor, to be filled in.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -8,23 +8,30 @@ use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_workloads::systems::described::{EXAMPLE, SHIPPED, Shipped};
 
+use crate::adaptor::beginning::{self, Language};
 use crate::error::Error;
 
 /// The built-in node, described from outside.
 const OWN_NODE: &str = include_str!("../../examples/rafture.toml");
 
-/// Write a commented description of a program of your own, for `rafture run --system FILE.toml`
+/// Write a commented description of a program of your own for `rafture run --system`, or an adaptor for `rafture sim`
 #[derive(Debug, Args)]
 pub(crate) struct InitArguments {
-    /// The new file, such as `my-store.toml` [default with --like: NAME.toml]
-    #[arg(value_name = "FILE", required_unless_present = "like")]
+    /// The new file, such as `my-store.toml`, or the folder of an adaptor [default: NAME.toml with --like, `adaptor` with --adaptor]
+    #[arg(value_name = "FILE", required_unless_present_any = ["like", "adaptor"])]
     file: Option<PathBuf>,
     /// Copy the description of a real server: consul, nomad, dqlite, ovsdb, mongodb, or rafture for the built-in node
     #[arg(long, value_name = "NAME")]
     like: Option<String>,
+    /// Write a small adaptor in this language that works, to put your library into
+    #[arg(long, value_name = "LANGUAGE", conflicts_with = "like")]
+    adaptor: Option<Language>,
 }
 
-pub(crate) fn init(InitArguments { file, like }: InitArguments) -> Result<Verdict, Error> {
+pub(crate) fn init(InitArguments { file, like, adaptor }: InitArguments) -> Result<Verdict, Error> {
+    if let Some(language) = adaptor {
+        return beginning::write(language, &file.unwrap_or("adaptor".into()));
+    }
     let (text, script) = match like.as_deref() {
         None => (EXAMPLE, None),
         Some("rafture") => (OWN_NODE, None),

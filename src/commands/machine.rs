@@ -30,6 +30,9 @@ pub(crate) struct DoctorArguments {
     /// Try the operations of this workload [default: the usual one of the description]
     #[arg(long, value_name = "NAME", requires = "description")]
     workload: Option<String>,
+    /// The command of an adaptor for the simulator: try each of its parts, and whether its runs repeat
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["description", "store"])]
+    adaptor: Option<String>,
     /// Folder of all runs
     #[arg(long, default_value = "runs", value_name = "FOLDER", conflicts_with = "description")]
     store: PathBuf,
@@ -69,6 +72,9 @@ pub(crate) fn systems() {
 
 /// Prints what this machine allows, and what is not possible without it. With a description, tries that.
 pub(crate) fn doctor(arguments: &DoctorArguments) -> Result<Verdict, Error> {
+    if let Some(command) = &arguments.adaptor {
+        return crate::adaptor::doctor(command);
+    }
     if let Some(description) = &arguments.description {
         if !systems::described::is_description(description) {
             let hint = "hint: a file that ends with `.toml`, or a name such as `consul`";

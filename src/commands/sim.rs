@@ -1,4 +1,4 @@
-//! `rafture sim`: the built-in node in deterministic simulation, seed after seed.
+//! `rafture sim`: the built-in node in deterministic simulation, seed after seed. With `--adaptor`, [`crate::adaptor`] takes over.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,25 +15,28 @@ use rafture_sim::{Finding, Outcome, Plan, PlanOptions, Search, Strategy, run, sh
 use rafture_workloads::{systems, workload};
 use serde_json::json;
 
+use crate::adaptor::{self, AdaptorArguments};
 use crate::command_line::as_started;
 use crate::duration::{Range, Span, time_limit};
 use crate::error::{Error, require};
 
+/// Runs without `--seeds`.
+const RUNS: u64 = 100;
 /// Most runs to shrink the schedule of a failed seed.
 const SHRINK_RUNS: usize = 300;
 /// Lines of the trace that are printed without `--trace`.
 const TRACE_LINES: usize = 40;
 
-/// Simulate the built-in node on virtual time: thousands of seeds in a minute
+/// Simulate the built-in node, or any library with --adaptor, on virtual time: thousands of runs in a minute
 #[derive(Debug, Args)]
 pub struct SimArguments {
-    /// Number of runs: new seeds, and variations of those that reached rare situations
-    #[arg(long, default_value_t = 100, conflicts_with = "seed", value_name = "COUNT")]
-    seeds: u64,
+    /// Number of runs: new seeds, and variations of those that reached rare situations [default: 100; with --adaptor, as many as --budget allows]
+    #[arg(long, conflicts_with = "seed", value_name = "COUNT")]
+    seeds: Option<u64>,
     /// The first seed
     #[arg(long, default_value_t = 1, conflicts_with = "seed", value_name = "SEED")]
     first: u64,
-    /// Simulate only this seed
+    /// Simulate only this seed; with --adaptor, the seed of the search
     #[arg(long)]
     seed: Option<u64>,
     /// Repeat a variation of that seed; a failed search prints the value
@@ -51,7 +54,7 @@ pub struct SimArguments {
     /// What clients do (see `rafture systems`) [default: the seed decides]
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
-    /// Faults, like `run --faults`, or `all` [default: the seed decides]
+    /// Faults, like `run --faults`, or `all`; with --adaptor, only their kinds [default: the seed decides]
     #[arg(long)]
     faults: Option<String>,
     /// Mean time between faults [default: the seed decides]
@@ -72,16 +75,37 @@ pub struct SimArguments {
     /// Runs at the same time [default: one for each processor]
     #[arg(long, value_name = "COUNT")]
     threads: Option<usize>,
-    /// Print every event of a --seed or a --scenario
+    /// Print every event of a --seed, a --case or a --scenario
     #[arg(long)]
     trace: bool,
-    /// Print one JSON object on one line
+    /// Print one JSON object on one line; with --adaptor, one for each finding
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    adaptor: AdaptorArguments,
+}
+
+impl SimArguments {
+    fn shared(&self) -> adaptor::Shared<'_> {
+        adaptor::Shared {
+            runs: self.seeds,
+            seed: self.seed.unwrap_or(self.first),
+            nodes: self.nodes,
+            faults: self.faults.as_deref(),
+            defect: self.defect,
+            scenario: self.scenario.as_deref(),
+            threads: self.threads,
+            trace: self.trace,
+            json: self.json,
+        }
+    }
 }
 
 /// Simulates seeds until one fails, or a scenario.
 pub(crate) fn sim(arguments: &SimArguments) -> Result<Verdict, Error> {
+    if arguments.adaptor.is_given() {
+        return adaptor::simulate(&arguments.adaptor, &arguments.shared());
+    }
     if let Some(name) = &arguments.scenario {
         return simulate_scenarios(name, arguments);
     }
@@ -90,7 +114,8 @@ pub(crate) fn sim(arguments: &SimArguments) -> Result<Verdict, Error> {
         "`--trace` needs a single run (hint: --seed 1, or --scenario NAME)",
     )?;
     let choice = Choice::new(arguments)?;
-    let (first, count) = arguments.seed.map_or((arguments.first, arguments.seeds), |seed| (seed, 1));
+    let (first, count) =
+        arguments.seed.map_or((arguments.first, arguments.seeds.unwrap_or(RUNS)), |seed| (seed, 1));
     // Faults that do not fit one seed do not fit any.
     choice.plan(first)?;
     let began = Instant::now();
@@ -203,7 +228,7 @@ impl<'a> Choice<'a> {
         }
         let has_nodes = arguments.nodes.is_none_or(|nodes| (1..=50).contains(&nodes));
         require(has_nodes, "`--nodes` must be 1 to 50 (hint: --nodes 5)")?;
-        require(arguments.seeds > 0, "`--seeds` must be at least 1 (hint: --seeds 100)")?;
+        require(arguments.seeds != Some(0), "`--seeds` must be at least 1 (hint: --seeds 100)")?;
         require(
             arguments.time_limit.is_none_or(|limit| !limit.0.is_zero()),
             "`--time-limit` must be longer than 0s (hint: --time-limit 60s)",

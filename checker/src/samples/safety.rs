@@ -31,6 +31,7 @@ pub struct Monitor {
     /// How often two nodes were seen with the same state.
     pub(super) compared_states: u64,
     has_data_loss: bool,
+    has_read_disks: bool,
     pub(super) violations: Violations,
 }
 
@@ -59,6 +60,7 @@ impl Monitor {
             commits: BTreeMap::new(),
             compared_states: 0,
             has_data_loss: false,
+            has_read_disks: false,
             violations: Violations::default(),
         }
     }
@@ -66,6 +68,11 @@ impl Monitor {
     /// A fault destroys synced data. Raft promises nothing about the cluster after that, so only each process is still checked.
     pub fn expect_data_loss(&mut self) {
         self.has_data_loss = true;
+    }
+
+    /// Every node has read its disk before it answers. So an answer in term 0 counts too.
+    pub fn expect_read_disks(&mut self) {
+        self.has_read_disks = true;
     }
 
     /// The first few violations of each promise, in the order in which they were found.
@@ -76,7 +83,7 @@ impl Monitor {
     /// Checks the next answer.
     pub fn add(&mut self, answer: &Answer) {
         // Some servers answer before they have read their disk.
-        if answer.sample.term == Some(0) {
+        if answer.sample.term == Some(0) && !self.has_read_disks {
             return;
         }
         let mut node = self.nodes.remove(&answer.node).unwrap_or_default();

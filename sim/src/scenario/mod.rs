@@ -1,28 +1,23 @@
-//! Named scenarios: the tests of MIT's Raft labs (6.5840, labs 3 and 4), and situations that teach Raft.
+//! The named scenarios of the built-in node.
 //!
-//! A scenario is a function that works on a `TestCluster`: it cuts links, crashes nodes, sends commands, waits, and
-//! checks the result. The limits of the labs on messages, bytes and time apply. Time is virtual.
-//!
-//! | module | scenarios |
-//! |---|---|
-//! | `elections`, `agreement`, `persistence`, `snapshots` | labs 2A to 2D |
-//! | `service` | the key-value service of labs 3 and 4 |
-//! | `lessons` | what teaches Raft |
-//! | `deep_bugs` | saved plans that show the planted bugs of tiers 4 and 5 |
+//! Most are [those for any library](rafture_simulator::scenario), which it runs through its adaptor. `own` has those that need more of the
+//! node, and `deep_bugs` has saved plans that show the planted bugs of tiers 4 and 5.
 
-mod agreement;
-mod cluster;
 mod deep_bugs;
-mod elections;
-mod lessons;
-mod persistence;
-mod service;
-mod snapshots;
+mod own;
 
+use std::time::Duration;
+
+use rafture_adaptor::host::Host;
 use rafture_node::rules::Rules;
+use rafture_simulator::Subject;
+use rafture_simulator::scenario::{self as general, Ending};
 
-use crate::{Finding, Outcome, Plan, panics};
-use cluster::TestCluster;
+use crate::adaptor::BuiltIn;
+use crate::broken::Broken;
+use crate::run::catch_panic;
+use crate::world::World;
+use crate::{Finding, Outcome, Plan};
 
 /// A scenario.
 #[derive(Clone, Copy)]
@@ -38,24 +33,21 @@ pub struct Scenario {
 
 #[derive(Clone, Copy)]
 enum Script {
+    /// It is the same for any library.
+    General(general::Scenario),
     /// A number of nodes, and what to do with them.
-    Steps(usize, fn(&mut TestCluster) -> Result<(), String>),
+    Steps(usize, fn(&mut World) -> Result<(), String>),
     /// A plan that a search has found.
     Saved(&'static Plan),
 }
 
 /// Every scenario.
 pub fn all() -> Vec<Scenario> {
-    [
-        &elections::SCENARIOS[..],
-        &agreement::SCENARIOS,
-        &persistence::SCENARIOS,
-        &snapshots::SCENARIOS,
-        &service::SCENARIOS,
-        &lessons::SCENARIOS,
-        &deep_bugs::scenarios(),
-    ]
-    .concat()
+    let of = |scenario: general::Scenario| {
+        let general::Scenario { name, source, summary, .. } = scenario;
+        Scenario { name, source, summary, script: Script::General(scenario) }
+    };
+    general::all().into_iter().map(of).chain(own::SCENARIOS).chain(deep_bugs::scenarios()).collect()
 }
 
 /// The scenario with this name.
@@ -71,17 +63,43 @@ pub fn find(name: &str) -> Result<Scenario, String> {
 /// the outcome has a line for each event.
 pub fn run(scenario: &Scenario, seed: u64, rules: Rules, traced: bool) -> Outcome {
     match scenario.script {
+        Script::General(scenario) => run_general(&scenario, seed, rules, traced),
         Script::Steps(nodes, steps) => {
-            let mut cluster = TestCluster::new(nodes, seed, rules, traced);
-            match panics::catch(|| steps(&mut cluster)) {
-                Ok(result) => cluster.finish(result),
-                Err(panic) => Outcome::of(cluster.world, Some(Finding::Crash(panic))),
-            }
+            let mut world = own::cluster(nodes, seed, rules, traced);
+            let finding = match catch_panic(|| steps(&mut world)) {
+                Ok(result) => {
+                    world.broken.take().map(Finding::Invariant).or(result.err().map(Finding::Scenario))
+                }
+                Err(panic) => Some(Finding::Crash(panic)),
+            };
+            Outcome::of(world, finding)
         }
         Script::Saved(saved) => {
             let mut plan = Plan { seed: saved.seed.wrapping_add(seed).wrapping_sub(1), ..saved.clone() };
             plan.options.rules = rules;
             crate::run(&plan, traced)
         }
+    }
+}
+
+fn run_general(scenario: &general::Scenario, seed: u64, rules: Rules, traced: bool) -> Outcome {
+    let mut host = Host::new(BuiltIn::new(rules));
+    let ending =
+        Subject::of(&mut host).and_then(|subject| general::run(scenario, &mut host, &subject, seed, traced));
+    let (outcome, expected) = match ending {
+        Ok(Ending::Played(outcome, expected)) => (*outcome, expected),
+        Ok(Ending::Skipped(lack)) => unreachable!("the built-in node has {lack}"),
+        Err(trouble) => (Default::default(), Some(trouble.message)),
+    };
+    let broken = outcome.violation.map(|violation| Finding::Invariant(Broken::general(&violation)));
+    Outcome {
+        finding: broken.or(expected.map(Finding::Scenario)),
+        acknowledged: outcome.acknowledged,
+        committed: outcome.committed,
+        events: outcome.steps,
+        messages: (outcome.messages, host.adaptor().bytes()),
+        simulated: Duration::from_micros(outcome.time),
+        situations: Default::default(),
+        trace: outcome.events.iter().map(ToString::to_string).collect(),
     }
 }

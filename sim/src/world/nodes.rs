@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use super::{MS, SimEvent, World};
 use crate::broken::{FRESH_READS, RECOVERY, SELF_CHECK};
 use crate::disk::Crash;
-use crate::node::Requester;
+use crate::node::{Requester, size};
 use crate::trace;
 
 /// A node with a full disk tries to write again after this time.
@@ -218,9 +218,7 @@ impl World {
         if let Some((crash, operations)) = own.crashes_in_removal.take() {
             return self.crash(node, crash, operations);
         }
-        if let Some((last, in_use)) = running.obsolete.take()
-            && let Err(error) = running.storage.compact(last, &in_use)
-        {
+        if let Err(error) = running.compact() {
             self.fail(node, "cannot remove old files", &error);
         }
     }
@@ -368,13 +366,10 @@ impl World {
     }
 
     fn send(&mut self, node: usize, mut message: Message) {
-        if let Body::InstallSnapshot { snapshot, offset, data, .. } = &mut message.body {
-            let running = self.nodes[node].running.as_mut().expect("a node that sends is running");
-            match storage::read_chunk(running.storage.disk(), snapshot, *offset, self.plan.limits.chunk_bytes)
-            {
-                Ok(content) => *data = content,
-                Err(error) => self.fail(node, "cannot read its snapshot", &error),
-            }
+        let chunk_bytes = self.plan.limits.chunk_bytes;
+        let running = self.nodes[node].running.as_mut();
+        if let Some(Err(error)) = running.map(|running| running.fill_chunk(&mut message, chunk_bytes)) {
+            self.fail(node, "cannot read its snapshot", &error);
         }
         let to = message.to.0 as usize - 1;
         self.messages += 1;
@@ -413,14 +408,4 @@ impl World {
     pub(super) fn trace_node(&mut self, node: usize, what: impl FnOnce() -> String) {
         self.trace.add(self.now, format_args!("n{}", node + 1), what);
     }
-}
-
-/// The approximate size of a message on the network, in bytes.
-fn size(message: &Message) -> u64 {
-    let body = match &message.body {
-        Body::AppendEntries { entries, .. } => entries.iter().map(rafture_node::raft::Entry::size).sum(),
-        Body::InstallSnapshot { data, .. } => data.len(),
-        _ => 0,
-    };
-    48 + body as u64
 }

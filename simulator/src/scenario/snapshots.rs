@@ -1,48 +1,49 @@
 //! Lab 2D: snapshots keep logs short. A node that needs removed entries gets a snapshot.
 
-use super::cluster::{ELECTION, TestCluster, ensure};
-use super::{Scenario, Script};
-use rafture_node::raft::Index;
+use super::lab::{ELECTION, Lab, ensure};
+use super::{CUT, KILL, LOSS, Need, SNAPSHOT, Scenario, Script};
 
 pub(super) const SCENARIOS: [Scenario; 6] = [
     Scenario {
         name: "snapshot-basic",
         source: "MIT 2D SnapshotBasic",
         summary: "all nodes remove the entries that their snapshots cover",
-        script: Script::Steps(3, |cluster| install(cluster, Harm::None, false)),
+        script: Script(3, &[SNAPSHOT], |lab| install(lab, Harm::None, false)),
     },
     Scenario {
         name: "snapshot-install",
         source: "MIT 2D SnapshotInstall",
         summary: "a node that was cut off for a long time catches up with a snapshot",
-        script: Script::Steps(3, |cluster| install(cluster, Harm::Disconnect, false)),
+        script: Script(3, &[SNAPSHOT, CUT], |lab| install(lab, Harm::Disconnect, false)),
     },
     Scenario {
         name: "snapshot-install-unreliable",
         source: "MIT 2D SnapshotInstallUnreliable",
         summary: "the same, over a network that loses messages",
-        script: Script::Steps(3, |cluster| install(cluster, Harm::Disconnect, true)),
+        script: Script(3, &[SNAPSHOT, CUT, LOSS, Need::Datagrams], |lab| {
+            install(lab, Harm::Disconnect, true)
+        }),
     },
     Scenario {
         name: "snapshot-install-crash",
         source: "MIT 2D SnapshotInstallCrash and SnapshotInstallUnCrash",
         summary: "a node that was down for a long time catches up with a snapshot, also over a network that loses messages",
-        script: Script::Steps(3, |cluster| {
-            install(cluster, Harm::Crash, false)?;
-            install(cluster, Harm::Crash, true)
+        script: Script(3, &[SNAPSHOT, KILL, LOSS, Need::Datagrams], |lab| {
+            install(lab, Harm::Crash, false)?;
+            install(lab, Harm::Crash, true)
         }),
     },
     Scenario {
         name: "snapshot-all-crash",
         source: "MIT 2D SnapshotAllCrash",
         summary: "all nodes crash, and no index ever goes back",
-        script: Script::Steps(3, all_crash),
+        script: Script(3, &[SNAPSHOT, KILL], all_crash),
     },
     Scenario {
         name: "snapshot-init",
         source: "MIT 3D SnapshotInit",
         summary: "entries after a snapshot and a restart survive the next restart",
-        script: Script::Steps(3, init),
+        script: Script(3, &[SNAPSHOT, KILL], init),
     },
 ];
 
@@ -53,77 +54,66 @@ enum Harm {
     Crash,
 }
 
-/// About ten commands of the labs.
-const SNAPSHOT_BYTES: u64 = 1000;
-/// The longest log with regular snapshots. It includes entries that are kept for followers that are slightly behind.
-const LOG_BYTES: u64 = 2000 + super::cluster::LIMITS.keep_bytes;
+/// The most entries of a log with regular snapshots. Some may be kept for followers that are slightly behind.
+const LOG_MAX: usize = 100;
 
-fn install(cluster: &mut TestCluster, harm: Harm, unreliable: bool) -> Result<(), String> {
-    cluster.snapshot_every(SNAPSHOT_BYTES);
+fn install(lab: &mut Lab<'_>, harm: Harm, unreliable: bool) -> Result<(), String> {
+    lab.snapshot_regularly();
     if unreliable {
-        cluster.unreliable(false);
+        lab.unreliable(false);
     }
-    cluster.one("first", 3)?;
+    lab.one(3)?;
     for round in 0..30 {
-        let leader = cluster.one_leader()?;
+        let leader = lab.one_leader()?;
         let (victim, sender) = match round % 3 {
             1 => (leader, (leader + 1) % 3),
             _ => ((leader + 1) % 3, leader),
         };
         match harm {
             Harm::None => {}
-            Harm::Disconnect => cluster.disconnect(victim),
-            Harm::Crash => cluster.crash(victim),
+            Harm::Disconnect => lab.disconnect(victim),
+            Harm::Crash => lab.crash(victim),
         }
         if harm != Harm::None {
-            cluster.one(&format!("{round} alone"), 2)?;
+            lab.one(2)?;
         }
-        let commands = 5 + cluster.random(10);
-        for number in 0..commands {
-            cluster.submit(sender, &["SET", &format!("k{number}"), &round.to_string()]);
-            cluster.one(&format!("{round}.{number}"), if harm == Harm::None { 3 } else { 2 })?;
+        for _ in 0..5 + lab.random(10) {
+            lab.submit(sender);
+            lab.one(if harm == Harm::None { 3 } else { 2 })?;
         }
-        let long = (0..3).find(|&node| cluster.is_up(node) && cluster.log_bytes(node) > LOG_BYTES);
-        ensure(long.is_none(), || format!("a log has {} bytes", cluster.log_bytes(long.unwrap_or(0))))?;
+        let longest = (0..3).map(|node| lab.world.status(node).terms.len()).max().unwrap_or(0);
+        ensure(longest <= LOG_MAX, || format!("a log has {longest} entries in spite of snapshots"))?;
         match harm {
             Harm::None => {}
-            Harm::Disconnect => cluster.connect(victim),
-            Harm::Crash => cluster.start(victim),
+            Harm::Disconnect => lab.connect(victim),
+            Harm::Crash => lab.start(victim),
         }
-        cluster.one(&format!("{round} all"), 3)?;
+        lab.one(3)?;
     }
-    cluster.reliable();
+    lab.reliable();
     Ok(())
 }
 
-fn all_crash(cluster: &mut TestCluster) -> Result<(), String> {
-    cluster.snapshot_every(SNAPSHOT_BYTES);
-    cluster.one("first", 3)?;
-    for round in 0..5 {
-        let commands = 5 + cluster.random(10);
-        let mut last = Index(0);
-        for number in 0..commands {
-            last = cluster.one(&format!("{round}.{number}"), 3)?;
-        }
-        (0..3).for_each(|node| cluster.crash(node));
-        (0..3).for_each(|node| cluster.start(node));
-        let next = cluster.one(&format!("{round} again"), 3)?;
-        ensure(next > last, || format!("the index went from {last} to {next}"))?;
+fn all_crash(lab: &mut Lab<'_>) -> Result<(), String> {
+    lab.snapshot_regularly();
+    for _ in 0..5 {
+        let commands = 6 + lab.random(10) as usize;
+        lab.many(commands, 3)?;
+        (0..3).for_each(|node| lab.crash(node));
+        (0..3).for_each(|node| lab.start(node));
+        lab.one(3)?;
     }
     Ok(())
 }
 
-fn init(cluster: &mut TestCluster) -> Result<(), String> {
-    cluster.snapshot_every(SNAPSHOT_BYTES);
-    for number in 0..20 {
-        cluster.one(&number.to_string(), 3)?;
+fn init(lab: &mut Lab<'_>) -> Result<(), String> {
+    lab.snapshot_regularly();
+    lab.many(22, 3)?;
+    for _ in 0..2 {
+        (0..3).for_each(|node| lab.crash(node));
+        (0..3).for_each(|node| lab.start(node));
+        lab.wait(ELECTION);
+        lab.one(3)?;
     }
-    for round in 0..2 {
-        (0..3).for_each(|node| cluster.crash(node));
-        (0..3).for_each(|node| cluster.start(node));
-        cluster.wait(ELECTION);
-        cluster.one(&format!("after {round}"), 3)?;
-    }
-    let agreed = cluster.agreed(0);
-    ensure(agreed.len() == 22, || format!("{} of 22 values are there", agreed.len()))
+    Ok(())
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::operation::{Completion, Operation};
-use crate::systems::client::{Attempt, Protocol, Refusal};
 use crate::systems::Status;
+use crate::systems::client::{Attempt, Protocol, Refusal};
 
 /// A node that has answered a client counts as ready for this long.
 const HEARD_TIME: Duration = Duration::from_millis(300);
@@ -145,7 +145,8 @@ mod tests {
     #[tokio::test]
     async fn a_local_reader_follows_no_redirect() {
         let deadline = Instant::now() + Duration::from_millis(50);
-        let (completion, node) = client::only_at(Redirecting, 2).invoke(&Operation::read("k"), deadline).await;
+        let (completion, node) =
+            client::only_at(Redirecting, 2).invoke(&Operation::read("k"), deadline).await;
         assert_eq!((completion, node), (Completion::Fail("ask n2".into()), 2));
     }
 }

@@ -1,0 +1,128 @@
+//! The general checks of safety. They see only what any adaptor reports, and run after every step.
+//!
+//! | module | rules |
+//! |---|---|
+//! | `samples` | those of the observer of real systems |
+//! | `logs` | what follows from the terms of the entries |
+//! | `quorums` | what a leader may count, by what is on each disk |
+//! | `lists` | the state machines, and the history of the clients |
+//!
+//! The checks that need time are in [`crate::recovery`].
+
+mod lists;
+mod logs;
+mod quorums;
+mod samples;
+
+use rafture_adaptor::{Role, Status};
+
+use crate::node_set::{NODES_MAX, NodeSet};
+use crate::switch::Switches;
+use crate::violation::Violation;
+pub(crate) use lists::Lists;
+pub(crate) use logs::Logs;
+pub(crate) use quorums::{Quorums, Wrote};
+use samples::Samples;
+
+/// All checks of one run.
+pub(crate) struct Checks {
+    /// The status of each node after its last step. It stays while the node is down.
+    pub(crate) statuses: [Status; NODES_MAX],
+    pub(crate) lists: Lists,
+    pub(crate) logs: Logs,
+    pub(crate) quorums: Quorums,
+    samples: Samples,
+}
+
+/// A step of a node that has changed its status.
+pub(crate) struct Transition<'a> {
+    pub(crate) node: usize,
+    /// Empty if the step is a start.
+    pub(crate) before: &'a Status,
+    pub(crate) after: &'a Status,
+    /// The kind of its input.
+    pub(crate) input: &'static str,
+}
+
+impl Transition<'_> {
+    fn name(&self) -> NodeSet {
+        NodeSet::only(self.node)
+    }
+
+    fn stays_leader(&self) -> bool {
+        leads(self.before) && leads(self.after) && self.before.term == self.after.term
+    }
+
+    pub(crate) fn becomes_leader(&self) -> bool {
+        leads(self.after) && !self.stays_leader()
+    }
+
+    pub(crate) fn changes_members(&self) -> bool {
+        let (before, after) = (self.before, self.after);
+        (&before.voters, &before.old_voters, &before.learners)
+            != (&after.voters, &after.old_voters, &after.learners)
+    }
+}
+
+pub(crate) fn leads(status: &Status) -> bool {
+    status.role == Some(Role::Leader)
+}
+
+/// The index up to which a node knows its log to be committed.
+pub(crate) fn committed(status: &Status) -> u64 {
+    status.commit.max(status.applied).unwrap_or(0)
+}
+
+/// The term of an entry in a log that ends at `last` with `terms`. `None` if the log does not have it any more, or not yet.
+fn term_at(last: Option<u64>, terms: &[u64], index: u64) -> Option<u64> {
+    terms.iter().rev().nth(last?.checked_sub(index)? as usize).copied()
+}
+
+impl Checks {
+    pub(crate) fn new(founders: NodeSet, switches: Switches, changes_members: bool) -> Checks {
+        Checks {
+            statuses: Default::default(),
+            lists: Lists::default(),
+            logs: Logs::default(),
+            quorums: Quorums::new(founders),
+            samples: Samples::new(founders.len(), switches, changes_members),
+        }
+    }
+
+    /// A node is about to start.
+    pub(crate) fn start(&mut self, node: usize) {
+        self.samples.end_life(node, &self.statuses[node]);
+        self.statuses[node] = Status::default();
+        self.lists.start(node);
+        self.quorums.synced(node, 0);
+    }
+
+    /// Checks the new status of a node, and keeps it. The first violations come first in `found`.
+    pub(crate) fn step(
+        &mut self,
+        node: usize,
+        input: &'static str,
+        after: &Status,
+        found: &mut Vec<Violation>,
+    ) {
+        let step = Transition { node, before: &self.statuses[node], after, input };
+        let is_alone = self.quorums.voters(after).0.len() == 1;
+        // The only voter leads before its term is on disk, and nobody else can know of that.
+        self.samples.step(&step, is_alone && self.quorums.has_unsynced(node), found);
+        self.quorums.step(&step, &self.statuses, self.logs.committed(), found);
+        self.logs.step(&step, is_alone, found);
+        self.lists.step(&step, found);
+        copy(after, &mut self.statuses[node]);
+    }
+}
+
+/// As `clone_from`, but without new allocations.
+fn copy(from: &Status, to: &mut Status) {
+    (to.term, to.role, to.vote, to.leader) = (from.term, from.role, from.vote, from.leader);
+    (to.last, to.commit, to.applied, to.hash) = (from.last, from.commit, from.applied, from.hash);
+    to.terms.clone_from(&from.terms);
+    to.voters.clone_from(&from.voters);
+    to.old_voters.clone_from(&from.old_voters);
+    to.learners.clone_from(&from.learners);
+    to.followers.clone_from(&from.followers);
+}

@@ -1,0 +1,244 @@
+//! What a leader may count: votes and entries that are on disk.
+//!
+//! Writes are opaque, but the simulator knows when they end. What a node's status gained in a step with a write is not on its disk until
+//! that write is done. All the rest is taken to be on disk. That may be too much, and then a check misses a bug. It is never too little.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rafture_adaptor::{NodeId, Progress, Status};
+
+use super::{Transition, leads, term_at};
+use crate::node_set::{NODES_MAX, NodeSet, id};
+use crate::switch::Switch;
+use crate::violation::Violation;
+
+pub(crate) struct Quorums {
+    founders: NodeSet,
+    /// For each node and each of its steps with unfinished writes: what it had before that step.
+    before_writes: [VecDeque<Stored<Vec<u64>>>; NODES_MAX],
+    /// The nodes that have voted for each candidate of each term.
+    votes: BTreeMap<(u64, NodeId), NodeSet>,
+}
+
+/// The writes of a step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wrote {
+    Nothing,
+    /// They are not done yet.
+    Begun,
+    /// At least one is done, and so are all of earlier steps.
+    Synced,
+}
+
+/// The parts of a status that belong on disk.
+struct Stored<Terms> {
+    term: Option<u64>,
+    vote: Option<NodeId>,
+    last: Option<u64>,
+    terms: Terms,
+}
+
+impl Stored<Vec<u64>> {
+    fn of(status: &Status) -> Self {
+        Stored { term: status.term, vote: status.vote, last: status.last, terms: status.terms.clone() }
+    }
+}
+
+impl Stored<&[u64]> {
+    /// Whether it has the entry that a leader has at `index`, as far as the terms say.
+    fn has_entry(&self, leader: &Status, index: u64) -> bool {
+        let terms = term_at(self.last, self.terms, index).zip(term_at(leader.last, &leader.terms, index));
+        self.last >= Some(index) && terms.is_none_or(|(own, wanted)| own == wanted)
+    }
+}
+
+impl Quorums {
+    pub(super) fn new(founders: NodeSet) -> Quorums {
+        Quorums { founders, before_writes: Default::default(), votes: BTreeMap::new() }
+    }
+
+    /// Notes the writes of a step of a running node, whose status was `before`.
+    pub(crate) fn wrote(&mut self, node: usize, wrote: Wrote, before: &Status) {
+        match wrote {
+            Wrote::Nothing => {}
+            Wrote::Begun => self.before_writes[node].push_back(Stored::of(before)),
+            Wrote::Synced => self.before_writes[node].clear(),
+        }
+    }
+
+    /// The writes of a node are done, except those of its last `steps_left` steps with writes.
+    pub(crate) fn synced(&mut self, node: usize, steps_left: usize) {
+        let steps = &mut self.before_writes[node];
+        steps.drain(..steps.len().saturating_sub(steps_left));
+    }
+
+    /// A node has crashed in the middle of a step. If a write was done before that, it may have sent what the whole step promises.
+    pub(crate) fn interrupted(&mut self, node: usize, wrote: Wrote, after: &Status) {
+        self.note_vote(node, after);
+        if wrote == Wrote::Synced {
+            self.before_writes[node] = [Stored::of(after)].into();
+        }
+    }
+
+    pub(super) fn has_unsynced(&self, node: usize) -> bool {
+        !self.before_writes[node].is_empty()
+    }
+
+    /// The voters of a node, and those before a joint change.
+    pub(crate) fn voters(&self, status: &Status) -> (NodeSet, NodeSet) {
+        let voters = NodeSet::of_ids(&status.voters);
+        (if voters.is_empty() { self.founders } else { voters }, NodeSet::of_ids(&status.old_voters))
+    }
+
+    pub(super) fn step(
+        &mut self,
+        step: &Transition<'_>,
+        statuses: &[Status],
+        committed: u64,
+        found: &mut Vec<Violation>,
+    ) {
+        let Transition { node, before, after, .. } = *step;
+        if (before.term, before.vote) != (after.term, after.vote) {
+            self.note_vote(node, after);
+        }
+        if !leads(after) {
+            return;
+        }
+        let disk = |other: usize| {
+            let status = if other == node { after } else { &statuses[other] };
+            match self.before_writes[other].front() {
+                Some(&Stored { term, vote, last, ref terms }) => {
+                    Stored { term, vote, last, terms: &terms[..] }
+                }
+                None => Stored {
+                    term: status.term,
+                    vote: status.vote,
+                    last: status.last,
+                    terms: &status.terms[..],
+                },
+            }
+        };
+        if step.becomes_leader() {
+            found.extend(self.check_votes(step, &disk));
+        } else if let Some(commit) = after.commit.filter(|&commit| commit > committed) {
+            found.extend(self.check_commit(step, commit, &disk));
+            found.extend(check_own_term(step, commit));
+        }
+        if before.followers != after.followers {
+            let others = after.followers.iter().filter(|follower| follower.node != id(node));
+            found
+                .extend(others.filter_map(|follower| {
+                    check_progress(step, follower, &disk(follower.node as usize - 1))
+                }));
+        }
+    }
+
+    fn note_vote(&mut self, node: usize, status: &Status) {
+        if let Some(ballot) = status.term.zip(status.vote) {
+            let voters = self.votes.entry(ballot).or_default();
+            *voters = *voters | NodeSet::only(node);
+        }
+    }
+
+    /// A step may change the members after it has counted, or before.
+    fn is_quorum(&self, step: &Transition<'_>, nodes: NodeSet) -> bool {
+        let both = [step.before, step.after].map(|status| self.voters(status));
+        both.iter().any(|&(new, old)| nodes.is_majority_of(new) && nodes.is_majority_of(old))
+    }
+
+    fn all_voters(&self, step: &Transition<'_>) -> NodeSet {
+        let (new, old) = self.voters(step.after);
+        new | old
+    }
+
+    fn check_votes<'a>(
+        &self,
+        step: &Transition<'_>,
+        disk: &dyn Fn(usize) -> Stored<&'a [u64]>,
+    ) -> Option<Violation> {
+        let (term, vote) = (step.after.term?, step.after.vote.filter(|&vote| vote == id(step.node))?);
+        let is_stored = |&voter: &usize| {
+            let disk = disk(voter);
+            voter == step.node || disk.term > Some(term) || (disk.term, disk.vote) == (Some(term), Some(vote))
+        };
+        let stored: NodeSet = self.votes.get(&(term, vote))?.iter().filter(is_stored).collect();
+        (!self.is_quorum(step, stored)).then(|| {
+            let (leader, voters) = (step.name(), self.all_voters(step));
+            let sentence =
+                format!("{leader} became the leader of term {term}, but of the voters {voters} only {} had that vote on disk", stored & voters);
+            Violation::new(Switch::Quorum, "votes", voters | leader, sentence)
+        })
+    }
+
+    fn check_commit<'a>(
+        &self,
+        step: &Transition<'_>,
+        commit: u64,
+        disk: &dyn Fn(usize) -> Stored<&'a [u64]>,
+    ) -> Option<Violation> {
+        step.after.last?;
+        let holders: NodeSet =
+            (0..NODES_MAX).filter(|&node| disk(node).has_entry(step.after, commit)).collect();
+        (!self.is_quorum(step, holders)).then(|| {
+            let (leader, voters) = (step.name(), self.all_voters(step));
+            let sentence = format!(
+                "{leader} committed entry {commit}, but of the voters {voters} only {} had it on disk",
+                holders & voters
+            );
+            Violation::new(
+                Switch::Quorum,
+                "entries",
+                voters | leader,
+                sentence.replace("only no node", "none"),
+            )
+        })
+    }
+}
+
+fn check_own_term(step: &Transition<'_>, commit: u64) -> Option<Violation> {
+    let (term, entry_term) = (step.after.term?, term_at(step.after.last, &step.after.terms, commit)?);
+    (entry_term != term).then(|| {
+        let sentence = format!(
+            "{}, the leader of term {term}, committed entry {commit} of term {entry_term} without a later entry of its own term",
+            step.name()
+        );
+        Violation::new(Switch::OwnTerm, "", step.name(), sentence)
+    })
+}
+
+fn check_progress(step: &Transition<'_>, now: &Progress, disk: &Stored<&[u64]>) -> Option<Violation> {
+    // A member that leaves and joins again begins at 0.
+    let earlier = step.before.followers.iter().filter(|_| step.stays_leader() && !step.changes_members());
+    let earlier = earlier.copied().find(|earlier| earlier.node == now.node);
+    let Progress { matched, next, .. } = *now;
+    let is_passed = |progress: &Progress| progress.next.is_some_and(|next| next <= progress.matched);
+    let (leader, follower) = (step.name(), NodeSet::only(now.node as usize - 1));
+    let (detail, sentence) = match earlier {
+        Some(Progress { matched: earlier, .. }) if matched < earlier => (
+            "match-falls",
+            format!("the match index that {leader} has for {follower} fell from {earlier} to {matched}"),
+        ),
+        _ if is_passed(now) && !earlier.as_ref().is_some_and(is_passed) => (
+            "next-behind-match",
+            format!(
+                "the next index that {leader} has for {follower} is {}, although its match index is {matched}",
+                next?
+            ),
+        ),
+        // A later leader may have replaced the entry.
+        _ if matched > earlier.map_or(0, |earlier| earlier.matched)
+            && disk.last.is_some()
+            && disk.term <= step.after.term
+            && !disk.has_entry(step.after, matched) =>
+        {
+            (
+                "match-untrue",
+                format!(
+                    "{leader} has the match index {matched} for {follower}, whose disk does not have that entry"
+                ),
+            )
+        }
+        _ => return None,
+    };
+    Some(Violation::new(Switch::Progress, detail, leader | follower, sentence).after(step.input))
+}

@@ -1,0 +1,84 @@
+//! Passes statuses to the checks of the observer. These are right for any selection of statuses, so they get only those that can fail.
+
+use rafture_adaptor::{Role, Status};
+use rafture_checker::samples::{Answer, Monitor, Promise, Promises};
+use rafture_checker::trace;
+
+use super::Transition;
+use crate::node_set::{NODES_MAX, id};
+use crate::switch::{Switch, Switches};
+use crate::violation::Violation;
+
+const CHECKS: [(Promise, Switch); 5] = [
+    (Promise::OneLeader, Switch::OneLeader),
+    (Promise::Term, Switch::Term),
+    (Promise::Vote, Switch::Vote),
+    (Promise::Commit, Switch::Commit),
+    (Promise::Durable, Switch::Durable),
+];
+
+pub(super) struct Samples {
+    monitor: Monitor,
+    /// The number of its violations that were passed on.
+    reported: usize,
+    lives: [u64; NODES_MAX],
+    /// Kept for its allocations. Its time counts the samples.
+    answer: Answer,
+}
+
+impl Samples {
+    pub(super) fn new(size: usize, switches: Switches, changes_members: bool) -> Samples {
+        let on = CHECKS.iter().filter(|(_, switch)| switches.has(*switch)).map(|(promise, _)| *promise);
+        let promises = Promises::none().with(&Vec::from_iter(on)).with(&[Promise::AtomicStatus]);
+        // The observer counts majorities of a fixed number of nodes. `logs` and `quorums` follow the members.
+        let promises = promises.without(if changes_members { &[Promise::Durable] } else { &[] });
+        let mut monitor = Monitor::new(promises, size);
+        monitor.expect_read_disks();
+        Samples { monitor, reported: 0, lives: [0; NODES_MAX], answer: Answer::default() }
+    }
+
+    pub(super) fn end_life(&mut self, node: usize, last: &Status) {
+        if self.lives[node] > 0 {
+            self.add(node, last, true);
+        }
+        self.lives[node] += 1;
+    }
+
+    /// With `hides_role`, the node does not count as a leader yet.
+    pub(super) fn step(&mut self, step: &Transition<'_>, hides_role: bool, found: &mut Vec<Violation>) {
+        let Transition { node, before, after, .. } = *step;
+        let falls = after.commit < before.commit || after.applied < before.applied;
+        if falls {
+            self.add(node, before, hides_role);
+        } else if (before.term, before.role, before.vote) == (after.term, after.role, after.vote) {
+            return;
+        }
+        self.add(node, after, hides_role);
+        for broken in &self.monitor.violations()[self.reported..] {
+            let (_, check) =
+                *CHECKS.iter().find(|(promise, _)| *promise == broken.invariant).expect("it is on");
+            let number = |name: &String| name[1..].parse::<usize>().expect("it was written here") - 1;
+            let nodes = broken.nodes.iter().map(number).collect();
+            let input = if check.is_passable() { step.input } else { "" };
+            found.push(Violation::new(check, input, nodes, broken.sentence.replace('`', "")));
+        }
+        self.reported = self.monitor.violations().len();
+    }
+
+    fn add(&mut self, node: usize, status: &Status, hides_role: bool) {
+        let answer = &mut self.answer;
+        answer.time += 1;
+        (answer.asked, answer.life, answer.node) = (answer.time, self.lives[node], format!("n{}", id(node)));
+        let sample = &mut answer.sample;
+        (sample.term, sample.last) = (status.term, status.last);
+        (sample.commit, sample.applied) = (status.commit, status.applied);
+        sample.vote = status.vote.map(|vote| format!("n{vote}"));
+        sample.role = status.role.filter(|_| !hides_role).map(|role| match role {
+            Role::Follower => trace::Role::Follower,
+            Role::PreCandidate => trace::Role::PreCandidate,
+            Role::Candidate => trace::Role::Candidate,
+            Role::Leader => trace::Role::Leader,
+        });
+        self.monitor.add(answer);
+    }
+}

@@ -1,0 +1,295 @@
+//! Tries each part of an adaptor by itself, in a healthy cluster, and says what its status lacks.
+
+use rafture_adaptor::host::Nodes;
+use rafture_adaptor::{Network, Status};
+
+use crate::case::{Action, Case, Step, duration};
+use crate::checks::leads;
+use crate::generate::Generator;
+use crate::play::{Outcome, play};
+use crate::random::Random;
+use crate::record::{Event, EventKind};
+use crate::switch::{Group, Switch, Switches};
+use crate::target::{Aim, Links, Target, Way};
+use crate::{Subject, Trouble};
+
+/// So many random cases are run twice.
+const REPEATS: usize = 12;
+/// The parts of a status, and what the checks lack without each.
+const PARTS: [(&str, fn(&Status) -> bool, &str); 9] = [
+    (
+        "role",
+        |status| status.role.is_some(),
+        "faults aimed at leaders, the scenarios, and the checks one-leader, quorum and calm",
+    ),
+    ("term", |status| status.term.is_some(), "the checks one-leader and term"),
+    ("vote", |status| status.vote.is_some(), "the check vote, and quorum for elections"),
+    ("commit", |status| status.commit.is_some(), "the checks commit, quorum and own-term"),
+    ("applied", |status| status.applied.is_some(), "the comparison of states at equal indexes"),
+    ("last", |status| status.last.is_some(), "the checks durable and quorum"),
+    (
+        "terms",
+        |status| !status.terms.is_empty(),
+        "the checks log and own-term, and logs in the picture (Raft only)",
+    ),
+    ("followers", |status| !status.followers.is_empty(), "the check progress"),
+    ("voters", |status| !status.voters.is_empty(), "the check members, and the feature change"),
+];
+
+/// What one trial has shown.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Trial {
+    /// What was tried.
+    pub part: String,
+    /// How it went.
+    pub result: TrialResult,
+    /// What was seen. It may have several lines.
+    pub text: String,
+}
+
+/// How a trial went.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TrialResult {
+    /// The part works.
+    Works,
+    /// The adaptor leaves it out. That is allowed.
+    Absent,
+    /// The adaptor or its library does it wrong.
+    Fails,
+}
+
+struct Doctor<'a> {
+    nodes: &'a mut dyn Nodes,
+    subject: &'a Subject,
+    tell: &'a mut dyn FnMut(Trial),
+    kinds: Vec<String>,
+}
+
+/// Tries an adaptor, and tells each result at once. `twin` is a second instance of it, which must give the same runs.
+///
+/// # Errors
+/// If the adaptor does not follow the protocol.
+pub fn examine(
+    nodes: &mut dyn Nodes,
+    twin: &mut dyn Nodes,
+    subject: &Subject,
+    tell: &mut dyn FnMut(Trial),
+) -> Result<(), Trouble> {
+    let mut doctor = Doctor { nodes, subject, tell, kinds: Vec::new() };
+    doctor.describe();
+    let Some(first) =
+        doctor.try_part("commits", Vec::new(), |_| Ok("all nodes have applied a command".into()))?
+    else {
+        return Ok(());
+    };
+    doctor.kinds = first.kinds.iter().map(|&kind| kind.to_owned()).collect();
+    doctor.show_status(&first);
+    let all = || Target::of(Aim::All);
+    let restart = Action::Kill { at: all(), lasts: subject.timeout(), power_loss: false, in_step: false };
+    if doctor.has(Switch::Kill) {
+        doctor.try_part("restarts", vec![restart, Action::Heal], |_| {
+            Ok("nothing is lost in a crash of all nodes".into())
+        })?;
+    }
+    doctor.try_features()?;
+    doctor.try_repeats(twin)
+}
+
+fn statuses(events: &[Event]) -> impl Iterator<Item = &Status> + Clone {
+    events.iter().filter_map(|event| Some(&event.state.as_ref()?.status))
+}
+
+impl Doctor<'_> {
+    fn tell(&mut self, part: &str, result: TrialResult, text: String) {
+        (self.tell)(Trial { part: part.to_owned(), result, text });
+    }
+
+    fn has(&self, switch: Switch) -> bool {
+        self.subject.switches(&self.subject.usual_settings(), &[]).has(switch)
+    }
+
+    fn describe(&mut self) {
+        let (subject, description) = (self.subject, &self.subject.description);
+        let network = if description.network == Network::Connections { "connections" } else { "datagrams" };
+        let text = format!(
+            "{}, over {network}, with election timeouts of up to {} and {} settings",
+            subject.name(),
+            duration(subject.timeout()),
+            description.settings.len()
+        );
+        self.tell("describes", TrialResult::Works, text);
+    }
+
+    fn show_status(&mut self, outcome: &Outcome) {
+        let leader = outcome
+            .events
+            .iter()
+            .find(|event| event.state.as_ref().is_some_and(|state| leads(&state.status)));
+        if let Some(Event { node: Some(node), time, .. }) = leader {
+            self.tell("elects", TrialResult::Works, format!("n{} leads after {}", node + 1, duration(*time)));
+        }
+        let (present, absent): (Vec<_>, Vec<_>) =
+            PARTS.iter().partition(|(_, has, _)| statuses(&outcome.events).any(has));
+        let names: Vec<&str> = present.iter().map(|(name, ..): &&(&str, _, _)| *name).collect();
+        if !names.is_empty() {
+            self.tell("status", TrialResult::Works, names.join(", "));
+        }
+        for (name, _, gain) in absent {
+            self.tell("status", TrialResult::Absent, format!("`{name}` would add {gain}"));
+        }
+        if outcome.kinds == ["message"] {
+            self.tell(
+                "messages",
+                TrialResult::Absent,
+                "a `kind` would add faults for single kinds, and better signatures".into(),
+            );
+        }
+    }
+
+    /// Lets the cluster serve, and then carries out the actions. `judge` gets the events from the first action on.
+    fn try_part(
+        &mut self,
+        part: &str,
+        actions: Vec<Action>,
+        judge: impl Fn(&[Event]) -> Result<String, String>,
+    ) -> Result<Option<Outcome>, Trouble> {
+        let mut case = Case::plain(self.subject, self.subject.description.nodes[0], 1);
+        let after = |place| if place == 0 { 0 } else { self.subject.timeout() };
+        let actions = [Action::Heal].into_iter().chain(actions);
+        case.steps = (0..)
+            .zip(actions)
+            .map(|(seed, action)| Step { until: None, after: after(seed), action, seed })
+            .collect();
+        let outcome = play(self.nodes, self.subject, &case, true)?;
+        let mut actions = (0..).zip(&outcome.events).filter(|(_, event)| event.kind == EventKind::Action);
+        let events = &outcome.events[actions.nth(1).map_or(outcome.events.len(), |(place, _)| place)..];
+        let judged = match &outcome.violation {
+            Some(violation) => {
+                let last = outcome.events.iter().skip(outcome.events.len().saturating_sub(8));
+                let lines = last.map(|event| format!("\n{event}"));
+                Err(format!(
+                    "{}: {}; the last events:{}",
+                    violation.signature(),
+                    violation.sentence(),
+                    lines.collect::<String>()
+                ))
+            }
+            None if outcome.acknowledged == 0 => {
+                Err("no request was done (hint: do not turn off `serves`)".into())
+            }
+            None => judge(events),
+        };
+        let works = judged.is_ok();
+        let (Ok(text) | Err(text)) = judged;
+        self.tell(part, if works { TrialResult::Works } else { TrialResult::Fails }, text);
+        Ok(works.then_some(outcome))
+    }
+
+    fn try_features(&mut self) -> Result<(), Trouble> {
+        let (leader, follower, all) =
+            (|| Target::of(Aim::Leader), || Target::of(Aim::Follower(0)), || Target::of(Aim::All));
+        let require = |holds: bool, works: &str, fails: &str| {
+            if holds { Ok(works.to_owned()) } else { Err(fails.to_owned()) }
+        };
+        if self.has(Switch::Read) {
+            self.try_part("read", vec![Action::Read { at: all() }, Action::Heal], |_| {
+                Ok("a read sees the last write".into())
+            })?;
+        }
+        if self.has(Switch::Snapshot) {
+            let links = Links { of: follower(), with: all(), way: Way::Both, kind: None };
+            let behind = Action::Partition { links, lasts: 10 * self.subject.timeout() };
+            let actions = vec![
+                behind,
+                Action::Propose { at: leader(), count: 10 },
+                Action::Snapshot { at: all() },
+                Action::Heal,
+            ];
+            self.try_part("snapshot", actions, |events| {
+                let is_restored = events
+                    .iter()
+                    .flat_map(|event| &event.outputs)
+                    .any(|output| output.starts_with("restores"));
+                Ok(format!(
+                    "a node that was cut off catches up {} a snapshot",
+                    if is_restored { "with" } else { "without" }
+                ))
+            })?;
+        }
+        if self.has(Switch::Transfer) {
+            self.try_part(
+                "transfer",
+                vec![Action::Transfer { at: leader(), to: follower() }, Action::Heal],
+                |events| {
+                    let has_left =
+                        statuses(events).any(|status| status.role == Some(rafture_adaptor::Role::Candidate));
+                    require(has_left, "the target begins an election", "no node became a candidate")
+                },
+            )?;
+        }
+        if self.has(Switch::Change) {
+            let count = self.subject.description.nodes[0];
+            let change = |add, remove| Action::Change { at: leader(), add, learners: false, remove };
+            let actions =
+                vec![change(1, Target::default()), Action::Heal, change(0, follower()), Action::Heal];
+            self.try_part("change", actions, |events| {
+                let mut sizes =
+                    statuses(events).filter(|status| leads(status)).map(|status| status.voters.len());
+                let is_done = sizes.any(|size| size == count + 1) && sizes.any(|size| size == count);
+                require(
+                    is_done,
+                    "a voter is added, and another is removed",
+                    "the `voters` of the leader did not grow and shrink",
+                )
+            })?;
+        }
+        for name in self.subject.calls(&self.subject.usual_settings()) {
+            let call = |at| Action::Call { name: name.clone(), at, peer: follower() };
+            self.try_part(&name, vec![call(leader()), call(follower()), Action::Heal], |_| {
+                Ok("the cluster serves after this call".into())
+            })?;
+        }
+        let absent = Switches::of(Group::Feature) - self.subject.switches(&Default::default(), &[]);
+        if absent != Switches::default() {
+            self.tell("features", TrialResult::Absent, format!("not declared: {}", absent.names()));
+        }
+        Ok(())
+    }
+
+    fn try_repeats(&mut self, twin: &mut dyn Nodes) -> Result<(), Trouble> {
+        let (mut random, mut steps) = (Random::new(1, 0), 0);
+        let mut generator =
+            Generator { subject: self.subject, random: &mut random, kinds: &self.kinds, avoided: &[] };
+        let cases: Vec<Case> = (0..REPEATS).map(|_| generator.new_case()).collect();
+        for case in cases {
+            let (one, other) = (
+                play(self.nodes, self.subject, &case, true)?.events,
+                play(twin, self.subject, &case, true)?.events,
+            );
+            if let Some(place) =
+                (0..one.len().max(other.len())).find(|&place| one.get(place) != other.get(place))
+            {
+                let [one, other] = [one, other]
+                    .map(|events| events.get(place).map_or("the run has ended".to_owned(), Event::to_string));
+                let hint = "hint: look for a clock, a thread, random numbers, the order of a hash map, or something left from the last run";
+                self.tell(
+                    "repeats",
+                    TrialResult::Fails,
+                    format!(
+                        "two runs of one case first differ at step {} ({hint})\n{one}\n{other}",
+                        place + 1
+                    ),
+                );
+                return Ok(());
+            }
+            steps += one.len();
+        }
+        self.tell(
+            "repeats",
+            TrialResult::Works,
+            format!("{REPEATS} runs with faults are the same twice, in all {steps} steps"),
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! Finds bugs in any Raft or Paxos library: on virtual time, with faults, and with checks that know no library.
+//!
+//! Write an [`Adaptor`](rafture_adaptor::Adaptor). Then [`test`] searches in a test of your own project, and [`replay`] repeats a saved case.
+//! The crate uses no clock, thread, file or socket.
+//!
+//! In reading order:
+//!
+//! | module | content |
+//! |---|---|
+//! | `subject`, `switch` | the library, and what is on in a run |
+//! | `case`, `target` | all that decides one run |
+//! | `world` | virtual time, network and disks |
+//! | `checks`, `recovery`, `violation` | the rules of safety and of liveness, and how one is broken |
+//! | `play`, `members` | one run |
+//! | `generate`, `search`, `shrink`, `known` | which run comes next, how its case is made smaller, and what is accepted |
+//! | `testing` | all that in the tests of a library |
+//! | `record`, `story`, `page` | a run for people |
+//! | `remote` | an adaptor that is another program |
+//! | [`doctor`] | tries each part of an adaptor |
+//! | [`scenario`] | named scenarios, such as the tests of MIT's Raft labs |
+
+mod case;
+mod checks;
+pub mod doctor;
+mod generate;
+mod known;
+mod members;
+mod node_set;
+mod page;
+mod play;
+mod random;
+mod record;
+mod recovery;
+mod remote;
+pub mod scenario;
+mod search;
+mod shrink;
+mod story;
+mod subject;
+mod switch;
+mod target;
+mod testing;
+mod violation;
+mod world;
+
+use std::fmt;
+
+pub use case::Case;
+pub use known::signatures;
+pub use page::page;
+pub use play::{Outcome, play};
+pub use record::Event;
+pub use remote::{Exchange, Remote};
+pub use search::{Finding, Search, Totals};
+pub use shrink::shrink;
+pub use subject::Subject;
+pub use testing::{Test, replay, test};
+pub use violation::Violation;
+
+/// An adaptor does not follow the protocol. That says nothing about its library.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Trouble {
+    /// What is wrong, in one line.
+    pub message: String,
+    /// The run in which it happened.
+    pub case: Option<Box<Case>>,
+}
+
+impl Trouble {
+    fn new(message: String) -> Trouble {
+        Trouble { message: message.replace(char::is_control, " "), case: None }
+    }
+}
+
+impl fmt::Display for Trouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Trouble {}

@@ -1,0 +1,142 @@
+//! The record of a run for people: one event for each step, fault and lost message.
+
+use std::fmt::{self, Write};
+
+use rafture_adaptor::{Micros, Role, Status};
+
+use crate::checks::committed;
+use crate::node_set::{NodeSet, id};
+
+/// The text of a message is cut after this many characters.
+const TEXT_MAX: usize = 400;
+
+/// One thing that happened in a run. Its text is one line of the trace.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Event {
+    pub(crate) time: Micros,
+    /// `None` for a fault or a remark.
+    pub(crate) node: Option<usize>,
+    pub(crate) kind: EventKind,
+    /// A few words.
+    pub(crate) title: String,
+    /// The whole text of a message.
+    pub(crate) text: String,
+    /// For a message: the event in which it was sent.
+    pub(crate) source: Option<usize>,
+    /// The state after it, if that has changed.
+    pub(crate) state: Option<State>,
+    /// What clients can see of it.
+    pub(crate) answers: Vec<String>,
+    /// Its other outputs.
+    pub(crate) outputs: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EventKind {
+    /// A fault or a request of the case.
+    Action,
+    /// The end of a fault, or a note of a check or a scenario.
+    Remark,
+    Start,
+    Crash,
+    Request,
+    Message,
+    Lost,
+    /// A tick, the end of a write, or news of a connection.
+    Local,
+}
+
+/// The status of a node, and the length of its list.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct State {
+    pub(crate) status: Status,
+    pub(crate) length: usize,
+}
+
+impl Event {
+    pub(crate) fn new(time: Micros, node: Option<usize>, kind: EventKind, title: String) -> Event {
+        Event {
+            time,
+            node,
+            kind,
+            title,
+            text: String::new(),
+            source: None,
+            state: None,
+            answers: Vec::new(),
+            outputs: Vec::new(),
+        }
+    }
+
+    pub(crate) fn set_text(&mut self, text: Option<&str>) {
+        let text = text.unwrap_or_default();
+        self.text = text.chars().take(TEXT_MAX).collect();
+        self.text.extend((self.text.len() < text.len()).then_some('…'));
+    }
+}
+
+impl State {
+    /// Such as `leader, term 3`.
+    pub(crate) fn standing(&self) -> String {
+        let role = self.status.role.map(|role| match role {
+            Role::Follower => "follower".to_owned(),
+            Role::PreCandidate => "pre-candidate".to_owned(),
+            Role::Candidate => "candidate".to_owned(),
+            Role::Leader => "leader".to_owned(),
+        });
+        let term = self.status.term.map(|term| format!("term {term}"));
+        role.into_iter().chain(term).collect::<Vec<_>>().join(", ")
+    }
+
+    pub(crate) fn members(&self) -> String {
+        let Status { voters, old_voters, learners, .. } = &self.status;
+        let groups = [("voters", voters), ("were", old_voters), ("learners", learners)];
+        let group = |(name, ids): &(&str, &Vec<u64>)| {
+            let numbers: Vec<String> = NodeSet::of_ids(ids).ids().iter().map(u64::to_string).collect();
+            (!ids.is_empty()).then(|| format!("{name} {}", numbers.join(" ")))
+        };
+        groups.iter().filter_map(group).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The match index and the next index of each follower.
+    pub(crate) fn followers(&self, nodes: NodeSet) -> String {
+        let followers = self.status.followers.iter().filter(|follower| nodes.has(follower.node as usize - 1));
+        let text = |follower: &rafture_adaptor::Progress| {
+            let next = follower.next.map(|next| format!(" next {next}")).unwrap_or_default();
+            format!("n{}: match {}{next}", follower.node, follower.matched)
+        };
+        followers.map(text).collect::<Vec<_>>().join(", ")
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let status = &self.status;
+        let last_term = status.terms.last().map(|term| format!(" of term {term}")).unwrap_or_default();
+        let parts = [
+            self.standing(),
+            status.vote.map(|vote| format!("vote n{vote}")).unwrap_or_default(),
+            status.last.map(|last| format!("last {last}{last_term}")).unwrap_or_default(),
+            format!("commit {}, {} commands", committed(status), self.length),
+            self.members(),
+            self.followers(NodeSet::first(crate::node_set::NODES_MAX)),
+        ];
+        f.write_str(&parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = self.node.map_or("--".to_owned(), |node| format!("n{}", id(node)));
+        let mut line = format!("{:>11.6} {node} {}", self.time as f64 / 1e6, self.title);
+        if !self.text.is_empty() {
+            write!(line, ": {}", self.text)?;
+        }
+        self.outputs.iter().chain(&self.answers).try_for_each(|output| write!(line, "; {output}"))?;
+        if let Some(state) = &self.state {
+            write!(line, " => {state}")?;
+        }
+        // Texts come from the library, and must not control a terminal.
+        f.write_str(&line.replace(char::is_control, " "))
+    }
+}

@@ -1,0 +1,326 @@
+//! The checks that need time: what a cluster must do when faults have ended.
+//!
+//! Each limit is so long that no correct library misses it by bad luck. A healthy cluster ends each check much sooner, so that costs nothing.
+
+use rafture_adaptor::{Answer, Input, Micros};
+
+use crate::case::duration;
+use crate::checks::committed;
+use crate::members;
+use crate::node_set::{NODES_MAX, NodeSet, id};
+use crate::record::EventKind;
+use crate::switch::Switch;
+use crate::violation::Violation;
+use crate::world::{Effect, Impairment, NEVER, World};
+
+/// The limit of each check, in election timeouts. Each entry of the longest log adds one.
+const LIMIT: u64 = 60;
+/// A cluster is calm if it keeps its leader for this many election timeouts.
+const CALM: u64 = 3;
+/// Conditions are looked at so many times in an election timeout.
+const LOOKS: u64 = 20;
+/// A transfer is tried so many times.
+const TRANSFERS: usize = 5;
+
+/// Ends all faults. The members must catch up without load, and then carry out a write and a read.
+pub(crate) fn heal(world: &mut World<'_>) {
+    world.record(None, EventKind::Action, || "end all faults".into());
+    world.end_faults(NEVER);
+    if world.switches.has(Switch::CatchUp) {
+        demand(world, "after the last fault", |world| lag(world, Switch::CatchUp));
+    }
+    serve(world, Switch::Serves, world.cluster);
+    if world.switches.has(Switch::Serves) {
+        demand(world, "after a new command was acknowledged", |world| lag(world, Switch::Serves));
+    }
+    if world.switches.has(Switch::Members) {
+        demand(world, "after the last fault", disagreement);
+    }
+    if world.switches.has(Switch::Replies) {
+        demand(world, "after the last fault", |world| {
+            let (request, node) = world.checks.lists.unanswered(members_of(world))?;
+            Some(Flaw::new(Switch::Replies, "", node, format!("has not answered request {request}")))
+        });
+    }
+}
+
+/// Keeps a bare majority healthy, and cuts the other nodes off. If the library promises to cope with it, they keep some of their links.
+pub(crate) fn heal_majority(world: &mut World<'_>) {
+    let (mut core, mut order) = (world.cluster, Vec::from_iter(world.cluster.iter()));
+    world.random.shuffle(&mut order);
+    let is_quorum = |nodes: NodeSet| world.configurations.iter().all(|&voters| nodes.is_majority_of(voters));
+    for node in order.into_iter().map(NodeSet::only) {
+        core = if is_quorum(core - node) { core - node } else { core };
+    }
+    let (others, is_guarded) = (
+        world.cluster - core,
+        world.switches.has(Switch::PreVote) && world.switches.has(Switch::CheckQuorum),
+    );
+    if others.is_empty() {
+        return;
+    }
+    let kept = if is_guarded { *world.random.pick(&[0, 30, 60]) } else { 0 };
+    let mut is_cut = |from: usize, to: usize| {
+        from != to && !(core.has(from) && core.has(to)) && !world.random.percent(kept)
+    };
+    let links: [NodeSet; NODES_MAX] =
+        std::array::from_fn(|from| (0..NODES_MAX).filter(|&to| is_cut(from, to)).collect());
+    let how = if kept == 0 { "all" } else { "some" };
+    world.record(None, EventKind::Action, || format!("end all faults, but cut {how} links of {others}"));
+    let until = NEVER - 1;
+    world.impair(Impairment { links, kind: None, effect: Effect::Cut, until, name: "cut" });
+    world.end_faults(until - 1);
+    serve(world, Switch::Majority, if kept == 0 { core } else { world.cluster });
+    if world.switches.has(Switch::PreVote) || world.switches.has(Switch::CheckQuorum) {
+        check_isolated(world, others, kept == 0, is_guarded);
+    }
+    world.end_faults(NEVER);
+}
+
+/// The nodes in `others` reach no quorum. They must not disturb it, now or when they return.
+fn check_isolated(world: &mut World<'_>, others: NodeSet, are_isolated: bool, is_guarded: bool) {
+    let Some(leader) = await_calm(
+        world,
+        if are_isolated { world.cluster - others } else { world.cluster },
+        Switch::Majority,
+    ) else {
+        return;
+    };
+    let is_guarded =
+        is_guarded && world.cluster.iter().all(|node| world.status(node).term <= world.status(leader).term);
+    // The only voter of its own configuration is a quorum.
+    let outcasts = others
+        .iter()
+        .filter(|&node| are_isolated && world.checks.quorums.voters(world.status(node)).0.len() > 1);
+    let outcasts: NodeSet = outcasts.collect();
+    let rises = |world: &mut World<'_>, nodes: NodeSet| {
+        let highest = world.cluster.iter().map(|node| world.status(node).term).max().flatten();
+        let risen = |world: &World<'_>| nodes.iter().find(|&node| world.status(node).term > highest);
+        world.wait_for(CALM * world.timeout, |world| risen(world).is_some());
+        risen(world).map(NodeSet::only)
+    };
+    if world.switches.has(Switch::PreVote)
+        && let Some(node) = rises(world, outcasts)
+    {
+        world.report(Violation::new(
+            Switch::PreVote,
+            "",
+            node,
+            format!("{node} raised its term, although it reaches no other node"),
+        ));
+    }
+    if let Some(node) = (world.leaders() & outcasts).iter().next().map(NodeSet::only) {
+        let sentence =
+            format!("{node} still leads, although it has reached no other node for {CALM} election timeouts");
+        world.report(Violation::new(Switch::CheckQuorum, "leads", node, sentence));
+    }
+    if is_guarded && world.leaders().has(leader) {
+        world.end_faults(NEVER);
+        if let Some(node) = rises(world, world.cluster) {
+            let leader = NodeSet::only(leader);
+            let sentence =
+                format!("{node} began a new term, although the leader {leader} and its quorum were healthy");
+            world.report(Violation::new(Switch::CheckQuorum, "deposed", node | leader, sentence));
+        }
+    }
+}
+
+pub(crate) fn check_calm(world: &mut World<'_>) {
+    world.end_faults(NEVER);
+    if world.switches.has(Switch::Calm) {
+        await_calm(world, world.cluster, Switch::Calm);
+    }
+}
+
+/// Waits until one of the `nodes` has led for a while, and returns it.
+fn await_calm(world: &mut World<'_>, nodes: NodeSet, check: Switch) -> Option<usize> {
+    world.wait(world.latest_arrival().saturating_sub(world.now));
+    world.status(nodes.iter().next()?).role?;
+    let (mut reign, timeout) = (None, world.timeout);
+    let is_calm = demand(world, "after the last fault", |world| {
+        let Some(leader) = world.leader_among(nodes) else {
+            return Some(Flaw::of_all(check, "no-leader", nodes, "no node leads"));
+        };
+        let now = (leader, world.status(leader).term);
+        let since = reign.filter(|&(known, _)| known == now).map_or(world.now, |(_, since)| since);
+        reign = Some((now, since));
+        (world.now - since < CALM * timeout)
+            .then(|| Flaw::of_all(check, "elections", nodes, "the leader still changes again and again"))
+    });
+    world.leader_among(nodes).filter(|_| is_calm)
+}
+
+pub(crate) fn check_handover(world: &mut World<'_>) {
+    world.end_faults(NEVER);
+    for _ in 0..TRANSFERS {
+        let Some(leader) = await_calm(world, world.cluster, Switch::Calm) else { return };
+        let voters = world.checks.quorums.voters(world.status(leader)).0;
+        let others = Vec::from_iter(((voters & world.cluster) - NodeSet::only(leader)).iter());
+        if others.is_empty() {
+            return;
+        }
+        let next = *world.random.pick(&others);
+        world.record(None, EventKind::Action, || {
+            format!("ask n{} to transfer the leadership to n{}", id(leader), id(next))
+        });
+        world.request(leader, Input::Transfer { to: id(next) }, || {
+            format!("is asked to transfer to n{}", id(next))
+        });
+        // After a longer time, the node may have won a usual election.
+        if world.wait_for(world.timeout / 3 + 8 * (world.case.latency + world.case.sync), |world| {
+            world.leaders().has(next)
+        }) {
+            return;
+        }
+    }
+    let sentence = format!("a healthy cluster did not transfer its leadership in {TRANSFERS} attempts");
+    world.report(Violation::new(Switch::Handover, "", world.cluster, sentence));
+}
+
+/// What is still wrong with a cluster.
+struct Flaw {
+    check: Switch,
+    detail: &'static str,
+    nodes: NodeSet,
+    sentence: String,
+}
+
+impl Flaw {
+    fn new(check: Switch, detail: &'static str, node: usize, predicate: String) -> Flaw {
+        Flaw { check, detail, nodes: NodeSet::only(node), sentence: format!("n{} {predicate}", id(node)) }
+    }
+
+    fn of_all(check: Switch, detail: &'static str, nodes: NodeSet, sentence: &str) -> Flaw {
+        Flaw { check, detail, nodes, sentence: sentence.into() }
+    }
+
+    /// The messages that a stuck node gets again and again tell the causes apart.
+    fn report(self, world: &mut World<'_>, waited: Micros, since: &str) {
+        let Flaw { check, detail, nodes, sentence } = self;
+        let stuck = nodes.iter().next().filter(|_| nodes.len() == 1 && detail == "behind");
+        let kinds = stuck.map(|node| world.nodes[node].inputs.messages(LIMIT / 4)).unwrap_or_default();
+        let gets = if kinds.is_empty() {
+            String::new()
+        } else {
+            format!("; it keeps getting {}", kinds.join(" and "))
+        };
+        let nodes = nodes | world.leader_among(world.cluster).into_iter().collect();
+        let sentence = format!("{} {since}, {sentence}{gets}", duration(waited));
+        world
+            .report(kinds.into_iter().fold(Violation::new(check, detail, nodes, sentence), Violation::after));
+    }
+}
+
+fn limit(world: &World<'_>) -> Micros {
+    let longest = world.cluster.iter().map(|node| world.status(node).last.unwrap_or(0)).max().unwrap_or(0);
+    (LIMIT + longest.max(world.checks.lists.length() as u64)) * world.timeout
+}
+
+/// Waits until there is no flaw, or reports it at the limit. Returns whether there is none.
+fn demand(world: &mut World<'_>, since: &str, mut flaw: impl FnMut(&World<'_>) -> Option<Flaw>) -> bool {
+    let (began, limit) = (world.now, limit(world));
+    world.nodes.iter_mut().for_each(|node| node.inputs.clear());
+    while world.end.is_none() {
+        members::stop_removed(world, world.now - began > world.timeout);
+        match flaw(world) {
+            None => return true,
+            Some(_) if world.now - began < limit => world.wait(world.timeout / LOOKS),
+            Some(flaw) => {
+                flaw.report(world, limit, since);
+                break;
+            }
+        }
+    }
+    false
+}
+
+/// The members as the leader knows them.
+fn members_of(world: &World<'_>) -> NodeSet {
+    let known = world.leader_among(world.cluster).map(|leader| NodeSet::members(world.status(leader)));
+    known.filter(|members| !members.is_empty()).unwrap_or(world.cluster) & world.cluster
+}
+
+/// Each member must have all that any node has ever applied or committed.
+fn lag(world: &World<'_>, check: Switch) -> Option<Flaw> {
+    let (lists, index, members) = (&world.checks.lists, world.checks.logs.committed(), members_of(world));
+    let is_behind =
+        |&node: &usize| lists.lengths[node] < lists.length() || committed(world.status(node)) < index;
+    let behind: NodeSet = members.iter().filter(is_behind).collect();
+    let leader = world.leader_among(world.cluster);
+    if leader.is_none() && members.iter().any(|node| world.status(node).role.is_some()) {
+        return Some(Flaw::of_all(check, "no-leader", members, "no node leads"));
+    }
+    let node = leader.filter(|&leader| behind.has(leader)).or(behind.iter().next())?;
+    let predicate = match (lists.lengths[node], lists.length()) {
+        (own, all) if own < all => format!("has applied {own} of {all} commands"),
+        _ => format!("has committed {} of {index} entries", committed(world.status(node))),
+    };
+    Some(match Some(node) == leader {
+        true => Flaw::new(check, "leader-behind", node, format!("leads, but {predicate}")),
+        false => Flaw::new(check, "behind", node, predicate),
+    })
+}
+
+fn disagreement(world: &World<'_>) -> Option<Flaw> {
+    let leader = world.leader_among(world.cluster)?;
+    let led = world.status(leader);
+    members_of(world).iter().find_map(|node| {
+        let status = world.status(node);
+        let groups = |status: &rafture_adaptor::Status| {
+            [&status.voters, &status.old_voters, &status.learners].map(|ids| NodeSet::of_ids(ids))
+        };
+        if groups(status) != groups(led) {
+            let (own, other) = (groups(status)[0], groups(led)[0]);
+            let predicate = format!(
+                "names other members than its leader n{}: the voters are {own}, and there {other}",
+                id(leader)
+            );
+            return Some(Flaw::new(Switch::Members, "differ", node, predicate));
+        }
+        let named = status.leader.filter(|&named| named != id(leader))?;
+        Some(Flaw::new(
+            Switch::Members,
+            "leader",
+            node,
+            format!("takes n{named} for the leader, but n{} leads", id(leader)),
+        ))
+    })
+}
+
+/// One of the `nodes` must carry out a write, and then a read.
+fn serve(world: &mut World<'_>, check: Switch, nodes: NodeSet) {
+    if !world.switches.has(check) {
+        return;
+    }
+    let kinds = [("write", true), ("read", world.switches.has(Switch::Read))];
+    for (kind, _) in kinds.into_iter().filter(|&(_, is_on)| is_on) {
+        let (began, limit, mut attempts) = (world.now, limit(world), nodes.iter().cycle());
+        loop {
+            let has_roles = nodes.iter().any(|node| world.status(node).role.is_some());
+            let node = if has_roles { world.leader_among(nodes) } else { attempts.next() };
+            let request =
+                node.map(|node| if kind == "write" { world.propose(node, None) } else { world.read(node) });
+            let answer =
+                |world: &World<'_>| request.and_then(|request| world.checks.lists.answer_of(request));
+            let is_over = |world: &World<'_>| {
+                if node.is_some() { answer(world).is_some() } else { world.leader_among(nodes).is_some() }
+            };
+            world.wait_for(world.timeout, is_over);
+            if world.end.is_some() || matches!(answer(world), Some(Answer::Ok(_))) {
+                break;
+            }
+            if world.now - began > limit {
+                let flaw = match node.filter(|_| has_roles) {
+                    Some(node) => Flaw::new(check, kind, node, format!("leads, but carries out no {kind}")),
+                    None if has_roles => {
+                        Flaw::of_all(check, "no-leader", nodes, &format!("none of {nodes} leads"))
+                    }
+                    None => Flaw::of_all(check, kind, nodes, &format!("no node carries out a {kind}")),
+                };
+                return flaw.report(world, limit, "after the last fault");
+            }
+            world.wait(if answer(world).is_some() { world.timeout / 4 } else { 0 });
+            members::stop_removed(world, false);
+        }
+    }
+}

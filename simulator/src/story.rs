@@ -1,0 +1,111 @@
+//! Chooses the few events of a recorded run that explain its violation.
+//!
+//! An event matters if it has changed what a reader sees of a node, and if a chain of messages leads from it to the nodes of the violation.
+
+use std::collections::BTreeSet;
+
+use crate::checks::committed;
+use crate::node_set::{NODES_MAX, NodeSet};
+use crate::record::{Event, EventKind, State};
+use crate::switch::Switch;
+use crate::violation::Violation;
+
+/// The most events of a story. Earlier ones are left out.
+const EVENTS_MAX: usize = 48;
+/// A cluster that is stuck changes nothing. So many of its last messages are shown instead.
+const LAST_MESSAGES: usize = 4;
+
+pub(crate) struct Story {
+    /// Positions in the record, in order.
+    pub(crate) shown: Vec<usize>,
+    /// The state of each node before the first of them, and whether it ran.
+    pub(crate) opening: [Option<(State, bool)>; NODES_MAX],
+}
+
+pub(crate) fn story(events: &[Event], violation: &Violation) -> Story {
+    let (is_cause, is_change) = (causes(events, violation), changes(events, violation));
+    let first_action = events.iter().position(|event| event.kind == EventKind::Action).unwrap_or(0);
+    // The first election is the same in most runs.
+    let first = if is_change[first_action..].contains(&true) { first_action } else { 0 };
+    let matters = |&place: &usize| match events[place].kind {
+        EventKind::Action | EventKind::Remark | EventKind::Crash => true,
+        EventKind::Start => events[place].time > 0,
+        EventKind::Request => is_change[place] || events[place].title.starts_with("gets"),
+        EventKind::Message | EventKind::Local => is_cause[place] && is_change[place],
+        EventKind::Lost => false,
+    };
+    let mut shown: BTreeSet<usize> = (first..events.len()).filter(matters).collect();
+    if is_stuck(violation) {
+        let is_own = |&place: &usize| {
+            events[place].kind == EventKind::Message
+                && events[place].node.is_some_and(|node| violation.nodes.has(node))
+        };
+        shown.extend((first..events.len()).rev().filter(is_own).take(LAST_MESSAGES));
+    } else {
+        shown.extend(events.len().checked_sub(1));
+    }
+    let sources: Vec<usize> = shown.iter().filter_map(|&place| events[place].source).collect();
+    shown.extend(sources);
+    // Of the messages that a link loses, the first of each kind shows the fault.
+    let mut lost = BTreeSet::new();
+    for (place, event) in
+        events.iter().enumerate().skip(first).filter(|(_, event)| event.kind == EventKind::Lost)
+    {
+        if event.source.is_some_and(|source| shown.contains(&source) && is_change[source])
+            && lost.insert((event.node, &event.title))
+        {
+            shown.insert(place);
+        }
+    }
+    let shown: Vec<usize> = shown.iter().copied().skip(shown.len().saturating_sub(EVENTS_MAX)).collect();
+    let mut opening: [Option<(State, bool)>; NODES_MAX] = Default::default();
+    for event in &events[..shown.first().copied().unwrap_or(0)] {
+        match (event.node.map(|node| &mut opening[node]), &event.state) {
+            (Some(own), Some(state)) => *own = Some((state.clone(), true)),
+            (Some(Some((_, is_up))), None) if event.kind == EventKind::Crash => *is_up = false,
+            _ => {}
+        }
+    }
+    Story { shown, opening }
+}
+
+/// Whether the violation is something that has not happened in time.
+pub(crate) fn is_stuck(violation: &Violation) -> bool {
+    use Switch::{Calm, CatchUp, Handover, Majority, Members, Replies, Rest, Serves};
+    matches!(violation.check, CatchUp | Serves | Majority | Members | Calm | Rest | Handover | Replies)
+}
+
+/// For each event, whether it happened before the end at a node of the violation, in Lamport's sense.
+fn causes(events: &[Event], violation: &Violation) -> Vec<bool> {
+    let (mut is_cause, mut nodes) = (vec![false; events.len()], violation.nodes);
+    for (place, event) in events.iter().enumerate().rev().filter(|(_, event)| event.kind != EventKind::Lost) {
+        if let Some(node) = event.node.filter(|&node| nodes.has(node) || is_cause[place]) {
+            (is_cause[place], nodes) = (true, nodes | NodeSet::only(node));
+            event.source.into_iter().for_each(|source| is_cause[source] = true);
+        }
+    }
+    is_cause
+}
+
+/// For each event, whether it has changed what the picture shows. Commits count only at the nodes of the violation, and at the leader.
+fn changes(events: &[Event], violation: &Violation) -> Vec<bool> {
+    let empty = State::default();
+    let mut states = [&empty; NODES_MAX];
+    let is_change = |event: &'_ Event, before: &State, node: usize| {
+        let Some(after) = &event.state else { return false };
+        let (old, new) = (&before.status, &after.status);
+        let is_watched = violation.nodes.has(node) || crate::checks::leads(new);
+        (old.term, old.role, old.last, &old.terms, before.members())
+            != (new.term, new.role, new.last, &new.terms, after.members())
+            || is_watched && (committed(old), before.length) != (committed(new), after.length)
+            || violation.check == Switch::Progress
+                && before.followers(violation.nodes) != after.followers(violation.nodes)
+    };
+    let mut all = Vec::new();
+    for event in events {
+        let is_answered = event.answers.iter().any(|answer| answer.contains("length"));
+        all.push(event.node.is_some_and(|node| is_answered || is_change(event, states[node], node)));
+        event.node.zip(event.state.as_ref()).into_iter().for_each(|(node, state)| states[node] = state);
+    }
+    all
+}

@@ -1,0 +1,100 @@
+//! Searches and saved cases in the tests of a library. A finding is a panic that has the smallest case.
+
+use rafture_adaptor::Adaptor;
+use rafture_adaptor::host::{Host, Nodes};
+
+use crate::search::{Finding, Search, Totals};
+use crate::{Case, Subject, Trouble, play, shrink};
+
+/// The most runs that make a case smaller. A known finding gets a tenth of them.
+const SHRINK_RUNS: u32 = 3000;
+
+/// A search with more choices than [`test`] has.
+pub struct Test<A: Adaptor> {
+    host: Host<A>,
+    seed: u64,
+    known: Vec<String>,
+}
+
+/// Makes this many runs.
+///
+/// # Panics
+/// At the first violation, or if no request was ever done.
+pub fn test(adaptor: impl Adaptor, runs: u64) -> Totals {
+    Test::new(adaptor).run(runs)
+}
+
+/// Runs the text of a saved case, such as `include_str!("case.json")`.
+///
+/// # Panics
+/// If the run has a violation, or the case does not fit the adaptor.
+pub fn replay(adaptor: impl Adaptor, case: &str) {
+    let mut host = Host::new(adaptor);
+    let subject = expect(Subject::of(&mut host));
+    let mut case = expect(Case::parse(case));
+    expect(case.fit(&subject));
+    let outcome = expect(play(&mut host, &subject, &case, false));
+    if let Some(finding) = Finding::of(case, &outcome) {
+        panic!("{}", expect(explain(&mut host, &subject, &finding)));
+    }
+}
+
+impl<A: Adaptor> Test<A> {
+    /// A search with the seed 1.
+    pub fn new(adaptor: A) -> Test<A> {
+        Test { host: Host::new(adaptor), seed: 1, known: Vec::new() }
+    }
+
+    /// The same with another seed.
+    #[must_use]
+    pub fn seed(self, seed: u64) -> Test<A> {
+        Test { seed, ..self }
+    }
+
+    /// The same, but it accepts these signatures. They are the text of a file for `rafture sim --known`.
+    #[must_use]
+    pub fn known(self, signatures: &str) -> Test<A> {
+        Test { known: expect(crate::known::signatures(signatures)), ..self }
+    }
+
+    /// Makes this many runs.
+    ///
+    /// # Panics
+    /// At the first violation that is not known, or if no request was ever done.
+    pub fn run(mut self, runs: u64) -> Totals {
+        let subject = expect(Subject::of(&mut self.host));
+        let mut search = Search::new(&subject, self.seed);
+        for _ in 0..runs {
+            let case = search.next_case();
+            let outcome = expect(play(&mut self.host, &subject, &case, false));
+            let Some(found) = search.add(case, &outcome) else { continue };
+            let is_known = self.known.iter().any(|known| known == found.violation.signature());
+            let mut left = 0..if is_known { SHRINK_RUNS / 10 } else { SHRINK_RUNS };
+            let found = expect(shrink(&mut self.host, &subject, found, &mut || left.next().is_some()));
+            assert!(is_known, "{}", expect(explain(&mut self.host, &subject, &found)));
+            search.improve(found);
+        }
+        assert!(search.totals().acknowledged > 0, "{runs} runs prove nothing: no request was ever done");
+        search.totals()
+    }
+}
+
+fn explain(
+    nodes: &mut dyn Nodes,
+    subject: &Subject,
+    Finding { violation, case, .. }: &Finding,
+) -> Result<String, Trouble> {
+    let schedule = play(nodes, subject, case, true)?.schedule().join("\n  ");
+    let (signature, sentence, cluster) = (violation.signature(), violation.sentence(), case.cluster());
+    Ok(format!(
+        "{signature}: {sentence}\nwith {cluster}:\n  {schedule}\nsave this case in a file, and give its text to `replay`:\n{case}"
+    ))
+}
+
+#[track_caller]
+fn expect<T>(result: Result<T, impl std::fmt::Display>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(error) => panic!("{error}"),
+    }
+}

@@ -1,0 +1,378 @@
+//! The simulated world and its virtual time: one event after the other.
+//!
+//! `steps` gives inputs to nodes and carries their outputs out. `network` decides the fate of messages. `node` has the clock and the disk
+//! of one node. Nothing here knows a library.
+
+mod network;
+mod node;
+mod steps;
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::BinaryHeap;
+
+use rafture_adaptor::host::{Nodes, Opaque, Stop};
+use rafture_adaptor::{Input, Micros, Start, Status};
+
+use crate::Trouble;
+use crate::case::{Action, Case, Until};
+use crate::checks::{Checks, leads};
+use crate::node_set::{NODES_MAX, NodeSet};
+use crate::random::Random;
+use crate::record::{Event, EventKind};
+use crate::subject::Subject;
+use crate::switch::{Switch, Switches};
+use crate::target::Cast;
+use crate::violation::Violation;
+pub(crate) use network::{Effect, Impairment};
+use network::{Envelope, Network};
+pub(crate) use node::Node;
+
+/// A time that no run reaches.
+pub(crate) const NEVER: Micros = 1 << 60;
+/// With more steps of each node in one election timeout, the nodes are flooded.
+const FLOOD_STEPS: u64 = 1000;
+/// A flood that lasts so many times longer without a fault is a violation.
+const FLOODS_MAX: u32 = 4;
+
+/// Everything that is simulated. Times are microseconds since the start.
+pub(crate) struct World<'a> {
+    adaptor: &'a mut dyn Nodes,
+    pub(crate) case: &'a Case,
+    pub(crate) switches: Switches,
+    /// The longest election timeout.
+    pub(crate) timeout: Micros,
+    pub(crate) now: Micros,
+    /// For the choices of an action. Each node has a stream of its own.
+    pub(crate) random: Random,
+    pub(crate) nodes: Vec<Node>,
+    /// The nodes that were started, and not stopped for good.
+    pub(crate) cluster: NodeSet,
+    pub(crate) checks: Checks,
+    /// Why the run cannot go on.
+    pub(crate) end: Option<End>,
+    /// The first violation of each signature that the case passes.
+    pub(crate) passed: Vec<Violation>,
+    pub(crate) counts: Counts,
+    /// `None` if the run is not recorded.
+    pub(crate) events: Option<Vec<Event>>,
+    /// The kinds of messages that were sent.
+    pub(crate) kinds: Vec<&'static str>,
+    /// Each set of voters that a node has had, or was asked for.
+    pub(crate) configurations: Vec<NodeSet>,
+    /// The nodes that another node has listed as members.
+    pub(crate) listed: NodeSet,
+    network: Network,
+    start: Start,
+    queue: BinaryHeap<Reverse<Queued>>,
+    queued: u64,
+    awaited: Option<&'a Until>,
+    /// The node of the last awaited event.
+    cause: usize,
+    /// The last two nodes that have led, the latest first.
+    leaders: [usize; 2],
+    flood: Flood,
+    /// Room for the violations of one step.
+    found: Vec<Violation>,
+}
+
+pub(crate) enum End {
+    Violation(Violation),
+    Trouble(Trouble),
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Counts {
+    pub(crate) steps: u64,
+    pub(crate) messages: u64,
+}
+
+#[derive(Default)]
+struct Flood {
+    steps: u64,
+    until: Micros,
+    times: u32,
+}
+
+/// Of two events at the same time, the one that was queued first happens first.
+struct Queued {
+    at: Micros,
+    number: u64,
+    happening: Happening,
+}
+
+/// What happens later. Ticks and the ends of writes are not queued: each node has the time of its next one.
+enum Happening {
+    Arrival(Envelope),
+    /// An input for a node, unless it has crashed since this start.
+    Input {
+        node: usize,
+        life: u64,
+        input: Input<Opaque>,
+    },
+    /// A node learns that a connection has broken.
+    Break {
+        node: usize,
+        peer: usize,
+        connection: u64,
+    },
+    /// Broken connections are made again where that is possible.
+    Reconnect,
+    /// Some fault may be over.
+    Expiry,
+}
+
+impl PartialEq for Queued {
+    fn eq(&self, other: &Queued) -> bool {
+        self.number == other.number
+    }
+}
+
+impl Eq for Queued {}
+
+impl PartialOrd for Queued {
+    fn partial_cmp(&self, other: &Queued) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Queued {
+    fn cmp(&self, other: &Queued) -> Ordering {
+        (self.at, self.number).cmp(&(other.at, other.number))
+    }
+}
+
+impl<'a> World<'a> {
+    /// A cluster whose nodes have just started.
+    pub(crate) fn new(
+        adaptor: &'a mut dyn Nodes,
+        subject: &Subject,
+        case: &'a Case,
+        is_recorded: bool,
+    ) -> World<'a> {
+        let (founders, switches) =
+            (NodeSet::first(case.nodes), subject.switches(&case.settings, &case.without));
+        let changes_members = case.steps.iter().any(|step| matches!(step.action, Action::Change { .. }));
+        let mut random = Random::new(case.seed.into(), u64::MAX);
+        let mut start = Start::default();
+        (start.voters, start.settings, start.verbose) = (founders.ids(), case.settings.clone(), is_recorded);
+        let node = |_| Node::new(subject.description.drift, subject.timeout(), &mut random);
+        let mut world = World {
+            adaptor,
+            case,
+            switches,
+            timeout: subject.timeout(),
+            now: 0,
+            nodes: (0..if changes_members { case.nodes + 2 } else { case.nodes }).map(node).collect(),
+            random,
+            cluster: founders,
+            checks: Checks::new(founders, switches, changes_members),
+            end: None,
+            passed: Vec::new(),
+            counts: Counts::default(),
+            events: is_recorded.then(Vec::new),
+            kinds: Vec::new(),
+            configurations: vec![founders],
+            listed: founders,
+            network: Network::new(subject.description.network),
+            start,
+            queue: BinaryHeap::new(),
+            queued: 0,
+            awaited: None,
+            cause: 0,
+            leaders: [0, 0],
+            flood: Flood::default(),
+            found: Vec::new(),
+        };
+        world.reseed(case.seed);
+        let reset = world.adaptor.reset();
+        world.accept(0, "reset", reset);
+        founders.iter().for_each(|node| world.start(node));
+        world
+    }
+
+    /// Makes all random numbers from now on depend on this seed alone.
+    pub(crate) fn reseed(&mut self, seed: u32) {
+        self.random = Random::new(seed.into(), NODES_MAX as u64);
+        (0..).zip(&mut self.nodes).for_each(|(stream, node)| node.random = Random::new(seed.into(), stream));
+    }
+
+    /// Lets this time pass, or less if the run ends.
+    pub(crate) fn wait(&mut self, time: Micros) {
+        self.run(self.now + time, false);
+    }
+
+    /// Waits for an event, but not longer than `time`.
+    pub(crate) fn wait_until(&mut self, until: &'a Until, time: Micros) {
+        self.awaited = Some(until);
+        self.run(self.now + time, true);
+        self.awaited = None;
+    }
+
+    /// Waits until a condition holds, but not longer than `time`. Returns whether it holds.
+    pub(crate) fn wait_for(&mut self, time: Micros, mut holds: impl FnMut(&World<'a>) -> bool) -> bool {
+        let end = self.now + time;
+        while self.end.is_none() && !holds(self) {
+            if !self.advance(end) {
+                self.now = end;
+                return false;
+            }
+        }
+        self.end.is_none()
+    }
+
+    fn run(&mut self, end: Micros, awaits: bool) {
+        self.wait_for(end - self.now, |world| awaits && world.awaited.is_none());
+    }
+
+    /// Lets the next event happen, if it is due before `end`.
+    fn advance(&mut self, end: Micros) -> bool {
+        let queued = self.queue.peek().map_or(NEVER, |next| next.0.at);
+        let (local, node) =
+            self.nodes.iter().map(Node::next_event).zip(0..).min().expect("a cluster has nodes");
+        if queued.min(local) >= end {
+            return false;
+        }
+        self.now = self.now.max(queued.min(local));
+        if local < queued {
+            self.run_local(node);
+        } else if let Some(Reverse(next)) = self.queue.pop() {
+            match next.happening {
+                Happening::Arrival(envelope) => self.arrive(envelope),
+                Happening::Input { node, life, input } if self.nodes[node].life == life => {
+                    self.give(node, input)
+                }
+                Happening::Input { .. } => {}
+                Happening::Break { node, peer, connection } => self.notice_break(node, peer, connection),
+                Happening::Reconnect => self.reconnect(),
+                Happening::Expiry => self.end_faults(self.now),
+            }
+        }
+        self.watch_flood();
+        true
+    }
+
+    fn schedule(&mut self, at: Micros, happening: Happening) {
+        self.queued += 1;
+        self.queue.push(Reverse(Queued { at, number: self.queued, happening }));
+    }
+
+    /// The end of a fault that begins now.
+    pub(crate) fn expiry(&mut self, lasts: Micros) -> Micros {
+        let at = (self.now + lasts).min(NEVER);
+        self.schedule(at, Happening::Expiry);
+        at
+    }
+
+    /// Ends the faults that last until `time` at most.
+    pub(crate) fn end_faults(&mut self, time: Micros) {
+        for node in self.cluster.iter() {
+            let (now, own) = (self.now, &mut self.nodes[node]);
+            own.crash_in_step.take_if(|_| own.down_until <= time);
+            if own.disk.hangs_until <= time {
+                own.disk.end_hang(now);
+            }
+            if own.paused_until.take_if(|until| *until <= time).is_some() && own.is_up {
+                self.remark(|| format!("{} goes on", NodeSet::only(node)));
+                self.resume(node);
+            }
+            if !self.nodes[node].is_up && self.nodes[node].down_until <= time {
+                self.start(node);
+            }
+        }
+        self.end_impairments(time);
+    }
+
+    /// A flood under faults may be what the faults demand, so it only ends them. It must end after that.
+    fn watch_flood(&mut self) {
+        if self.now >= self.flood.until {
+            self.flood = Flood { steps: self.counts.steps, until: self.now + self.timeout, times: 0 };
+        } else if self.counts.steps - self.flood.steps > FLOOD_STEPS * self.nodes.len() as u64 {
+            self.flood = Flood {
+                steps: self.counts.steps,
+                until: self.now + self.timeout,
+                times: self.flood.times + 1,
+            };
+            self.remark(|| "the nodes are flooded, so all faults end".into());
+            self.end_faults(NEVER);
+            if self.flood.times > FLOODS_MAX {
+                let node =
+                    (0..self.nodes.len()).max_by_key(|&node| self.nodes[node].inputs.total()).unwrap_or(0);
+                let (name, input) = (NodeSet::only(node), self.nodes[node].inputs.most_frequent());
+                let sentence = format!(
+                    "without faults, {name} gets thousands of inputs in an election timeout, mostly `{input}`"
+                );
+                self.report(Violation::new(Switch::Rest, input, name, sentence));
+                // With the check off, the run would not end.
+                self.end.get_or_insert(End::Trouble(Trouble::new(format!(
+                    "{name} never rests: it gets `{input}` without end"
+                ))));
+            }
+        }
+    }
+
+    /// Ends the run with a violation, unless its check is off or the case passes it.
+    pub(crate) fn report(&mut self, mut violation: Violation) {
+        if self.end.is_some() || !self.switches.has(violation.check) && violation.check != Switch::Failure {
+            return;
+        }
+        violation.time = self.now;
+        let signature = violation.signature();
+        if !violation.check.is_passable() || self.case.passes.iter().all(|passed| passed != signature) {
+            self.end = Some(End::Violation(violation));
+        } else if self.passed.iter().all(|passed| passed.signature() != signature) {
+            self.remark(|| format!("a known violation: {}", violation.sentence()));
+            self.passed.push(violation);
+        }
+    }
+
+    /// Ends the run if a call of the adaptor has failed. Returns whether the call has worked.
+    fn accept(&mut self, node: usize, input: &str, result: Result<(), Stop>) -> bool {
+        match result {
+            Ok(()) => return true,
+            Err(Stop::Failed(error)) => self.report(Violation::failure(node, &error).after(input)),
+            Err(Stop::Broken(text)) => drop(self.end.get_or_insert(End::Trouble(Trouble::new(text)))),
+        }
+        false
+    }
+
+    pub(crate) fn status(&self, node: usize) -> &Status {
+        &self.checks.statuses[node]
+    }
+
+    pub(crate) fn running(&self) -> NodeSet {
+        self.cluster.iter().filter(|&node| self.nodes[node].is_up).collect()
+    }
+
+    /// The running nodes that believe that they lead.
+    pub(crate) fn leaders(&self) -> NodeSet {
+        self.running().iter().filter(|&node| leads(self.status(node))).collect()
+    }
+
+    /// Of these nodes, the one that leads in the latest term.
+    pub(crate) fn leader_among(&self, nodes: NodeSet) -> Option<usize> {
+        (self.leaders() & nodes).iter().max_by_key(|&node| self.status(node).term)
+    }
+
+    /// Who has which role for the targets of a step.
+    pub(crate) fn cast(&self) -> Cast {
+        let leader = self.leader_among(self.cluster).unwrap_or(self.leaders[0]);
+        let others = self.leaders() - NodeSet::only(leader);
+        let old_leaders = if others.is_empty() { NodeSet::only(self.leaders[1]) } else { others };
+        Cast { all: self.cluster, leader, old_leaders, cause: self.cause }
+    }
+
+    /// Adds an event to the record, if there is one.
+    pub(crate) fn record(
+        &mut self,
+        node: Option<usize>,
+        kind: EventKind,
+        title: impl FnOnce() -> String,
+    ) -> Option<&mut Event> {
+        let events = self.events.as_mut().filter(|_| self.end.is_none())?;
+        Some(events.push_mut(Event::new(self.now, node, kind, title())))
+    }
+
+    pub(crate) fn remark(&mut self, title: impl FnOnce() -> String) {
+        self.record(None, EventKind::Remark, title);
+    }
+}

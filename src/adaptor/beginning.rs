@@ -1,0 +1,94 @@
+//! What `rafture init --adaptor` writes: a small adaptor that works, and the script that starts it.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use clap::ValueEnum;
+use rafture_checker::verdict::Verdict;
+
+use crate::command_line::{as_started, quoted};
+use crate::error::Error;
+
+/// The script that `--adaptor` takes.
+const RUN: &str = "run";
+
+/// The language of an adaptor.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Language {
+    Rust,
+    Python,
+    Go,
+}
+
+/// The name and the text of each file.
+fn files(language: Language) -> Vec<(&'static str, String)> {
+    let run = |command: &str| {
+        (
+            RUN,
+            format!(
+                "#!/bin/sh\n# rafture sim --adaptor THIS-FILE\nset -e\ncd \"$(dirname \"$0\")\"\n{command}\n"
+            ),
+        )
+    };
+    match language {
+        Language::Python => vec![
+            run("exec python3 adaptor.py"),
+            ("adaptor.py", include_str!("../../adaptors/lab/adaptor.py").into()),
+            ("rafture_adaptor.py", include_str!("../../adaptors/python/rafture_adaptor.py").into()),
+        ],
+        Language::Go => vec![
+            run(&building("go build -o adaptor .", "./adaptor")),
+            ("go.mod", "module adaptor\n\ngo 1.19\n".into()),
+            ("main.go", include_str!("beginning/main.go").into()),
+        ],
+        Language::Rust => vec![
+            run(&building("cargo build --release --quiet --target-dir target", "target/release/adaptor")),
+            ("Cargo.toml", manifest()),
+            ("src/main.rs", include_str!("beginning/main.rs").into()),
+        ],
+    }
+}
+
+fn building(build: &str, program: &str) -> String {
+    let waiting = "# rafture waits for a build as long as something is written to standard error.\n\
+                   (while sleep 5; do echo building >&2; done) >/dev/null &\ntrap \"kill $!\" EXIT";
+    format!("(\n{waiting}\n{build} >&2\n)\nexec {program}")
+}
+
+/// A rafture that was built from its sources names them. They fit it for certain.
+fn manifest() -> String {
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("simulator/adaptor");
+    let source = match sources.is_dir() {
+        true => format!("{{ path = {} }}", serde_json::json!(sources.to_string_lossy())),
+        false => format!("\"{}\"", env!("CARGO_PKG_VERSION")),
+    };
+    format!(
+        "[package]\nname = \"adaptor\"\nedition = \"2024\"\n\n[dependencies]\nrafture-adaptor = {source}\n\n\
+         # The assertions of a library find bugs too.\n[profile.release]\ndebug-assertions = true\noverflow-checks = true\n\n[workspace]\n"
+    )
+}
+
+/// Writes an adaptor into a new folder.
+pub(crate) fn write(language: Language, folder: &Path) -> Result<Verdict, Error> {
+    fs::create_dir(folder).map_err(|source| match source.kind() {
+        ErrorKind::AlreadyExists => {
+            Error::Argument(format!("`{}` exists already (hint: another name)", folder.display()))
+        }
+        _ => Error::UnwritableFile(folder.to_owned(), source),
+    })?;
+    for (name, text) in files(language) {
+        let (path, mode) = (folder.join(name), if name == RUN { 0o777 } else { 0o666 });
+        let file = fs::create_dir_all(path.parent().unwrap_or(folder));
+        let file = file.and_then(|()| File::options().write(true).create_new(true).mode(mode).open(&path));
+        if let Err(source) = file.and_then(|mut file| file.write_all(text.as_bytes())) {
+            let _ = fs::remove_dir_all(folder);
+            return Err(Error::UnwritableFile(path, source));
+        }
+    }
+    let doctor =
+        as_started(&format!("rafture doctor --adaptor {}", quoted(&folder.join(RUN).to_string_lossy())));
+    println!("{}: a small adaptor that works; put your library into it, then: {doctor}", folder.display());
+    Ok(Verdict::Valid)
+}

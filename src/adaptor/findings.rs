@@ -1,0 +1,154 @@
+//! Stores the case and the page of each finding, and prints it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rafture_reports::counted;
+use rafture_reports::store::replace;
+use rafture_reports::text_drawing::plain;
+use rafture_simulator::{Case, Outcome, Subject, Trouble, Violation, page};
+use serde::{Deserialize, Serialize};
+
+use super::program::Adaptor;
+use crate::command_line::{as_started, quoted};
+use crate::error::Error;
+
+/// The folder of all findings, below that of their name in the store.
+pub(crate) const FOLDER: &str = "findings";
+/// A folder has so many letters of its signature in its name.
+const NAME_LETTERS: usize = 60;
+
+pub(super) struct Printer<'a> {
+    pub(super) adaptor: &'a Adaptor,
+    pub(super) subject: &'a Subject,
+    pub(super) folder: PathBuf,
+    pub(super) known: &'a [String],
+    pub(super) json: bool,
+}
+
+/// A finding that is about to be printed.
+pub(super) struct Shown<'a> {
+    pub(super) violation: &'a Violation,
+    pub(super) case: &'a Case,
+    /// The recorded run of the case. `None` if the violation did not come again.
+    pub(super) outcome: Option<&'a Outcome>,
+    pub(super) runs: u64,
+    pub(super) seconds: f64,
+}
+
+/// The line of a finding with `--json`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Line {
+    pub(crate) check: String,
+    pub(crate) signature: String,
+    /// The number of faults and requests of its case.
+    steps: usize,
+    pub(crate) command: String,
+    pub(crate) sentence: String,
+    pub(crate) known: bool,
+    pub(crate) library: String,
+    /// Whether the case has failed in the same way again.
+    repeats: bool,
+    /// The runs with this signature, and the time of the first.
+    runs: u64,
+    seconds: f64,
+    schedule: Vec<String>,
+    /// The known violations that come before it in its case.
+    after: Vec<String>,
+    case: PathBuf,
+    pub(crate) page: Option<PathBuf>,
+}
+
+impl Printer<'_> {
+    pub(super) fn is_known(&self, violation: &Violation) -> bool {
+        self.known.iter().any(|known| known == violation.signature())
+    }
+
+    /// Prints a line for people. With `--json`, standard output has only findings.
+    pub(super) fn say(&self, line: &str) {
+        if self.json { tracing::info!("{}", plain(line)) } else { println!("{}", plain(line)) }
+    }
+
+    /// The error for an adaptor that has broken in a run, with the command that repeats the run.
+    pub(super) fn broken(&self, trouble: &Trouble) -> Error {
+        let saved = trouble.case.as_ref().and_then(|case| self.save("broken", case).ok());
+        let repeat =
+            saved.map(|(_, command)| format!("; repeat: {}", as_started(&command))).unwrap_or_default();
+        Error::Cluster(format!("{trouble}{repeat}"))
+    }
+
+    /// Stores a case. Returns its file, and the command that repeats it. Other cases get other folders, so a command stays right.
+    fn save(&self, signature: &str, case: &Case) -> Result<(PathBuf, String), Error> {
+        let text = case.to_string();
+        let mut sum = flate2::Crc::new();
+        sum.update(text.as_bytes());
+        let name: String = signature.replace('/', "-").chars().take(NAME_LETTERS).collect();
+        let file = self.folder.join(format!("{name}-{:08x}", sum.sum())).join("case.json");
+        write(&file, &text)?;
+        let command =
+            format!("rafture sim {} --case {}", self.adaptor.flags(), quoted(&file.to_string_lossy()));
+        Ok((file, command))
+    }
+
+    pub(super) fn print(&self, shown: &Shown<'_>) -> Result<(), Error> {
+        let Shown { violation, case, outcome, runs, seconds } = *shown;
+        let (file, command) = self.save(violation.signature(), case)?;
+        let page_file = file.with_file_name("report.html");
+        outcome.map(|outcome| write(&page_file, &page(violation, case, outcome, &command))).transpose()?;
+        let line = Line {
+            check: violation.check().into(),
+            signature: violation.signature().into(),
+            steps: case.size(),
+            command,
+            sentence: violation.sentence().into(),
+            known: self.is_known(violation),
+            library: self.subject.name().into(),
+            repeats: outcome.is_some(),
+            runs,
+            seconds: (seconds * 1e3).round() / 1e3,
+            schedule: outcome.map(Outcome::schedule).unwrap_or_default(),
+            after: outcome
+                .iter()
+                .flat_map(|outcome| &outcome.passed)
+                .map(|passed| passed.signature().into())
+                .collect(),
+            case: file,
+            page: outcome.map(|_| page_file),
+        };
+        if self.json {
+            println!("{}", serde_json::to_string(&line).map_err(std::io::Error::other)?);
+        } else {
+            line.text(&case.cluster()).iter().for_each(|line| println!("{}", plain(line)));
+        }
+        Ok(())
+    }
+}
+
+impl Line {
+    fn text(&self, cluster: &str) -> Vec<String> {
+        let runs = counted(self.runs, "run");
+        if self.known {
+            return vec![format!("known: {} in {runs}", self.signature)];
+        }
+        let mut lines =
+            vec![String::new(), format!("{} in {runs}", self.signature), format!("  {}", self.sentence)];
+        lines.extend(self.after.iter().map(|passed| format!("  it may be a consequence of {passed}")));
+        lines.push(format!("  with {cluster}"));
+        lines.extend(self.schedule.iter().map(|step| format!("    {step}")));
+        lines.push(match &self.page {
+            Some(page) => format!("  page: {}", page.display()),
+            None => {
+                "  its case did not fail again (hint: `rafture doctor --adaptor` shows where two runs differ)"
+                    .into()
+            }
+        });
+        lines.extend([format!("  repeat: {}", as_started(&self.command)), String::new()]);
+        lines
+    }
+}
+
+fn write(file: &Path, text: &str) -> Result<(), Error> {
+    let written =
+        fs::create_dir_all(file.parent().unwrap_or(file)).and_then(|()| replace(file, text.as_bytes()));
+    written.map_err(|source| Error::UnwritableFile(file.to_owned(), source))
+}

@@ -1,0 +1,242 @@
+//! `rafture sim --adaptor` and `rafture doctor --adaptor`: any library in the simulator. The simulator itself is a crate of its own.
+//!
+//! | module | content |
+//! |---|---|
+//! | `program` | starts an adaptor, and carries its lines |
+//! | `search` | runs a search on several threads, within a budget |
+//! | `findings` | stores and prints what was found |
+//! | `scenarios` | runs the named scenarios |
+//! | `beginning` | what `rafture init --adaptor` writes |
+
+pub(crate) mod beginning;
+pub(crate) mod findings;
+mod program;
+mod scenarios;
+mod search;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use rafture_checker::verdict::Verdict;
+use rafture_node::rules::Defect;
+use rafture_reports::store::check_name;
+use rafture_reports::text_drawing::plain;
+use rafture_simulator::doctor::{self, Trial, TrialResult};
+use rafture_simulator::{Case, Subject, Trouble, play, signatures};
+
+use crate::command_line::{as_started, quoted};
+use crate::duration::{Span, time_limit};
+use crate::error::{Error, require};
+use crate::run::{pairs, read_text};
+use crate::{interrupt, workers};
+use findings::Printer;
+use program::{Adaptor, Instance};
+use search::Limits;
+
+/// How long a search lasts without `--budget` and `--seeds`.
+const BUDGET: Duration = Duration::from_secs(60);
+const THREADS_MAX: usize = 256;
+
+/// The flags of `rafture sim` that are only for adaptors.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Any library")]
+pub(crate) struct AdaptorArguments {
+    /// The command of an adaptor, such as `adaptors/raft-rs/run` or `python3 adaptor.py`, or `rafture` for the built-in node
+    #[arg(
+        long,
+        value_name = "COMMAND",
+        conflicts_with_all = ["vary", "plain", "time_limit", "workload", "interval", "election_timeout", "heartbeat"]
+    )]
+    adaptor: Option<String>,
+    /// Search for this long [default: 1m, or no limit with --seeds]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "adaptor", conflicts_with = "scenario")]
+    budget: Option<Span>,
+    /// Go on after a finding, and keep the smallest case of each signature
+    #[arg(long, requires = "adaptor", conflicts_with = "scenario")]
+    keep_going: bool,
+    /// A file with one accepted signature on each line; only other findings fail
+    #[arg(long, value_name = "FILE", requires = "adaptor", conflicts_with = "scenario")]
+    known: Option<PathBuf>,
+    /// Repeat a case that a search has saved
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "adaptor",
+        conflicts_with_all = ["budget", "keep_going", "without", "set", "seed", "seeds", "first", "nodes", "faults", "scenario", "threads"]
+    )]
+    case: Option<PathBuf>,
+    /// Turn faults, features, calls or checks off, such as `kill,progress`
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "adaptor")]
+    without: Vec<String>,
+    /// Give a setting of the adaptor one value in all runs; repeatable
+    #[arg(long, value_name = "NAME=VALUE", requires = "adaptor")]
+    set: Vec<String>,
+    /// Folder of all runs; the case and the page of each finding go into STORE/NAME/findings
+    #[arg(long, default_value = "runs", value_name = "FOLDER", requires = "adaptor")]
+    store: PathBuf,
+    /// Name of the folder in the store
+    #[arg(long, default_value = "sim", value_name = "NAME", requires = "adaptor")]
+    name: String,
+}
+
+/// The flags of `rafture sim` that are for the built-in node too.
+pub(crate) struct Shared<'a> {
+    pub(crate) runs: Option<u64>,
+    pub(crate) seed: u64,
+    pub(crate) nodes: Option<usize>,
+    pub(crate) faults: Option<&'a str>,
+    pub(crate) defect: Option<Defect>,
+    pub(crate) scenario: Option<&'a str>,
+    pub(crate) threads: Option<usize>,
+    pub(crate) trace: bool,
+    pub(crate) json: bool,
+}
+
+impl AdaptorArguments {
+    pub(crate) fn is_given(&self) -> bool {
+        self.adaptor.is_some()
+    }
+
+    /// The library as the flags narrow it.
+    fn subject(&self, shared: &Shared<'_>, instance: &mut Instance) -> Result<Subject, Error> {
+        let mut subject = instance.subject()?;
+        let mut narrow = || {
+            self.without.iter().try_for_each(|name| subject.turn_off(name.trim()))?;
+            shared.nodes.map_or(Ok(()), |nodes| subject.fix_nodes(nodes))?;
+            match shared.faults {
+                None | Some("all") => Ok(()),
+                Some("none") => subject.keep_faults(&[]),
+                Some(list) => subject.keep_faults(&list.split(',').map(str::trim).collect::<Vec<_>>()),
+            }
+        };
+        narrow().map_err(Error::Argument)?;
+        for (name, value) in pairs("set", &self.set)? {
+            subject.fix_setting(&name, &value).map_err(Error::Argument)?;
+        }
+        Ok(subject)
+    }
+}
+
+fn read<T>(file: &Path, parse: fn(&str) -> Result<T, String>) -> Result<T, Error> {
+    parse(&read_text(file, "")?)
+        .map_err(|message| Error::InvalidFile(file.to_owned(), plain(&message).into()))
+}
+
+/// Searches, repeats a case, or runs scenarios.
+pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Result<Verdict, Error> {
+    let adaptor = Adaptor::new(arguments.adaptor.as_deref().unwrap_or_default(), shared.defect)?;
+    let is_one_run = arguments.case.is_some() || shared.scenario.is_some();
+    require(
+        !shared.trace || is_one_run,
+        "`--trace` needs a single run (hint: --case FILE, or --scenario NAME)",
+    )?;
+    require(shared.runs != Some(0), "`--seeds` must be at least 1 (hint: --seeds 1000)")?;
+    require(
+        shared.scenario.is_none() || shared.nodes.is_none(),
+        "a scenario has its own number of nodes (hint: leave `--nodes` out)",
+    )?;
+    check_name(&arguments.name)?;
+    let known =
+        arguments.known.as_deref().map(|file| read(file, signatures)).transpose()?.unwrap_or_default();
+    let case = arguments.case.as_deref().map(|file| read(file, Case::parse)).transpose()?;
+    let scenarios = shared.scenario.map(scenarios::named).transpose()?;
+    if shared.scenario == Some("list") {
+        return Ok(scenarios::list());
+    }
+    let mut instance = adaptor.start(true)?;
+    let subject = arguments.subject(shared, &mut instance)?;
+    let folder = arguments.store.join(&arguments.name).join(findings::FOLDER);
+    let printer = Printer { adaptor: &adaptor, subject: &subject, folder, known: &known, json: shared.json };
+    if let Some(scenarios) = scenarios {
+        return scenarios::run(&scenarios, instance, &subject, shared);
+    }
+    if let Some(case) = case {
+        return replay(case, instance, &printer, shared.trace);
+    }
+    let limits = Limits {
+        budget: arguments.budget.map(|budget| budget.0).or(shared.runs.is_none().then_some(BUDGET)),
+        runs: shared.runs,
+        threads: shared.threads.unwrap_or_else(workers::processors).clamp(1, THREADS_MAX),
+        keeps_going: arguments.keep_going,
+        stop: interrupt::watch("the findings so far are printed")?,
+    };
+    search::search(instance, &printer, shared.seed, &limits)
+}
+
+fn replay(
+    mut case: Case,
+    mut instance: Instance,
+    printer: &Printer<'_>,
+    is_traced: bool,
+) -> Result<Verdict, Error> {
+    case.fit(printer.subject).map_err(|problem| Error::Argument(plain(&problem)))?;
+    if case.library() != printer.subject.name() {
+        tracing::info!(
+            "{}",
+            plain(&format!(
+                "the case is from {}, and now runs with {}",
+                case.library(),
+                printer.subject.name()
+            ))
+        );
+    }
+    let outcome =
+        play(&mut *instance.nodes, printer.subject, &case, true).map_err(|trouble| harness(&trouble))?;
+    drop(instance);
+    for event in outcome.events.iter().filter(|_| is_traced) {
+        if printer.json { eprintln!("{event}") } else { println!("{event}") }
+    }
+    let Some(violation) = &outcome.violation else {
+        printer.say(&format!(
+            "valid: the case passes with {}, in {} steps",
+            printer.subject.name(),
+            outcome.steps
+        ));
+        return Ok(Verdict::Valid);
+    };
+    printer.print(&findings::Shown {
+        violation,
+        case: &case,
+        outcome: Some(&outcome),
+        runs: 1,
+        seconds: 0.0,
+    })?;
+    Ok(if printer.is_known(violation) { Verdict::Valid } else { Verdict::Invalid })
+}
+
+/// An adaptor that does not follow the protocol says nothing about its library.
+fn harness(trouble: &Trouble) -> Error {
+    Error::Cluster(trouble.message.clone())
+}
+
+/// Tries each part of an adaptor.
+pub(crate) fn doctor(command: &str) -> Result<Verdict, Error> {
+    let adaptor = Adaptor::new(command, None)?;
+    let mut first = adaptor.start(true)?;
+    let subject = first.subject()?;
+    let mut second = adaptor.start(false)?;
+    second.subject()?;
+    let mut failures = 0;
+    let mut tell = |Trial { part, result, text, .. }| {
+        failures += usize::from(result == TrialResult::Fails);
+        let mark = match result {
+            TrialResult::Works => "yes",
+            TrialResult::Absent => "-",
+            TrialResult::Fails => "no",
+        };
+        println!(
+            "{mark:<3} {:<16} {}",
+            plain(&part),
+            text.lines().map(plain).collect::<Vec<_>>().join("\n    ")
+        );
+    };
+    doctor::examine(&mut *first.nodes, &mut *second.nodes, &subject, &mut tell)
+        .map_err(|trouble| harness(&trouble))?;
+    if failures > 0 {
+        println!("\nsome parts do not work; the cause is in the adaptor or in its library");
+        return Ok(Verdict::Harness);
+    }
+    println!("\nall parts work; next: {}", as_started(&format!("rafture sim --adaptor {}", quoted(command))));
+    Ok(Verdict::Valid)
+}

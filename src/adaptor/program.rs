@@ -1,0 +1,169 @@
+//! Starts an adaptor. The built-in node runs in this process, and any other adaptor is a program.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use nix::unistd::Pid;
+use rafture_adaptor::host::{Host, Nodes};
+use rafture_node::rules::{Defect, Rules};
+use rafture_sim::adaptor::{BuiltIn, NAME};
+use rafture_simulator::{Remote, Subject};
+use tempfile::TempDir;
+
+use crate::command_line::quoted;
+use crate::error::{Error, require};
+use crate::line_program::Process;
+
+/// The longest time for a reply. For the first one, it begins again whenever the program writes to standard error.
+const REPLY_TIME: Duration = Duration::from_secs(10);
+const FIRST_REPLY_TIME: Duration = Duration::from_secs(20);
+/// A thread and its program choose their processor again after this time.
+const PIN_TIME: Duration = Duration::from_millis(500);
+/// The environment variable with a folder for the files of the program.
+const SCRATCH: &str = "RAFTURE_SCRATCH";
+
+/// What `--adaptor` names.
+pub(super) struct Adaptor {
+    command: String,
+    defect: Option<Defect>,
+}
+
+/// A running adaptor. Its program and its files are gone when this is dropped.
+pub(super) struct Instance {
+    pub(super) nodes: Box<dyn Nodes>,
+    _program: Option<(Process, TempDir)>,
+}
+
+impl Adaptor {
+    pub(super) fn new(command: &str, defect: Option<Defect>) -> Result<Adaptor, Error> {
+        require(
+            !command.trim().is_empty(),
+            "`--adaptor` needs a command (hint: --adaptor \"python3 adaptor.py\")",
+        )?;
+        require(
+            defect.is_none() || command == NAME,
+            "`--defect` is for the built-in node (hint: --adaptor rafture)",
+        )?;
+        Ok(Adaptor { command: command.to_owned(), defect })
+    }
+
+    /// The flags that name it.
+    pub(super) fn flags(&self) -> String {
+        let defect = self.defect.map(|defect| format!(" --defect {defect}")).unwrap_or_default();
+        format!("--adaptor {}{defect}", quoted(&self.command))
+    }
+
+    /// Starts it for this thread. Only the first instance may need to build or install something, so only that one shows its progress.
+    pub(super) fn start(&self, is_first: bool) -> Result<Instance, Error> {
+        if self.command == NAME {
+            let rules = self.defect.map_or(Rules::ALL, |defect| defect.rules);
+            return Ok(Instance { nodes: Box::new(Host::new(BuiltIn::new(rules))), _program: None });
+        }
+        // A file system in memory makes syncs free.
+        let mut folder = tempfile::Builder::new();
+        let folder = folder.prefix("rafture-adaptor-");
+        let scratch = folder.tempdir_in("/dev/shm").or_else(|_| folder.tempdir())?;
+        let is_path = Path::new(&self.command).is_file();
+        let line = if is_path {
+            quoted(&Path::new(".").join(&self.command).to_string_lossy())
+        } else {
+            self.command.clone()
+        };
+        let mut command = Command::new("sh");
+        // Otherwise the order of Python's sets of strings differs from process to process.
+        command.args(["-c", &line]).env(SCRATCH, scratch.path()).env("PYTHONHASHSEED", "0");
+        let (process, mut pipes) = Process::start(command)?;
+        if is_first {
+            pipes.expect_progress();
+        }
+        let (mut pin, mut time) = (Pin::new(process.id()), FIRST_REPLY_TIME);
+        let exchange = move |request: &[u8]| {
+            let is_new_run = request.starts_with(br#"{"type":"reset""#);
+            if is_new_run {
+                pipes.forget_errors();
+                pin.release_if_due();
+            }
+            let reply = pipes.ask(request, std::mem::replace(&mut time, REPLY_TIME));
+            if is_new_run {
+                pin.hold();
+            }
+            reply.map_err(|(what, words)| what + &words)
+        };
+        Ok(Instance { nodes: Box::new(Remote::new(Box::new(exchange))), _program: Some((process, scratch)) })
+    }
+}
+
+impl Instance {
+    pub(super) fn subject(&mut self) -> Result<Subject, Error> {
+        Subject::of(&mut *self.nodes).map_err(|trouble| super::harness(&trouble))
+    }
+}
+
+/// Keeps a thread and its program on one processor. They never run at the same time, and waking another processor takes several times longer
+/// than a step. Now and then the thread is free for one request, so that the kernel can move it to an idle processor.
+struct Pin {
+    program: Pid,
+    allowed: Option<CpuSet>,
+    held: Option<(usize, Instant)>,
+    is_free: bool,
+}
+
+const THIS_THREAD: Pid = Pid::from_raw(0);
+
+impl Pin {
+    fn new(program: Pid) -> Pin {
+        Pin { program, allowed: sched_getaffinity(THIS_THREAD).ok(), held: None, is_free: true }
+    }
+
+    fn release_if_due(&mut self) {
+        if self.held.is_some_and(|(_, since)| since.elapsed() > PIN_TIME) {
+            self.release();
+        }
+    }
+
+    /// All of this only makes runs faster, so errors are ignored.
+    fn release(&mut self) {
+        self.is_free = true;
+        self.allowed.iter().for_each(|allowed| _ = sched_setaffinity(THIS_THREAD, allowed));
+    }
+
+    fn hold(&mut self) {
+        let Some(processor) = std::mem::take(&mut self.is_free).then(sched_getcpu).and_then(Result::ok)
+        else {
+            return;
+        };
+        let mut one = CpuSet::new();
+        if one.set(processor).is_ok() {
+            let has_moved =
+                self.held.replace((processor, Instant::now())).is_none_or(|(before, _)| before != processor);
+            let others = if has_moved { threads(self.program) } else { Vec::new() };
+            others.into_iter().chain([THIS_THREAD]).for_each(|thread| _ = sched_setaffinity(thread, &one));
+        }
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+/// The threads of a process and of all that descend from it.
+fn threads(process: Pid) -> Vec<Pid> {
+    let mut all = Vec::new();
+    for task in fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten() {
+        all.extend(task.file_name().to_string_lossy().parse().map(Pid::from_raw));
+        let children = fs::read_to_string(task.path().join("children")).unwrap_or_default();
+        all.extend(
+            children
+                .split_whitespace()
+                .filter_map(|child| child.parse().ok())
+                .map(Pid::from_raw)
+                .flat_map(threads),
+        );
+    }
+    all
+}

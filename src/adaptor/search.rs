@@ -1,0 +1,197 @@
+//! A search within a budget. Each thread has an instance of the adaptor, and takes its cases from one [`Search`].
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rafture_checker::verdict::Verdict;
+use rafture_reports::counted;
+use rafture_reports::text_drawing::plain;
+use rafture_simulator::{Finding, Search, Trouble, play, shrink};
+use tokio::sync::watch;
+
+use super::findings::{Printer, Shown};
+use super::program::Instance;
+use crate::error::Error;
+use crate::workers::NO_PANIC;
+
+/// A new finding gets so many runs at once to become smaller. The search then knows roughly what to avoid.
+const FIRST_SHRINK_RUNS: u32 = 16;
+/// At the end, each finding gets at most so many runs, and all together a fifth of the time of the search, but at least this time.
+const SHRINK_RUNS: u32 = 20_000;
+const SHRINK_TIME_MIN: Duration = Duration::from_secs(15);
+/// A case is run so many times until it counts as one that does not repeat.
+const REPLAYS: usize = 3;
+
+/// When a search ends.
+pub(super) struct Limits {
+    pub(super) budget: Option<Duration>,
+    pub(super) runs: Option<u64>,
+    pub(super) threads: usize,
+    pub(super) keeps_going: bool,
+    pub(super) stop: watch::Receiver<bool>,
+}
+
+struct Work<'a> {
+    printer: &'a Printer<'a>,
+    limits: &'a Limits,
+    began: Instant,
+    search: Mutex<Search>,
+    runs: AtomicU64,
+    is_over: AtomicBool,
+    /// When each signature was first seen, in seconds.
+    seen: Mutex<BTreeMap<String, f64>>,
+}
+
+/// Searches, and prints the findings.
+pub(super) fn search(
+    mut first: Instance,
+    printer: &Printer<'_>,
+    seed: u64,
+    limits: &Limits,
+) -> Result<Verdict, Error> {
+    let work = Work {
+        printer,
+        limits,
+        began: Instant::now(),
+        search: Mutex::new(Search::new(printer.subject, seed)),
+        runs: AtomicU64::new(0),
+        is_over: AtomicBool::new(false),
+        seen: Mutex::default(),
+    };
+    let searched = thread::scope(|scope| {
+        let more = || {
+            let mut instance = printer.adaptor.start(false)?;
+            instance.subject().and_then(|_| work.make_runs(&mut instance))
+        };
+        let others: Vec<_> = (1..limits.threads).map(|_| scope.spawn(more)).collect();
+        let own = work.make_runs(&mut first);
+        others.into_iter().map(|other| other.join().expect(NO_PANIC)).fold(own, Result::and)
+    });
+    let seconds = work.began.elapsed().as_secs_f64();
+    // What was found before the adaptor broke is not lost.
+    if searched.is_err() && work.search().findings().next().is_some() {
+        first = printer.adaptor.start(false)?;
+        first.subject()?;
+    }
+    let (new, known) = work.print_findings(first)?;
+    if let Err(error) = searched {
+        if new == 0 {
+            return Err(error);
+        }
+        tracing::warn!("rafture: {error}");
+    }
+    let totals = work.search().totals();
+    let (verdict, result) = match new {
+        1.. => (Verdict::Invalid, counted(new, "new finding")),
+        0 if *limits.stop.borrow() => (Verdict::Unknown, "interrupted".into()),
+        0 if totals.acknowledged == 0 => {
+            (Verdict::Vacuous, "no request was ever done (hint: `rafture doctor --adaptor`)".into())
+        }
+        0 => (Verdict::Valid, "no new finding".into()),
+    };
+    let known = if known > 0 { format!(" and {known} known") } else { String::new() };
+    printer.say(&format!(
+        "{verdict}: {result}{known} in {} of {}; {} steps in {seconds:.1} s, {:.0} a second",
+        counted(totals.runs, "run"),
+        printer.subject.name(),
+        totals.steps,
+        totals.steps as f64 / seconds.max(1e-9),
+    ));
+    Ok(verdict)
+}
+
+impl Work<'_> {
+    fn search(&self) -> MutexGuard<'_, Search> {
+        self.search.lock().expect(NO_PANIC)
+    }
+
+    fn goes_on(&self) -> bool {
+        let Limits { budget, runs, stop, .. } = self.limits;
+        let number = self.runs.fetch_add(1, Relaxed);
+        let has_time = number == 0 || budget.is_none_or(|budget| self.began.elapsed() < budget);
+        has_time && runs.is_none_or(|runs| number < runs) && !self.is_over.load(Relaxed) && !*stop.borrow()
+    }
+
+    fn make_runs(&self, instance: &mut Instance) -> Result<(), Error> {
+        let mut make_run = || {
+            let (nodes, subject) = (&mut *instance.nodes, self.printer.subject);
+            let case = self.search().next_case();
+            let outcome = play(nodes, subject, &case, false)?;
+            let Some(found) = self.search().add(case, &outcome) else { return Ok(()) };
+            let (seconds, signature) =
+                (self.began.elapsed().as_secs_f64(), found.violation.signature().to_owned());
+            let is_known = self.printer.is_known(&found.violation);
+            tracing::info!(
+                "after {seconds:.1} s: {}{}",
+                plain(&signature),
+                if is_known { " (known)" } else { "" }
+            );
+            self.seen.lock().expect(NO_PANIC).insert(signature, seconds);
+            self.is_over.fetch_or(!is_known && !self.limits.keeps_going, Relaxed);
+            let mut left = 0..FIRST_SHRINK_RUNS;
+            let smaller = shrink(nodes, subject, found, &mut || left.next().is_some())?;
+            self.search().improve(smaller);
+            Ok(())
+        };
+        while self.goes_on() {
+            make_run().map_err(|trouble: Trouble| {
+                self.is_over.store(true, Relaxed);
+                self.printer.broken(&trouble)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Makes each finding smaller, and prints it. Returns how many are new, and how many are known.
+    fn print_findings(&self, mut instance: Instance) -> Result<(u64, u64), Error> {
+        let (printer, seen) = (self.printer, self.seen.lock().expect(NO_PANIC));
+        let seconds = |found: &Finding| seen.get(found.violation.signature()).copied().unwrap_or(0.0);
+        let mut findings: Vec<Finding> = self.search().findings().cloned().collect();
+        findings.sort_by(|one, other| seconds(one).total_cmp(&seconds(other)));
+        let (known, mut new): (Vec<_>, Vec<_>) =
+            findings.into_iter().partition(|found| printer.is_known(&found.violation));
+        // Another thread may have found a second one meanwhile.
+        new.truncate(if self.limits.keeps_going { usize::MAX } else { 1 });
+        let counts = (new.len() as u64, known.len() as u64);
+        let end = Instant::now() + (self.began.elapsed() / 5).max(SHRINK_TIME_MIN);
+        let (mut all, mut new_left) = (Vec::new(), new.len() as u32);
+        for found in known.into_iter().chain(new) {
+            let (nodes, is_known) = (&mut *instance.nodes, printer.is_known(&found.violation));
+            let share = if is_known {
+                Duration::ZERO
+            } else {
+                end.saturating_duration_since(Instant::now()) / new_left
+            };
+            new_left -= u32::from(!is_known);
+            let (deadline, mut left) = (Instant::now() + share, 0..SHRINK_RUNS);
+            let mut has_time =
+                || left.next().is_some() && Instant::now() < deadline && !*self.limits.stop.borrow();
+            // A smaller case may break the adaptor. Then the larger one is printed, without its run.
+            let found = shrink(nodes, printer.subject, found.clone(), &mut has_time).unwrap_or(found);
+            let mut replays =
+                (0..REPLAYS).map_while(|_| play(nodes, printer.subject, &found.case, true).ok());
+            let signature = found.violation.signature();
+            let outcome = replays.find(|outcome| {
+                outcome.violation.as_ref().is_some_and(|again| again.signature() == signature)
+            });
+            all.push((found, outcome));
+        }
+        // A closed output ends this process at once, so the program must be gone before that.
+        drop(instance);
+        for (found, outcome) in &all {
+            let violation =
+                outcome.as_ref().and_then(|outcome| outcome.violation.as_ref()).unwrap_or(&found.violation);
+            printer.print(&Shown {
+                violation,
+                case: &found.case,
+                outcome: outcome.as_ref(),
+                runs: found.runs,
+                seconds: seconds(found),
+            })?;
+        }
+        Ok(counts)
+    }
+}
