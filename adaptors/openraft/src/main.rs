@@ -1,0 +1,161 @@
+//! Puts openraft 0.9 into the simulator of rafture. This file turns each input into work for the tasks of a node.
+
+mod client;
+mod disk;
+mod log;
+mod machine;
+mod network;
+mod outbox;
+mod runtime;
+mod settings;
+mod status;
+
+use std::cell::OnceCell;
+use std::io::Cursor;
+use std::process::ExitCode;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use openraft::error::{InitializeError, RaftError};
+use openraft::{Config, EmptyNode};
+use rafture_adaptor::{Adaptor, Answer, Description, Failure, Input, NodeId, Start, Step};
+
+use client::Client;
+use disk::{Disk, Write};
+use log::LogStore;
+use machine::Machine;
+use network::{Message, Network};
+use outbox::{Outbox, Output};
+use runtime::Executor;
+use settings::Settings;
+
+openraft::declare_raft_types!(
+    /// A command is a number. Its result is the length of the list.
+    pub Types:
+        D = u64,
+        R = u64,
+        NodeId = NodeId,
+        Node = EmptyNode,
+        Entry = openraft::Entry<Types>,
+        SnapshotData = Cursor<Vec<u8>>,
+        AsyncRuntime = runtime::Simulated
+);
+
+type Raft = openraft::Raft<Types>;
+type Entry = openraft::Entry<Types>;
+type LogId = openraft::LogId<NodeId>;
+type Vote = openraft::Vote<NodeId>;
+type Stored<T> = Result<T, openraft::StorageError<NodeId>>;
+
+struct OpenRaft {
+    /// Making it takes longer than many steps, because it parses an empty command line.
+    defaults: Config,
+}
+
+struct Node {
+    executor: Executor,
+    outbox: Outbox,
+    disk: Rc<Disk>,
+    network: Rc<Network>,
+    /// Empty until `Raft::new` returns, which may wait for the disk.
+    client: Rc<OnceCell<Client>>,
+}
+
+impl Adaptor for OpenRaft {
+    type Node = Node;
+    type Message = Message;
+    type Write = Write;
+
+    fn describe(&self) -> Description {
+        settings::describe()
+    }
+
+    fn start(&mut self, start: &Start, saved: Vec<Write>, step: &mut Step<Self>) -> Result<Node, Failure> {
+        let (id, settings, outbox) = (step.node, Settings::of(start), Outbox::default());
+        let config = Arc::new(settings::config(start, &self.defaults).validate()?);
+        let disk = Rc::new(Disk::recover(saved, outbox.clone()));
+        let network = Rc::new(Network::new(start.life, settings, outbox.clone()));
+        let node = Node { executor: Executor::new(), outbox, disk, network, client: Rc::default() };
+        node.executor.enter(step.now, step.random);
+
+        let log = LogStore::new(node.disk.clone(), settings);
+        let machine = Machine::new(format!("{id}-{}", start.life), node.disk.clone(), settings);
+        let (network, disk, client) = (node.network.factory(), node.disk.clone(), node.client.clone());
+        let voters: std::collections::BTreeSet<NodeId> = start.voters.iter().copied().collect();
+        node.spawn(async move {
+            let raft = Raft::new(id, config, network, log, machine).await?;
+            client.get_or_init(|| Client::new(raft.clone(), disk, settings));
+            if !voters.contains(&id) {
+                return Ok(());
+            }
+            // All first voters may do this, also after a restart, as long as they name the same members.
+            match raft.initialize(voters).await {
+                Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
+                Err(error) => Err(error.into()),
+            }
+        });
+        node.finish(step)?;
+        Ok(node)
+    }
+
+    fn step(&mut self, node: &mut Node, input: Input<Message>, step: &mut Step<Self>) -> Result<(), Failure> {
+        node.executor.enter(step.now, step.random);
+        match (input, node.client.get().cloned()) {
+            (Input::Tick, _) => node.executor.fire_timers()?,
+            (Input::Written { count }, _) => node.disk.written(count),
+            (Input::Receipt { peer, delivered: false }, _) => node.network.break_calls(peer),
+            (Input::Message { message: Message::Reply(call, reply), .. }, _) => {
+                node.network.finish(call, reply)
+            }
+            (Input::Message { from, message: Message::Request(call, request) }, Some(client)) => {
+                node.spawn(node.network.clone().serve(client.raft, from, call, request));
+            }
+            (Input::Propose { request, command }, Some(client)) => node.spawn(client.write(request, command)),
+            (Input::Read { request }, Some(client)) => node.spawn(client.read(request)),
+            (Input::Propose { request, .. } | Input::Read { request }, None) => {
+                step.answer(request, Answer::Fail)
+            }
+            (Input::Snapshot, Some(client)) => node.spawn(client.compact()),
+            (Input::Change(change), Some(client)) => node.spawn(client.change(change)),
+            (Input::Call { name, .. }, Some(client)) => node.spawn(client.call(name)),
+            _ => {}
+        }
+        node.finish(step)
+    }
+
+    fn label(message: &Message) -> (&'static str, Option<u64>) {
+        message.label()
+    }
+}
+
+impl Node {
+    /// Starts a task whose error is a finding.
+    fn spawn(&self, task: impl Future<Output = Result<(), Failure>> + 'static) {
+        let outbox = self.outbox.clone();
+        self.executor.spawn(async move {
+            if let Err(error) = task.await {
+                outbox.push(Output::Failure(error));
+            }
+        });
+    }
+
+    /// Runs the tasks until all wait, and reports what they have done.
+    fn finish(&self, step: &mut Step<OpenRaft>) -> Result<(), Failure> {
+        self.executor.run()?;
+        let metrics = self.client.get().map(|client| client.raft.metrics());
+        let metrics = metrics.as_ref().map(|metrics| metrics.borrow());
+        self.outbox.flush(step)?;
+        if let Some(metrics) = &metrics {
+            metrics.running_state.clone()?;
+        }
+        if let Some(deadline) = self.executor.deadline() {
+            step.deadline(deadline);
+        }
+        status::report(step.node, &self.disk, metrics.as_deref(), step.status());
+        Ok(())
+    }
+}
+
+fn main() -> ExitCode {
+    rafture_adaptor::serve(OpenRaft { defaults: Config::default() })
+}

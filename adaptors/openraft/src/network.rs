@@ -1,0 +1,195 @@
+//! The library's RPCs as a request and a reply. The library itself ends each call that takes too long.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::Rc;
+
+use openraft::EmptyNode;
+use openraft::error::{
+    Infallible, InstallSnapshotError, PayloadTooLarge, RPCError, RaftError, RemoteError, Unreachable,
+};
+use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
+    VoteRequest, VoteResponse,
+};
+use rafture_adaptor::{Failure, NodeId};
+use tokio::sync::oneshot;
+
+use crate::outbox::{Outbox, Output};
+use crate::settings::{LongAppends, Settings};
+use crate::status::ballot;
+use crate::{Raft, Types};
+
+/// An append with more entries is long.
+const SHORT_APPEND: usize = 2;
+
+type Called<T, E = Infallible> = Result<T, RPCError<NodeId, EmptyNode, RaftError<NodeId, E>>>;
+
+/// The life of the caller, and a number. A reply to an earlier life must match no call.
+pub type Call = (u64, u64);
+
+#[derive(Debug, Clone)]
+pub enum Message {
+    Request(Call, Request),
+    Reply(Call, Reply),
+}
+
+#[derive(Debug, Clone)]
+pub enum Request {
+    Vote(VoteRequest<NodeId>),
+    Append(AppendEntriesRequest<Types>),
+    Snapshot(InstallSnapshotRequest<Types>),
+}
+
+/// The library's responses cannot all be cloned.
+#[derive(Debug, Clone)]
+pub enum Reply {
+    Vote(Rc<VoteResponse<NodeId>>),
+    Append(Rc<AppendEntriesResponse<NodeId>>),
+    Snapshot(Result<crate::Vote, InstallSnapshotError>),
+}
+
+impl Message {
+    pub fn label(&self) -> (&'static str, Option<u64>) {
+        let (kind, vote) = match self {
+            Message::Request(_, Request::Vote(request)) => ("vote", Some(&request.vote)),
+            Message::Request(_, Request::Append(request)) if request.entries.is_empty() => {
+                ("heartbeat", Some(&request.vote))
+            }
+            Message::Request(_, Request::Append(request)) => ("append", Some(&request.vote)),
+            Message::Request(_, Request::Snapshot(request)) => ("snapshot", Some(&request.vote)),
+            Message::Reply(_, Reply::Vote(response)) => ("vote-reply", Some(&response.vote)),
+            Message::Reply(_, Reply::Append(_)) => ("append-reply", None),
+            Message::Reply(_, Reply::Snapshot(result)) => ("snapshot-reply", result.as_ref().ok()),
+        };
+        (kind, vote.map(|vote| ballot(vote.leader_id())))
+    }
+}
+
+pub struct Network {
+    last_call: Cell<Call>,
+    /// The target and the caller of each call without a reply.
+    open: RefCell<BTreeMap<Call, (NodeId, oneshot::Sender<Reply>)>>,
+    settings: Settings,
+    outbox: Outbox,
+}
+
+pub struct Factory(Rc<Network>);
+
+pub struct Connection {
+    network: Rc<Network>,
+    target: NodeId,
+}
+
+impl Network {
+    pub fn new(life: u64, settings: Settings, outbox: Outbox) -> Network {
+        Network { last_call: Cell::new((life, 0)), open: RefCell::default(), settings, outbox }
+    }
+
+    pub fn factory(self: &Rc<Self>) -> Factory {
+        Factory(self.clone())
+    }
+
+    pub async fn serve(
+        self: Rc<Self>,
+        raft: Raft,
+        from: NodeId,
+        call: Call,
+        request: Request,
+    ) -> Result<(), Failure> {
+        let reply = match request {
+            Request::Vote(request) => Reply::Vote(raft.vote(request).await?.into()),
+            Request::Append(request) => Reply::Append(raft.append_entries(request).await?.into()),
+            Request::Snapshot(request) => Reply::Snapshot(match raft.install_snapshot(request).await {
+                Ok(response) => Ok(response.vote),
+                Err(RaftError::APIError(error)) => Err(error),
+                Err(RaftError::Fatal(error)) => return Err(error.into()),
+            }),
+        };
+        self.outbox.push(Output::Send(from, Message::Reply(call, reply)));
+        Ok(())
+    }
+
+    pub fn finish(&self, call: Call, reply: Reply) {
+        if let Some((_, caller)) = self.open.borrow_mut().remove(&call) {
+            drop(caller.send(reply));
+        }
+    }
+
+    /// Fails all calls to a node, as a broken connection does.
+    pub fn break_calls(&self, peer: NodeId) {
+        self.open.borrow_mut().retain(|_, (target, _)| *target != peer);
+    }
+}
+
+impl Connection {
+    async fn call(&self, request: Request) -> Result<Reply, Unreachable> {
+        let (network, (sender, receiver)) = (&self.network, oneshot::channel());
+        network.last_call.update(|(life, number)| (life, number + 1));
+        let call = network.last_call.get();
+        network.open.borrow_mut().retain(|_, (_, caller)| !caller.is_closed());
+        network.open.borrow_mut().insert(call, (self.target, sender));
+        let send = if network.settings.unreachable { Output::SendWithReceipt } else { Output::Send };
+        network.outbox.push(send(self.target, Message::Request(call, request)));
+        receiver.await.map_err(|_| Unreachable::new(&io::Error::from(io::ErrorKind::ConnectionReset)))
+    }
+}
+
+impl RaftNetworkFactory<Types> for Factory {
+    type Network = Connection;
+
+    async fn new_client(&mut self, target: NodeId, _: &EmptyNode) -> Connection {
+        Connection { network: self.0.clone(), target }
+    }
+}
+
+impl RaftNetwork<Types> for Connection {
+    async fn vote(&mut self, request: VoteRequest<NodeId>, _: RPCOption) -> Called<VoteResponse<NodeId>> {
+        let Reply::Vote(response) = self.call(Request::Vote(request)).await? else {
+            unreachable!("a reply has the kind of its request")
+        };
+        Ok(VoteResponse { ..*response })
+    }
+
+    async fn append_entries(
+        &mut self,
+        mut request: AppendEntriesRequest<Types>,
+        _: RPCOption,
+    ) -> Called<AppendEntriesResponse<NodeId>> {
+        use AppendEntriesResponse::{Conflict, HigherVote, PartialSuccess, Success};
+        let success = match self.network.settings.long_appends {
+            _ if request.entries.len() <= SHORT_APPEND => Success,
+            LongAppends::Whole => Success,
+            LongAppends::TooLarge => {
+                return Err(PayloadTooLarge::new_entries_hint(SHORT_APPEND as u64).into());
+            }
+            LongAppends::Partial => {
+                request.entries.truncate(SHORT_APPEND);
+                PartialSuccess(request.entries.last().map(|entry| entry.log_id))
+            }
+        };
+        let Reply::Append(response) = self.call(Request::Append(request)).await? else {
+            unreachable!("a reply has the kind of its request")
+        };
+        Ok(match *response {
+            Success => success,
+            PartialSuccess(matching) => PartialSuccess(matching),
+            Conflict => Conflict,
+            HigherVote(vote) => HigherVote(vote),
+        })
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        request: InstallSnapshotRequest<Types>,
+        _: RPCOption,
+    ) -> Called<InstallSnapshotResponse<NodeId>, InstallSnapshotError> {
+        let Reply::Snapshot(result) = self.call(Request::Snapshot(request)).await? else {
+            unreachable!("a reply has the kind of its request")
+        };
+        let vote = result.map_err(|error| RemoteError::new(self.target, RaftError::APIError(error)))?;
+        Ok(InstallSnapshotResponse { vote })
+    }
+}

@@ -1,0 +1,99 @@
+//! The description of the library, and the meaning of its settings.
+
+use openraft::{Config, SnapshotPolicy};
+use rafture_adaptor::{Description, Start};
+
+/// With the library's defaults, a follower waits for a lease of 300 ms and then for a timeout of up to 300 ms.
+const ELECTION_TIMEOUT: u64 = 600_000;
+/// An append times out after 50 ms. It needs two messages and up to four writes, and may wait for earlier ones.
+const LATENCY: u64 = 5_000;
+
+pub fn describe() -> Description {
+    let version = std::env::var("VERSION").unwrap_or_else(|_| "0.9".into());
+    let mut description = Description::new(&format!("openraft {version}"), ELECTION_TIMEOUT)
+        .drift(0.1)
+        .features(&["read", "snapshot", "change", "joint-change", "learners", "rejoin"])
+        .calls(&["elect", "heartbeat", "build-snapshot", "purge-log", "stop-ticks"])
+        .promises(&["replies"])
+        .setting("max_payload_entries", [300, 1, 3])
+        .setting("snapshot_logs_since_last", [5000, 2, 10])
+        .setting("snapshot_max_chunk_size", [4096, 8, 64])
+        .setting("max_in_snapshot_log_to_keep", [1000, 0, 2])
+        .setting("purge_batch_size", [1, 4])
+        .setting("replication_lag_threshold", [5000, 1])
+        .setting("persist", ["committed", "machine", "snapshot"])
+        .setting("long_appends", ["whole", "too-large", "partial"])
+        .setting("unreachable", [false, true])
+        .setting("wait_for_learners", [true, false])
+        .setting("retain", [false, true]);
+    description.latency = Some(LATENCY);
+    description.nodes = vec![3, 5, 3, 4, 5, 2, 1];
+    description
+}
+
+/// The settings that are the library's own.
+pub fn config(start: &Start, defaults: &Config) -> Config {
+    Config {
+        max_payload_entries: start.number("max_payload_entries"),
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(start.number("snapshot_logs_since_last")),
+        snapshot_max_chunk_size: start.number("snapshot_max_chunk_size"),
+        max_in_snapshot_log_to_keep: start.number("max_in_snapshot_log_to_keep"),
+        purge_batch_size: start.number("purge_batch_size"),
+        replication_lag_threshold: start.number("replication_lag_threshold"),
+        ..defaults.clone()
+    }
+}
+
+/// The choices that the library leaves to its caller.
+#[derive(Clone, Copy)]
+pub struct Settings {
+    pub persist: Persist,
+    pub long_appends: LongAppends,
+    /// Whether a lost request fails with `Unreachable`. Otherwise it times out.
+    pub unreachable: bool,
+    /// Whether a new node must catch up before it becomes a voter.
+    pub wait_for_learners: bool,
+    /// Whether a voter becomes a learner before it leaves.
+    pub retain: bool,
+}
+
+/// What is on disk besides the vote, the log and the snapshot.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Persist {
+    /// The commit index.
+    Committed,
+    /// The state machine, after each call of `apply`.
+    Machine,
+    /// Nothing.
+    Snapshot,
+}
+
+/// What the transport does with an append of several entries.
+#[derive(Clone, Copy, PartialEq)]
+pub enum LongAppends {
+    Whole,
+    /// It refuses with `PayloadTooLarge`.
+    TooLarge,
+    /// It sends the first ones, and returns `PartialSuccess`.
+    Partial,
+}
+
+impl Settings {
+    pub fn of(start: &Start) -> Settings {
+        Settings {
+            persist: match start.text("persist") {
+                "committed" => Persist::Committed,
+                "machine" => Persist::Machine,
+                _ => Persist::Snapshot,
+            },
+            long_appends: match start.text("long_appends") {
+                "too-large" => LongAppends::TooLarge,
+                "partial" => LongAppends::Partial,
+                _ => LongAppends::Whole,
+            },
+            unreachable: start.flag("unreachable"),
+            wait_for_learners: start.flag("wait_for_learners"),
+            retain: start.flag("retain"),
+        }
+    }
+}
