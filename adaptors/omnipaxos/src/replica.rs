@@ -1,0 +1,70 @@
+//! The library's instance for one configuration: its further calls, and its status.
+
+use omnipaxos::OmniPaxos;
+use omnipaxos::ballot_leader_election::Ballot;
+use rafture_adaptor::{Failure, NodeId, Progress, Role, Status};
+
+use crate::disk::Disk;
+use crate::message::{Command, Epoch, term};
+use crate::settings::Settings;
+use crate::version::{self, Index};
+
+pub type Paxos = OmniPaxos<Command, Disk>;
+
+pub struct Replica {
+    pub paxos: Paxos,
+    pub disk: Disk,
+    /// The promise at the start. A node does not lead with a ballot of an earlier life.
+    recovered: Option<Ballot>,
+}
+
+impl Replica {
+    pub fn new(epoch: &Epoch, settings: &Settings, disk: Disk) -> Result<Replica, Failure> {
+        let recovered = disk.contents().promise;
+        let paxos = epoch.cluster.clone().build_for_server(settings.server.clone(), disk.clone())?;
+        Ok(Replica { paxos, disk, recovered })
+    }
+
+    /// The library may refuse a compaction, which does no harm.
+    pub fn call(&mut self, name: &str, peer: NodeId, random: u32) {
+        // Half of the compactions leave the index to the library. The others take any, also one that is not decided.
+        let indexes = self.disk.contents().accepted() + 1;
+        let index = random.is_multiple_of(2).then_some((random as usize / 2 % indexes) as Index);
+        match name {
+            "snapshot" => _ = self.paxos.snapshot(index, true),
+            "snapshot-all" => _ = self.paxos.snapshot(index, false),
+            "trim" => _ = self.paxos.trim(index),
+            // The number of a node is one digit, as `term` needs it.
+            "set-priority" => self.paxos.set_priority(peer as u32),
+            "try-become-leader" => version::try_become_leader(&mut self.paxos),
+            _ => unreachable!("the description has no call `{name}`"),
+        }
+    }
+
+    /// Indexes go on from one configuration to the next.
+    pub fn report(&self, node: NodeId, epoch: &Epoch, status: &mut Status) {
+        let (disk, leader) = (self.disk.contents(), version::leader(&self.paxos));
+        let promise = disk.promise.unwrap_or_default();
+        let role = if leader != Some(node) || disk.promise == self.recovered {
+            Role::Follower
+        } else if disk.accepted_round == disk.promise {
+            Role::Leader
+        } else {
+            Role::Candidate
+        };
+        (status.role, status.leader) = (Some(role), leader);
+        status.term = Some(term(epoch.cluster.configuration_id, promise));
+        status.vote = Some(promise.pid).filter(|&candidate| candidate != 0);
+        status.last = Some(epoch.entries + disk.accepted() as u64);
+        status.commit = Some(epoch.index(self.paxos.get_decided_idx()));
+        if role == Role::Leader {
+            let indexes = version::accepted_indexes(&self.paxos);
+            let followers = epoch.cluster.nodes.iter().filter(|&&other| other != node);
+            status.followers.extend(followers.filter_map(|&node| {
+                // A follower that has accepted nothing may still be in an earlier configuration.
+                let accepted = *indexes.get(node as usize).filter(|&&accepted| accepted > 0)?;
+                Some(Progress { node, matched: epoch.index(accepted), next: None })
+            }));
+        }
+    }
+}
