@@ -321,3 +321,19 @@ fn samples_show_elections_and_snapshots() {
     let reached = situations(&mut run.answers.into_iter(), &nodes).reached;
     assert!(reached.values().any(|sighting| sighting.state.role == Role::Candidate && sighting.node == 1));
 }
+
+#[test]
+fn a_node_need_not_catch_up_while_the_others_are_still_starting() {
+    let behind = |others_answer: bool| {
+        let mut run = Run::default();
+        run.say(2, json!({"commit": 9})).restart(1);
+        while run.now_ms < 10_000 {
+            run.say(1, json!({"commit": 0})).now_ms += 20;
+            if others_answer {
+                run.say(2, json!({"commit": 9}));
+            }
+        }
+        run.judged(|_| {})
+    };
+    assert_eq!((behind(false), behind(true)), (vec![], vec!["catch-up"]));
+}

@@ -132,6 +132,12 @@ impl<'c> Timing<'c> {
         // A busy leader may need long to send a snapshot.
         let is_healthy =
             before.is_some_and(|before| self.slow_until < before.asked) && !self.circumstances.has_data_loss;
+        // A node that runs and does not answer may still be starting.
+        let answers =
+            |other: &&Node| other.last.as_ref().is_some_and(|last| last.time + GAP_NS_MAX > now.time);
+        let has_majority =
+            1 + self.nodes.values().filter(answers).count() > self.circumstances.nodes.len() / 2;
+        let credit = if has_majority { credit } else { 0 };
         let lasting = format!("although it and a majority were healthy for {:.1} s", limit as f64 / 1e9);
         let mut found = Vec::new();
 

@@ -50,6 +50,9 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<CheckerResult> {
             return Some(because(Verdict::Vacuous, sentence));
         }
         judged.details.insert(REMARKS.into(), json!([sentence]));
+    } else if verdict == Verdict::Valid && outcome.checked.is_empty() {
+        let sentence = "the observer has checked nothing: the status has too few parts, or the system makes no promise about it";
+        judged.details.insert(REMARKS.into(), json!([sentence]));
     }
     Some(judged)
 }
