@@ -13,9 +13,13 @@ use nix::sys::signal::{Signal, killpg};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
 use rafture_reports::text_drawing::plain;
+use tokio::sync::watch;
 
 /// How long a program that closed its output may take to end.
 const EXIT_TIME: Duration = Duration::from_secs(1);
+
+/// An interruption is noticed within this time.
+const STOP_TIME: Duration = Duration::from_millis(100);
 
 /// No answer is longer. Without a limit, a program that prints in a loop would fill the memory.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
@@ -70,6 +74,8 @@ pub(crate) struct Pipes {
     said: Vec<u8>,
     /// Until its next answer, so many more bytes of `errors` are progress: they are shown, and give it more time.
     progress_left: usize,
+    /// While this says `true`, no answer is waited for.
+    pub(crate) stop: Option<watch::Receiver<bool>>,
 }
 
 impl Pipes {
@@ -89,6 +95,7 @@ impl Pipes {
             errors: Some(errors),
             said: Vec::new(),
             progress_left: 0,
+            stop: None,
         })
     }
 
@@ -125,8 +132,11 @@ impl Pipes {
                 let hint = "end each answer with a line break, and flush the output";
                 return Err((format!("did not answer within {time:?}"), hint));
             };
+            if self.stop.as_ref().is_some_and(|stop| *stop.borrow()) {
+                return Err(("was interrupted".into(), "start it again"));
+            }
             let progress_left = self.progress_left;
-            self.wait(left, !question.is_empty());
+            self.wait(left.min(STOP_TIME), !question.is_empty());
             if self.progress_left < progress_left {
                 deadline = (Instant::now() + time).min(began + PROGRESS_TIME_MAX);
             }

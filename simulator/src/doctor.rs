@@ -9,6 +9,7 @@ use crate::generate::Generator;
 use crate::play::{Outcome, play};
 use crate::random::Random;
 use crate::record::{Event, EventKind};
+use crate::subject::Settings;
 use crate::switch::{Group, Switch, Switches};
 use crate::target::{Aim, Links, Target, Way};
 use crate::{Subject, Trouble};
@@ -64,6 +65,8 @@ struct Doctor<'a> {
     subject: &'a Subject,
     tell: &'a mut dyn FnMut(Trial),
     kinds: Vec<String>,
+    /// The settings of the next trial, if they may differ from the usual ones.
+    settings: Option<Settings>,
 }
 
 /// Tries an adaptor, and tells each result at once. `twin` is a second instance of it, which must give the same runs.
@@ -76,7 +79,7 @@ pub fn examine(
     subject: &Subject,
     tell: &mut dyn FnMut(Trial),
 ) -> Result<(), Trouble> {
-    let mut doctor = Doctor { nodes, subject, tell, kinds: Vec::new() };
+    let mut doctor = Doctor { nodes, subject, tell, kinds: Vec::new(), settings: None };
     doctor.describe();
     let Some(first) =
         doctor.try_part("commits", Vec::new(), |_| Ok("all nodes have applied a command".into()))?
@@ -87,7 +90,7 @@ pub fn examine(
     doctor.show_status(&first);
     let all = || Target::of(Aim::All);
     let restart = Action::Kill { at: all(), lasts: subject.timeout(), power_loss: false, in_step: false };
-    if doctor.has(Switch::Kill) {
+    if doctor.has(Switch::Kill.name()) {
         doctor.try_part("restarts", vec![restart, Action::Heal], |_| {
             Ok("nothing is lost in a crash of all nodes".into())
         })?;
@@ -105,15 +108,28 @@ impl Doctor<'_> {
         (self.tell)(Trial { part: part.to_owned(), result, text });
     }
 
-    fn has(&self, switch: Switch) -> bool {
-        self.subject.switches(&self.subject.usual_settings(), &[]).has(switch)
+    /// Whether a fault, a feature or a call is on with some settings. These are then used for the next trial.
+    fn has(&mut self, name: &str) -> bool {
+        let (subject, usual) = (self.subject, self.subject.usual_settings());
+        let values = subject
+            .description
+            .settings
+            .iter()
+            .flat_map(|(name, values)| values.iter().map(move |value| (name.clone(), value.clone())));
+        let others = values.map(|other| usual.clone().into_iter().chain([other]).collect());
+        let is_on = |settings: &Settings| match Switch::named(name) {
+            Some(switch) => subject.switches(settings, &[]).has(switch),
+            None => subject.calls(settings).iter().any(|call| call == name),
+        };
+        self.settings = [usual.clone()].into_iter().chain(others).find(is_on);
+        self.settings.is_some()
     }
 
     fn describe(&mut self) {
         let (subject, description) = (self.subject, &self.subject.description);
         let network = if description.network == Network::Connections { "connections" } else { "datagrams" };
         let text = format!(
-            "{}, over {network}, with election timeouts of up to {} and {} settings",
+            "{}, over {network}, with election timeouts of up to {}; settings: {}",
             subject.name(),
             duration(subject.timeout()),
             description.settings.len()
@@ -155,6 +171,7 @@ impl Doctor<'_> {
         judge: impl Fn(&[Event]) -> Result<String, String>,
     ) -> Result<Option<Outcome>, Trouble> {
         let mut case = Case::plain(self.subject, self.subject.description.nodes[0], 1);
+        case.settings = self.settings.take().unwrap_or(case.settings);
         let after = |place| if place == 0 { 0 } else { self.subject.timeout() };
         let actions = [Action::Heal].into_iter().chain(actions);
         case.steps = (0..)
@@ -192,12 +209,12 @@ impl Doctor<'_> {
         let require = |holds: bool, works: &str, fails: &str| {
             if holds { Ok(works.to_owned()) } else { Err(fails.to_owned()) }
         };
-        if self.has(Switch::Read) {
+        if self.has(Switch::Read.name()) {
             self.try_part("read", vec![Action::Read { at: all() }, Action::Heal], |_| {
                 Ok("a read sees the last write".into())
             })?;
         }
-        if self.has(Switch::Snapshot) {
+        if self.has(Switch::Snapshot.name()) {
             let links = Links { of: follower(), with: all(), way: Way::Both, kind: None };
             let behind = Action::Partition { links, lasts: 10 * self.subject.timeout() };
             let actions = vec![
@@ -217,7 +234,7 @@ impl Doctor<'_> {
                 ))
             })?;
         }
-        if self.has(Switch::Transfer) {
+        if self.has(Switch::Transfer.name()) {
             self.try_part(
                 "transfer",
                 vec![Action::Transfer { at: leader(), to: follower() }, Action::Heal],
@@ -228,7 +245,7 @@ impl Doctor<'_> {
                 },
             )?;
         }
-        if self.has(Switch::Change) {
+        if self.has(Switch::Change.name()) {
             let count = self.subject.description.nodes[0];
             let change = |add, remove| Action::Change { at: leader(), add, learners: false, remove };
             let actions =
@@ -244,13 +261,16 @@ impl Doctor<'_> {
                 )
             })?;
         }
-        for name in self.subject.calls(&self.subject.usual_settings()) {
+        for name in self.subject.calls(&Settings::new()) {
+            if !self.has(&name) {
+                continue;
+            }
             let call = |at| Action::Call { name: name.clone(), at, peer: follower() };
             self.try_part(&name, vec![call(leader()), call(follower()), Action::Heal], |_| {
                 Ok("the cluster serves after this call".into())
             })?;
         }
-        let absent = Switches::of(Group::Feature) - self.subject.switches(&Default::default(), &[]);
+        let absent = Switches::of(Group::Feature) - self.subject.switches(&Settings::new(), &[]);
         if absent != Switches::default() {
             self.tell("features", TrialResult::Absent, format!("not declared: {}", absent.names()));
         }

@@ -29,7 +29,7 @@ use crate::command_line::{as_started, quoted};
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::run::{pairs, read_text};
-use crate::{interrupt, workers};
+use crate::workers;
 use findings::Printer;
 use program::{Adaptor, Instance};
 use search::Limits;
@@ -125,7 +125,6 @@ fn read<T>(file: &Path, parse: fn(&str) -> Result<T, String>) -> Result<T, Error
 
 /// Searches, repeats a case, or runs scenarios.
 pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Result<Verdict, Error> {
-    let adaptor = Adaptor::new(arguments.adaptor.as_deref().unwrap_or_default(), shared.defect)?;
     let is_one_run = arguments.case.is_some() || shared.scenario.is_some();
     require(
         !shared.trace || is_one_run,
@@ -144,6 +143,7 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Res
     if shared.scenario == Some("list") {
         return Ok(scenarios::list());
     }
+    let adaptor = Adaptor::new(arguments.adaptor.as_deref().unwrap_or_default(), shared.defect, !is_one_run)?;
     let mut instance = adaptor.start(true)?;
     let subject = arguments.subject(shared, &mut instance)?;
     let folder = arguments.store.join(&arguments.name).join(findings::FOLDER);
@@ -159,7 +159,7 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Res
         runs: shared.runs,
         threads: shared.threads.unwrap_or_else(workers::processors).clamp(1, THREADS_MAX),
         keeps_going: arguments.keep_going,
-        stop: interrupt::watch("the findings so far are printed")?,
+        stop: adaptor.stop.clone(),
     };
     search::search(instance, &printer, shared.seed, &limits)
 }
@@ -212,7 +212,7 @@ fn harness(trouble: &Trouble) -> Error {
 
 /// Tries each part of an adaptor.
 pub(crate) fn doctor(command: &str) -> Result<Verdict, Error> {
-    let adaptor = Adaptor::new(command, None)?;
+    let adaptor = Adaptor::new(command, None, false)?;
     let mut first = adaptor.start(true)?;
     let subject = first.subject()?;
     let mut second = adaptor.start(false)?;

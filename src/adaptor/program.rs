@@ -1,21 +1,26 @@
 //! Starts an adaptor. The built-in node runs in this process, and any other adaptor is a program.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use rafture_adaptor::host::{Host, Nodes};
 use rafture_node::rules::{Defect, Rules};
 use rafture_sim::adaptor::{BuiltIn, NAME};
 use rafture_simulator::{Remote, Subject};
 use tempfile::TempDir;
+use tokio::sync::watch;
 
 use crate::command_line::quoted;
 use crate::error::{Error, require};
+use crate::interrupt;
 use crate::line_program::Process;
+use crate::run::process;
 
 /// The longest time for a reply. For the first one, it begins again whenever the program writes to standard error.
 const REPLY_TIME: Duration = Duration::from_secs(10);
@@ -24,21 +29,26 @@ const FIRST_REPLY_TIME: Duration = Duration::from_secs(20);
 const PIN_TIME: Duration = Duration::from_millis(500);
 /// The environment variable with a folder for the files of the program.
 const SCRATCH: &str = "RAFTURE_SCRATCH";
+const SCRATCH_PREFIX: &str = "rafture-adaptor-";
 
 /// What `--adaptor` names.
 pub(super) struct Adaptor {
     command: String,
     defect: Option<Defect>,
+    /// Says when the user has pressed Ctrl-C.
+    pub(super) stop: watch::Receiver<bool>,
+    /// Whether its runs go on after that. A search ends its runs, and prints what it has found.
+    finishes_runs: bool,
 }
 
 /// A running adaptor. Its program and its files are gone when this is dropped.
 pub(super) struct Instance {
     pub(super) nodes: Box<dyn Nodes>,
-    _program: Option<(Process, TempDir)>,
+    _program: Option<(Process, TempDir, File)>,
 }
 
 impl Adaptor {
-    pub(super) fn new(command: &str, defect: Option<Defect>) -> Result<Adaptor, Error> {
+    pub(super) fn new(command: &str, defect: Option<Defect>, finishes_runs: bool) -> Result<Adaptor, Error> {
         require(
             !command.trim().is_empty(),
             "`--adaptor` needs a command (hint: --adaptor \"python3 adaptor.py\")",
@@ -47,7 +57,13 @@ impl Adaptor {
             defect.is_none() || command == NAME,
             "`--defect` is for the built-in node (hint: --adaptor rafture)",
         )?;
-        Ok(Adaptor { command: command.to_owned(), defect })
+        process::end_with_parent(Signal::SIGTERM);
+        let stop = interrupt::watch(if finishes_runs {
+            "the findings so far are printed"
+        } else {
+            "the adaptor is stopped"
+        })?;
+        Ok(Adaptor { command: command.to_owned(), defect, stop, finishes_runs })
     }
 
     /// The flags that name it.
@@ -62,10 +78,9 @@ impl Adaptor {
             let rules = self.defect.map_or(Rules::ALL, |defect| defect.rules);
             return Ok(Instance { nodes: Box::new(Host::new(BuiltIn::new(rules))), _program: None });
         }
-        // A file system in memory makes syncs free.
-        let mut folder = tempfile::Builder::new();
-        let folder = folder.prefix("rafture-adaptor-");
-        let scratch = folder.tempdir_in("/dev/shm").or_else(|_| folder.tempdir())?;
+        let scratch = scratch()?;
+        let lock = File::open(scratch.path())?;
+        lock.lock()?;
         let is_path = Path::new(&self.command).is_file();
         let line = if is_path {
             quoted(&Path::new(".").join(&self.command).to_string_lossy())
@@ -79,10 +94,13 @@ impl Adaptor {
         if is_first {
             pipes.expect_progress();
         }
+        pipes.stop = Some(self.stop.clone());
+        let finishes_runs = self.finishes_runs;
         let (mut pin, mut time) = (Pin::new(process.id()), FIRST_REPLY_TIME);
         let exchange = move |request: &[u8]| {
             let is_new_run = request.starts_with(br#"{"type":"reset""#);
             if is_new_run {
+                pipes.stop.take_if(|_| finishes_runs);
                 pipes.forget_errors();
                 pin.release_if_due();
             }
@@ -92,8 +110,32 @@ impl Adaptor {
             }
             reply.map_err(|(what, words)| what + &words)
         };
-        Ok(Instance { nodes: Box::new(Remote::new(Box::new(exchange))), _program: Some((process, scratch)) })
+        Ok(Instance {
+            nodes: Box::new(Remote::new(Box::new(exchange))),
+            _program: Some((process, scratch, lock)),
+        })
     }
+}
+
+/// A new folder for a program. A file system in memory makes its syncs free. Folders of killed processes are removed first.
+fn scratch() -> io::Result<TempDir> {
+    let within = |parent: &Path| {
+        for entry in fs::read_dir(parent)?.flatten() {
+            let name = entry.file_name();
+            let owner = name
+                .to_str()
+                .and_then(|name| name.strip_prefix(SCRATCH_PREFIX)?.split_once('-')?.0.parse::<u32>().ok());
+            // Each process keeps its folder locked. Its number alone says nothing in another container.
+            let is_free = || File::open(entry.path()).is_ok_and(|folder| folder.try_lock().is_ok());
+            if owner.is_some_and(|owner| !Path::new(&format!("/proc/{owner}")).exists()) && is_free() {
+                let _ = fs::remove_dir_all(entry.path());
+            }
+        }
+        tempfile::Builder::new()
+            .prefix(&format!("{SCRATCH_PREFIX}{}-", std::process::id()))
+            .tempdir_in(parent)
+    };
+    within(Path::new("/dev/shm")).or_else(|_| within(&std::env::temp_dir()))
 }
 
 impl Instance {

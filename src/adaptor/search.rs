@@ -19,8 +19,10 @@ use crate::workers::NO_PANIC;
 
 /// A new finding gets so many runs at once to become smaller. The search then knows roughly what to avoid.
 const FIRST_SHRINK_RUNS: u32 = 16;
-/// At the end, each finding gets at most so many runs, and all together a fifth of the time of the search, but at least this time.
+/// At the end, each finding gets at most so many runs. All together get this time for each, but at least the second time. If that is more
+/// than the search took, they get only as much as the search.
 const SHRINK_RUNS: u32 = 20_000;
+const SHRINK_TIME: Duration = Duration::from_secs(6);
 const SHRINK_TIME_MIN: Duration = Duration::from_secs(15);
 /// A case is run so many times until it counts as one that does not repeat.
 const REPLAYS: usize = 3;
@@ -156,7 +158,8 @@ impl Work<'_> {
         // Another thread may have found a second one meanwhile.
         new.truncate(if self.limits.keeps_going { usize::MAX } else { 1 });
         let counts = (new.len() as u64, known.len() as u64);
-        let end = Instant::now() + (self.began.elapsed() / 5).max(SHRINK_TIME_MIN);
+        let end =
+            Instant::now() + (SHRINK_TIME * new.len() as u32).min(self.began.elapsed()).max(SHRINK_TIME_MIN);
         let (mut all, mut new_left) = (Vec::new(), new.len() as u32);
         for found in known.into_iter().chain(new) {
             let (nodes, is_known) = (&mut *instance.nodes, printer.is_known(&found.violation));

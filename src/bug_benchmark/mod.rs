@@ -67,7 +67,7 @@ struct MeasureArguments {
     #[arg(long, value_delimiter = ',', conflicts_with = "ids", value_parser = clap::value_parser!(u8).range(..=5))]
     tier: Vec<u8>,
     /// Search in simulation (the default)
-    #[arg(long, conflicts_with_all = ["real", "exact", "outside", "bare"])]
+    #[arg(long, conflicts_with_all = ["real", "exact", "outside", "bare", "general"])]
     sim: bool,
     /// Search in simulation with plain seeds, to compare them with the guided search
     #[arg(long, group = "method")]
@@ -84,6 +84,9 @@ struct MeasureArguments {
     /// The same with a description that has only a client and a command
     #[arg(long, group = "method")]
     bare: bool,
+    /// Search in simulation as in anybody's library: through the node's adaptor, with the general checks alone
+    #[arg(long, group = "method")]
+    general: bool,
     /// Searches for each bug
     #[arg(long, default_value_t = 3, value_name = "COUNT")]
     seeds: u64,
@@ -171,6 +174,7 @@ impl MeasureArguments {
             (self.exact, Method::Exact),
             (self.outside, Method::Outside),
             (self.bare, Method::Bare),
+            (self.general, Method::General),
         ];
         flags.into_iter().find_map(|(is_given, method)| is_given.then_some(method)).unwrap_or(Method::Sim)
     }

@@ -138,6 +138,7 @@ pub(super) fn page(trials: &[Trial]) -> String {
         let title = match method {
             Method::Outside => "From outside, with `examples/rafture.toml`",
             Method::Bare => "From outside, with only a client and a command",
+            Method::General => "Simulation with the general checks alone",
             Method::Sim => "Simulation",
             Method::Plain => "Simulation with plain seeds",
             Method::Real => "Real processes",

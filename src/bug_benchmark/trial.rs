@@ -5,13 +5,16 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use nix::time::{ClockId, clock_gettime};
+use rafture_adaptor::host::Host;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::schedule::PlannedFault;
 use rafture_node::rules::{Defect, Rules};
 use rafture_reports::Results;
 use rafture_reports::results::CheckerResult;
 use rafture_reports::store::UtcTime;
+use rafture_sim::adaptor::{BuiltIn, SELF_CHECKS};
 use rafture_sim::{Finding, Plan, Strategy, shrink};
+use rafture_simulator::{Subject, Trouble};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -26,6 +29,8 @@ use crate::run::RunArguments;
 pub(super) const SEEDS_APART: u64 = 1_000_000;
 /// Most runs that make the schedule of a finding smaller.
 const SHRINK_RUNS: usize = 60;
+/// The same for the runs of an adaptor, which are much shorter.
+const LIBRARY_SHRINK_RUNS: usize = 500;
 /// What the clients of a real cluster do. Lists show lost writes that registers hide, sessions repeat writes, and queues remove what was
 /// written.
 const WORKLOADS: &str = "cas-register,append,sessions,queue";
@@ -44,6 +49,7 @@ const RECOVERY_TIME: Duration = Duration::from_secs(6);
 pub(super) enum Method {
     Outside,
     Bare,
+    General,
     Sim,
     Plain,
     Real,
@@ -109,6 +115,9 @@ impl Trial {
             finding: None,
         };
         match task.method {
+            Method::General => {
+                trial.search_as_library(defect).map_err(|trouble| Error::Cluster(trouble.message))?
+            }
             Method::Sim => trial.simulate(defect, Strategy::Guided),
             Method::Plain => trial.simulate(defect, Strategy::Plain),
             Method::Real | Method::Exact => trial.run_processes(trial.built_in(defect, store), shrink)?,
@@ -143,6 +152,35 @@ impl Trial {
                 return;
             }
         }
+    }
+
+    /// Searches as `rafture sim --adaptor` does with one thread, without the self-checks.
+    fn search_as_library(&mut self, defect: &Defect) -> Result<(), Trouble> {
+        let (began, nodes) = (processor_time(), &mut Host::new(BuiltIn::new(defect.rules)));
+        let mut subject = Subject::of(nodes)?;
+        subject.fix_setting(SELF_CHECKS, "false").expect("the node has this setting");
+        let mut search = rafture_simulator::Search::new(&subject, self.task.seed);
+        while self.finding.is_none() && (self.runs == 0 || !self.left().is_zero()) {
+            let case = search.next_case();
+            let outcome = rafture_simulator::play(nodes, &subject, &case, false)?;
+            self.seconds = (processor_time() - began).as_secs_f64();
+            self.count_run(outcome.acknowledged, outcome.violation.is_none());
+            let Some(found) = search.add(case, &outcome) else { continue };
+            let mut left = 0..LIBRARY_SHRINK_RUNS;
+            let found = rafture_simulator::shrink(nodes, &subject, found, &mut || left.next().is_some())?;
+            let planted =
+                if defect.rules == Rules::ALL { String::new() } else { format!(" --defect {defect}") };
+            let (seed, runs) = (self.task.seed, self.runs);
+            self.finding = Some(Found {
+                oracle: found.violation.check().into(),
+                sentence: found.violation.sentence().into(),
+                faults: rafture_simulator::play(nodes, &subject, &found.case, true)?.schedule(),
+                command: format!(
+                    "rafture sim --adaptor rafture{planted} --set {SELF_CHECKS}=false --first {seed} --seeds {runs} --threads 1"
+                ),
+            });
+        }
+        Ok(())
     }
 
     /// The first run with the built-in node.

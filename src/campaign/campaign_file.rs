@@ -1,7 +1,7 @@
 //! The TOML file of a campaign, checked before the first run starts.
 //!
 //! Each key is a flag of `rafture run`, and its value is parsed like the argument of that flag. So a campaign supports every flag
-//! of `run`, with the same error messages.
+//! of `run`, with the same error messages. In a campaign of searches, each key is a flag of `rafture sim`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,9 +10,11 @@ use std::time::Duration;
 use rafture_nemesis::schedule::file::Position;
 use rafture_nemesis::toml_file::{self, Key, Keys, TomlError, Value, whole_number};
 use rafture_reports::store;
+use rafture_sim::adaptor::SELF_CHECKS;
 use rafture_workloads::systems;
 use toml::de::DeValue;
 
+use super::searches;
 use crate::error::Error;
 use crate::run::flags::{self, Flag};
 use crate::run::{Plan, RunArguments, read_text};
@@ -28,6 +30,7 @@ const TOP_KEYS: [&str; 10] =
 pub(crate) struct Campaign {
     /// The name under which its runs are stored.
     pub(super) name: String,
+    pub(super) kind: Kind,
     /// No run starts after this time.
     pub(super) time_budget: Option<Duration>,
     /// No run starts after so many failures.
@@ -46,6 +49,15 @@ pub(crate) struct Campaign {
     pub(super) labels: BTreeMap<String, String>,
     /// The text of the file.
     pub(super) text: String,
+}
+
+/// What the runs of a campaign are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// With real processes.
+    Runs,
+    /// In the simulator.
+    Searches,
 }
 
 /// A flag of `run` in the file.
@@ -79,7 +91,7 @@ pub(crate) struct Cell {
     pub(super) title: String,
     pub(super) seed: u64,
     pub(super) system: String,
-    /// The arguments of `rafture run`.
+    /// The arguments of `rafture run`, or of `rafture sim`.
     pub(crate) arguments: Vec<String>,
 }
 
@@ -106,29 +118,33 @@ pub(crate) fn parse(text: &str) -> Result<Campaign, TomlError> {
         return Err(TomlError::new(0, "the campaign has no name (hint: name = \"nightly\")"));
     };
     store::check_name(&name).map_err(|error| TomlError::new(name_at, error))?;
-    let (axes, seeds) = parse_matrix(&top)?;
+    let keys = [top.entries("matrix")?, top.entries("run")?].concat();
+    let has_adaptor = keys.iter().any(|(key, _)| key.get_ref() == searches::ADAPTOR);
+    let kind = if has_adaptor { Kind::Searches } else { Kind::Runs };
+    let (axes, seeds) = parse_matrix(kind, &top)?;
     let label = |(key, value): (Key<'_>, Value<'_>)| {
         Ok((key.get_ref().to_string(), toml_file::text(value)?.to_owned()))
     };
-    let run = top.entries("run")?.into_iter().map(|(key, value)| parse_settings("run", key, value));
+    let run = top.entries("run")?.into_iter().map(|(key, value)| parse_settings(kind, "run", key, value));
     let fixed: Vec<Vec<Setting>> = run.collect::<Result<_, TomlError>>()?;
     let campaign = Campaign {
         name,
+        kind,
         time_budget: top.time("time-budget")?.map(Duration::from_millis),
         stop_after: top.get("stop-after").map(as_count).transpose()?,
         jobs: top.get("jobs").map(as_count).transpose()?,
         seed: top.get("seed").map(whole_number).transpose()?,
-        fixed: fixed.into_iter().flatten().chain(parse_retention(&top)?).collect(),
+        fixed: fixed.into_iter().flatten().chain(parse_retention(kind, &top)?).collect(),
         axes,
         seeds,
-        canary: parse_canary(&top)?,
+        canary: parse_canary(kind, &top)?,
         labels: top.entries("labels")?.into_iter().map(label).collect::<Result<_, TomlError>>()?,
         text: text.to_owned(),
     };
     campaign.check().map(|()| campaign)
 }
 
-fn parse_matrix(top: &Keys<'_>) -> Result<(Vec<Vec<Setting>>, Seeds), TomlError> {
+fn parse_matrix(kind: Kind, top: &Keys<'_>) -> Result<(Vec<Vec<Setting>>, Seeds), TomlError> {
     let mut seeds = Seeds::Count(1);
     let mut axes = Vec::new();
     for (key, value) in top.entries("matrix")? {
@@ -149,36 +165,50 @@ fn parse_matrix(top: &Keys<'_>) -> Result<(Vec<Vec<Setting>>, Seeds), TomlError>
         if values.is_empty() {
             return Err(problem(value, &"the list is empty, so there are no runs"));
         }
-        axes.push(values.iter().map(|value| parse_setting(key, value)).collect::<Result<_, TomlError>>()?);
+        axes.push(
+            values.iter().map(|value| parse_setting(kind, key, value)).collect::<Result<_, TomlError>>()?,
+        );
     }
     Ok((axes, seeds))
 }
 
 /// Parses a key of `table`, which is not the matrix. Only a repeatable flag can have a list there.
-fn parse_settings(table: &str, key: Key<'_>, value: Value<'_>) -> Result<Vec<Setting>, TomlError> {
+fn parse_settings(
+    kind: Kind,
+    table: &str,
+    key: Key<'_>,
+    value: Value<'_>,
+) -> Result<Vec<Setting>, TomlError> {
     let DeValue::Array(values) = value.get_ref() else {
-        return Ok(vec![parse_setting(key, value)?]);
+        return Ok(vec![parse_setting(kind, key, value)?]);
     };
-    if !flags::is_repeatable(&flag_name(key)?) {
+    if !kind.is_repeatable(&flag_name(kind, key)?) {
         let message =
             format!("`{}` in [{table}] must be one value (hint: put a list in [matrix])", key.get_ref());
         return Err(problem(value, &message));
     }
-    values.iter().map(|value| parse_setting(key, value)).collect()
+    values.iter().map(|value| parse_setting(kind, key, value)).collect()
 }
 
-fn parse_setting(key: Key<'_>, value: Value<'_>) -> Result<Setting, TomlError> {
-    parse_value(&flag_name(key)?, value)
+fn parse_setting(kind: Kind, key: Key<'_>, value: Value<'_>) -> Result<Setting, TomlError> {
+    parse_value(kind, &flag_name(kind, key)?, value)
 }
 
 /// The name of the flag that a key stands for. The key may be an older name.
-fn flag_name(key: Key<'_>) -> Result<String, TomlError> {
+fn flag_name(kind: Kind, key: Key<'_>) -> Result<String, TomlError> {
     let (name, at): (&str, _) = (key.get_ref(), key.span().start);
     if OWN_FLAGS.contains(&name) {
         return Err(TomlError::new(
             at,
             format!("`{name}` is set by the campaign itself (hint: leave it out)"),
         ));
+    }
+    if kind == Kind::Searches {
+        let unknown = format!(
+            "unknown key `{name}` (hint: with `adaptor`, the keys are {})",
+            searches::KEYS.join(", ")
+        );
+        return searches::KEYS.contains(&name).then(|| name.to_owned()).ok_or(TomlError::new(at, unknown));
     }
     let run = flags::all();
     let has_alias = |flag: &&clap::Arg| flag.get_all_aliases().is_some_and(|all| all.contains(&name));
@@ -192,7 +222,7 @@ fn flag_name(key: Key<'_>) -> Result<String, TomlError> {
     Ok(name.to_owned())
 }
 
-fn parse_value(name: &str, value: Value<'_>) -> Result<Setting, TomlError> {
+fn parse_value(kind: Kind, name: &str, value: Value<'_>) -> Result<Setting, TomlError> {
     let flag = match value.get_ref() {
         DeValue::String(text) => Flag::new(name, text),
         DeValue::Integer(number) => Flag::new(name, number),
@@ -200,55 +230,86 @@ fn parse_value(name: &str, value: Value<'_>) -> Result<Setting, TomlError> {
         DeValue::Boolean(yes) => Flag::new(name, yes),
         _ => return Err(problem(value, &format!("`{name}` must be a text, a number, `true` or `false`"))),
     };
-    meaning(std::slice::from_ref(&flag)).map_err(|message| problem(value, &message))?;
+    let alone = std::slice::from_ref(&flag);
+    let checked = if kind == Kind::Runs { meaning(alone).map(drop) } else { check_run(kind, alone) };
+    checked.map_err(|message| problem(value, &message))?;
     Ok(Setting { flag, at: toml_file::start(value) })
 }
 
 /// `passed` in `[retention]` is the first spelling of `keep` in `[run]`.
-fn parse_retention(top: &Keys<'_>) -> Result<Option<Setting>, TomlError> {
+fn parse_retention(kind: Kind, top: &Keys<'_>) -> Result<Option<Setting>, TomlError> {
     let Some(table) = top.get("retention") else { return Ok(None) };
+    if kind == Kind::Searches {
+        return Err(problem(table, &"searches keep only their findings (hint: leave [retention] out)"));
+    }
     let passed = Keys::of_value(table, &["passed"])?.get("passed");
     let default = Setting { flag: Flag::new("keep", "reports"), at: toml_file::start(table) };
-    passed.map_or(Ok(default), |value| parse_value("keep", value)).map(Some)
+    passed.map_or(Ok(default), |value| parse_value(kind, "keep", value)).map(Some)
 }
 
-fn parse_canary(top: &Keys<'_>) -> Result<Canary, TomlError> {
+fn parse_canary(kind: Kind, top: &Keys<'_>) -> Result<Canary, TomlError> {
     let mut canary = Canary { defect: "read-local".into(), tries: 3, flags: Vec::new() };
     let Some(value) = top.get("canary") else { return Ok(canary) };
     for (key, value) in top.entries("canary")? {
         match &**key.get_ref() {
             "tries" => canary.tries = as_count(value)?,
-            "defect" => canary.defect = parse_setting(key, value)?.flag.value,
+            "defect" => canary.defect = parse_setting(kind, key, value)?.flag.value,
             _ => canary
                 .flags
-                .extend(parse_settings("canary", key, value)?.into_iter().map(|setting| setting.flag)),
+                .extend(parse_settings(kind, "canary", key, value)?.into_iter().map(|setting| setting.flag)),
         }
     }
-    check_run(&canary.flags(1)).map_err(|message| problem(value, &message))?;
+    check_run(kind, &canary.flags(kind, 1)).map_err(|message| problem(value, &message))?;
     Ok(canary)
 }
 
 impl Canary {
     /// The flags of the run that looks for the bug.
-    pub(super) fn flags(&self, seed: u64) -> Vec<Flag> {
+    pub(super) fn flags(&self, kind: Kind, seed: u64) -> Vec<Flag> {
         let mut flags = self.flags.clone();
-        if !flags.iter().any(|flag| flag.name == "time-limit") {
-            flags.push(Flag::new("time-limit", "20s"));
+        let time = if kind == Kind::Runs { "time-limit" } else { "budget" };
+        if !flags.iter().any(|flag| flag.name == time) {
+            flags.push(Flag::new(time, "20s"));
         }
+        // The canary of searches shows that the checks for any library work.
+        flags.extend((kind == Kind::Searches).then(|| Flag::new("set", format!("{SELF_CHECKS}=false"))));
         flags.extend([Flag::new("defect", &self.defect), Flag::new("seed", seed)]);
         flags
     }
 }
 
+impl Kind {
+    fn is_repeatable(self, name: &str) -> bool {
+        match self {
+            Kind::Runs => flags::is_repeatable(name),
+            Kind::Searches => searches::REPEATABLE.contains(&name),
+        }
+    }
+
+    /// The flags as the arguments of a process.
+    pub(super) fn words(self, flags: &[Flag]) -> Vec<String> {
+        match self {
+            Kind::Runs => flags::words(flags),
+            Kind::Searches => searches::words(flags),
+        }
+    }
+}
+
+fn first_line(error: &clap::Error) -> String {
+    error.to_string().lines().next().unwrap_or_default().replacen("error: ", "", 1)
+}
+
 /// What the flags mean, or the first line of clap's message.
 fn meaning(flags: &[Flag]) -> Result<RunArguments, String> {
-    let first_line = |message: &str| message.lines().next().unwrap_or_default().replacen("error: ", "", 1);
-    flags::meaning(flags).map_err(|error| first_line(&error.to_string()))
+    flags::meaning(flags).map_err(|error| first_line(&error))
 }
 
 /// Checks that a run with these flags is possible.
-fn check_run(flags: &[Flag]) -> Result<(), String> {
-    Plan::new(&meaning(flags)?).map(drop).map_err(|error| error.to_string())
+fn check_run(kind: Kind, flags: &[Flag]) -> Result<(), String> {
+    match kind {
+        Kind::Runs => Plan::new(&meaning(flags)?).map(drop).map_err(|error| error.to_string()),
+        Kind::Searches => searches::check(flags).map_err(|error| first_line(&error)),
+    }
 }
 
 impl Campaign {
@@ -278,11 +339,14 @@ impl Campaign {
                 Seeds::List(seeds) => seeds.clone(),
                 Seeds::Count(count) => (0..*count).map(|seed| make_seed(base, number as u64, seed)).collect(),
             };
-            let system = meaning(&self.flags(&combination, 1)).expect("it was checked").system;
+            let flags = self.flags(&combination, 1);
+            let adaptor =
+                flags.iter().find(|flag| flag.name == searches::ADAPTOR).map(|flag| flag.value.clone());
+            let system = adaptor.unwrap_or_else(|| meaning(&flags).expect("it was checked").system);
             for (run, seed) in (1..).zip(seeds) {
                 let values = combination.iter().map(|setting| setting.flag.value.clone());
                 let title: Vec<String> = values.chain([format!("run {run}")]).collect();
-                let (system, arguments) = (system.clone(), flags::words(&self.flags(&combination, seed)));
+                let (system, arguments) = (system.clone(), self.kind.words(&self.flags(&combination, seed)));
                 cells.push(Cell { index: cells.len(), title: title.join(" · "), seed, system, arguments });
             }
         }
@@ -292,7 +356,7 @@ impl Campaign {
     /// Checks that every combination is a possible run.
     fn check(&self) -> Result<(), TomlError> {
         for Setting { flag: Flag { name, .. }, at } in &self.fixed {
-            if self.axes.iter().any(|axis| axis[0].flag.name == *name) && !flags::is_repeatable(name) {
+            if self.axes.iter().any(|axis| axis[0].flag.name == *name) && !self.kind.is_repeatable(name) {
                 return Err(TomlError::new(
                     *at,
                     format!("`{name}` is in [matrix] too (hint: leave it out here)"),
@@ -310,7 +374,8 @@ impl Campaign {
             return Err(TomlError::new(0, message));
         }
         for combination in combinations {
-            check_run(&self.flags(&combination, 1)).map_err(|message| self.locate(&combination, &message))?;
+            check_run(self.kind, &self.flags(&combination, 1))
+                .map_err(|message| self.locate(&combination, &message))?;
         }
         Ok(())
     }

@@ -12,6 +12,7 @@ use rafture_reports::campaign::{Canary, Entry};
 use rafture_reports::{RunFolder, Store};
 
 use super::night_folder::{self, Record, names, read_json, write};
+use crate::adaptor::findings;
 use crate::error::{Error, require};
 
 /// Prefix of a folder while its run is copied. The process id follows.
@@ -43,6 +44,10 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
         for name in names(store).into_iter().filter(|name| store.join(name).is_dir()) {
             let runs = copy_runs(&store.join(&name), &out.path().join(&name))?;
             (copied, known) = (copied + runs.0, known + runs.1);
+            copy_findings(
+                &store.join(&name).join(findings::FOLDER),
+                &out.path().join(&name).join(findings::FOLDER),
+            )?;
             for night in names(&store.join(&name).join("nights")) {
                 let to = out.path().join(&name).join("nights").join(&night);
                 merge_night(&store.join(&name).join("nights").join(&night), &to)?;
@@ -85,17 +90,29 @@ fn copy_runs(from: &Path, to: &Path) -> Result<(usize, usize), Error> {
             known += 1;
             continue;
         }
-        let part = to.join(format!("{PART}{}-{run}", std::process::id()));
-        fs::create_dir_all(to)
-            .and_then(|()| copy(&source, &part))
-            .and_then(|()| fs::rename(&part, &target))
-            .map_err(|source| {
-                let _ = fs::remove_dir_all(&part);
-                Error::UnwritableFile(target, source)
-            })?;
+        copy_whole(&source, to, &run)?;
         copied += 1;
     }
     Ok((copied, known))
+}
+
+/// Findings with the same name have the same case.
+fn copy_findings(from: &Path, to: &Path) -> Result<(), Error> {
+    remove_parts(to);
+    let missing = names(from).into_iter().filter(|name| from.join(name).is_dir() && !to.join(name).exists());
+    missing.into_iter().try_for_each(|name| copy_whole(&from.join(&name), to, &name))
+}
+
+/// Copies a folder into `to`. It gets its name only when it is complete.
+fn copy_whole(source: &Path, to: &Path, name: &str) -> Result<(), Error> {
+    let (part, target) = (to.join(format!("{PART}{}-{name}", std::process::id())), to.join(name));
+    fs::create_dir_all(to)
+        .and_then(|()| copy(source, &part))
+        .and_then(|()| fs::rename(&part, &target))
+        .map_err(|source| {
+            let _ = fs::remove_dir_all(&part);
+            Error::UnwritableFile(target, source)
+        })
 }
 
 /// Removes partly copied runs of a merge that was killed.

@@ -6,11 +6,13 @@
 //! |---|---|
 //! | `campaign_file` | the file, and the matrix of its runs |
 //! | `night_folder` | what is stored of a night |
+//! | `searches` | runs that are searches in the simulator |
 //! | `merge` | the stores of several machines in one |
 
 pub(crate) mod campaign_file;
 mod merge;
 mod night_folder;
+mod searches;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,9 +32,9 @@ use crate::command_line::as_started;
 use crate::duration::Span;
 use crate::error::{Error, require};
 use crate::run::process::RunProcess;
-use crate::run::{flags, hand_over, pairs};
+use crate::run::{hand_over, pairs};
 use crate::workers;
-use campaign_file::{Campaign, Cell};
+use campaign_file::{Campaign, Cell, Kind};
 use night_folder::{NightFolder, Shard};
 
 pub use merge::MergeArguments;
@@ -53,7 +55,7 @@ pub struct CampaignArguments {
     /// Make only a part of the runs: `1/4` is the first quarter
     #[arg(long, value_name = "I/N")]
     shard: Option<String>,
-    /// Runs at the same time [default: from the file, or cores / 2]
+    /// Runs at the same time [default: from the file, or cores / 2, or one search for each core]
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
     /// Folder of all runs
@@ -100,9 +102,15 @@ pub fn campaign(
     }
     let campaign = campaign_file::read(arguments.file.as_deref().expect("clap requires the file"))?;
     let labels = pairs("label", &arguments.labels)?;
+    let has_labels = !labels.is_empty() || !campaign.labels.is_empty();
+    require(
+        campaign.kind == Kind::Runs || !has_labels,
+        "searches in the simulator have no labels (hint: leave them out)",
+    )?;
     let shard = arguments.shard.as_deref().map(str::parse::<Shard>).transpose().map_err(Error::Argument)?;
     let shard = shard.unwrap_or(Shard::WHOLE);
-    let default_jobs = (workers::processors() / CORES_PER_JOB).clamp(1, JOBS_MAX);
+    let cores = if campaign.kind == Kind::Runs { CORES_PER_JOB } else { 1 };
+    let default_jobs = (workers::processors() / cores).clamp(1, JOBS_MAX);
     let jobs = arguments.jobs.or(campaign.jobs).unwrap_or(default_jobs);
     let message = format!("cannot make {jobs} runs at the same time (hint: 1 to {JOBS_MAX})");
     require((1..=JOBS_MAX).contains(&jobs), &message)?;
@@ -180,16 +188,25 @@ impl Progress<'_> {
         while !canary.is_found && canary.tries < wanted.tries && !*self.stop.borrow() {
             canary.tries += 1;
             let seed = 1 + campaign_file::mix_bits(base ^ canary.tries as u64) % 999_999_999;
-            let process = self.process(&flags::words(&wanted.flags(seed)), night_folder::CANARY);
+            let kind = self.campaign.kind;
+            let arguments = kind.words(&wanted.flags(kind, seed));
+            let process = self.process(&arguments, night_folder::CANARY);
             canary.command = process.command();
-            match process.run()?.0 {
-                Ok(results) => {
-                    canary.is_found = results.verdict == Verdict::Invalid;
-                    let entry = Entry::of(0, String::new(), &results, &[]);
+            let entry = match kind {
+                Kind::Runs => process.run()?.0.map(|results| Entry::of(0, String::new(), &results, &[])),
+                Kind::Searches => {
+                    let cell =
+                        Cell { index: 0, title: String::new(), seed, system: String::new(), arguments };
+                    Ok(searches::make(&process, &cell, &self.folder.store)?)
+                }
+            };
+            match entry {
+                Ok(entry) => {
+                    canary.is_found = entry.verdict == Verdict::Invalid;
                     (canary.sentence, canary.command) = (entry.sentence, entry.command);
-                    if canary.is_found {
-                        // Keep only runs that did not find the bug, because someone has to look into them.
-                        let path = self.folder.store.join(&results.name).join(&results.run);
+                    // Keep only runs that did not find the bug, because someone has to look into them. The command of a search needs its case.
+                    if let Some(run) = entry.run.filter(|_| canary.is_found && kind == Kind::Runs) {
+                        let path = self.folder.store.join(run);
                         std::fs::remove_dir_all(&path)
                             .map_err(|source| Error::UnwritableFile(path, source))?;
                     }
@@ -210,8 +227,13 @@ impl Progress<'_> {
         let mut arguments =
             vec![format!("--store={}", self.folder.store.display()), format!("--name={}", record.name)];
         arguments.extend(flags.iter().cloned());
-        arguments.extend(night_folder::labels(self.campaign, record, cell, &self.labels));
-        RunProcess { rafture: self.rafture.clone(), arguments, log: self.folder.log(cell) }
+        let subcommand = if self.campaign.kind == Kind::Runs { "run" } else { "sim" };
+        match self.campaign.kind {
+            Kind::Runs => arguments.extend(night_folder::labels(self.campaign, record, cell, &self.labels)),
+            Kind::Searches if cell != night_folder::CANARY => arguments.push("--keep-going".into()),
+            Kind::Searches => {}
+        }
+        RunProcess { rafture: self.rafture.clone(), subcommand, arguments, log: self.folder.log(cell) }
     }
 
     /// Makes the open runs, several at the same time. Returns why some were not made, if so.
@@ -269,6 +291,13 @@ impl Progress<'_> {
     /// Makes one run and writes its result down.
     fn make_run(&self, cell: &Cell) -> Result<Entry, Error> {
         let process = self.process(&cell.arguments, &cell.index.to_string());
+        if self.campaign.kind == Kind::Searches {
+            let entry = searches::make(&process, cell, &self.folder.store)?;
+            if entry.verdict == Verdict::Valid {
+                let _ = std::fs::remove_file(&process.log);
+            }
+            return self.folder.put(&entry).map(|()| entry);
+        }
         let (results, seconds) = process.run()?;
         match results {
             Ok(results) => {

@@ -76,8 +76,12 @@ impl Search {
             arguments = RunArguments { seed, audit_disks, late_messages, ..arguments.with_schedule(&file) };
         }
         let words = flags::words(&flags::of(&arguments));
-        let process =
-            RunProcess { rafture: std::env::current_exe()?, arguments: words, log: scratch.join("log") };
+        let process = RunProcess {
+            rafture: std::env::current_exe()?,
+            subcommand: "run",
+            arguments: words,
+            log: scratch.join("log"),
+        };
         let ended = process.run();
         let _ = std::fs::remove_dir_all(scratch);
         let results = ended?.0.map_err(Error::Cluster)?;

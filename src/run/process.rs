@@ -5,8 +5,8 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
 use nix::sys::prctl;
@@ -23,7 +23,8 @@ const PARENT_VARIABLE: &str = "RAFTURE_PARENT";
 #[derive(Debug, Clone)]
 pub(crate) struct RunProcess {
     pub(crate) rafture: PathBuf,
-    /// The arguments of `rafture run`.
+    /// `run`, or `sim` for a search.
+    pub(crate) subcommand: &'static str,
     pub(crate) arguments: Vec<String>,
     /// The file for its messages.
     pub(crate) log: PathBuf,
@@ -32,9 +33,16 @@ pub(crate) struct RunProcess {
 impl RunProcess {
     /// Makes the run. Returns its results and how many seconds it took. A run without results has a last message that says why.
     pub(crate) fn run(&self) -> io::Result<(Result<Box<Results>, String>, f64)> {
+        let (ended, seconds) = self.output()?;
+        let results = serde_json::from_slice(&ended.stdout);
+        Ok((results.map_err(|_| format!("{} ({})", self.last_message(), ended.status)), seconds))
+    }
+
+    /// Waits for the process. Returns its output and how many seconds it took.
+    pub(crate) fn output(&self) -> io::Result<(Output, f64)> {
         let began = Instant::now();
         let ended = Command::new(&self.rafture)
-            .arg("run")
+            .arg(self.subcommand)
             .arg("--json")
             .args(&self.arguments)
             .env(PARENT_VARIABLE, std::process::id().to_string())
@@ -45,28 +53,28 @@ impl RunProcess {
             .process_group(0)
             .spawn()?
             .wait_with_output()?;
-        let results = serde_json::from_slice(&ended.stdout)
-            .map_err(|_| format!("{} ({})", last_message(&self.log), ended.status));
-        Ok((results, began.elapsed().as_secs_f64()))
+        Ok((ended, began.elapsed().as_secs_f64()))
     }
 
     /// The command that makes the same run by hand.
     pub(crate) fn command(&self) -> String {
         let arguments = self.arguments.iter().filter(|argument| !argument.starts_with("--label="));
-        let words = ["rafture run".to_owned()].into_iter().chain(arguments.map(|argument| quoted(argument)));
+        let words = [format!("rafture {}", self.subcommand)]
+            .into_iter()
+            .chain(arguments.map(|argument| quoted(argument)));
         words.collect::<Vec<String>>().join(" ")
     }
-}
 
-/// The last line of a log that is not empty.
-fn last_message(log: &Path) -> String {
-    let text = fs::read(log).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
-    // After a panic, the last lines only say how to see more.
-    let mut lines = text.lines().rev().map(str::trim);
-    let panic = lines.clone().find(|line| line.contains(" panicked at "));
-    let last = panic.or_else(|| lines.find(|line| !line.is_empty())).unwrap_or("no message");
-    last.strip_prefix("rafture: ").unwrap_or(last).chars().take(400).collect()
+    /// The last line of its log that is not empty.
+    pub(crate) fn last_message(&self) -> String {
+        let text = fs::read(&self.log).unwrap_or_default();
+        let text = String::from_utf8_lossy(&text);
+        // After a panic, the last lines only say how to see more.
+        let mut lines = text.lines().rev().map(str::trim);
+        let panic = lines.clone().find(|line| line.contains(" panicked at "));
+        let last = panic.or_else(|| lines.find(|line| !line.is_empty())).unwrap_or("no message");
+        last.strip_prefix("rafture: ").unwrap_or(last).chars().take(400).collect()
+    }
 }
 
 /// Prepares this process for a run: gets the privileges for network namespaces, and ends a [`RunProcess`] when its parent ends.
@@ -75,11 +83,16 @@ pub(crate) fn prepare_run(choice: NetworkChoice) {
     // If it is not allowed, opening the hosts finds another way or reports it.
     let _ = hosts::seek_privilege(choice);
     // The kernel forgets the following request when the privileges change, so it comes second.
+    end_with_parent(Signal::SIGKILL);
+}
+
+/// If this process is a [`RunProcess`], it gets this signal when its parent ends.
+pub(crate) fn end_with_parent(signal: Signal) {
     let Some(parent) = std::env::var(PARENT_VARIABLE).ok().and_then(|parent| parent.parse::<i32>().ok())
     else {
         return;
     };
-    let _ = prctl::set_pdeathsig(Signal::SIGKILL);
+    let _ = prctl::set_pdeathsig(signal);
     // The parent may have ended before the request.
     if getppid().as_raw() != parent {
         std::process::exit(130);

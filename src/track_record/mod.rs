@@ -194,7 +194,8 @@ impl Task<'_> {
             [format!("--name={name}"), format!("--seed={seed}"), format!("--store={}", store.display())];
         let arguments = finding.flags(*kind).into_iter().chain(own).collect();
         let (results, seconds) =
-            RunProcess { rafture: rafture.to_owned(), arguments, log: log.clone() }.run()?;
+            RunProcess { rafture: rafture.to_owned(), subcommand: "run", arguments, log: log.clone() }
+                .run()?;
         match results {
             Ok(results) => {
                 let _ = fs::remove_file(log);

@@ -1,5 +1,6 @@
 //! The `rafture` command as its users run it. All tests are one program, so that they are built and run quickly.
 
+mod adaptors;
 mod bad_input;
 mod bench_and_sim;
 mod campaign;

@@ -280,10 +280,15 @@ impl Night {
         before.filter(|cause| !now.contains(cause)).collect()
     }
 
+    /// Whether clients have sent operations in real time. Searches in the simulator have no recovery and no throughput.
+    fn has_load(&self) -> bool {
+        self.entries.iter().any(|entry| entry.driven_s > 0.0)
+    }
+
     pub(crate) fn figures(&self) -> BTreeMap<String, Figures> {
         let mut systems: BTreeMap<String, Vec<&Entry>> = BTreeMap::new();
         for entry in &self.entries {
-            if entry.verdict == Verdict::Valid && !entry.is_overloaded {
+            if entry.verdict == Verdict::Valid && !entry.is_overloaded && entry.driven_s > 0.0 {
                 systems.entry(entry.system.clone()).or_default().push(entry);
             }
         }

@@ -28,13 +28,13 @@ pub(crate) fn content(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
             @for canary in &night.canaries { p.note { (prose(&capitalized(&canary_sentence(canary)))) } }
         }
         (failures(night, link))
-        section {
+        @if night.has_load() { section {
             h2 { "Recovery and throughput" }
             @let figures = figures(night);
             @if figures.len() > 1 { (page::figures("Medians over the valid runs of each system", &figures)) }
             @else { p { "There are no figures: no run was valid on a machine that was not overloaded." } }
             @if let Some(note) = overload_note(night) { p.note { (prose(&note)) } }
-        }
+        } }
         (runs(night, link))
     }
 }
@@ -96,6 +96,8 @@ fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
         Number("p99"),
         Number("ok/s"),
     ];
+    let has_load = night.has_load();
+    let columns = if has_load { &columns[..] } else { &columns[..3] };
     let rows = html! {
         @for entry in &night.entries {
             tr {
@@ -105,9 +107,11 @@ fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
                     @if entry.is_overloaded { small { "machine overloaded" } }
                 }
                 td.number { (duration(entry.seconds * 1e3)) }
-                td.number { (duration_or_dash(entry.recovery.p50_ms)) }
-                td.number { (duration_or_dash(entry.recovery.p99_ms)) }
-                td.number { (rate(Some(entry.throughput))) }
+                @if has_load {
+                    td.number { (duration_or_dash(entry.recovery.p50_ms)) }
+                    td.number { (duration_or_dash(entry.recovery.p99_ms)) }
+                    td.number { (rate(Some(entry.throughput))) }
+                }
             }
         }
     };
@@ -116,7 +120,7 @@ fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
             h2 { "All runs" }
             details open[night.entries.len() <= 40] {
                 summary { (counted(night.entries.len() as u64, "run")) }
-                (table("All runs of the night", &columns, &rows))
+                (table("All runs of the night", columns, &rows))
             }
         }
     }

@@ -1,0 +1,98 @@
+//! A campaign whose runs are searches in the simulator. Its keys are flags of `rafture sim`, and one of them is `adaptor`.
+
+use std::path::Path;
+
+use clap::{Args, Command};
+use rafture_checker::verdict::Verdict;
+use rafture_reports::campaign::{Cause, Entry};
+
+use super::campaign_file::Cell;
+use crate::adaptor::findings::Line;
+use crate::commands::sim::SimArguments;
+use crate::error::Error;
+use crate::run::flags::Flag;
+use crate::run::process::RunProcess;
+
+/// The key that makes a campaign one of searches.
+pub(super) const ADAPTOR: &str = "adaptor";
+/// The keys of such a campaign, and those among them that take a list.
+pub(super) const KEYS: [&str; 10] =
+    [ADAPTOR, "budget", "seeds", "known", "without", "set", "faults", "nodes", "threads", "defect"];
+pub(super) const REPEATABLE: [&str; 2] = ["without", "set"];
+/// So many further signatures of a search are named.
+const OTHERS_MAX: usize = 10;
+
+/// The arguments of a search. Several run at the same time, so each has one thread unless the file says otherwise.
+pub(super) fn words(flags: &[Flag]) -> Vec<String> {
+    let has = |name: &str| flags.iter().any(|flag| flag.name == name);
+    // `--seed` excludes `--seeds`, and `--first` means the same for a search.
+    let word =
+        |Flag { name, value }: &Flag| format!("--{}={value}", if name == "seed" { "first" } else { name });
+    let usual = [("adaptor", "--adaptor=rafture"), ("threads", "--threads=1")];
+    flags
+        .iter()
+        .map(word)
+        .chain(usual.iter().filter(|(name, _)| !has(name)).map(|(_, word)| (*word).to_owned()))
+        .collect()
+}
+
+/// Checks the form of the flags. Only the adaptor knows its settings and calls.
+pub(super) fn check(flags: &[Flag]) -> Result<(), clap::Error> {
+    let command = SimArguments::augment_args(Command::new("sim").no_binary_name(true));
+    command.try_get_matches_from(words(flags)).map(drop)
+}
+
+/// Makes a search. Its first new finding is the cause of its entry.
+pub(super) fn make(process: &RunProcess, cell: &Cell, store: &Path) -> Result<Entry, Error> {
+    let (ended, seconds) = process.output()?;
+    let lines = ended
+        .stdout
+        .split(|&byte| byte == b'\n')
+        .filter_map(|line| serde_json::from_slice::<Line>(line).ok());
+    let new: Vec<Line> = lines.filter(|line| !line.known).collect();
+    let broken = Entry::broken(
+        cell.index,
+        cell.title.clone(),
+        &cell.system,
+        process.last_message(),
+        process.command(),
+        seconds,
+    );
+    let entry = Entry { seed: Some(cell.seed), ..broken };
+    let verdicts = [Verdict::Valid, Verdict::Unknown, Verdict::Vacuous];
+    let verdict =
+        verdicts.into_iter().find(|verdict| ended.status.code() == Some(verdict.exit_code().into()));
+    let cause = |oracle: String, anomaly: String| Cause {
+        system: cell.system.clone(),
+        oracle,
+        anomaly,
+        fault: String::new(),
+    };
+    Ok(match (new.split_first(), verdict) {
+        (Some((first, others)), _) => {
+            let names: Vec<String> =
+                others.iter().take(OTHERS_MAX).map(|line| format!("`{}`", line.signature)).collect();
+            let more = if others.len() > OTHERS_MAX { " and more" } else { "" };
+            let also = if names.is_empty() {
+                String::new()
+            } else {
+                format!(". Also found: {}{more}", names.join(", "))
+            };
+            let folder = first.page.as_deref().and_then(|page| page.parent()?.strip_prefix(store).ok());
+            Entry {
+                run: folder.map(|folder| folder.to_string_lossy().into_owned()),
+                verdict: Verdict::Invalid,
+                cause: Some(cause(first.check.clone(), first.signature.clone())),
+                sentence: format!("{}: {}{also}", first.library, first.sentence),
+                command: first.command.clone(),
+                ..entry
+            }
+        }
+        (None, Some(verdict)) => Entry {
+            verdict,
+            cause: (verdict != Verdict::Valid).then(|| cause(verdict.to_string(), String::new())),
+            ..entry
+        },
+        (None, None) => entry,
+    })
+}

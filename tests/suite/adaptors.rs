@@ -1,0 +1,328 @@
+//! `rafture sim --adaptor`, `doctor --adaptor` and `init --adaptor`: the adaptors that come with rafture, and adaptors that break.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::command::{Ended, end, rafture, skip};
+
+fn shipped(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("adaptors").join(name)
+}
+
+fn has(program: &str, argument: &str) -> bool {
+    let is_there = Command::new(program).arg(argument).output().is_ok();
+    if !is_there {
+        skip(&format!("`{program}` is not installed"));
+    }
+    is_there
+}
+
+/// A command in `folder`, with an adaptor.
+fn with(folder: &Path, arguments: &str, adaptor: impl AsRef<std::ffi::OsStr>) -> Command {
+    let mut command = rafture(arguments);
+    command.arg("--adaptor").arg(adaptor).current_dir(folder).env_remove("VERSION");
+    command
+}
+
+fn findings(ended: &Ended) -> Vec<Value> {
+    ended.out.lines().map(|line| serde_json::from_str(line).expect("each line is a finding")).collect()
+}
+
+#[track_caller]
+fn assert_ends(ended: &Ended, code: i32, text: &str) {
+    let Ended { out, err, .. } = ended;
+    assert!(
+        ended.code == code && (out.contains(text) || err.contains(text)),
+        "exit code {}\n{out}{err}",
+        ended.code
+    );
+}
+
+/// The Raft of `rafture init --adaptor python` in `folder`, with some lines changed. Returns its command.
+fn lab_with(folder: &Path, changes: &[(&str, &str)]) -> &'static str {
+    assert_ends(
+        &end(rafture("init --adaptor python").current_dir(folder)),
+        0,
+        "doctor --adaptor adaptor/run",
+    );
+    let file = folder.join("adaptor/adaptor.py");
+    let change = |text: String, (old, new): &(&str, &str)| {
+        assert_eq!(text.matches(old).count(), 1, "{old}");
+        text.replace(old, new)
+    };
+    fs::write(&file, changes.iter().fold(fs::read_to_string(&file).expect("the adaptor"), change))
+        .expect("a file");
+    "adaptor/run"
+}
+
+/// Without one of its rules, a vote is given twice in a term.
+const VOTES_TWICE: (&str, &str) = (" and self.vote in (None, candidate)", "");
+
+#[test]
+fn a_finding_is_small_repeats_has_a_page_and_can_be_accepted() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let (folder, search) = (folder.path(), "sim --seeds 300 --threads 1 --json");
+    let adaptor = lab_with(folder, &[VOTES_TWICE, ("\"name\": \"lab\"", "\"name\": \"<b>lab</b>\"")]);
+    let found = end(&mut with(folder, search, adaptor));
+    assert_ends(&found, 1, "1 new finding");
+    let [finding] = &findings(&found)[..] else { panic!("{}", found.out) };
+    assert_eq!((&finding["check"], &finding["signature"]), (&"vote".into(), &"vote/vote".into()));
+    assert!(finding["steps"].as_u64().is_some_and(|steps| steps <= 5), "{finding}");
+    let page = fs::read_to_string(folder.join(finding["page"].as_str().expect("a path"))).expect("a page");
+    assert!(
+        page.contains("<svg") && page.contains("voted for both") && page.contains("&lt;b&gt;lab"),
+        "{page}"
+    );
+
+    let command =
+        finding["command"].as_str().and_then(|command| command.strip_prefix("rafture ")).expect("a command");
+    let again = end(rafture(command).arg("--trace").current_dir(folder));
+    assert_ends(&again, 1, finding["sentence"].as_str().expect("a sentence"));
+    let case = format!("sim --case {}", finding["case"].as_str().expect("a path"));
+    assert_ends(&end(&mut with(folder, &case, shipped("lab/run"))), 0, "the case passes with lab");
+
+    fs::write(folder.join("known.txt"), &found.out).expect("a file");
+    let accepted = end(rafture(command).args(["--known", "known.txt", "--json"]).current_dir(folder));
+    assert_eq!((accepted.code, &findings(&accepted)[0]["known"]), (0, &true.into()));
+}
+
+#[test]
+fn a_frequent_bug_does_not_hide_a_rare_one() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    // Each restart fails. The other bug needs a repeated message.
+    let at_restart = (
+        "            self.term, self.vote = saved[\"term\"]",
+        "            self.term, self.vote = saved[\"trem\"]",
+    );
+    let falls = ("max(self.matched[peer], message[\"index\"])", "message[\"index\"]");
+    let adaptor = lab_with(folder.path(), &[at_restart, falls]);
+    let found = end(&mut with(folder.path(), "sim --seeds 120 --threads 1 --keep-going --json", adaptor));
+    let runs = |signature: &str| {
+        findings(&found).iter().find(|line| line["signature"] == signature).map(|line| line["runs"].as_u64())
+    };
+    assert!(runs("progress/match-falls/append-reply").is_some(), "{}", found.out);
+    // More than half of all cases would have a kill.
+    let restarts = runs("failure/adaptor.py-KeyError-in-__init__-trem/start").flatten();
+    assert!(restarts.is_some_and(|runs| runs < 30), "{}", found.out);
+}
+
+#[test]
+fn the_doctor_shows_the_first_step_that_differs() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let adaptor = lab_with(folder.path(), &[("step.random %", "__import__(\"random\").getrandbits(32) %")]);
+    let ended = end(&mut with(folder.path(), "doctor", adaptor));
+    assert_ends(&ended, 4, "two runs of one case first differ at step 4");
+    assert!(ended.out.contains("yes restarts"), "{}", ended.out);
+}
+
+#[test]
+fn an_adaptor_that_breaks_the_protocol_is_named_and_not_accused() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let described = |more: &str| {
+        format!(r#"read l; echo '{{"protocol":1,"name":"x","election_timeout":300000{more}}}'; "#)
+    };
+    let replies =
+        |reply: &str| format!("{}read l; echo '{{}}'; while read l; do echo '{reply}'; done", described(""));
+    let cases = [
+        ("no-such-program".to_owned(), "no-such-program: not found"),
+        (
+            described("") + "read l; echo my last words >&2; exit 7",
+            "ended with exit code 7; it wrote: my last words; repeat: ",
+        ),
+        (
+            described("") + "echo stuck >&2; read l; echo here >&2; exec sleep 600",
+            "did not answer within 10s; it wrote: ",
+        ),
+        ("yes".into(), "print all else to standard error"),
+        ("exec tr -d '\\n' </dev/zero".into(), "answered more than 16 MiB"),
+        (described(r#","netwrok":"connections""#), "unknown field `netwrok`"),
+        (described(r#","features":["reads"]"#), "unknown feature `reads` (hint: read, "),
+        (described("").replace(":1,", ":2,"), "has protocol 2"),
+        (described("").replace("300000", "300"), "hint: microseconds"),
+        (replies(r#"{"outputs":[{"type":"send","message":1}]}"#), "needs `to`"),
+        (replies(r#"{"status":{"vote":0}}"#), "names node 0"),
+        (replies(r#"{"status":{"role":"boss"}}"#), "unknown variant `boss`"),
+        (replies(r#"{"status":{"commit":99999999999}}"#), "count entries from 1"),
+    ];
+    crate::command::at_once(&cases, |(adaptor, message)| {
+        let ended = end(&mut with(folder.path(), "sim --threads 1 --json", adaptor));
+        assert_ends(&ended, 4, message);
+        assert_eq!(ended.out, "", "{adaptor}");
+    });
+    let idle = end(&mut with(folder.path(), "sim --seeds 3 --without serves,majority", replies("{}")));
+    assert_ends(&idle, 3, "no request was ever done");
+}
+
+#[test]
+fn wrong_flags_and_files_are_refused_with_a_hint() {
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::write(folder.path().join("known"), "once\nlost write\n").expect("a file");
+    fs::write(folder.path().join("later.json"), r#"{"case": 2}"#).expect("a file");
+    for (flags, message) in [
+        ("--without kil", "unknown name `kil`"),
+        ("--faults wipe", "`wipe` is no fault for this adaptor"),
+        ("--set lease=3", "`3` is no value for `lease`"),
+        ("--set leases=true", "no setting `leases`"),
+        ("--nodes 8", "hint: 1 to 7"),
+        ("--known known", "known:2:1: `lost write` is no signature"),
+        ("--case later.json", "a case of version 2"),
+        ("--case known", "known:1:1: "),
+        ("--trace", "needs a single run"),
+        ("--workload set", "cannot be used with"),
+    ] {
+        assert_ends(&end(&mut with(folder.path(), &format!("sim {flags}"), "rafture")), 254, message);
+    }
+    assert_ends(&end(&mut rafture("sim --keep-going")), 254, "--adaptor");
+    assert_ends(&end(&mut with(folder.path(), "sim --defect fig8", "cat")), 254, "for the built-in node");
+}
+
+#[test]
+fn a_search_ends_at_ctrl_c_and_leaves_nothing() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    // The adaptor interrupts rafture at its third run, and says where its files are.
+    let interrupts = "import os\n\ndef reset(runs=[]):\n    runs.append(1)\n    if len(runs) == 3:\n        \
+                      open('../left', 'w').write(f\"{os.environ['RAFTURE_SCRATCH']} /proc/{os.getpid()}\")\n        \
+                      os.kill(os.getppid(), 2)\n\nserve(DESCRIPTION, Node, reset)";
+    lab_with(folder.path(), &[("if __name__ == \"__main__\":\n    serve(DESCRIPTION, Node)", interrupts)]);
+    assert_ends(
+        &end(&mut with(folder.path(), "sim --threads 1 --budget 10m", "exec adaptor/run")),
+        2,
+        "interrupted",
+    );
+    let left = fs::read_to_string(folder.path().join("left")).expect("the third run has begun");
+    assert!(left.split(' ').all(|path| !Path::new(path).exists()), "{left}");
+}
+
+#[test]
+fn each_beginning_works() {
+    for (language, program, version) in
+        [("python", "python3", "--version"), ("go", "go", "version"), ("rust", "cargo", "--version")]
+    {
+        if !has(program, version) {
+            continue;
+        }
+        let folder = tempfile::tempdir().expect("a folder");
+        let init =
+            || end(rafture(&format!("init --adaptor {language}")).arg("my adaptor").current_dir(&folder));
+        assert_ends(&init(), 0, "'my adaptor/run'");
+        assert_ends(&init(), 254, "exists already");
+        assert_ends(&end(&mut with(folder.path(), "doctor", "my adaptor/run")), 0, "all parts work");
+        assert_ends(
+            &end(&mut with(folder.path(), "sim --seeds 60 --threads 1", "my adaptor/run")),
+            0,
+            "no new finding in 60 runs",
+        );
+    }
+}
+
+#[test]
+fn the_lab_passes_the_scenarios_that_it_has_the_features_for() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let ended = end(&mut with(Path::new("."), "sim --scenario all", shipped("lab/run")));
+    assert_ends(&ended, 0, "skipped: it needs `snapshot`");
+    assert!(ended.out.matches(" valid: ").count() >= 20, "{}", ended.out);
+    assert_ends(
+        &end(&mut with(Path::new("."), "sim --scenario snapshot-basic", shipped("lab/run"))),
+        3,
+        "skipped",
+    );
+}
+
+/// The adaptor builds, and a short search finds only what its file `known.txt` has.
+fn assert_finds_only_known(name: &str) {
+    let (folder, adaptor) = (tempfile::tempdir().expect("a folder"), shipped(name).join("run"));
+    let mut search = with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", &adaptor);
+    assert_ends(
+        &end(search.arg("--known").arg(shipped(name).join("known.txt"))),
+        0,
+        &format!("in 100 runs of {name} 0."),
+    );
+}
+
+#[test]
+fn raft_rs_has_only_known_findings() {
+    assert_finds_only_known("raft-rs");
+}
+
+#[test]
+fn omnipaxos_has_only_known_findings() {
+    assert_finds_only_known("omnipaxos");
+}
+
+#[test]
+fn openraft_has_only_known_findings() {
+    assert_finds_only_known("openraft");
+}
+
+#[test]
+fn pysyncobj_has_only_known_findings() {
+    if has("python3", "--version") {
+        assert_finds_only_known("pysyncobj");
+    }
+}
+
+#[test]
+fn a_published_bug_is_found_and_its_case_passes_with_the_fix() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let (folder, adaptor) = (tempfile::tempdir().expect("a folder"), shipped("pysyncobj/run"));
+    let search = "sim --seeds 100 --threads 1 --json --faults kill --without snapshot,change --set appendEntriesBatchSizeBytes=65536 \
+                  --set logCompactionMinEntries=5000";
+    let found = end(with(folder.path(), search, &adaptor).env("VERSION", "0.3.15"));
+    assert_ends(&found, 1, "\"signature\":\"term/start\"");
+    let case = format!("sim --case {}", findings(&found)[0]["case"].as_str().expect("a path"));
+    assert_ends(
+        &end(with(folder.path(), &case, &adaptor).env("VERSION", "0.3.16")),
+        0,
+        "passes with pysyncobj 0.3.16",
+    );
+}
+
+#[test]
+fn shards_of_searches_make_one_night() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = "name = 'sim'\n[matrix]\ndefect = ['ok-regrant', 'mem-vote']\n[run]\nadaptor = 'rafture'\nseeds = 200\nset = ['self-checks=false']\n";
+    fs::write(folder.path().join("night.toml"), file).expect("a file");
+    let command = |arguments: &str| end(rafture(arguments).current_dir(&folder));
+    assert_ends(
+        &command("campaign night.toml --night one --shard 1/2 --store a"),
+        0,
+        "`read-local` was found",
+    );
+    assert_ends(
+        &command("campaign night.toml --night one --shard 2/2 --store b"),
+        1,
+        "--defect mem-vote --case b/sim/findings/",
+    );
+    assert_ends(&command("campaign merge a b --store all"), 1, "1 invalid");
+    let night = folder.path().join("all/sim/nights/one");
+    let read = |name: &str| fs::read_to_string(night.join(name)).expect("a summary");
+    let page = read("night.html");
+    let link = page
+        .split("href=\"")
+        .filter_map(|rest| rest.split('"').next())
+        .find(|link| link.contains("/findings/"));
+    assert!(link.is_some_and(|link| night.join(link).is_file()) && !page.contains("outage p50"), "{page}");
+    assert!(read("junit.xml").contains("<failure"));
+
+    fs::write(folder.path().join("night.toml"), format!("{file}workload = 'set'\n")).expect("a file");
+    assert_ends(&command("campaign night.toml"), 254, "night.toml:8:1: unknown key `workload`");
+}
