@@ -62,6 +62,7 @@ impl Epoch {
 
 /// The library leaves it to its caller to keep configurations apart, and to bring the state to new members.
 #[derive(Debug, Clone)]
+#[allow(clippy::large_enum_variant, reason = "nearly all messages are of the large kind")]
 pub enum Message {
     /// A message of the library within this configuration.
     Library(u32, LibraryMessage),
@@ -84,6 +85,7 @@ impl Message {
             Message::Epoch(_) => return ("epoch", None),
         };
         let (kind, ballot) = match message {
+            #[allow(clippy::unneeded_struct_pattern, reason = "only recent versions have a field")]
             PaxosMsg::PrepareReq { .. } => ("prepare-request", None),
             PaxosMsg::Prepare(inner) => ("prepare", Some(inner.n)),
             PaxosMsg::Promise(inner) => ("promise", Some(inner.n)),

@@ -61,6 +61,7 @@ pub struct Settings {
 impl Settings {
     pub fn new(start: &Start, node: NodeId) -> Settings {
         let election_ticks = start.number("election_ticks");
+        #[allow(clippy::needless_update, reason = "recent versions have more fields")]
         let server = ServerConfig {
             pid: node,
             election_tick_timeout: election_ticks,
