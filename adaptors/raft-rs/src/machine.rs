@@ -23,8 +23,8 @@ impl Machine {
     }
 
     pub fn snapshot(&self) -> Snapshot {
-        let mut snapshot = Snapshot::default();
-        snapshot.data = Vec::from_iter(self.commands.iter().flat_map(|command| command.to_le_bytes())).into();
+        let data = Vec::from_iter(self.commands.iter().flat_map(|command| command.to_le_bytes()));
+        let mut snapshot = Snapshot { data: data.into(), ..Snapshot::default() };
         let metadata = snapshot.mut_metadata();
         (metadata.index, metadata.term) = (self.index, self.term);
         metadata.set_conf_state(self.members.clone());
