@@ -25,7 +25,7 @@ TICK = 0.05
 
 DESCRIPTION = {
     "name": f"pysyncobj {VERSION}",
-    "election_timeout": 1_000_000,
+    "election_timeout": 800_000,
     "network": "connections",
     "features": ["read", "snapshot", "change", *(["transfer"] if hasattr(SyncObj, "transferLeadership") else [])],
     "calls": ["set-code-version"],
@@ -118,7 +118,7 @@ class Node(Transport):
             autoTick=False,
             useFork=False,
             raftMinTimeout=0.5,
-            raftMaxTimeout=1.0,
+            raftMaxTimeout=0.8,
             appendEntriesPeriod=0.16,
             journalFile=f"{files}.journal",
             fullDumpFile=f"{files}.dump",
@@ -130,7 +130,8 @@ class Node(Transport):
         self.reported, self.length = self.list.commands, 0
         AROUND.nodes[self.me] = self
         self.list.doTick()
-        self.finish(step, is_busy=True)
+        self.is_busy = True
+        self.finish(step)
 
     def crash(self) -> None:
         del AROUND.nodes[self.me]
@@ -173,16 +174,26 @@ class Node(Transport):
             self.reachable.discard(request["peer"])
         if self.list._getConf().dynamicMembershipChange or kind.endswith("connected"):
             self.update_connections()
-        if kind == "message":
-            if request["from"] in self.connected:
-                self._onMessageReceived(Peer(str(request["from"])), AROUND.messages[request["message"]])
-        elif kind != "tick":
+        is_idle = kind.endswith("connected")
+        if kind == "message" and request["from"] in self.connected:
+            message = AROUND.messages[request["message"]]
+            self._onMessageReceived(Peer(str(request["from"])), message)
+            is_idle = self.leaves_nothing_to_do(message)
+        elif kind not in ("tick", "message", "connected", "disconnected"):
             self.call(request)
         # The library's loop makes a tick after each wait, and one wait may bring several messages.
-        has_ticked = kind == "tick" or step.random % 8 > 0
+        has_ticked = kind == "tick" or step.random % 8 > (6 if is_idle else 0)
         if has_ticked:
             self.list.doTick()
-        self.finish(step, is_busy=not has_ticked)
+        self.is_busy = not has_ticked and (self.is_busy or not is_idle)
+        self.finish(step)
+
+    def leaves_nothing_to_do(self, message: Json) -> bool:
+        """Most ticks after a heartbeat and its answer are left out, because they take a third of the time."""
+        applied = self.list.raftLastApplied
+        if message["type"] == "next_node_idx":
+            return message["next_node_idx"] <= applied + 1
+        return message.get("entries") == [] and message["commit_index"] <= applied
 
     def call(self, request: Json) -> None:
         def answer(length: int, reason: int) -> None:
@@ -210,7 +221,7 @@ class Node(Transport):
         elif kind == "call":
             self.list.setCodeVersion(1)
 
-    def finish(self, step: Step, is_busy: bool) -> None:
+    def finish(self, step: Step) -> None:
         commands, inner = self.list.commands, self.inner
         if commands is self.reported:
             for command in commands[self.length :]:
@@ -218,10 +229,9 @@ class Node(Transport):
         else:
             step.restore(commands)
         self.reported, self.length, self.now = commands, len(commands), AROUND.now
-        # Ticks in which nothing can happen are left out.
         is_leader = inner["_SyncObj__raftState"] == ROLES.index("leader")
         due = inner["_SyncObj__newAppendEntriesTime" if is_leader else "_SyncObj__raftElectionDeadline"]
-        if is_busy or inner["_SyncObj__serializer"]._Serializer__pid:
+        if self.is_busy or inner["_SyncObj__serializer"]._Serializer__pid:
             due = self.now + TICK * AROUND.chance
         elif due <= self.now:
             due = self.now + 4 * TICK

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use rafture_adaptor::Micros;
+use rafture_adaptor::{Micros, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::subject::{Settings, Subject, VOTERS_MAX};
@@ -63,6 +63,8 @@ pub(crate) enum Until {
     Leader,
     Candidate,
     Commit,
+    /// A request is done.
+    Answer,
     Write,
     Members,
     Restore,
@@ -312,10 +314,15 @@ impl Case {
         ))
     }
 
-    /// The number of nodes and the settings, for people.
-    pub fn cluster(&self) -> String {
-        let settings = self.settings.iter().map(|(name, value)| format!(", {name} = {value}"));
+    /// The number of nodes, and the settings that do not have their first value.
+    pub fn cluster(&self, subject: &Subject) -> String {
+        let settings = self.unusual_settings(subject).map(|(name, value)| format!(", {name} = {value}"));
         format!("{} nodes{}", self.nodes, settings.collect::<String>())
+    }
+
+    pub(crate) fn unusual_settings(&self, subject: &Subject) -> impl Iterator<Item = (&String, &Value)> {
+        let usual = subject.usual_settings();
+        self.settings.iter().filter(move |&(name, value)| usual.get(name) != Some(value))
     }
 }
 

@@ -16,8 +16,11 @@ use crate::{Subject, Trouble};
 
 /// So many random cases are run twice.
 const REPEATS: usize = 12;
-/// The parts of a status, and what the checks lack without each.
-const PARTS: [(&str, fn(&Status) -> bool, &str); 9] = [
+
+/// A part of a status: its name, whether a status has it, and what it adds.
+type Part = (&'static str, fn(&Status) -> bool, &'static str);
+
+const PARTS: [Part; 9] = [
     (
         "role",
         |status| status.role.is_some(),
@@ -110,18 +113,7 @@ impl Doctor<'_> {
 
     /// Whether a fault, a feature or a call is on with some settings. These are then used for the next trial.
     fn has(&mut self, name: &str) -> bool {
-        let (subject, usual) = (self.subject, self.subject.usual_settings());
-        let values = subject
-            .description
-            .settings
-            .iter()
-            .flat_map(|(name, values)| values.iter().map(move |value| (name.clone(), value.clone())));
-        let others = values.map(|other| usual.clone().into_iter().chain([other]).collect());
-        let is_on = |settings: &Settings| match Switch::named(name) {
-            Some(switch) => subject.switches(settings, &[]).has(switch),
-            None => subject.calls(settings).iter().any(|call| call == name),
-        };
-        self.settings = [usual.clone()].into_iter().chain(others).find(is_on);
+        self.settings = self.subject.settings_with(&[name]);
         self.settings.is_some()
     }
 

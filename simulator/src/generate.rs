@@ -51,6 +51,8 @@ struct Style {
     /// The percentages of steps that wait for an event, and of faults that aim at a kind of message.
     awaiting: u64,
     aiming: u64,
+    /// The percentage of faults after which the next leader is tried at once.
+    probing: u64,
 }
 
 impl Generator<'_> {
@@ -89,7 +91,13 @@ impl Generator<'_> {
             let at_once = self.random.percent(if until.is_some() { 70 } else { 20 });
             let after = if at_once { 0 } else { self.random.magnitude(style.latency / 2, style.gap) };
             let action = self.action(&style, until.is_some());
+            let is_fault = action
+                .switch()
+                .is_some_and(|switch| switch.group() == Group::Fault || switch == Switch::Transfer);
             case.steps.push(Step { until, after, action, seed: self.random.next() as u32 });
+            if is_fault && self.random.percent(style.probing) {
+                self.add_probe(case, &style);
+            }
         }
         let has = |switches: &[Switch]| switches.iter().all(|&switch| style.switches.has(switch));
         let ending = [
@@ -103,6 +111,16 @@ impl Generator<'_> {
                 let after = self.random.magnitude(style.latency, style.gap);
                 case.steps.push(Step { until: None, after, action, seed: self.random.next() as u32 });
             }
+        }
+    }
+
+    /// A new leader gets a write at once. When that is done, the old leader gets a read. Random times would rarely be so close.
+    fn add_probe(&mut self, case: &mut Case, style: &Style) {
+        let write = (Until::Leader, Action::Propose { at: Target::of(Aim::Leader), count: 1 });
+        let read =
+            (Until::Answer, Action::Read { at: Target::of(*self.random.pick(&[Aim::OldLeader, Aim::All])) });
+        for (until, action) in [write].into_iter().chain(style.switches.has(Switch::Read).then_some(read)) {
+            case.steps.push(Step { until: Some(until), after: 0, action, seed: self.random.next() as u32 });
         }
     }
 
@@ -139,14 +157,16 @@ impl Generator<'_> {
                 (timeout / 8, 4 * timeout),
                 (timeout, 8 * timeout),
             ]),
+            probing: *self.random.pick(&[0, 0, 15, 50]),
             awaiting: *self.random.pick(&[0, 15, 30, 50]),
             aiming: if self.kinds.is_empty() { 0 } else { *self.random.pick(&[0, 30, 70]) },
         }
     }
 
     fn until(&mut self, style: &Style) -> Until {
-        match self.random.below(12) {
+        match self.random.below(13) {
             0 => Until::Candidate,
+            8 => Until::Answer,
             1 => Until::Commit,
             2 => Until::Write,
             3 if style.switches.has(Switch::Change) && self.random.percent(50) => Until::Members,

@@ -2,7 +2,6 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::Case;
 use crate::checks::{committed, leads};
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::play::Outcome;
@@ -10,6 +9,7 @@ use crate::record::{Event, EventKind, State};
 use crate::story::{Story, is_stuck, story};
 use crate::switch::Switch;
 use crate::violation::Violation;
+use crate::{Case, Subject};
 
 /// Sizes in pixels: the margin with the times, a box, a line of text, and an entry of a log.
 const MARGIN: usize = 76;
@@ -25,7 +25,13 @@ const COLOURS: [&str; 6] = ["#0072b2", "#d55e00", "#009e73", "#a0507f", "#8a6d00
 const TRACE_LINES: usize = 2000;
 
 /// The page of the recorded run of a case. `command` repeats that run.
-pub fn page(violation: &Violation, case: &Case, outcome: &Outcome, command: &str) -> String {
+pub fn page(
+    subject: &Subject,
+    violation: &Violation,
+    case: &Case,
+    outcome: &Outcome,
+    command: &str,
+) -> String {
     let events = &outcome.events;
     let trace = events.iter().skip(events.len().saturating_sub(TRACE_LINES));
     let markup = html! {
@@ -39,7 +45,7 @@ pub fn page(violation: &Violation, case: &Case, outcome: &Outcome, command: &str
             }
             body { main {
                 header {
-                    p.note { (case.library) " in simulation, with " (case.cluster()) }
+                    p.note { (subject.name()) " in simulation, with " (case.cluster(subject)) }
                     h1 { (violation.signature()) }
                     p.why { (violation.sentence()) "." }
                     p { b { "The rule: " } (violation.rule()) }

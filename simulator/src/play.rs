@@ -216,12 +216,12 @@ fn act(world: &mut World<'_>, action: &Action) {
         }
         Action::Partition { links, lasts } => impair(world, &cast, links, Effect::Cut, *lasts),
         Action::Loss { links, percent, lasts } => {
-            impair(world, &cast, links, Effect::Loss((*percent).into()), *lasts)
+            impair(world, &cast, links, Effect::Loss((*percent).into()), *lasts);
         }
         Action::Hold { links, lasts } => impair(world, &cast, links, Effect::Hold, *lasts),
         Action::Delay { links, up_to, lasts } => impair(world, &cast, links, Effect::Delay(*up_to), *lasts),
         Action::Duplicate { links, up_to, lasts } => {
-            impair(world, &cast, links, Effect::Duplicate(*up_to), *lasts)
+            impair(world, &cast, links, Effect::Duplicate(*up_to), *lasts);
         }
         Action::Heal => recovery::heal(world),
         Action::HealMajority => recovery::heal_majority(world),
@@ -247,10 +247,8 @@ fn impair(world: &mut World<'_>, cast: &Cast, chosen: &Links, effect: Effect, la
     world.record(None, EventKind::Action, || {
         let kind = chosen.kind.as_ref().map(|kind| format!("{kind} ")).unwrap_or_default();
         let messages = match way {
-            Way::Both => format!(
-                "{kind}messages between {one} and {}{other}",
-                if one.len() > 1 { "the group of " } else { "" }
-            ),
+            Way::Both if one.len() + other.len() == 2 => format!("{kind}messages between {one} and {other}"),
+            Way::Both => format!("{kind}messages from {one} to {other}, and back,"),
             Way::Out => format!("{kind}messages from {one} to {other}"),
             Way::In => format!("{kind}messages from {other} to {one}"),
             Way::Any => format!("{kind}messages among {}", one | other),

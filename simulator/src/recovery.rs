@@ -48,18 +48,15 @@ pub(crate) fn heal(world: &mut World<'_>) {
 pub(crate) fn heal_majority(world: &mut World<'_>) {
     let (mut core, mut order) = (world.cluster, Vec::from_iter(world.cluster.iter()));
     world.random.shuffle(&mut order);
-    let is_quorum = |nodes: NodeSet| world.configurations.iter().all(|&voters| nodes.is_majority_of(voters));
+
     for node in order.into_iter().map(NodeSet::only) {
-        core = if is_quorum(core - node) { core - node } else { core };
+        core = if is_quorum(world, core - node) { core - node } else { core };
     }
-    let (others, is_guarded) = (
-        world.cluster - core,
-        world.switches.has(Switch::PreVote) && world.switches.has(Switch::CheckQuorum),
-    );
+    let others = world.cluster - core;
     if others.is_empty() {
         return;
     }
-    let kept = if is_guarded { *world.random.pick(&[0, 30, 60]) } else { 0 };
+    let kept = if is_guarded(world) { *world.random.pick(&[0, 30, 60]) } else { 0 };
     let mut is_cut = |from: usize, to: usize| {
         from != to && !(core.has(from) && core.has(to)) && !world.random.percent(kept)
     };
@@ -72,13 +69,13 @@ pub(crate) fn heal_majority(world: &mut World<'_>) {
     world.end_faults(until - 1);
     serve(world, Switch::Majority, if kept == 0 { core } else { world.cluster });
     if world.switches.has(Switch::PreVote) || world.switches.has(Switch::CheckQuorum) {
-        check_isolated(world, others, kept == 0, is_guarded);
+        check_isolated(world, others, kept == 0);
     }
     world.end_faults(NEVER);
 }
 
 /// The nodes in `others` reach no quorum. They must not disturb it, now or when they return.
-fn check_isolated(world: &mut World<'_>, others: NodeSet, are_isolated: bool, is_guarded: bool) {
+fn check_isolated(world: &mut World<'_>, others: NodeSet, are_isolated: bool) {
     let Some(leader) = await_calm(
         world,
         if are_isolated { world.cluster - others } else { world.cluster },
@@ -86,21 +83,14 @@ fn check_isolated(world: &mut World<'_>, others: NodeSet, are_isolated: bool, is
     ) else {
         return;
     };
-    let is_guarded =
-        is_guarded && world.cluster.iter().all(|node| world.status(node).term <= world.status(leader).term);
+
     // The only voter of its own configuration is a quorum.
     let outcasts = others
         .iter()
         .filter(|&node| are_isolated && world.checks.quorums.voters(world.status(node)).0.len() > 1);
     let outcasts: NodeSet = outcasts.collect();
-    let rises = |world: &mut World<'_>, nodes: NodeSet| {
-        let highest = world.cluster.iter().map(|node| world.status(node).term).max().flatten();
-        let risen = |world: &World<'_>| nodes.iter().find(|&node| world.status(node).term > highest);
-        world.wait_for(CALM * world.timeout, |world| risen(world).is_some());
-        risen(world).map(NodeSet::only)
-    };
     if world.switches.has(Switch::PreVote)
-        && let Some(node) = rises(world, outcasts)
+        && let Some(node) = new_term(world, outcasts)
     {
         world.report(Violation::new(
             Switch::PreVote,
@@ -114,22 +104,61 @@ fn check_isolated(world: &mut World<'_>, others: NodeSet, are_isolated: bool, is
             format!("{node} still leads, although it has reached no other node for {CALM} election timeouts");
         world.report(Violation::new(Switch::CheckQuorum, "leads", node, sentence));
     }
-    if is_guarded && world.leaders().has(leader) {
+    if is_guarded(world) && world.leaders().has(leader) {
         world.end_faults(NEVER);
-        if let Some(node) = rises(world, world.cluster) {
-            let leader = NodeSet::only(leader);
-            let sentence =
-                format!("{node} began a new term, although the leader {leader} and its quorum were healthy");
-            world.report(Violation::new(Switch::CheckQuorum, "deposed", node | leader, sentence));
-        }
+        check_undisturbed(world, leader);
     }
 }
 
+/// Waits for a while, and returns the first of the `nodes` that begins a new term.
+fn new_term(world: &mut World<'_>, nodes: NodeSet) -> Option<NodeSet> {
+    let highest = world.cluster.iter().map(|node| world.status(node).term).max().flatten();
+    let risen = |world: &World<'_>| nodes.iter().find(|&node| world.status(node).term > highest);
+    world.wait_for(CALM * world.timeout, |world| risen(world).is_some());
+    risen(world).map(NodeSet::only)
+}
+
+/// Whether the library promises that a minority cannot disturb a leader.
+fn is_guarded(world: &World<'_>) -> bool {
+    world.switches.has(Switch::PreVote) && world.switches.has(Switch::CheckQuorum)
+}
+
+/// A node that has a later term from earlier faults may depose the leader.
+fn check_undisturbed(world: &mut World<'_>, leader: usize) {
+    if world.cluster.iter().all(|node| world.status(node).term <= world.status(leader).term)
+        && let Some(node) = new_term(world, world.cluster)
+    {
+        let leader = NodeSet::only(leader);
+        let sentence =
+            format!("{node} began a new term, although the leader {leader} and its quorum were healthy");
+        world.report(Violation::new(Switch::CheckQuorum, "deposed", node | leader, sentence));
+    }
+}
+
+/// A healed cluster keeps its leader. If the library promises it, it also does so when one follower loses its link to the leader.
 pub(crate) fn check_calm(world: &mut World<'_>) {
     world.end_faults(NEVER);
-    if world.switches.has(Switch::Calm) {
-        await_calm(world, world.cluster, Switch::Calm);
+    let leader =
+        world.switches.has(Switch::Calm).then(|| await_calm(world, world.cluster, Switch::Calm)).flatten();
+    let Some(leader) = leader.filter(|_| is_guarded(world) && world.switches.has(Switch::Partition)) else {
+        return;
+    };
+    let can_spare = |&node: &usize| node != leader && is_quorum(world, world.cluster - NodeSet::only(node));
+    if let Some(follower) = world.cluster.iter().find(can_spare) {
+        let mut links = [NodeSet::NONE; NODES_MAX];
+        (links[leader], links[follower]) = (NodeSet::only(follower), NodeSet::only(leader));
+        world.record(None, EventKind::Action, || {
+            format!("cut all messages between n{} and n{}", id(leader), id(follower))
+        });
+        world.impair(Impairment { links, kind: None, effect: Effect::Cut, until: NEVER, name: "cut" });
+        check_undisturbed(world, leader);
+        world.end_faults(NEVER);
     }
+}
+
+/// Whether these nodes are a majority of all voters that any node may count with.
+fn is_quorum(world: &World<'_>, nodes: NodeSet) -> bool {
+    world.configurations.iter().all(|&voters| nodes.is_majority_of(voters))
 }
 
 /// Waits until one of the `nodes` has led for a while, and returns it.
@@ -295,6 +324,7 @@ fn serve(world: &mut World<'_>, check: Switch, nodes: NodeSet) {
     let kinds = [("write", true), ("read", world.switches.has(Switch::Read))];
     for (kind, _) in kinds.into_iter().filter(|&(_, is_on)| is_on) {
         let (began, limit, mut attempts) = (world.now, limit(world), nodes.iter().cycle());
+        let mut requests = Vec::new();
         loop {
             let has_roles = nodes.iter().any(|node| world.status(node).role.is_some());
             let node = if has_roles { world.leader_among(nodes) } else { attempts.next() };
@@ -306,7 +336,10 @@ fn serve(world: &mut World<'_>, check: Switch, nodes: NodeSet) {
                 if node.is_some() { answer(world).is_some() } else { world.leader_among(nodes).is_some() }
             };
             world.wait_for(world.timeout, is_over);
-            if world.end.is_some() || matches!(answer(world), Some(Answer::Ok(_))) {
+            requests.extend(request);
+            let is_done =
+                |&request: &u64| matches!(world.checks.lists.answer_of(request), Some(Answer::Ok(_)));
+            if world.end.is_some() || requests.iter().any(is_done) {
                 break;
             }
             if world.now - began > limit {

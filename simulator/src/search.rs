@@ -80,9 +80,7 @@ impl Finding {
 
     fn ingredients(&self, subject: &Subject) -> Vec<Ingredient> {
         let names = self.case.steps.iter().filter_map(|step| step.action.name());
-        let usual = subject.usual_settings();
-        let settings = self.case.settings.iter().filter(|&(name, value)| usual.get(name) != Some(value));
-        let settings = settings.map(|(name, _)| Ingredient::Setting(name.clone()));
+        let settings = self.case.unusual_settings(subject).map(|(name, _)| Ingredient::Setting(name.clone()));
         names.map(|name| Ingredient::Named(name.to_owned())).chain(settings).collect()
     }
 }

@@ -115,7 +115,7 @@ impl Shrinker<'_> {
                     next.until = next.until.take().or(removed.into_iter().rev().find_map(|step| step.until));
                 };
                 let only_wait = |case: &mut Case| {
-                    case.steps[part.clone()].iter_mut().for_each(|step| step.action = Action::Wait)
+                    case.steps[part.clone()].iter_mut().for_each(|step| step.action = Action::Wait);
                 };
                 let _ = self.try_change(remove)?
                     || self.try_with_seeds(part.start, reseeds, keep_time)?
@@ -131,7 +131,7 @@ impl Shrinker<'_> {
         for (name, value) in self.subject.usual_settings() {
             if self.best.case.settings.get(&name) != Some(&value) {
                 self.try_with_seeds(0, reseeds / 2, |case| {
-                    drop(case.settings.insert(name.clone(), value.clone()))
+                    drop(case.settings.insert(name.clone(), value.clone()));
                 })?;
             }
         }
@@ -163,7 +163,7 @@ impl Shrinker<'_> {
             |step| {
                 target(&mut step.action)
                     .into_iter()
-                    .for_each(|target| drop(target.0.drain(..target.0.len().saturating_sub(1))))
+                    .for_each(|target| drop(target.0.drain(..target.0.len().saturating_sub(1))));
             },
         ];
         for number in (0..self.best.case.steps.len()).rev() {

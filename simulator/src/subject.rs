@@ -191,6 +191,25 @@ impl Subject {
         self.description.settings.iter().map(|(name, values)| (name.clone(), values[0].clone())).collect()
     }
 
+    /// Settings with which these faults, features or calls are on: the usual ones, or else those with one other value.
+    pub(crate) fn settings_with(&self, names: &[&str]) -> Option<Settings> {
+        let usual = self.usual_settings();
+        let values = self
+            .description
+            .settings
+            .iter()
+            .flat_map(|(name, values)| values.iter().map(move |value| (name.clone(), value.clone())));
+        let others = values.map(|other| usual.clone().into_iter().chain([other]).collect());
+        let is_on = |settings: &Settings, name: &str| match Switch::named(name) {
+            Some(switch) => self.switches(settings, &[]).has(switch),
+            None => self.calls(settings).iter().any(|call| call == name),
+        };
+        [usual.clone()]
+            .into_iter()
+            .chain(others)
+            .find(|settings| names.iter().all(|name| is_on(settings, name)))
+    }
+
     /// All names that do not apply to a run with these settings.
     fn names_off<'a>(
         &'a self,

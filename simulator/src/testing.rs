@@ -85,7 +85,7 @@ fn explain(
     Finding { violation, case, .. }: &Finding,
 ) -> Result<String, Trouble> {
     let schedule = play(nodes, subject, case, true)?.schedule().join("\n  ");
-    let (signature, sentence, cluster) = (violation.signature(), violation.sentence(), case.cluster());
+    let (signature, sentence, cluster) = (violation.signature(), violation.sentence(), case.cluster(subject));
     Ok(format!(
         "{signature}: {sentence}\nwith {cluster}:\n  {schedule}\nsave this case in a file, and give its text to `replay`:\n{case}"
     ))

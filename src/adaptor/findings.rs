@@ -94,7 +94,9 @@ impl Printer<'_> {
         let Shown { violation, case, outcome, runs, seconds } = *shown;
         let (file, command) = self.save(violation.signature(), case)?;
         let page_file = file.with_file_name("report.html");
-        outcome.map(|outcome| write(&page_file, &page(violation, case, outcome, &command))).transpose()?;
+        outcome
+            .map(|outcome| write(&page_file, &page(self.subject, violation, case, outcome, &command)))
+            .transpose()?;
         let line = Line {
             check: violation.check().into(),
             signature: violation.signature().into(),
@@ -118,7 +120,7 @@ impl Printer<'_> {
         if self.json {
             println!("{}", serde_json::to_string(&line).map_err(std::io::Error::other)?);
         } else {
-            line.text(&case.cluster()).iter().for_each(|line| println!("{}", plain(line)));
+            line.text(&case.cluster(self.subject)).iter().for_each(|line| println!("{}", plain(line)));
         }
         Ok(())
     }

@@ -63,7 +63,7 @@ pub(crate) struct AdaptorArguments {
         long,
         value_name = "FILE",
         requires = "adaptor",
-        conflicts_with_all = ["budget", "keep_going", "without", "set", "seed", "seeds", "first", "nodes", "faults", "scenario", "threads"]
+        conflicts_with_all = ["budget", "keep_going", "set", "seed", "seeds", "first", "nodes", "faults", "scenario"]
     )]
     case: Option<PathBuf>,
     /// Turn faults, features, calls or checks off, such as `kill,progress`

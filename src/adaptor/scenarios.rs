@@ -61,6 +61,9 @@ pub(super) fn run(
             "scenario": name, "verdict": verdict, "finding": finding, "simulated_s": simulated, "seconds": seconds, "messages": messages,
         }));
     }
+    if verdicts.contains(&Verdict::Invalid) && !shared.trace {
+        lines.push("\nto see all events of a scenario, use --scenario NAME --trace".into());
+    }
     // A closed output ends this process at once, so the program must be gone before that.
     drop(instance);
     let verdict = if verdicts.is_empty() { Verdict::Vacuous } else { Verdict::worst(verdicts) };

@@ -295,6 +295,13 @@ fn longest_delay(record: &Record) -> Duration {
     record.longest_sync.max(lateness).unwrap_or_default()
 }
 
+/// An election or a snapshot is hundreds of steps. On an overloaded machine, each of them may be late.
+fn overload_time(record: &Record) -> Duration {
+    const STEPS: f64 = 200.0;
+    let lateness = record.lateness.filter(|lateness| lateness.is_overload());
+    lateness.map(|lateness| Duration::from_secs_f64(STEPS * lateness.p99_ms / 1e3)).unwrap_or_default()
+}
+
 /// How far a run came that was stopped `stopped_ns` after its start.
 fn describe_interruption(plan: &Plan, stopped_ns: u64) -> String {
     let (stopped, limit) = (Duration::from_nanos(stopped_ns).as_secs_f64(), plan.time_limit().as_secs_f64());
@@ -330,7 +337,9 @@ fn conclude(
         run: folder.path(),
         promises: system.promises(),
         command_time: cluster_admin::command_time(&plan.arguments, &*system),
-        catch_up: observation::catch_up_limit(&plan.arguments, &*system) + 2 * longest_delay(record),
+        catch_up: observation::catch_up_limit(&plan.arguments, &*system)
+            + 2 * longest_delay(record)
+            + overload_time(record),
         election_timeout: plan.arguments.election_timeout_of(&*system),
     };
     let mut checkers = verdict::judge(&Evidence {

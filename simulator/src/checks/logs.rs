@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Transition, committed, term_at};
+use super::{Transition, committed, same, term_at};
 use crate::node_set::NodeSet;
 use crate::switch::Switch;
 use crate::violation::Violation;
@@ -33,7 +33,7 @@ impl Logs {
     /// With `is_alone`, the node is the only voter.
     pub(super) fn step(&mut self, step: &Transition<'_>, is_alone: bool, found: &mut Vec<Violation>) {
         let Transition { before, after, .. } = step;
-        let has_new_log = (before.last, &before.terms) != (after.last, &after.terms);
+        let has_new_log = before.last != after.last || !same(&before.terms, &after.terms);
         if step.becomes_leader() && !after.terms.is_empty() {
             found.extend(self.check_complete(step));
         }

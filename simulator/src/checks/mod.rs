@@ -59,8 +59,9 @@ impl Transition<'_> {
 
     pub(crate) fn changes_members(&self) -> bool {
         let (before, after) = (self.before, self.after);
-        (&before.voters, &before.old_voters, &before.learners)
-            != (&after.voters, &after.old_voters, &after.learners)
+        !(same(&before.voters, &after.voters)
+            && same(&before.old_voters, &after.old_voters)
+            && same(&before.learners, &after.learners))
     }
 }
 
@@ -89,9 +90,13 @@ impl Checks {
         }
     }
 
+    /// A node crashes. Its last status counts now: later, it may be older than what the node has sent in an interrupted step.
+    pub(crate) fn crash(&mut self, node: usize) {
+        self.samples.end_life(node, &self.statuses[node]);
+    }
+
     /// A node is about to start.
     pub(crate) fn start(&mut self, node: usize) {
-        self.samples.end_life(node, &self.statuses[node]);
         self.statuses[node] = Status::default();
         self.lists.start(node);
         self.quorums.synced(node, 0);
@@ -116,13 +121,36 @@ impl Checks {
     }
 }
 
+/// As `==`. These lists are short and often empty, and `memcmp` is slow for those.
+fn same<T: PartialEq>(one: &[T], other: &[T]) -> bool {
+    one.len() == other.len() && one.iter().zip(other).all(|(one, other)| one == other)
+}
+
+/// As `==`, but faster.
+pub(crate) fn is_same(one: &Status, other: &Status) -> bool {
+    (one.term, one.role, one.vote, one.leader) == (other.term, other.role, other.vote, other.leader)
+        && (one.last, one.commit, one.applied, one.hash)
+            == (other.last, other.commit, other.applied, other.hash)
+        && same(&one.followers, &other.followers)
+        && same(&one.voters, &other.voters)
+        && same(&one.old_voters, &other.old_voters)
+        && same(&one.learners, &other.learners)
+        && (one.terms.is_empty() && other.terms.is_empty() || one.terms == other.terms)
+}
+
 /// As `clone_from`, but without new allocations.
 fn copy(from: &Status, to: &mut Status) {
+    fn copy_list<T: Copy>(from: &[T], to: &mut Vec<T>) {
+        to.clear();
+        if !from.is_empty() {
+            to.extend_from_slice(from);
+        }
+    }
     (to.term, to.role, to.vote, to.leader) = (from.term, from.role, from.vote, from.leader);
     (to.last, to.commit, to.applied, to.hash) = (from.last, from.commit, from.applied, from.hash);
-    to.terms.clone_from(&from.terms);
-    to.voters.clone_from(&from.voters);
-    to.old_voters.clone_from(&from.old_voters);
-    to.learners.clone_from(&from.learners);
-    to.followers.clone_from(&from.followers);
+    copy_list(&from.terms, &mut to.terms);
+    copy_list(&from.voters, &mut to.voters);
+    copy_list(&from.old_voters, &mut to.old_voters);
+    copy_list(&from.learners, &mut to.learners);
+    copy_list(&from.followers, &mut to.followers);
 }

@@ -38,9 +38,7 @@ impl Samples {
     }
 
     pub(super) fn end_life(&mut self, node: usize, last: &Status) {
-        if self.lives[node] > 0 {
-            self.add(node, last, true);
-        }
+        self.add(node, last, true);
         self.lives[node] += 1;
     }
 

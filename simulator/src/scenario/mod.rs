@@ -68,7 +68,7 @@ pub fn all() -> Vec<Scenario> {
     [&labs.concat()[..], &service::SCENARIOS, &lessons::SCENARIOS].concat()
 }
 
-/// Runs a scenario with the first value of each setting. The seed decides the timing.
+/// Runs a scenario with the first value of each setting, unless it needs another. The seed decides the timing.
 ///
 /// # Errors
 /// If the adaptor does not follow the protocol.
@@ -80,7 +80,10 @@ pub fn run(
     is_recorded: bool,
 ) -> Result<Ending, Trouble> {
     let Script(count, needs, script) = scenario.script;
-    let case = Case::plain(subject, count, (seed ^ seed >> 32) as u32);
+    let mut case = Case::plain(subject, count, (seed ^ seed >> 32) as u32);
+    let names =
+        needs.iter().filter_map(|need| if let Need::On(switch) = need { Some(switch.name()) } else { None });
+    case.settings = subject.settings_with(&names.collect::<Vec<_>>()).unwrap_or(case.settings);
     let switches = subject.switches(&case.settings, &[]);
     for need in needs {
         match *need {

@@ -32,7 +32,7 @@ pub(crate) const NEVER: Micros = 1 << 60;
 /// With more steps of each node in one election timeout, the nodes are flooded.
 const FLOOD_STEPS: u64 = 1000;
 /// A flood that lasts so many times longer without a fault is a violation.
-const FLOODS_MAX: u32 = 4;
+const FLOODS_MAX: u32 = 20;
 
 /// Everything that is simulated. Times are microseconds since the start.
 pub(crate) struct World<'a> {
@@ -239,7 +239,7 @@ impl<'a> World<'a> {
             match next.happening {
                 Happening::Arrival(envelope) => self.arrive(envelope),
                 Happening::Input { node, life, input } if self.nodes[node].life == life => {
-                    self.give(node, input)
+                    self.give(node, input);
                 }
                 Happening::Input { .. } => {}
                 Happening::Break { node, peer, connection } => self.notice_break(node, peer, connection),

@@ -7,7 +7,7 @@ use super::network::Envelope;
 use super::node::Waiting;
 use super::{Flood, NEVER, World};
 use crate::case::Until;
-use crate::checks::{Transition, Wrote, committed};
+use crate::checks::{Transition, Wrote, committed, is_same};
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::record::{EventKind, State};
 
@@ -45,6 +45,7 @@ impl World<'_> {
             1 => "crashes, and loses 1 write".into(),
             _ => format!("crashes, and loses {lost} writes"),
         });
+        self.checks.crash(node);
         let result = self.adaptor.crash(at, power_loss);
         self.accept(node, "crash", result);
         self.close_connections(node);
@@ -148,7 +149,7 @@ impl World<'_> {
         self.counts.steps += 1;
         let own = &mut self.nodes[node];
         own.inputs.add(input);
-        let is_changed = own.report.status != self.checks.statuses[node];
+        let is_changed = !is_same(&own.report.status, &self.checks.statuses[node]);
         let result = result.and_then(|()| check_report(&own.report, is_changed).map_err(Stop::Broken));
         if !self.accept(node, input, result) {
             return;
@@ -223,6 +224,7 @@ impl World<'_> {
         }
         for (request, answer) in answers {
             self.found.extend(self.checks.lists.answer(node, request, answer));
+            self.notice(node, |until| *until == Until::Answer && matches!(answer, Answer::Ok(_)));
             // Without roles, the node that carries requests out stands for the leader.
             if matches!(answer, Answer::Ok(_)) && self.status(node).role.is_none() {
                 self.note_leader(node);
@@ -286,24 +288,31 @@ impl World<'_> {
 
 /// Refuses what no library can mean, so that the checks can trust it.
 fn check_report(report: &Report, has_new_status: bool) -> Result<(), String> {
-    let check_node = |node: &NodeId| match (1..=NODES_MAX as NodeId).contains(node) {
-        true => Ok(()),
-        false => Err(format!(
-            "the adaptor names node {node} (hint: nodes have the numbers 1 to {NODES_MAX}; leave out what is not known)"
-        )),
+    let check_node = |key: &str, node: NodeId| {
+        let hint = || format!("hint: nodes have the numbers 1 to {NODES_MAX}; leave out what is not known");
+        let is_node = (1..=NODES_MAX as NodeId).contains(&node);
+        is_node.then_some(()).ok_or_else(|| format!("the adaptor names node {node} in `{key}` ({})", hint()))
     };
-    report
-        .outputs
-        .iter()
-        .try_for_each(|output| if let Output::Send(sent) = output { check_node(&sent.to) } else { Ok(()) })?;
+    for output in &report.outputs {
+        if let Output::Send(sent) = output {
+            check_node("to", sent.to)?;
+        }
+    }
     if !has_new_status {
         return Ok(());
     }
     let Status {
         vote, leader, voters, old_voters, learners, followers, last, terms, commit, applied, ..
     } = &report.status;
-    let nodes = vote.iter().chain(leader).chain(voters).chain(old_voters).chain(learners);
-    nodes.chain(followers.iter().map(|follower| &follower.node)).try_for_each(check_node)?;
+    let groups = [
+        ("vote", vote.as_slice()),
+        ("leader", leader.as_slice()),
+        ("voters", voters),
+        ("old_voters", old_voters),
+        ("learners", learners),
+    ];
+    groups.iter().try_for_each(|(key, nodes)| nodes.iter().try_for_each(|&node| check_node(key, node)))?;
+    followers.iter().try_for_each(|follower| check_node("followers", follower.node))?;
     if let Some(index) = last.max(commit).max(applied).filter(|&index| index > INDEX_MAX) {
         return Err(format!(
             "a status of the adaptor has the index {index} (hint: count entries from 1, up to {INDEX_MAX})"
