@@ -58,7 +58,10 @@ class Node:
             "terms": [term for term, _ in self.log[1:]],
             "commit": self.commit,
             "applied": self.applied,
-            "followers": [{"node": node, "matched": self.matched[node], "next": self.next[node]} for node in followers],
+            "followers": [
+                {"node": node, "matched": self.matched[node], "next": self.next[node]}
+                for node in followers
+            ],
         }
 
     def step(self, request: Json, step: Step) -> None:
@@ -85,13 +88,25 @@ class Node:
     def save(self, step: Step, first: int | None = None) -> None:
         """Writes term and vote, and the entries from `first` on. They are on disk before any later message is sent."""
         first = first or len(self.log)
-        step.write({"term": self.term, "vote": self.vote, "first": first, "entries": self.log[first:]}, sync=True)
+        step.write(
+            {
+                "term": self.term,
+                "vote": self.vote,
+                "first": first,
+                "entries": self.log[first:],
+            },
+            sync=True,
+        )
 
     def send(self, step: Step, to: int, kind: str, **content: object) -> None:
-        step.send(to, {"kind": kind, "term": self.term, **content}, kind, term=self.term)
+        step.send(
+            to, {"kind": kind, "term": self.term, **content}, kind, term=self.term
+        )
 
     def reset_timer(self, step: Step) -> None:
-        step.deadline = step.now + TIMEOUT_MIN + step.random % (TIMEOUT_MAX - TIMEOUT_MIN)
+        step.deadline = (
+            step.now + TIMEOUT_MIN + step.random % (TIMEOUT_MAX - TIMEOUT_MIN)
+        )
 
     def receive(self, sender: int, message: Json, step: Step) -> None:
         if message["term"] > self.term:
@@ -104,7 +119,12 @@ class Node:
             self.answer_vote(sender, message, step)
         elif message["kind"] == "append":
             self.answer_append(sender, message, step)
-        elif message["kind"] == "vote-reply" and is_current and self.role == "candidate" and message["granted"]:
+        elif (
+            message["kind"] == "vote-reply"
+            and is_current
+            and self.role == "candidate"
+            and message["granted"]
+        ):
             self.count_vote(sender, step)
         elif message["kind"] == "append-reply" and is_current and self.role == "leader":
             self.note_progress(sender, message, step)
@@ -112,7 +132,12 @@ class Node:
     # Elections (paper, 5.2 and 5.4.1)
 
     def begin_election(self, step: Step) -> None:
-        self.term, self.vote, self.role, self.votes = self.term + 1, self.me, "candidate", set()
+        self.term, self.vote, self.role, self.votes = (
+            self.term + 1,
+            self.me,
+            "candidate",
+            set(),
+        )
         self.save(step)
         self.reset_timer(step)
         for peer in self.peers:
@@ -121,7 +146,11 @@ class Node:
 
     def answer_vote(self, candidate: int, message: Json, step: Step) -> None:
         is_up_to_date = message["last"] >= [self.log[-1][0], self.last()]
-        granted = message["term"] == self.term and self.vote in (None, candidate) and is_up_to_date
+        granted = (
+            message["term"] == self.term
+            and self.vote in (None, candidate)
+            and is_up_to_date
+        )
         if granted:
             self.vote = candidate
             self.save(step)
@@ -153,14 +182,25 @@ class Node:
     def send_entries(self, peer: int, step: Step) -> None:
         first = self.next[peer]
         previous = [first - 1, self.log[first - 1][0]]
-        self.send(step, peer, "append", previous=previous, entries=self.log[first : first + self.batch], commit=self.commit)
+        self.send(
+            step,
+            peer,
+            "append",
+            previous=previous,
+            entries=self.log[first : first + self.batch],
+            commit=self.commit,
+        )
 
     def answer_append(self, leader: int, message: Json, step: Step) -> None:
         index, term = message["previous"]
         if message["term"] == self.term:
             self.role = "follower"
             self.reset_timer(step)
-        if message["term"] < self.term or index > self.last() or self.log[index][0] != term:
+        if (
+            message["term"] < self.term
+            or index > self.last()
+            or self.log[index][0] != term
+        ):
             # The logs agree at least on what is committed.
             self.send(step, leader, "append-reply", success=False, index=self.commit)
             return
@@ -179,7 +219,9 @@ class Node:
             self.next[peer] = max(before, self.matched[peer] + 1)
             self.advance_commit()
         else:
-            self.next[peer] = max(self.matched[peer] + 1, min(before, message["index"] + 1))
+            self.next[peer] = max(
+                self.matched[peer] + 1, min(before, message["index"] + 1)
+            )
         if self.next[peer] != before and self.next[peer] <= self.last():
             self.send_entries(peer, step)
 

@@ -19,7 +19,12 @@ from rafture_adaptor import Json, Step, serve
 FOLDER = os.path.join(os.environ["RAFTURE_SCRATCH"], "nodes")
 ROLES = ["follower", "candidate", "leader"]
 # The other reasons leave open whether the command takes effect.
-REFUSALS = {FAIL_REASON.QUEUE_FULL, FAIL_REASON.MISSING_LEADER, FAIL_REASON.NOT_LEADER, FAIL_REASON.DISCARDED}
+REFUSALS = {
+    FAIL_REASON.QUEUE_FULL,
+    FAIL_REASON.MISSING_LEADER,
+    FAIL_REASON.NOT_LEADER,
+    FAIL_REASON.DISCARDED,
+}
 # The library's `autoTickPeriod`, in seconds.
 TICK = 0.05
 
@@ -27,7 +32,12 @@ DESCRIPTION = {
     "name": f"pysyncobj {VERSION}",
     "election_timeout": 800_000,
     "network": "connections",
-    "features": ["read", "snapshot", "change", *(["transfer"] if hasattr(SyncObj, "transferLeadership") else [])],
+    "features": [
+        "read",
+        "snapshot",
+        "change",
+        *(["transfer"] if hasattr(SyncObj, "transferLeadership") else []),
+    ],
     "calls": ["set-code-version"],
     "without": ["power-loss", "slow-disk"],
     # These are the names of `SyncObjConf`, with its defaults first.
@@ -78,7 +88,9 @@ AROUND = Surroundings()
 class Commands(SyncObj):
     """The replicated list. A read is replicated too, because the library has no other linearizable read."""
 
-    def __init__(self, me: Peer, others: list[Peer], conf: SyncObjConf, transport: Transport) -> None:
+    def __init__(
+        self, me: Peer, others: list[Peer], conf: SyncObjConf, transport: Transport
+    ) -> None:
         super().__init__(me, others, conf, nodeClass=Peer, transport=transport)
         self.commands: list[int] = []
 
@@ -107,7 +119,9 @@ class Node(Transport):
 
     def __init__(self, start: Json, step: Step) -> None:
         self.me, self.is_verbose, self.now = step.node, start["verbose"], 0.0
-        self.known = {node for node in start["joins"] or start["voters"] if node != self.me}
+        self.known = {
+            node for node in start["joins"] or start["voters"] if node != self.me
+        }
         self.reachable: set[int] = set()
         self.connected: set[int] = set()
         self.begin(step)
@@ -150,19 +164,33 @@ class Node(Transport):
         if self.is_verbose:
             # A dump has the time of day in it.
             part = message.get("serialized")
-            more["text"] = str({**message, "serialized": (len(part[0]), *part[1:])} if part else message)
+            more["text"] = str(
+                {**message, "serialized": (len(part[0]), *part[1:])}
+                if part
+                else message
+            )
         self.current.send(int(node.id), len(AROUND.messages), kind_of(message), **more)
         AROUND.messages.append(message)
         return True
 
     def begin(self, step: Step) -> None:
         self.current = step
-        AROUND.now, AROUND.readings, AROUND.chance = max(self.now, step.now / 1e6), 0, step.random / 2**32
+        AROUND.now, AROUND.readings, AROUND.chance = (
+            max(self.now, step.now / 1e6),
+            0,
+            step.random / 2**32,
+        )
 
     def update_connections(self) -> None:
-        peers = {peer for peer in self.reachable & self.known if peer not in AROUND.nodes or self.me in AROUND.nodes[peer].known}
+        peers = {
+            peer
+            for peer in self.reachable & self.known
+            if peer not in AROUND.nodes or self.me in AROUND.nodes[peer].known
+        }
         for peer in sorted(peers ^ self.connected):
-            (self._onNodeConnected if peer in peers else self._onNodeDisconnected)(Peer(str(peer)))
+            (self._onNodeConnected if peer in peers else self._onNodeDisconnected)(
+                Peer(str(peer))
+            )
         self.connected = peers
 
     def step(self, request: Json, step: Step) -> None:
@@ -230,7 +258,11 @@ class Node(Transport):
             step.restore(commands)
         self.reported, self.length, self.now = commands, len(commands), AROUND.now
         is_leader = inner["_SyncObj__raftState"] == ROLES.index("leader")
-        due = inner["_SyncObj__newAppendEntriesTime" if is_leader else "_SyncObj__raftElectionDeadline"]
+        due = inner[
+            "_SyncObj__newAppendEntriesTime"
+            if is_leader
+            else "_SyncObj__raftElectionDeadline"
+        ]
         if self.is_busy or inner["_SyncObj__serializer"]._Serializer__pid:
             due = self.now + TICK * AROUND.chance
         elif due <= self.now:
@@ -253,9 +285,17 @@ class Node(Transport):
             "voters": [self.me, *self.known],
         }
         if role == "leader":
-            matched, following = inner["_SyncObj__raftMatchIndex"], inner["_SyncObj__raftNextIndex"]
+            matched, following = (
+                inner["_SyncObj__raftMatchIndex"],
+                inner["_SyncObj__raftNextIndex"],
+            )
             status["followers"] = [
-                {"node": int(peer.id), "matched": matched[peer], "next": following[peer]} for peer in inner["_SyncObj__otherNodes"]
+                {
+                    "node": int(peer.id),
+                    "matched": matched[peer],
+                    "next": following[peer],
+                }
+                for peer in inner["_SyncObj__otherNodes"]
             ]
         return status
 

@@ -23,11 +23,15 @@ class Step:
 
     def send(self, to: int, message: Any, kind: str = "message", **more: Any) -> None:
         """Sends any JSON value. `more` may have `term`, `text` and `receipt`."""
-        self.outputs.append({"type": "send", "to": to, "message": message, "kind": kind, **more})
+        self.outputs.append(
+            {"type": "send", "to": to, "message": message, "kind": kind, **more}
+        )
 
     def write(self, data: Any, sync: bool = False, replace: bool = False) -> None:
         """Writes any JSON value to the disk. Without `sync`, an input `written` follows."""
-        self.outputs.append({"type": "write", "data": data, "sync": sync, "replace": replace})
+        self.outputs.append(
+            {"type": "write", "data": data, "sync": sync, "replace": replace}
+        )
 
     def apply(self, command: int) -> None:
         """The state machine has appended this command to its list."""
@@ -60,12 +64,19 @@ class Node(Protocol):
         """Its status, as a new dictionary that shares no list with the node."""
 
 
-def serve(description: Json, start: Callable[[Json, Step], Node], reset: Callable[[], None] | None = None) -> None:
+def serve(
+    description: Json,
+    start: Callable[[Json, Step], Node],
+    reset: Callable[[], None] | None = None,
+) -> None:
     """Answers requests until the input ends. `start` makes a node, and `reset` is called before each run."""
     write, flush = sys.stdout.write, sys.stdout.flush
     # So `print` can be used for debugging.
     sys.stdout = sys.stderr
-    encode, decode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode, json.JSONDecoder().raw_decode
+    encode, decode = (
+        json.JSONEncoder(separators=(",", ":"), check_circular=False).encode,
+        json.JSONDecoder().raw_decode,
+    )
     nodes: dict[int, Node] = {}
     statuses: dict[int, Json] = {}
 
@@ -100,7 +111,7 @@ def serve(description: Json, start: Callable[[Json, Step], Node], reset: Callabl
     for line in sys.stdin:
         try:
             reply = encode(answer(decode(line)[0]))
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 - each exception is a finding
             place = traceback.extract_tb(error.__traceback__)[-1]
             text = f"{os.path.basename(place.filename)}:{place.lineno}: {type(error).__name__} in {place.name}: {error}"
             reply = encode({"error": text})

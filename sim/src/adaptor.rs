@@ -133,10 +133,10 @@ impl BuiltIn {
             |text: &str| ["MOVED", "NOLEADER", "BUSY", "FULL"].iter().any(|word| text.starts_with(word));
         match (asked, reply) {
             (Asked::Request(request), Reply::Integer(length)) => {
-                step.answer(request, Answer::Ok(length.cast_unsigned()))
+                step.answer(request, Answer::Ok(length.cast_unsigned()));
             }
             (Asked::Request(request), Reply::Error(text)) if is_refusal(text) => {
-                step.answer(request, Answer::Fail)
+                step.answer(request, Answer::Fail);
             }
             (Asked::Request(request), _) => step.answer(request, Answer::Unknown),
             (Asked::Session { request, command }, Reply::Integer(session)) => {
@@ -289,7 +289,7 @@ impl Adaptor for BuiltIn {
             Input::Call { name, .. } if name == "flip-bit" => member.is_damaged = true,
             // Less than the time after which a session expires.
             Input::Call { .. } => {
-                member.node.clock.change(step.now * 1000, 1_000_000, u64::from(step.random) % 1_000_000)
+                member.node.clock.change(step.now * 1000, 1_000_000, u64::from(step.random) % 1_000_000);
             }
             _ => {}
         }
@@ -385,9 +385,9 @@ impl Member {
         };
         let commands = values.into_iter().map(number);
         if is_restored {
-            step.restore(commands.collect())
+            step.restore(commands.collect());
         } else {
-            commands.for_each(|command| step.apply(command))
+            commands.for_each(|command| step.apply(command));
         }
     }
 

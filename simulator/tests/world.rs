@@ -96,7 +96,7 @@ impl Adaptor for Probe {
             }
             Input::Connected { peer } => assert!(is_ordered && node.counts.insert(peer, (0, 0)).is_none()),
             Input::Disconnected { peer } => {
-                self.note(node.counts.remove(&peer).ok_or("no connection").map(|_| true)?, "disconnected")
+                self.note(node.counts.remove(&peer).ok_or("no connection").map(|_| true)?, "disconnected");
             }
             Input::Receipt { delivered, .. } => self.note(true, if delivered { "delivered" } else { "lost" }),
             Input::Written { count } => {

@@ -116,7 +116,7 @@ impl Trial {
         };
         match task.method {
             Method::General => {
-                trial.search_as_library(defect).map_err(|trouble| Error::Cluster(trouble.message))?
+                trial.search_as_library(defect).map_err(|trouble| Error::Cluster(trouble.message))?;
             }
             Method::Sim => trial.simulate(defect, Strategy::Guided),
             Method::Plain => trial.simulate(defect, Strategy::Plain),
