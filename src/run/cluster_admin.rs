@@ -137,6 +137,7 @@ impl SystemAdmin {
 
     /// Asks the nodes that are starting whether they are ready, again and again. Never ends.
     pub(super) async fn watch_starts(&self, starts: &Starts) {
+        starts.allow(self.system.start_timeout());
         loop {
             for node in starts.pending() {
                 let asked = Instant::now();

@@ -339,7 +339,8 @@ fn conclude(
         command_time: cluster_admin::command_time(&plan.arguments, &*system),
         catch_up: observation::catch_up_limit(&plan.arguments, &*system)
             + 2 * longest_delay(record)
-            + overload_time(record),
+            + overload_time(record)
+            + restart_allowance(plan, &*system, record),
         election_timeout: plan.arguments.election_timeout_of(&*system),
     };
     let mut checkers = verdict::judge(&Evidence {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 /// A start that takes longer than this is slow: the usual faults would leave the node no time to serve.
 pub const SLOW_START: Duration = Duration::from_secs(3);
-/// A node that does not answer after this time is not starting any more, but stuck.
+/// A node that does not answer after this time is not starting any more, but stuck. [`Starts::allow`] can give it longer.
 const START_MAX: Duration = Duration::from_secs(30);
 
 /// The starts of the nodes of one cluster. All clones share one state.
@@ -26,6 +26,8 @@ struct State {
     longest_restart: Option<Restart>,
     /// Until then, nodes that were slow to start get time to serve.
     calm_until: Option<Instant>,
+    /// A start that takes longer is stuck.
+    limit: Duration,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -54,6 +56,7 @@ impl Starts {
             longest,
             longest_restart: None,
             calm_until: None,
+            limit: START_MAX,
         })))
     }
 
@@ -68,6 +71,11 @@ impl Starts {
     pub(super) fn set_life(&self, node: usize, disk: Option<u64>) {
         let life = &mut self.state().lives[node];
         *life = (life.0 + u64::from(disk.is_some()), disk);
+    }
+
+    /// The system says that a start can take this long.
+    pub fn allow(&self, time: Duration) {
+        self.state().limit = time.max(START_MAX);
     }
 
     /// The nodes that have not answered since their start.
@@ -85,7 +93,7 @@ impl Starts {
             return;
         };
         let took = asked - since;
-        if took > START_MAX {
+        if took > state.limit {
             return;
         }
         state.longest = state.longest.max(took);
@@ -105,7 +113,7 @@ impl Starts {
     /// Whether a node of a system that starts slowly is starting, or has had too little time to serve since.
     pub(crate) fn needs_time(&self, now: Instant) -> bool {
         let state = self.state();
-        let is_slow = |age: Duration| age < START_MAX && age.max(state.longest) > SLOW_START;
+        let is_slow = |age: Duration| age < state.limit && age.max(state.longest) > SLOW_START;
         let mut restarts = state.pending.iter().flatten().filter(|start| start.is_restart);
         state.calm_until > Some(now) || restarts.any(|start| is_slow(now - start.since))
     }
@@ -115,7 +123,7 @@ impl Starts {
     pub(super) fn is_starting(&self, node: usize, now: Instant, listens: impl FnOnce() -> bool) -> bool {
         let state = self.state();
         let restart = state.pending[node].filter(|start| start.is_restart);
-        let age = restart.map(|start| now - start.since).filter(|&age| age < START_MAX);
+        let age = restart.map(|start| now - start.since).filter(|&age| age < state.limit);
         age.is_some_and(|age| age < 2 * state.longest || !listens())
     }
 
@@ -153,5 +161,8 @@ mod tests {
         // Now the system is known to be slow. But a node that is stuck does not stop the faults for ever.
         starts.begin(1, at(30), true);
         assert_eq!([31, 61].map(|time| starts.needs_time(at(time))), [true, false]);
+        starts.allow(Duration::from_secs(120));
+        starts.set_ready(1, at(70));
+        assert_eq!(starts.longest_restart(), Some(Restart { node: 1, took: Duration::from_secs(40) }));
     }
 }
