@@ -278,7 +278,7 @@ class Node(Transport):
             "term": inner["_SyncObj__raftCurrentTerm"],
             "vote": vote and int(vote),
             "leader": leader and int(leader.id),
-            "last": log[-1][1],
+            "last": self.list._SyncObj__getCurrentLogIndex(),
             "terms": [entry[2] for entry in log],
             "commit": inner["_SyncObj__raftCommitIndex"],
             "applied": inner["_SyncObj__raftLastApplied"],

@@ -87,7 +87,22 @@ pub(crate) fn stop_removed(world: &mut World<'_>, all: bool) {
     if !is_settled || world.switches.has(Switch::Rejoin) {
         return;
     }
-    for node in (if all { world.cluster } else { world.cluster & world.listed } - members).iter() {
+    stop(world, if all { world.cluster } else { world.cluster & world.listed } - members);
+}
+
+/// A node that has left may be the reason why the members do not get that far. So an operator who has waited for long stops it anyway.
+pub(crate) fn stop_outsiders(world: &mut World<'_>) {
+    let furthest = world.cluster.iter().map(|node| world.status(node)).max_by_key(|status| committed(status));
+    let members = furthest.map(NodeSet::members).filter(|members| !members.is_empty());
+    if let Some(members) =
+        members.filter(|_| !world.switches.has(Switch::Rejoin) && world.nodes.len() > world.case.nodes)
+    {
+        stop(world, world.cluster - members);
+    }
+}
+
+fn stop(world: &mut World<'_>, nodes: NodeSet) {
+    for node in nodes.iter() {
         world.remark(|| format!("{} is no member, and is stopped", NodeSet::only(node)));
         world.nodes[node].down_until = NEVER;
         world.crash(node, false);

@@ -245,12 +245,20 @@ fn limit(world: &World<'_>) -> Micros {
     (LIMIT + longest.max(world.checks.lists.length() as u64)) * world.timeout
 }
 
+/// What the operator does about nodes that are no members, after waiting for this time.
+fn operate(world: &mut World<'_>, waited: Micros, limit: Micros) {
+    if waited > limit / 2 {
+        members::stop_outsiders(world);
+    }
+    members::stop_removed(world, waited > world.timeout);
+}
+
 /// Waits until there is no flaw, or reports it at the limit. Returns whether there is none.
 fn demand(world: &mut World<'_>, since: &str, mut flaw: impl FnMut(&World<'_>) -> Option<Flaw>) -> bool {
     let (began, limit) = (world.now, limit(world));
     world.nodes.iter_mut().for_each(|node| node.inputs.clear());
     while world.end.is_none() {
-        members::stop_removed(world, world.now - began > world.timeout);
+        operate(world, world.now - began, limit);
         match flaw(world) {
             None => return true,
             Some(_) if world.now - began < limit => world.wait(world.timeout / LOOKS),
@@ -353,7 +361,7 @@ fn serve(world: &mut World<'_>, check: Switch, nodes: NodeSet) {
                 return flaw.report(world, limit, "after the last fault");
             }
             world.wait(if answer(world).is_some() { world.timeout / 4 } else { 0 });
-            members::stop_removed(world, false);
+            operate(world, world.now - began, limit);
         }
     }
 }

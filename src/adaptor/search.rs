@@ -19,8 +19,8 @@ use crate::workers::NO_PANIC;
 
 /// A new finding gets so many runs at once to become smaller. The search then knows roughly what to avoid.
 const FIRST_SHRINK_RUNS: u32 = 16;
-/// At the end, each finding gets at most so many runs. All together get this time for each, but at least the second time. If that is more
-/// than the search took, they get only as much as the search.
+/// At the end, each finding gets at most so many runs. All together get the first time for each, unless the search took less. They get at
+/// least the second time, and a third of the time of the search.
 const SHRINK_RUNS: u32 = 20_000;
 const SHRINK_TIME: Duration = Duration::from_secs(6);
 const SHRINK_TIME_MIN: Duration = Duration::from_secs(15);
@@ -157,9 +157,11 @@ impl Work<'_> {
             findings.into_iter().partition(|found| printer.is_known(&found.violation));
         // Another thread may have found a second one meanwhile.
         new.truncate(if self.limits.keeps_going { usize::MAX } else { 1 });
-        let counts = (new.len() as u64, known.len() as u64);
-        let end =
-            Instant::now() + (SHRINK_TIME * new.len() as u32).min(self.began.elapsed()).max(SHRINK_TIME_MIN);
+        let (counts, searched) = ((new.len() as u64, known.len() as u64), self.began.elapsed());
+        // Small cases need less than their share, and leave the rest to the large ones.
+        new.sort_by_key(|found| found.case.size());
+        let end = Instant::now()
+            + (SHRINK_TIME * new.len() as u32).clamp(searched / 3, searched).max(SHRINK_TIME_MIN);
         let (mut all, mut new_left) = (Vec::new(), new.len() as u32);
         for found in known.into_iter().chain(new) {
             let (nodes, is_known) = (&mut *instance.nodes, printer.is_known(&found.violation));
@@ -184,6 +186,7 @@ impl Work<'_> {
         }
         // A closed output ends this process at once, so the program must be gone before that.
         drop(instance);
+        all.sort_by(|(one, _), (other, _)| seconds(one).total_cmp(&seconds(other)));
         for (found, outcome) in &all {
             let violation =
                 outcome.as_ref().and_then(|outcome| outcome.violation.as_ref()).unwrap_or(&found.violation);
