@@ -123,10 +123,13 @@ fn is_guarded(world: &World<'_>) -> bool {
     world.switches.has(Switch::PreVote) && world.switches.has(Switch::CheckQuorum)
 }
 
-/// A node that has a later term from earlier faults may depose the leader.
+/// A node that has a later term from earlier faults may depose the leader. So may a change of the members that was still waiting.
 fn check_undisturbed(world: &mut World<'_>, leader: usize) {
+    let voters = |world: &World<'_>| world.checks.quorums.voters(world.status(leader));
+    let before = voters(world);
     if world.cluster.iter().all(|node| world.status(node).term <= world.status(leader).term)
         && let Some(node) = new_term(world, world.cluster)
+        && voters(world) == before
     {
         let leader = NodeSet::only(leader);
         let sentence =

@@ -1,7 +1,7 @@
 //! Which case comes next, and what has been found.
 //!
 //! A shallow bug would end most runs and hide the deep ones. So runs go on after a known violation that has harmed no client yet. For
-//! each other known violation, many runs lack something that its smallest case needs.
+//! each other known violation, many runs lack something that all its cases have.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +32,8 @@ pub struct Finding {
     pub runs: u64,
     /// So many of a thousand runs avoid it. That grows when it ends a run, and fades otherwise.
     avoidance: u64,
+    /// What all its cases have in common.
+    needs: Vec<Ingredient>,
 }
 
 /// The sums over all runs.
@@ -70,7 +72,7 @@ impl Finding {
             step.action = crate::case::Action::Wait;
         }
         case.passes = outcome.passed.iter().map(|passed| passed.signature().to_owned()).collect();
-        Some(Finding { violation, case, runs: 1, avoidance: 0 })
+        Some(Finding { violation, case, runs: 1, avoidance: 0, needs: Vec::new() })
     }
 
     /// A case that needs no other violation is better than any that does.
@@ -105,9 +107,9 @@ impl Search {
         for finding in self.findings.values_mut() {
             finding.avoidance -= finding.avoidance.div_ceil(200);
             if self.random.below(1000) < finding.avoidance {
-                let ingredients = finding.ingredients(&self.subject);
+                let ingredients = &finding.needs;
                 if !ingredients.is_empty() && !ingredients.iter().any(|one| avoided.contains(one)) {
-                    avoided.push(self.random.pick(&ingredients).clone());
+                    avoided.push(self.random.pick(ingredients).clone());
                 }
             }
         }
@@ -154,7 +156,8 @@ impl Search {
         }
         let found = Finding::of(case, outcome)?;
         let Some(known) = self.findings.get_mut(found.violation.signature()) else {
-            self.findings.insert(found.violation.signature().to_owned(), found.clone());
+            let needs = found.ingredients(&self.subject);
+            self.findings.insert(found.violation.signature().to_owned(), Finding { needs, ..found.clone() });
             return Some(found);
         };
         known.runs += 1;
@@ -177,9 +180,14 @@ impl Search {
 
     /// Keeps this case for its signature, unless a smaller one is known.
     pub fn improve(&mut self, found: Finding) {
-        if let Some(known) = self.findings.get_mut(found.violation.signature())
-            && found.weight() <= known.weight()
-        {
+        let Some(known) = self.findings.get_mut(found.violation.signature()) else { return };
+        let ingredients = found.ingredients(&self.subject);
+        // With nothing in common, several faults lead to it. Then those of the last case are avoided.
+        known.needs.retain(|need| ingredients.contains(need));
+        if known.needs.is_empty() {
+            known.needs = ingredients;
+        }
+        if found.weight() <= known.weight() {
             (known.violation, known.case) = (found.violation, found.case);
         }
     }

@@ -259,7 +259,9 @@ impl World<'_> {
     }
 
     pub(super) fn reconnect(&mut self) {
-        let running = self.running();
+        // A paused node would use the new connection before it has heard of it.
+        let running: NodeSet =
+            self.running().iter().filter(|&node| self.nodes[node].paused_until.is_none()).collect();
         for (one, other) in running.iter().flat_map(|one| running.iter().map(move |other| (one, other))) {
             let (network, ends) = (&self.network, [(one, other), (other, one)]);
             let works = |&(from, to): &(usize, usize)| network.links[from][to].open.is_some();

@@ -103,6 +103,7 @@ impl World<'_> {
 
     /// A node that goes on may first see its expired timer, or first what has come meanwhile.
     pub(super) fn resume(&mut self, node: usize) {
+        self.plan_reconnect(node);
         let own = &mut self.nodes[node];
         let backlog = std::mem::take(&mut own.backlog);
         if own.tick_at <= self.now && own.random.percent(50) {
