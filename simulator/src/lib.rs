@@ -1,6 +1,6 @@
 //! Finds bugs in any Raft or Paxos library: on virtual time, with faults, and with checks that know no library.
 //!
-//! Write an [`Adaptor`](rafture_adaptor::Adaptor). Then [`test`] searches in a test of your own project, and [`replay`] repeats a saved case.
+//! Write an [`Adaptor`](rafture_adaptor::Adaptor). Then [`test()`] searches in a test of your own project, and [`replay`] repeats a saved case.
 //! The crate uses no clock, thread, file or socket.
 //!
 //! In reading order:

@@ -9,7 +9,7 @@ use crate::{Case, Subject, Trouble, play, shrink};
 /// The most runs that make a case smaller. A known finding gets a tenth of them.
 const SHRINK_RUNS: u32 = 3000;
 
-/// A search with more choices than [`test`] has.
+/// A search with more choices than [`test()`] has.
 pub struct Test<A: Adaptor> {
     host: Host<A>,
     seed: u64,

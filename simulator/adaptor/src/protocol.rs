@@ -1,6 +1,6 @@
 //! The lines of JSON between the simulator and an adaptor that is a program. Each request gets exactly one reply.
 //!
-//! `P` is the form of messages and writes. The simulator keeps their JSON as it is, and [`serve`](crate::serve) sends numbers for them.
+//! `P` is the form of messages and writes. The simulator keeps their JSON as it is, and [`serve`](crate::serve()) sends numbers for them.
 
 use std::borrow::Cow;
 
