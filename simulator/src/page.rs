@@ -2,7 +2,7 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::checks::{committed, leads};
+use crate::checks::leads;
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::play::Outcome;
 use crate::record::{Event, EventKind, State};
@@ -257,7 +257,7 @@ impl Layout<'_> {
             if self.violation.check == Switch::Progress { self.violation.nodes } else { NodeSet::NONE };
         let last = status.last.map(|last| format!("last {last}, ")).unwrap_or_default();
         let notes =
-            [format!("{last}commit {}, list {}", committed(status), state.length), state.followers(watched)];
+            [format!("{last}commit {}, list {}", state.commit(), state.length), state.followers(watched)];
         let notes = notes.into_iter().chain(members).chain(answers.iter().take(3).cloned());
         let notes: Vec<String> = notes.filter(|note| !note.is_empty()).collect();
         let log_y = y + (2 + notes.len()) * LINE + 5;
@@ -272,7 +272,7 @@ impl Layout<'_> {
             @if !shown.is_empty() { text.quiet x=(left + 6) y=(log_y + 12) { (first) ":" } }
             @for ((place, &term), index) in shown.iter().enumerate().zip(first..) {
                 @let (x, colour) = (left + 34 + place * CELL, COLOURS[term as usize % COLOURS.len()]);
-                @let (fill, ink) = if index <= committed(status) { (colour, "#fff") } else { ("#fff", colour) };
+                @let (fill, ink) = if index <= state.commit() { (colour, "#fff") } else { ("#fff", colour) };
                 rect x=(x) y=(log_y) width=(CELL - 2) height=(CELL - 2) fill=(fill) stroke=(colour) {}
                 text.cell x=(x + CELL / 2 - 1) y=(log_y + 11) fill=(ink) { (term) }
             }

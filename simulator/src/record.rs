@@ -4,7 +4,6 @@ use std::fmt::{self, Write};
 
 use rafture_adaptor::{Micros, Role, Status};
 
-use crate::checks::committed;
 use crate::node_set::{NodeSet, id};
 
 /// The text of a message is cut after this many characters.
@@ -76,6 +75,11 @@ impl Event {
 }
 
 impl State {
+    /// Its commit index, or else its applied index.
+    pub(crate) fn commit(&self) -> u64 {
+        self.status.commit.or(self.status.applied).unwrap_or(0)
+    }
+
     /// Such as `leader, term 3`.
     pub(crate) fn standing(&self) -> String {
         let role = self.status.role.map(|role| match role {
@@ -117,7 +121,7 @@ impl fmt::Display for State {
             self.standing(),
             status.vote.map(|vote| format!("vote n{vote}")).unwrap_or_default(),
             status.last.map(|last| format!("last {last}{last_term}")).unwrap_or_default(),
-            format!("commit {}, {} commands", committed(status), self.length),
+            format!("commit {}, list {}", self.commit(), self.length),
             self.members(),
             self.followers(NodeSet::first(crate::node_set::NODES_MAX)),
         ];

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::checks::committed;
 use crate::node_set::{NODES_MAX, NodeSet};
 use crate::record::{Event, EventKind, State};
 use crate::switch::Switch;
@@ -97,7 +96,7 @@ fn changes(events: &[Event], violation: &Violation) -> Vec<bool> {
         let is_watched = violation.nodes.has(node) || crate::checks::leads(new);
         (old.term, old.role, old.last, &old.terms, before.members())
             != (new.term, new.role, new.last, &new.terms, after.members())
-            || is_watched && (committed(old), before.length) != (committed(new), after.length)
+            || is_watched && (before.commit(), before.length) != (after.commit(), after.length)
             || violation.check == Switch::Progress
                 && before.followers(violation.nodes) != after.followers(violation.nodes)
     };

@@ -209,14 +209,12 @@ impl Lists {
             ),
             (None, None) if length > 0 => wrong(
                 "early",
-                format!(
-                    "{name} answered read {number} with {length} commands, but no node has applied so many"
-                ),
+                format!("{name} answered read {number} with the length {length}, but no list is so long"),
             ),
             (None, _) if length < told.0 => {
                 let (told, other) = (told.0, NodeSet::only(told.1));
                 let sentence = format!(
-                    "{name} answered read {number} with {length} commands, but {other} had acknowledged {told} before that read began"
+                    "{name} answered read {number} with the length {length}, but {other} had acknowledged the length {told} before that read began"
                 );
                 Some(Violation::new(Switch::FreshRead, "", name | other, sentence))
             }
