@@ -50,7 +50,7 @@ impl Adaptor for Server {
                 }
             }
             (Input::Read { request }, "reads old") => {
-                step.answer(request, Answer::Ok(list.len().saturating_sub(1) as u64))
+                step.answer(request, Answer::Ok(list.len().saturating_sub(1) as u64));
             }
             (Input::Read { request }, _) => step.answer(request, Answer::Ok(list.len() as u64)),
             (Input::Snapshot, "goes back") => step.restore(Vec::new()),
