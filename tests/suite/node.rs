@@ -262,7 +262,9 @@ fn reads_at_followers_and_from_leases_are_linearizable() {
     assert_eq!(cluster.ask("SET a 1"), "+OK");
     let follower = (cluster.leader() + 1) % 3;
     let mut connection = Connection::open(cluster.places[follower].1).expect("a connection");
-    let moved = connection.ask("GET a").expect("an answer");
+    // The other follower is enough for a commit, so this one may not know its leader yet.
+    let moved =
+        wait_for("a leader", || connection.ask("GET a").filter(|reply| !reply.starts_with("-NOLEADER")));
     assert!(moved.starts_with("-MOVED 0 127.0.0.1:"), "{moved}");
     assert_eq!(connection.ask("READONLY").as_deref(), Some("+OK"));
     for number in 2..50 {
