@@ -42,6 +42,8 @@ struct Work<'a> {
     began: Instant,
     search: Mutex<Search>,
     runs: AtomicU64,
+    /// The microseconds in which threads have made cases smaller. The steps of that are not counted.
+    shrinking: AtomicU64,
     is_over: AtomicBool,
     /// When each signature was first seen, in seconds.
     seen: Mutex<BTreeMap<String, f64>>,
@@ -60,6 +62,7 @@ pub(super) fn search(
         began: Instant::now(),
         search: Mutex::new(Search::new(printer.subject, seed)),
         runs: AtomicU64::new(0),
+        shrinking: AtomicU64::new(0),
         is_over: AtomicBool::new(false),
         seen: Mutex::default(),
     };
@@ -72,7 +75,8 @@ pub(super) fn search(
         let own = work.make_runs(&mut first);
         others.into_iter().map(|other| other.join().expect(NO_PANIC)).fold(own, Result::and)
     });
-    let seconds = work.began.elapsed().as_secs_f64();
+    let shrinking = work.shrinking.load(Relaxed) as f64 / 1e6 / limits.threads as f64;
+    let seconds = work.began.elapsed().as_secs_f64() - shrinking;
     // What was found before the adaptor broke is not lost.
     if searched.is_err() && work.search().findings().next().is_some() {
         first = printer.adaptor.start(false)?;
@@ -133,8 +137,9 @@ impl Work<'_> {
             );
             self.seen.lock().expect(NO_PANIC).insert(signature, seconds);
             self.is_over.fetch_or(!is_known && !self.limits.keeps_going, Relaxed);
-            let mut left = 0..FIRST_SHRINK_RUNS;
+            let (began, mut left) = (Instant::now(), 0..FIRST_SHRINK_RUNS);
             let smaller = shrink(nodes, subject, found, &mut || left.next().is_some())?;
+            self.shrinking.fetch_add(began.elapsed().as_micros() as u64, Relaxed);
             self.search().improve(smaller);
             Ok(())
         };
