@@ -19,10 +19,11 @@ use crate::workers::NO_PANIC;
 
 /// A new finding gets so many runs at once to become smaller. The search then knows roughly what to avoid.
 const FIRST_SHRINK_RUNS: u32 = 16;
-/// At the end, each finding gets at most so many runs. All together get the first time for each, unless the search took less. They get at
-/// least the second time, and a third of the time of the search.
+/// The most runs that make one finding smaller at the end.
 const SHRINK_RUNS: u32 = 20_000;
+/// The time for that, for each finding. The sum is kept between a third of the time of the search and all of it.
 const SHRINK_TIME: Duration = Duration::from_secs(6);
+/// The least time for all findings together, also after a short search.
 const SHRINK_TIME_MIN: Duration = Duration::from_secs(15);
 /// A case is run so many times until it counts as one that does not repeat.
 const REPLAYS: usize = 3;

@@ -21,7 +21,7 @@ pub(super) const SCENARIOS: [Scenario; 5] = [
     Scenario {
         name: "slow-network",
         source: "paper, 5.6",
-        summary: "messages take longer than election timeouts, which causes one false election after another",
+        summary: "messages take longer than election timeouts, which can depose a healthy leader; afterwards the cluster serves again",
         script: Script(5, &[Need::On(Switch::Delay), Need::Datagrams], slow_network),
     },
     Scenario {
