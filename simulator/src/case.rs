@@ -68,6 +68,8 @@ pub(crate) enum Until {
     Write,
     Members,
     Restore,
+    /// A node removes entries from the end of its log.
+    Truncate,
     Sent(String),
     Received(String),
 }

@@ -53,6 +53,8 @@ struct Style {
     aiming: u64,
     /// The percentage of faults after which the next leader is tried at once.
     probing: u64,
+    /// The percentage of transfers and changes of the members that meet a new partition.
+    disturbing: u64,
 }
 
 impl Generator<'_> {
@@ -94,8 +96,16 @@ impl Generator<'_> {
             let is_fault = action
                 .switch()
                 .is_some_and(|switch| switch.group() == Group::Fault || switch == Switch::Transfer);
-            case.steps.push(Step { until, after, action, seed: self.random.next() as u32 });
-            if is_fault && self.random.percent(style.probing) {
+            let mut step = Step { until, after, action, seed: self.random.next() as u32 };
+            let disturbance = self.disturbance(&step.action, &style);
+            let is_disturbed = disturbance.is_some();
+            if let Some(action) = disturbance {
+                let (until, seed) = (step.until.take(), self.random.next() as u32);
+                case.steps.push(Step { until, after, action, seed });
+                step.after = self.random.below(style.latency);
+            }
+            case.steps.push(step);
+            if is_fault && (is_disturbed || self.random.percent(style.probing)) {
                 self.add_probe(case, &style);
             }
         }
@@ -112,6 +122,21 @@ impl Generator<'_> {
                 case.steps.push(Step { until: None, after, action, seed: self.random.next() as u32 });
             }
         }
+    }
+
+    /// A partition that begins just before a request of the operator, at one of the nodes that the request is about.
+    /// Such a request takes only a few messages, so a fault at a random time rarely meets it.
+    fn disturbance(&mut self, request: &Action, style: &Style) -> Option<Action> {
+        let nodes = match request {
+            Action::Transfer { at, to } => [at, to],
+            Action::Change { at, .. } => [at, at],
+            _ => return None,
+        };
+        (style.switches.has(Switch::Partition) && self.random.percent(style.disturbing)).then(|| {
+            let (of, way) = (*self.random.pick(&nodes), *self.random.pick(&[Way::Both, Way::Out, Way::In]));
+            let links = Links { of: of.clone(), with: Target::of(Aim::All), way, kind: None };
+            Action::Partition { links, lasts: self.random.magnitude(style.lasts.0, style.lasts.1) }
+        })
     }
 
     /// A new leader gets a write at once. When that is done, the old leader gets a read. Random times would rarely be so close.
@@ -158,14 +183,16 @@ impl Generator<'_> {
                 (timeout, 8 * timeout),
             ]),
             probing: *self.random.pick(&[0, 0, 15, 50]),
+            disturbing: *self.random.pick(&[0, 20, 60]),
             awaiting: *self.random.pick(&[0, 15, 30, 50]),
             aiming: if self.kinds.is_empty() { 0 } else { *self.random.pick(&[0, 30, 70]) },
         }
     }
 
     fn until(&mut self, style: &Style) -> Until {
-        match self.random.below(13) {
+        match self.random.below(14) {
             0 => Until::Candidate,
+            9 => Until::Truncate,
             8 => Until::Answer,
             1 => Until::Commit,
             2 => Until::Write,

@@ -87,6 +87,8 @@ pub(super) struct Canary {
 pub(crate) struct Cell {
     /// Its position in the matrix.
     pub(super) index: usize,
+    /// The number of its seed, from 1. All combinations get their first run before any gets its second.
+    pub(super) round: usize,
     /// Its values in the matrix and the number of its seed. It is the same every night.
     pub(super) title: String,
     pub(super) seed: u64,
@@ -347,7 +349,8 @@ impl Campaign {
                 let values = combination.iter().map(|setting| setting.flag.value.clone());
                 let title: Vec<String> = values.chain([format!("run {run}")]).collect();
                 let (system, arguments) = (system.clone(), self.kind.words(&self.flags(&combination, seed)));
-                cells.push(Cell { index: cells.len(), title: title.join(" · "), seed, system, arguments });
+                let (index, title) = (cells.len(), title.join(" · "));
+                cells.push(Cell { index, round: run, title, seed, system, arguments });
             }
         }
         cells

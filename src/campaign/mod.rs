@@ -154,7 +154,9 @@ impl Progress<'_> {
         let mut done = night_folder::entries(&self.folder.path)?;
         let share: Vec<&Cell> = cells.iter().filter(|cell| shard.has(cell.index)).collect();
         let is_done = |cell: &&Cell| done.iter().any(|entry| entry.cell == cell.index);
-        let open: Vec<&Cell> = share.iter().copied().filter(|cell| !is_done(cell)).collect();
+        let mut open: Vec<&Cell> = share.iter().copied().filter(|cell| !is_done(cell)).collect();
+        // Otherwise a time budget would leave out the same combinations every night.
+        open.sort_by_key(|cell| cell.round);
         let (name, night) = (&self.folder.record.name, &self.folder.record.night);
         tracing::info!(
             "{name} {night}: {} of {} runs to make, {} at the same time",
@@ -195,8 +197,8 @@ impl Progress<'_> {
             let entry = match kind {
                 Kind::Runs => process.run()?.0.map(|results| Entry::of(0, String::new(), &results, &[])),
                 Kind::Searches => {
-                    let cell =
-                        Cell { index: 0, title: String::new(), seed, system: String::new(), arguments };
+                    let (title, system) = Default::default();
+                    let cell = Cell { index: 0, round: canary.tries, title, seed, system, arguments };
                     Ok(searches::make(&process, &cell, &self.folder.store)?)
                 }
             };

@@ -3,16 +3,25 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
-use openraft::{ChangeMembers, EmptyNode, LogIdOptionExt, ReadPolicy};
+use openraft::raft::linearizable_read::Linearizer;
+use openraft::{AsyncRuntime, ChangeMembers, EmptyNode, LogIdOptionExt, ReadPolicy};
 use rafture_adaptor::{Answer, Change, Failure, NodeId};
 
 use crate::disk::Disk;
+use crate::network::{Network, Reply, Request};
 use crate::outbox::{Outbox, Output};
+use crate::runtime::Simulated;
 use crate::settings::{Persist, Settings};
 use crate::{Raft, Types};
+
+/// A read at a follower fails after this time, because its request can be lost.
+const FOLLOWER_READ_TIME: Duration = Duration::from_millis(300);
+/// How long the call `stop-ticks` stops them.
+const TICKS_STOPPED: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub struct Client {
@@ -84,17 +93,44 @@ impl Client {
         Ok(())
     }
 
-    pub async fn read(self, request: u64) -> Result<(), Failure> {
+    pub async fn read(self, request: u64, network: Rc<Network>) -> Result<(), Failure> {
         let waiting = self.waiting(request);
-        let policy = if self.settings.lease_reads { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
-        let is_fresh =
-            self.serves_reads.get() && unless_refused(self.raft.ensure_linearizable(policy).await)?.is_some();
+        let leader = self.raft.metrics().borrow_watched().current_leader;
+        let is_fresh = match leader {
+            Some(leader) if self.settings.follower_reads && leader != *self.raft.node_id() => {
+                let read = self.catch_up_with(leader, &network);
+                Simulated::timeout(FOLLOWER_READ_TIME, read).await.unwrap_or(Ok(false))?
+            }
+            _ if !self.serves_reads.get() => false,
+            _ => unless_refused(self.raft.ensure_linearizable(self.read_policy()).await)?.is_some(),
+        };
         waiting.answer(if is_fresh {
             Answer::Ok(self.disk.contents().state.list.len() as u64)
         } else {
             Answer::Fail
         });
         Ok(())
+    }
+
+    fn read_policy(&self) -> ReadPolicy {
+        if self.settings.lease_reads { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex }
+    }
+
+    /// The leader's part of a read at a follower.
+    pub async fn read_index(&self) -> Result<Option<Linearizer<Types>>, Failure> {
+        if !self.serves_reads.get() {
+            return Ok(None);
+        }
+        unless_refused(self.raft.get_read_linearizer(self.read_policy()).await)
+    }
+
+    /// The follower's part. Returns whether its state has all that the leader had committed.
+    async fn catch_up_with(&self, leader: NodeId, network: &Network) -> Result<bool, Failure> {
+        let Ok(Reply::ReadIndex(Some(granted))) = network.begin(leader, Request::ReadIndex).1.await else {
+            return Ok(false);
+        };
+        Linearizer::new(*self.raft.node_id(), *granted.read_log_id(), None).await_ready(&self.raft).await?;
+        Ok(true)
     }
 
     /// Builds a snapshot, and purges all that it covers.
@@ -154,6 +190,15 @@ impl Client {
                 let last = self.disk.contents().last();
                 trigger.purge_log(last.index().unwrap_or(0)).await?;
             }
+            "stop-ticks" => {
+                self.raft.runtime_config().tick(false);
+                Simulated::sleep(TICKS_STOPPED).await;
+                self.raft.runtime_config().tick(true);
+            }
+            #[cfg(not(feature = "alpha-25"))]
+            "write-blank" => drop(unless_refused(self.raft.write_blank().await)?),
+            #[cfg(not(feature = "alpha-25"))]
+            "reset-backoff" => trigger.reset_backoff([peer]).await?,
             // The random node serves as a small number here.
             "fail-read" => self.disk.read_errors.fail_after(peer - 1),
             _ => unreachable!("the description has no call `{name}`"),

@@ -7,6 +7,7 @@ use openraft::{EntryPayload, LogIdOptionExt};
 use tokio::sync::oneshot;
 
 use crate::executor::{self, Instant};
+use crate::leader::ballot;
 use crate::log::ReadErrors;
 use crate::outbox::{Outbox, Output};
 use crate::settings::Persist;
@@ -35,6 +36,8 @@ pub struct State {
 #[derive(Default)]
 pub struct Contents {
     pub vote: Option<Vote>,
+    /// The first vote of this ballot. With standard leader ids, the winner of the term replaces it in `vote`.
+    pub first_vote: Option<Vote>,
     /// When the vote was saved or loaded.
     pub voted_at: Instant,
     pub committed: Option<LogId>,
@@ -76,7 +79,11 @@ impl Contents {
 
     pub fn change(&mut self, write: Write) {
         match write {
-            Write::Vote(vote) => (self.vote, self.voted_at) = (Some(vote), executor::now()),
+            Write::Vote(vote) => {
+                self.first_vote =
+                    self.first_vote.filter(|first| ballot(first) == ballot(&vote)).or(Some(vote));
+                (self.vote, self.voted_at) = (Some(vote), executor::now());
+            }
             Write::Committed(committed) => self.committed = committed,
             Write::Append(entries) => {
                 self.log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)))

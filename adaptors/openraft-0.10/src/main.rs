@@ -1,8 +1,12 @@
 //! Puts openraft 0.10 into the simulator of rafture. This file turns each input into work for the tasks of a node.
 
+#[path = "../../openraft/src/amnesia.rs"]
+mod amnesia;
 mod client;
 mod disk;
+#[path = "../../openraft/src/executor.rs"]
 mod executor;
+mod leader;
 mod log;
 mod machine;
 mod network;
@@ -21,6 +25,7 @@ use std::process::ExitCode;
 use openraft::type_config::alias;
 use rafture_adaptor::{Adaptor, Answer, Description, Failure, Input, NodeId, Start, Step};
 
+use amnesia::Amnesia;
 use disk::Write;
 use network::Message;
 use node::Node;
@@ -28,7 +33,8 @@ use node::Node;
 #[cfg(not(feature = "alpha-25"))]
 openraft::declare_raft_types!(
     /// A command is a number. Its result is the length of the list.
-    pub Types: D = u64, R = u64, NodeId = NodeId, Node = openraft::EmptyNode, AsyncRuntime = runtime::Simulated
+    pub Types: D = u64, R = u64, NodeId = NodeId, Node = openraft::EmptyNode, AsyncRuntime = runtime::Simulated,
+        LeaderId = leader::LeaderId<u64, NodeId>
 );
 #[cfg(feature = "alpha-25")]
 openraft::declare_raft_types!(
@@ -45,7 +51,10 @@ type Members = alias::StoredMembershipOf<Types>;
 /// Its data is the list of commands.
 type Snapshot = openraft::Snapshot<alias::CommittedLeaderIdOf<Types>, NodeId, openraft::EmptyNode, Vec<u64>>;
 
-struct OpenRaft;
+#[derive(Default)]
+struct OpenRaft {
+    amnesia: Amnesia,
+}
 
 impl Adaptor for OpenRaft {
     type Node = Node;
@@ -56,9 +65,15 @@ impl Adaptor for OpenRaft {
         settings::describe()
     }
 
+    fn reset(&mut self) {
+        self.amnesia = Amnesia::default();
+    }
+
     fn start(&mut self, start: &Start, saved: Vec<Write>, step: &mut Step<Self>) -> Result<Node, Failure> {
+        let saved = if start.flag("amnesia") { self.amnesia.empty(saved, step) } else { saved };
         let node = Node::start(start, saved, step)?;
         node.finish(step)?;
+        self.amnesia.note(step.node, &node.disk);
         Ok(node)
     }
 
@@ -72,10 +87,10 @@ impl Adaptor for OpenRaft {
                 node.network.finish(call, reply)
             }
             (Input::Message { from, message: Message::Request(call, request) }, Some(client)) => {
-                node.spawn(node.network.clone().serve(client.raft, from, call, request));
+                node.spawn(node.network.clone().serve(client, from, call, request));
             }
             (Input::Propose { request, command }, Some(client)) => node.spawn(client.write(request, command)),
-            (Input::Read { request }, Some(client)) => node.spawn(client.read(request)),
+            (Input::Read { request }, Some(client)) => node.spawn(client.read(request, node.network.clone())),
             (Input::Propose { request, .. } | Input::Read { request }, None) => {
                 step.answer(request, Answer::Fail)
             }
@@ -85,7 +100,9 @@ impl Adaptor for OpenRaft {
             (Input::Call { name, peer }, Some(client)) => node.spawn(client.call(name, peer)),
             _ => {}
         }
-        node.finish(step)
+        node.finish(step)?;
+        self.amnesia.note(step.node, &node.disk);
+        Ok(())
     }
 
     fn label(message: &Message) -> (&'static str, Option<u64>) {
@@ -94,5 +111,5 @@ impl Adaptor for OpenRaft {
 }
 
 fn main() -> ExitCode {
-    rafture_adaptor::serve(OpenRaft)
+    rafture_adaptor::serve(OpenRaft::default())
 }

@@ -4,16 +4,18 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use openraft::raft::linearizable_read::Linearizer;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use rafture_adaptor::{Failure, NodeId};
 use tokio::sync::oneshot;
 
+use crate::client::Client;
+use crate::leader::ballot;
 use crate::outbox::{Outbox, Output};
 use crate::settings::Settings;
-use crate::status::ballot;
-use crate::{Raft, Snapshot, Types, Vote};
+use crate::{Snapshot, Types, Vote};
 
 /// The life of the caller, and a number. A reply to an earlier life must match no call.
 pub type Call = (u64, u64);
@@ -38,6 +40,8 @@ pub enum Request {
     Append(AppendEntriesRequest<Types>, Option<Call>),
     Snapshot(Vote, Snapshot),
     Transfer(TransferLeaderRequest<Types>),
+    /// A follower asks what it must apply before it answers a read.
+    ReadIndex,
 }
 
 #[derive(Debug, Clone)]
@@ -48,6 +52,7 @@ pub enum Reply {
     Append(AppendEntriesResponse<Types>),
     Snapshot(Vote),
     Transfer(Transferred),
+    ReadIndex(Option<Linearizer<Types>>),
 }
 
 impl Message {
@@ -63,6 +68,7 @@ impl Message {
                 Request::Append(request, _) => ("append", Some(&request.vote)),
                 Request::Snapshot(vote, _) => ("snapshot", Some(vote)),
                 Request::Transfer(request) => ("transfer", Some(request.from_leader())),
+                Request::ReadIndex => ("read-index", None),
             },
             Message::Reply(_, reply) => match reply {
                 #[cfg(not(feature = "alpha-21"))]
@@ -71,9 +77,10 @@ impl Message {
                 Reply::Append(_) => ("append-reply", None),
                 Reply::Snapshot(vote) => ("snapshot-reply", Some(vote)),
                 Reply::Transfer(_) => ("transfer-reply", None),
+                Reply::ReadIndex(_) => ("read-index-reply", None),
             },
         };
-        (kind, vote.map(|vote| ballot(&vote.leader_id)))
+        (kind, vote.map(ballot))
     }
 }
 
@@ -118,11 +125,12 @@ impl Network {
 
     pub async fn serve(
         self: Rc<Self>,
-        raft: Raft,
+        client: Client,
         from: NodeId,
         call: Call,
         request: Request,
     ) -> Result<(), Failure> {
+        let raft = &client.raft;
         let reply = match request {
             #[cfg(not(feature = "alpha-21"))]
             Request::PreVote(request) => Reply::PreVote(raft.pre_vote(request).await?),
@@ -138,6 +146,7 @@ impl Network {
                 Reply::Snapshot(raft.install_full_snapshot(vote, snapshot).await?.vote)
             }
             Request::Transfer(request) => Reply::Transfer(raft.handle_transfer_leader(request).await?),
+            Request::ReadIndex => Reply::ReadIndex(client.read_index().await?),
         };
         self.outbox.push(Output::Send(from, Message::Reply(call, reply)));
         Ok(())

@@ -10,12 +10,12 @@ const HEARTBEAT_INTERVAL: u64 = 100;
 /// An append times out after 75 ms. It needs two messages and up to four writes, and may wait for earlier ones.
 const LATENCY: u64 = 8_000;
 
-/// Clocks do not drift, because lease reads assume that.
 pub fn describe() -> Description {
     let version = std::env::var("VERSION").unwrap_or_else(|_| "0.10".into());
     let mut description = Description::new(&format!("openraft {version}"), ELECTION_TIMEOUT)
+        .drift(0.1)
         .features(&["read", "snapshot", "transfer", "change", "joint-change", "learners", "rejoin"])
-        .calls(&["elect", "heartbeat", "build-snapshot", "purge-log", "fail-read"])
+        .calls(&["elect", "heartbeat", "build-snapshot", "purge-log", "fail-read", "stop-ticks"])
         .promises(&["replies", "handover"])
         .setting("max_payload_entries", [300, 1, 3])
         .setting("max_append_entries", [4096, 1])
@@ -29,6 +29,11 @@ pub fn describe() -> Description {
         .setting("unreachable", [false, true])
         .setting("wait_for_learners", [true, false])
         .setting("retain", [false, true])
+        .setting("follower_reads", [false, true])
+        .setting("amnesia", [false, false, false, true])
+        // An emptied node does not know the members for a while. Its log gets shorter, and its match index falls.
+        .except("amnesia", true, &["change", "joint-change", "learners", "rejoin", "progress", "durable"])
+        // Leases assume that the clocks neither jump nor drift.
         .except("lease_reads", true, &["clock"]);
     description.latency = Some(LATENCY);
     description.nodes = vec![3, 5, 3, 4, 5, 2, 1];
@@ -46,7 +51,9 @@ pub fn describe() -> Description {
         return description;
     }
     description
+        .calls(&["write-blank", "reset-backoff"])
         .promises(&["check-quorum"])
+        .setting("api_batch_linger_ms", [0, 0, 2])
         .setting("heartbeat_min_interval", [0, 25])
         .setting("quorum_loss_probe_interval", [0, 600])
         .setting("broadcast_submitted_on_append", [false, true])
@@ -66,6 +73,7 @@ pub fn config(start: &Start) -> Config {
         max_in_snapshot_log_to_keep: start.number("max_in_snapshot_log_to_keep"),
         purge_batch_size: start.number("purge_batch_size"),
         replication_lag_threshold: start.number("replication_lag_threshold"),
+        allow_log_reversion: Some(start.flag("amnesia")),
         ..Config::default()
     };
     #[cfg(not(feature = "alpha-21"))]
@@ -80,6 +88,7 @@ pub fn config(start: &Start) -> Config {
         heartbeat_min_interval: Some(start.number("heartbeat_min_interval")),
         quorum_loss_probe_interval: Some(start.number("quorum_loss_probe_interval")).filter(|&time| time > 0),
         broadcast_submitted_on_append: Some(start.flag("broadcast_submitted_on_append")),
+        api_batch_linger_ms: start.number("api_batch_linger_ms"),
         api_channel_size: Some(start.number("api_channel_size")),
         state_machine_channel_size: Some(start.number("state_machine_channel_size")),
         ..config
@@ -94,6 +103,8 @@ pub struct Settings {
     pub appends: Appends,
     /// Whether reads rely on the lease of the leader. Otherwise they ask a quorum.
     pub lease_reads: bool,
+    /// Whether a follower answers a read itself, after it has asked the leader. Otherwise it refuses.
+    pub follower_reads: bool,
     /// Whether a lost request fails with `Unreachable`. Otherwise it times out.
     pub unreachable: bool,
     /// Whether a new node must catch up before it becomes a voter.
@@ -138,6 +149,7 @@ impl Settings {
                 _ => Appends::Whole,
             },
             lease_reads: start.flag("lease_reads"),
+            follower_reads: start.flag("follower_reads"),
             unreachable: start.flag("unreachable"),
             wait_for_learners: start.flag("wait_for_learners"),
             retain: start.flag("retain"),

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use openraft::type_config::alias::LeaderIdOf;
 use openraft::{EmptyNode, EntryPayload, LogIdOptionExt, Membership, RaftMetrics, ServerState};
 use rafture_adaptor::{NodeId, Progress, Role, Status};
 
 use crate::disk::{Contents, Disk};
+use crate::leader::{ballot, ballot_of_entry, candidate};
 use crate::{Types, executor};
 
 type Metrics = RaftMetrics<Types>;
@@ -17,22 +17,18 @@ type Metrics = RaftMetrics<Types>;
 /// The library's default.
 const LEASE: Duration = Duration::from_millis(300);
 
-/// Several nodes can lead in one term of the library, and the higher node wins. So the simulator gets both as its term.
-pub fn ballot(leader: &LeaderIdOf<Types>) -> u64 {
-    10 * leader.term + leader.node_id
-}
-
 /// There are no `metrics` while the library does not run.
 ///
 /// The library counts entries from 0, and the simulator from 1. That is why each index is a `next_index`.
 pub fn report(node: NodeId, disk: &Disk, metrics: Option<&Metrics>, status: &mut Status) {
     let contents = disk.contents();
     let vote = contents.vote.filter(|vote| vote.leader_id.term > 0);
-    status.term = Some(vote.map_or(0, |vote| ballot(&vote.leader_id)));
-    status.vote = vote.map(|vote| vote.leader_id.node_id);
-    status.leader = status.vote.filter(|_| vote.is_some_and(|vote| vote.committed));
+    let chosen = vote.as_ref().and_then(candidate);
+    status.term = Some(vote.as_ref().map_or(0, ballot));
+    status.vote = contents.first_vote.as_ref().and_then(candidate);
+    status.leader = chosen.filter(|_| vote.is_some_and(|vote| vote.committed));
     let has_won = status.leader == Some(node);
-    status.role = Some(match metrics.filter(|_| status.vote == Some(node)) {
+    status.role = Some(match metrics.filter(|_| chosen == Some(node)) {
         Some(metrics)
             if metrics.state == ServerState::Leader && has_won && !is_resting(metrics, &contents) =>
         {
@@ -45,7 +41,7 @@ pub fn report(node: NodeId, disk: &Disk, metrics: Option<&Metrics>, status: &mut
     let (applied, last) = (contents.state.applied.next_index(), contents.last().next_index());
     // A snapshot can be ahead of the log until the library has purged that.
     let first = if applied > last { applied } else { contents.purged.next_index() } + 1;
-    status.set_log(first, last.max(applied), |index| ballot(&contents.log[&(index - 1)].log_id.leader_id));
+    status.set_log(first, last.max(applied), |index| ballot_of_entry(&contents.log[&(index - 1)].log_id));
     status.applied = Some(applied);
     status.commit = Some(contents.committed.next_index().max(applied));
 

@@ -1,4 +1,5 @@
-//! Lets a follower start without its log and its state. The feature `loosen-follower-log-revert` allows that.
+//! Lets a follower start without its log and its state. The feature `loosen-follower-log-revert` of 0.9 allows that, and
+//! `allow_log_reversion` in 0.10.
 //!
 //! The caller must see to it that no committed entry is lost. So this happens only if all other nodes have applied the whole log of the
 //! follower, and the follower keeps its vote.
@@ -8,6 +9,7 @@ use std::collections::BTreeMap;
 use rafture_adaptor::{NodeId, Step};
 
 use crate::disk::{Contents, Disk, Write};
+use crate::leader::candidate;
 use crate::{LogId, OpenRaft};
 
 /// The last entry that each node has applied since it was last emptied. The node has that entry on disk.
@@ -28,7 +30,7 @@ impl Amnesia {
         let last = contents.last().max(contents.state.applied);
         let is_safe = self.0.iter().all(|(&other, &applied)| other == step.node || applied >= last);
         // A leader that starts again goes on leading.
-        let Some(vote) = contents.vote.filter(|vote| is_safe && vote.leader_id().node_id != step.node) else {
+        let Some(vote) = contents.vote.filter(|vote| is_safe && candidate(vote) != Some(step.node)) else {
             return saved;
         };
         self.0.remove(&step.node);

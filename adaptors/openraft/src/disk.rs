@@ -7,6 +7,7 @@ use openraft::{EmptyNode, EntryPayload, StoredMembership};
 use rafture_adaptor::NodeId;
 use tokio::sync::oneshot;
 
+use crate::leader::ballot;
 use crate::outbox::{Outbox, Output};
 use crate::{Entry, LogId, Vote};
 
@@ -39,6 +40,8 @@ pub struct Snapshot {
 #[derive(Default)]
 pub struct Contents {
     pub vote: Option<Vote>,
+    /// The first vote of this ballot. With standard leader ids, the winner of the term replaces it in `vote`.
+    pub first_vote: Option<Vote>,
     pub committed: Option<LogId>,
     pub purged: Option<LogId>,
     pub log: BTreeMap<u64, Entry>,
@@ -82,7 +85,11 @@ impl Contents {
 
     pub fn change(&mut self, write: Write) {
         match write {
-            Write::Vote(vote) => self.vote = Some(vote),
+            Write::Vote(vote) => {
+                self.first_vote =
+                    self.first_vote.filter(|first| ballot(first) == ballot(&vote)).or(Some(vote));
+                self.vote = Some(vote);
+            }
             Write::Committed(committed) => self.committed = committed,
             Write::Append(entries) => {
                 self.log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)))

@@ -3,7 +3,6 @@
 use std::io::Cursor;
 use std::rc::Rc;
 
-use openraft::storage::RaftStateMachine;
 use openraft::{EmptyNode, RaftSnapshotBuilder, SnapshotMeta, StoredMembership};
 use rafture_adaptor::NodeId;
 
@@ -12,7 +11,7 @@ use crate::outbox::Output;
 use crate::settings::{Persist, Settings};
 use crate::{Entry, LogId, Stored, Types};
 
-type Bytes = Box<Cursor<Vec<u8>>>;
+pub type Bytes = Box<Cursor<Vec<u8>>>;
 
 pub struct Machine {
     /// The node and its life. With `built`, it makes the id of each snapshot unique.
@@ -31,6 +30,52 @@ impl Machine {
     pub fn new(name: String, disk: Rc<Disk>, settings: Settings) -> Machine {
         Machine { name, built: 0, disk, is_persistent: settings.persist == Persist::Machine }
     }
+
+    pub async fn applied_state(&mut self) -> Stored<(Option<LogId>, StoredMembership<NodeId, EmptyNode>)> {
+        let state = &self.disk.contents().state;
+        Ok((state.applied, state.members.clone()))
+    }
+
+    pub async fn apply<I: IntoIterator<Item = Entry>>(&mut self, entries: I) -> Stored<Vec<u64>> {
+        let entries = Vec::from_iter(entries);
+        if self.is_persistent {
+            self.disk.write(Write::Apply(entries.clone())).await;
+        }
+        let state = &mut self.disk.contents_mut().state;
+        let lengths = entries.iter().map(|entry| {
+            if let Some(command) = state.apply(entry) {
+                self.disk.outbox.push(Output::Apply(command));
+            }
+            state.list.len() as u64
+        });
+        Ok(lengths.collect())
+    }
+
+    pub async fn get_snapshot_builder(&mut self) -> Builder {
+        self.built += 1;
+        let (id, state) = (format!("{}-{}", self.name, self.built), self.disk.contents().state.clone());
+        Builder { disk: self.disk.clone(), snapshot: Snapshot { id, state } }
+    }
+
+    pub async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta<NodeId, EmptyNode>,
+        bytes: Bytes,
+    ) -> Stored<()> {
+        let list = bytes.get_ref().as_chunks().0.iter().copied().map(u64::from_le_bytes).collect();
+        let state = State { applied: meta.last_log_id, members: meta.last_membership.clone(), list };
+        let snapshot = Snapshot { id: meta.snapshot_id.clone(), state };
+        self.disk.write(Write::Snapshot(snapshot.clone())).await;
+        self.disk.outbox.push(Output::Restore(snapshot.state.list.clone()));
+        let mut contents = self.disk.contents_mut();
+        contents.state = snapshot.state.clone();
+        contents.keep(snapshot);
+        Ok(())
+    }
+
+    pub async fn get_current_snapshot(&mut self) -> Stored<Option<openraft::Snapshot<Types>>> {
+        Ok(self.disk.contents().snapshot.as_ref().map(encode))
+    }
 }
 
 fn encode(Snapshot { id, state }: &Snapshot) -> openraft::Snapshot<Types> {
@@ -48,55 +93,5 @@ impl RaftSnapshotBuilder<Types> for Builder {
         self.disk.write(Write::Snapshot(self.snapshot.clone())).await;
         self.disk.contents_mut().keep(self.snapshot.clone());
         Ok(encode(&self.snapshot))
-    }
-}
-
-impl RaftStateMachine<Types> for Machine {
-    type SnapshotBuilder = Builder;
-
-    async fn applied_state(&mut self) -> Stored<(Option<LogId>, StoredMembership<NodeId, EmptyNode>)> {
-        let state = &self.disk.contents().state;
-        Ok((state.applied, state.members.clone()))
-    }
-
-    async fn apply<I: IntoIterator<Item = Entry>>(&mut self, entries: I) -> Stored<Vec<u64>> {
-        let entries = Vec::from_iter(entries);
-        if self.is_persistent {
-            self.disk.write(Write::Apply(entries.clone())).await;
-        }
-        let state = &mut self.disk.contents_mut().state;
-        let lengths = entries.iter().map(|entry| {
-            if let Some(command) = state.apply(entry) {
-                self.disk.outbox.push(Output::Apply(command));
-            }
-            state.list.len() as u64
-        });
-        Ok(lengths.collect())
-    }
-
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        self.built += 1;
-        let (id, state) = (format!("{}-{}", self.name, self.built), self.disk.contents().state.clone());
-        Builder { disk: self.disk.clone(), snapshot: Snapshot { id, state } }
-    }
-
-    async fn begin_receiving_snapshot(&mut self) -> Stored<Bytes> {
-        Ok(Bytes::default())
-    }
-
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta<NodeId, EmptyNode>, bytes: Bytes) -> Stored<()> {
-        let list = bytes.get_ref().as_chunks().0.iter().copied().map(u64::from_le_bytes).collect();
-        let state = State { applied: meta.last_log_id, members: meta.last_membership.clone(), list };
-        let snapshot = Snapshot { id: meta.snapshot_id.clone(), state };
-        self.disk.write(Write::Snapshot(snapshot.clone())).await;
-        self.disk.outbox.push(Output::Restore(snapshot.state.list.clone()));
-        let mut contents = self.disk.contents_mut();
-        contents.state = snapshot.state.clone();
-        contents.keep(snapshot);
-        Ok(())
-    }
-
-    async fn get_current_snapshot(&mut self) -> Stored<Option<openraft::Snapshot<Types>>> {
-        Ok(self.disk.contents().snapshot.as_ref().map(encode))
     }
 }

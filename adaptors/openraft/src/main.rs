@@ -3,6 +3,8 @@
 mod amnesia;
 mod client;
 mod disk;
+mod executor;
+mod leader;
 mod log;
 mod machine;
 mod network;
@@ -10,6 +12,8 @@ mod outbox;
 mod runtime;
 mod settings;
 mod status;
+#[cfg_attr(feature = "old-storage", path = "old_storage.rs")]
+mod storage;
 
 use std::cell::OnceCell;
 use std::io::Cursor;
@@ -24,11 +28,11 @@ use rafture_adaptor::{Adaptor, Answer, Description, Failure, Input, NodeId, Star
 use amnesia::Amnesia;
 use client::Client;
 use disk::{Disk, Write};
+use executor::Executor;
 use log::LogStore;
 use machine::Machine;
 use network::{Message, Network};
 use outbox::{Outbox, Output};
-use runtime::Executor;
 use settings::Settings;
 
 openraft::declare_raft_types!(
@@ -88,6 +92,7 @@ impl Adaptor for OpenRaft {
 
         let log = LogStore::new(node.disk.clone(), settings);
         let machine = Machine::new(format!("{id}-{}", start.life), node.disk.clone(), settings);
+        let (log, machine) = storage::of(log, machine);
         let (network, disk, client) = (node.network.factory(), node.disk.clone(), node.client.clone());
         let voters: std::collections::BTreeSet<NodeId> = start.voters.iter().copied().collect();
         node.spawn(async move {
@@ -140,7 +145,7 @@ impl Node {
     /// Starts a task whose error is a finding.
     fn spawn(&self, task: impl Future<Output = Result<(), Failure>> + 'static) {
         let outbox = self.outbox.clone();
-        self.executor.spawn(async move {
+        executor::spawn(async move {
             if let Err(error) = task.await {
                 outbox.push(Output::Failure(error));
             }

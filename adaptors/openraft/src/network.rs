@@ -17,9 +17,9 @@ use openraft::raft::{
 use rafture_adaptor::{Failure, NodeId};
 use tokio::sync::oneshot;
 
+use crate::leader::ballot;
 use crate::outbox::{Outbox, Output};
 use crate::settings::{LongAppends, Settings};
-use crate::status::ballot;
 use crate::{Raft, Types};
 
 /// An append with more entries is long.
@@ -70,7 +70,7 @@ impl Message {
             Message::Reply(_, Reply::Append(_)) => ("append-reply", None),
             Message::Reply(_, Reply::Snapshot(result)) => ("snapshot-reply", result.as_ref().ok()),
         };
-        (kind, vote.map(|vote| ballot(vote.leader_id())))
+        (kind, vote.map(ballot))
     }
 }
 

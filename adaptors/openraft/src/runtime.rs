@@ -1,233 +1,17 @@
-//! The library's `AsyncRuntime` on the clock and the random numbers of the simulator. Each node has its own executor.
-//!
-//! Tokio's `select!` takes a random branch if several are ready, and no stable call seeds that choice.
-//! The library has two such places, and each waits for a timer or a channel.
-//! So a timer fires only when all tasks wait, and only one at a time. Then the two are never ready together, and runs repeat.
+//! The library's `AsyncRuntime` on our executor. Channels are those of its runtime for tokio.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
-use std::ops::{Add, AddAssign, Sub, SubAssign};
-use std::pin::{Pin, pin};
-use std::rc::Rc;
-use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use openraft::{AsyncRuntime, TokioRuntime};
-use rafture_adaptor::{Failure, Micros};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::sync::oneshot;
 
-/// A step with more polls than this would never end.
-const POLLS_MAX: u32 = 100_000;
-/// The library subtracts timeouts from the time, so its clock begins an hour ahead.
-const EPOCH: Micros = 3_600_000_000;
-
-thread_local! {
-    /// The node whose step it is. The methods of `AsyncRuntime` have no `self`.
-    static CURRENT: RefCell<Rc<Shared>> = RefCell::default();
-}
-
-fn current() -> Rc<Shared> {
-    CURRENT.with_borrow(Rc::clone)
-}
-
-/// Owns the tasks of a node.
-pub struct Executor(Rc<Shared>);
-
-#[derive(Default)]
-struct Shared {
-    now: Cell<Instant>,
-    seed: Cell<u64>,
-    /// The last number that a task or a timer has got.
-    numbers: Cell<u64>,
-    polls: Cell<u32>,
-    tasks: RefCell<BTreeMap<u64, Task>>,
-    ready: Arc<Mutex<Vec<u64>>>,
-    /// The timers that have not fired.
-    timers: RefCell<BTreeMap<(Instant, u64), Option<Waker>>>,
-}
-
-struct Task {
-    future: Pin<Box<dyn Future<Output = ()>>>,
-    waker: Waker,
-}
-
-struct TaskWaker {
-    task: u64,
-    ready: Arc<Mutex<Vec<u64>>>,
-}
-
-impl Wake for TaskWaker {
-    fn wake(self: Arc<Self>) {
-        let mut ready = self.ready.lock().expect("nothing panics under this lock");
-        if !ready.contains(&self.task) {
-            ready.push(self.task);
-        }
-    }
-}
-
-impl Shared {
-    fn number(&self) -> u64 {
-        self.numbers.set(self.numbers.get() + 1);
-        self.numbers.get()
-    }
-
-    /// A linear congruential generator, because seeding a `StdRng` in each step is slow.
-    fn random(&self) -> u64 {
-        self.seed.set(self.seed.get().wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
-        self.seed.get() >> 32
-    }
-
-    fn spawn(&self, future: Pin<Box<dyn Future<Output = ()>>>) {
-        let task = self.number();
-        let waker = Waker::from(Arc::new(TaskWaker { task, ready: self.ready.clone() }));
-        waker.wake_by_ref();
-        self.tasks.borrow_mut().insert(task, Task { future, waker });
-    }
-
-    /// Any ready task may come next, as on a runtime with several threads.
-    fn next_ready(&self) -> Option<u64> {
-        let mut ready = self.ready.lock().expect("nothing panics under this lock");
-        let place = self.random().checked_rem(ready.len() as u64)?;
-        Some(ready.swap_remove(place as usize))
-    }
-}
-
-impl Executor {
-    pub fn new() -> Executor {
-        Executor(Rc::default())
-    }
-
-    /// Begins a step of this node.
-    pub fn enter(&self, now: Micros, random: u32) {
-        self.0.now.set(Instant(EPOCH + now));
-        self.0.seed.set(random.into());
-        self.0.polls.set(0);
-        CURRENT.set(self.0.clone());
-    }
-
-    pub fn spawn(&self, future: impl Future<Output = ()> + 'static) {
-        self.0.spawn(Box::pin(future));
-    }
-
-    /// Polls tasks until all wait. A panic in a task ends the step.
-    pub fn run(&self) -> Result<(), Failure> {
-        while let Some(number) = self.0.next_ready() {
-            if self.0.polls.replace(self.0.polls.get() + 1) > POLLS_MAX {
-                return Err("the tasks wake each other without end".into());
-            }
-            let Some(mut task) = self.0.tasks.borrow_mut().remove(&number) else { continue };
-            if task.future.as_mut().poll(&mut Context::from_waker(&task.waker)).is_pending() {
-                self.0.tasks.borrow_mut().insert(number, task);
-            }
-        }
-        Ok(())
-    }
-
-    pub fn fire_timers(&self) -> Result<(), Failure> {
-        while self.deadline().is_some_and(|deadline| Instant(EPOCH + deadline) <= self.0.now.get()) {
-            if let Some((_, Some(waker))) = self.0.timers.borrow_mut().pop_first() {
-                waker.wake();
-            }
-            self.run()?;
-        }
-        Ok(())
-    }
-
-    /// The time of the next timer, on the clock of the simulator.
-    pub fn deadline(&self) -> Option<Micros> {
-        self.0.timers.borrow().keys().next().map(|(at, _)| at.0.saturating_sub(EPOCH))
-    }
-}
-
-impl Drop for Executor {
-    /// The timers in the tasks refer to the executor, so nothing else would free them.
-    fn drop(&mut self) {
-        drop(self.0.tasks.take());
-    }
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Instant(Micros);
+use crate::executor::{self, Instant, Sleep, Timeout};
 
 impl openraft::Instant for Instant {
     fn now() -> Instant {
-        CURRENT.with_borrow(|node| node.now.get())
-    }
-}
-
-impl Add<Duration> for Instant {
-    type Output = Instant;
-    fn add(self, duration: Duration) -> Instant {
-        Instant(self.0 + duration.as_micros() as Micros)
-    }
-}
-
-impl Sub<Duration> for Instant {
-    type Output = Instant;
-    fn sub(self, duration: Duration) -> Instant {
-        Instant(self.0 - duration.as_micros() as Micros)
-    }
-}
-
-impl Sub for Instant {
-    type Output = Duration;
-    /// It saturates, as tokio's does.
-    fn sub(self, earlier: Instant) -> Duration {
-        Duration::from_micros(self.0.saturating_sub(earlier.0))
-    }
-}
-
-impl AddAssign<Duration> for Instant {
-    fn add_assign(&mut self, duration: Duration) {
-        *self = *self + duration;
-    }
-}
-
-impl SubAssign<Duration> for Instant {
-    fn sub_assign(&mut self, duration: Duration) {
-        *self = *self - duration;
-    }
-}
-
-/// It is ready when the executor has fired it, and not just because its time has passed.
-pub struct Sleep {
-    node: Rc<Shared>,
-    key: (Instant, u64),
-}
-
-impl Future for Sleep {
-    type Output = ();
-
-    fn poll(self: Pin<&mut Self>, context: &mut Context) -> Poll<()> {
-        let mut timers = self.node.timers.borrow_mut();
-        let Some(waker) = timers.get_mut(&self.key) else { return Poll::Ready(()) };
-        *waker = Some(context.waker().clone());
-        Poll::Pending
-    }
-}
-
-impl Drop for Sleep {
-    fn drop(&mut self) {
-        self.node.timers.borrow_mut().remove(&self.key);
-    }
-}
-
-pub struct Timeout<F> {
-    future: Pin<Box<F>>,
-    sleep: Sleep,
-}
-
-impl<F: Future> Future for Timeout<F> {
-    type Output = Result<F::Output, &'static str>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<Self::Output> {
-        match self.future.as_mut().poll(context) {
-            Poll::Ready(output) => Poll::Ready(Ok(output)),
-            Poll::Pending => pin!(&mut self.sleep).poll(context).map(|()| Err("the time is up")),
-        }
+        executor::now()
     }
 }
 
@@ -248,27 +32,24 @@ impl AsyncRuntime for Simulated {
 
     fn spawn<F: Future<Output: 'static> + 'static>(future: F) -> oneshot::Receiver<F::Output> {
         let (sender, receiver) = oneshot::channel();
-        current().spawn(Box::pin(async move { drop(sender.send(future.await)) }));
+        executor::spawn(async move { drop(sender.send(future.await)) });
         receiver
     }
 
     fn sleep(duration: Duration) -> Sleep {
-        Self::sleep_until(current().now.get() + duration)
+        Sleep::until(executor::now() + duration)
     }
 
     fn sleep_until(deadline: Instant) -> Sleep {
-        let node = current();
-        let key = (deadline, node.number());
-        node.timers.borrow_mut().insert(key, None);
-        Sleep { node, key }
+        Sleep::until(deadline)
     }
 
     fn timeout<R, F: Future<Output = R>>(duration: Duration, future: F) -> Timeout<F> {
-        Timeout { future: Box::pin(future), sleep: Self::sleep(duration) }
+        Timeout::at(executor::now() + duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R>>(deadline: Instant, future: F) -> Timeout<F> {
-        Timeout { future: Box::pin(future), sleep: Self::sleep_until(deadline) }
+        Timeout::at(deadline, future)
     }
 
     fn is_panic(_: &Self::JoinError) -> bool {
@@ -276,7 +57,7 @@ impl AsyncRuntime for Simulated {
     }
 
     fn thread_rng() -> StdRng {
-        StdRng::seed_from_u64(current().random())
+        StdRng::seed_from_u64(executor::random())
     }
 
     fn oneshot<T>() -> (Self::OneshotSender<T>, oneshot::Receiver<T>) {

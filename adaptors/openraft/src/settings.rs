@@ -30,6 +30,9 @@ pub fn describe() -> Description {
         .setting("amnesia", [false, false, false, true])
         // An emptied node does not know the members for a while. Its log gets shorter, and its match index falls.
         .except("amnesia", true, &["change", "joint-change", "learners", "rejoin", "progress", "durable"]);
+    if cfg!(not(feature = "whole-reads")) {
+        description = description.setting("limited_reads", [false, true]);
+    }
     description.latency = Some(LATENCY);
     description.nodes = vec![3, 5, 6, 3, 4, 5, 7, 2, 1];
     description
@@ -54,6 +57,8 @@ pub fn config(start: &Start, defaults: &Config) -> Config {
 pub struct Settings {
     pub persist: Persist,
     pub long_appends: LongAppends,
+    /// Whether the log returns at most two of the entries that a leader wants to send.
+    pub limited_reads: bool,
     /// Whether a lost request fails with `Unreachable`. Otherwise it times out.
     pub unreachable: bool,
     /// Whether a new node must catch up before it becomes a voter.
@@ -98,6 +103,7 @@ impl Settings {
                 "partial" => LongAppends::Partial,
                 _ => LongAppends::Whole,
             },
+            limited_reads: cfg!(not(feature = "whole-reads")) && start.flag("limited_reads"),
             unreachable: start.flag("unreachable"),
             wait_for_learners: start.flag("wait_for_learners"),
             retain: start.flag("retain"),

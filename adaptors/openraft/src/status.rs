@@ -3,38 +3,34 @@
 //! The library publishes no metrics while it waits for the disk. So the vote, the log and the indexes are those that it has given to the storage.
 //! The other parts come from the metrics where these are up to date.
 
-use openraft::{EmptyNode, EntryPayload, LeaderId, LogIdOptionExt, Membership, RaftMetrics, ServerState};
+use openraft::{EmptyNode, EntryPayload, LogIdOptionExt, Membership, RaftMetrics, ServerState};
 use rafture_adaptor::{NodeId, Progress, Role, Status};
 
 use crate::disk::{Contents, Disk};
+use crate::leader::{ballot, ballot_of_entry, candidate};
 
 type Metrics = RaftMetrics<NodeId, EmptyNode>;
-
-/// Several nodes can lead in one term of the library, and the higher node wins. So the simulator gets both as its term.
-pub fn ballot(leader: &LeaderId<NodeId>) -> u64 {
-    10 * leader.term + leader.node_id
-}
 
 /// The library counts entries from 0, and the simulator from 1. That is why each index is a `next_index`.
 pub fn report(node: NodeId, disk: &Disk, metrics: Option<&Metrics>, status: &mut Status) {
     let contents = disk.contents();
     let vote = contents.vote.unwrap_or_default();
     let metrics = metrics.filter(|metrics| metrics.vote == vote);
-    status.term = Some(ballot(vote.leader_id()));
-    status.vote = Some(vote.leader_id().node_id).filter(|&candidate| candidate != 0);
-    status.leader = status.vote.filter(|_| vote.is_committed());
+    status.term = Some(ballot(&vote));
+    status.vote = contents.first_vote.as_ref().and_then(candidate);
+    status.leader = candidate(&vote).filter(|_| vote.is_committed());
     status.role = Some(match metrics.map(|metrics| metrics.state) {
         Some(ServerState::Leader) => Role::Leader,
         Some(ServerState::Candidate) => Role::Candidate,
         None if status.leader == Some(node) => Role::Leader,
-        None if status.vote == Some(node) => Role::Candidate,
+        None if candidate(&vote) == Some(node) => Role::Candidate,
         _ => Role::Follower,
     });
 
     let (applied, last) = (contents.state.applied.next_index(), contents.last().next_index());
     // A snapshot can be ahead of the log until the library has purged that.
     let first = if applied > last { applied } else { contents.purged.next_index() } + 1;
-    status.set_log(first, last.max(applied), |index| ballot(&contents.log[&(index - 1)].log_id.leader_id));
+    status.set_log(first, last.max(applied), |index| ballot_of_entry(&contents.log[&(index - 1)].log_id));
     status.applied = Some(applied);
     status.commit = Some(contents.committed.next_index().max(applied));
 

@@ -59,6 +59,13 @@ impl Transition<'_> {
         leads(self.after) && !self.stays_leader()
     }
 
+    /// Whether the last entry is gone, or has another term now.
+    pub(crate) fn truncates(&self) -> bool {
+        let (before, after) = (self.before, self.after);
+        let now = before.last.and_then(|last| term_at(after.last, &after.terms, last));
+        after.last < before.last || now.zip(before.terms.last()).is_some_and(|(now, &then)| now != then)
+    }
+
     pub(crate) fn changes_members(&self) -> bool {
         let (before, after) = (self.before, self.after);
         !(same(&before.voters, &after.voters)

@@ -155,7 +155,8 @@ impl<'a> World<'a> {
         let mut random = Random::new(case.seed.into(), u64::MAX);
         let mut start = Start::default();
         (start.voters, start.settings, start.verbose) = (founders.ids(), case.settings.clone(), is_recorded);
-        let node = |_| Node::new(subject.description.drift, subject.timeout(), &mut random);
+        let drift = if switches.has(Switch::Clock) { subject.description.drift } else { 0.0 };
+        let node = |_| Node::new(drift, subject.timeout(), &mut random);
         let mut world = World {
             adaptor,
             case,

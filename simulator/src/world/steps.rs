@@ -251,6 +251,7 @@ impl World<'_> {
             Some(Until::Candidate) => after.term > before.term && input != "start",
             Some(Until::Commit) => committed(after) > self.checks.logs.committed(),
             Some(Until::Members) => has_new_members && input != "start",
+            Some(Until::Truncate) => step.truncates(),
             _ => false,
         };
         if has_new_members {
