@@ -276,14 +276,16 @@ impl Work<'_> {
     }
 
     fn simulator(&self, seed: u64) -> Simulator<'_> {
+        let (described, measurements) = (self.system.timing_limits(), self.plan.measurements.as_ref());
+        let own = described.map(|system| system.pre_vote).or(measurements.and_then(|all| all.pre_vote));
         Simulator {
             library: self.library.as_ref(),
-            measurements: self.plan.measurements.as_ref(),
-            lease_share: self.system.timing_limits().and_then(|limits| limits.lease_share),
+            measurements,
+            described,
             network: self.plan.network.clone(),
             sync: self.syncs.wanted,
             stalls: self.plan.stalls,
-            pre_vote: self.arguments.pre_vote.unwrap_or(true),
+            pre_vote: self.arguments.pre_vote.or(own).unwrap_or(true),
             trials: self.plan.simulated_trials,
             steady_trials: self.plan.steady_trials,
             seed,

@@ -152,7 +152,7 @@ pub(crate) struct TuneArguments {
     /// Where real nodes run: auto, netns or proxy
     #[arg(long, default_value = "auto")]
     pub(super) network: NetworkChoice,
-    /// Whether nodes use PreVote [default: on in simulation, otherwise as in the system]
+    /// Whether nodes use PreVote [default: as in the system; in simulation on, unless a description or the metrics say otherwise]
     #[arg(long, value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub(super) pre_vote: Option<bool>,
     /// Real clusters at a time; fewer if timeouts are below 150ms, more from 300ms on

@@ -13,6 +13,7 @@ use rafture_reports::tune::statistics::{rate_interval, share_interval};
 use rafture_reports::tune::{Failure, Source, Steady, Timing, Trial};
 use rafture_sim::elections::closed_form::split_vote_share;
 use rafture_sim::elections::{self, Cause, Conditions, Delay, Settled, Setup};
+use rafture_workloads::systems::timing::TimingLimits;
 use serde_json::{Value, json};
 
 use super::library::Library;
@@ -36,8 +37,8 @@ pub(super) struct Simulator<'a> {
     /// The Raft of the user, in place of our own.
     pub(super) library: Option<&'a RefCell<Library>>,
     pub(super) measurements: Option<&'a Measurements>,
-    /// The lease of a leader, as a share of the shortest timeout.
-    pub(super) lease_share: Option<f64>,
+    /// What a description says about the elections of its system.
+    pub(super) described: Option<TimingLimits>,
     pub(super) network: Network,
     pub(super) sync: Delay,
     pub(super) stalls: Stalls,
@@ -83,8 +84,12 @@ impl Simulator<'_> {
     pub(super) fn conditions(&self, timing: &Timing) -> Conditions {
         let [syncs, round_trips] =
             self.measurements.map(|all| all.distributions(OPEN_FACTORS[0])).unwrap_or_default();
-        let lease_ns = self.lease_share.map(|share| (share * timing.election_timeout_ms[0] * 1e6) as u64);
-        Conditions { syncs, round_trips, lease_ns }
+        let lease_ns = self
+            .described
+            .and_then(|system| system.lease_share)
+            .map(|share| (share * timing.election_timeout_ms[0] * 1e6) as u64);
+        let elects_like_hashicorp = self.described.is_some_and(|system| system.elects_like_hashicorp);
+        Conditions { syncs, round_trips, lease_ns, elects_like_hashicorp }
     }
 
     /// Simulates leader failures. Returns fewer trials if leaders were replaced before they failed.

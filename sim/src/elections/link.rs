@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 /// The shortest retransmission timeout of Linux.
-const RETRANSMIT_MIN: u64 = 200_000_000;
+pub(super) const RETRANSMIT_MIN: u64 = 200_000_000;
 /// The longest one.
 const RETRANSMIT_MAX: u64 = 120_000_000_000;
 

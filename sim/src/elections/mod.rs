@@ -2,16 +2,18 @@
 //!
 //! The Raft core is the one of the node, on virtual time. This file has the inputs and results. `settled` is a cluster with a leader, where every
 //! trial starts; `world` delivers messages and runs timers; `link` models packet loss; `stalls` counts false elections;
-//! `distribution` has measured durations; `closed_form` is a formula to compare with.
+//! `distribution` has measured durations; `hashicorp` has the election of that library; `closed_form` is a formula to compare with.
 
 pub mod closed_form;
 mod distribution;
+mod hashicorp;
 mod link;
 mod settled;
 mod stalls;
 mod world;
 
 use rafture_node::raft::NodeId;
+use rand_chacha::ChaCha8Rng;
 
 pub use distribution::Distribution;
 pub use link::{Delay, LinkSpec};
@@ -52,6 +54,27 @@ pub struct Conditions {
     pub round_trips: Option<Distribution>,
     /// A leader steps down if no majority has answered it for this many nanoseconds.
     pub lease_ns: Option<u64>,
+    /// After a failure, the nodes elect as those of hashicorp/raft do.
+    pub elects_like_hashicorp: bool,
+}
+
+impl Conditions {
+    /// The duration of one sync.
+    fn sync_ns(&self, setup: &Setup, random: &mut ChaCha8Rng) -> u64 {
+        match &self.syncs {
+            Some(syncs) => syncs.draw_above(0.0, random) as u64,
+            None => setup.sync.draw(random),
+        }
+    }
+
+    /// What a link is like for one message.
+    fn link(&self, usual: LinkSpec, random: &mut ChaCha8Rng) -> LinkSpec {
+        let Some(round_trips) = &self.round_trips else { return usual };
+        LinkSpec {
+            delay: Delay { base_ns: round_trips.draw_above(0.0, random) as u64 / 2, tail_ns: 0 },
+            ..usual
+        }
+    }
 }
 
 /// How a leader fails.

@@ -7,7 +7,7 @@ use rafture_node::raft::{Config, Configuration, Input, Limits, Output, Raft, Rec
 use rafture_node::rules::Rules;
 
 use super::world::{Node, World, index};
-use super::{Conditions, Failure, Setup, Trial};
+use super::{Conditions, Failure, Setup, Trial, hashicorp};
 
 /// Some ranges split votes forever, so a trial has at most this many events.
 const EVENTS_MAX: u64 = 5_000_000;
@@ -24,7 +24,8 @@ pub struct Settled<'a> {
 impl<'a> Settled<'a> {
     /// Elects the first node.
     pub fn new(setup: &'a Setup) -> Settled<'a> {
-        static NONE: Conditions = Conditions { syncs: None, round_trips: None, lease_ns: None };
+        static NONE: Conditions =
+            Conditions { syncs: None, round_trips: None, lease_ns: None, elects_like_hashicorp: false };
         Settled::with(setup, &NONE)
     }
 
@@ -58,6 +59,11 @@ pub struct Arena<'a> {
 impl Arena<'_> {
     /// The leader fails at a random moment between two heartbeats. `None` if it was replaced before, because the cluster is not stable.
     pub fn fail(&mut self, failure: Failure, seed: u64) -> Option<Trial> {
+        if self.settled.conditions.elects_like_hashicorp {
+            let (trial, winner) = hashicorp::fail(self.settled.setup, self.settled.conditions, seed);
+            self.world.seen.leader = winner;
+            return Some(trial);
+        }
         let failed = self.run_healthy(seed)?;
         self.world.fail(0, failure);
         let end = failed + self.settled.setup.time_limit_ns();

@@ -295,9 +295,7 @@ impl<'a> World<'a> {
 
     fn begin_write(&mut self, node: usize, id: WriteId) {
         self.nodes[node].writing = Some(id);
-        let measured =
-            self.conditions.syncs.as_ref().map(|syncs| syncs.draw_above(0.0, &mut self.random) as u64);
-        let at = self.now + measured.unwrap_or_else(|| self.setup.sync.draw(&mut self.random));
+        let at = self.now + self.conditions.sync_ns(self.setup, &mut self.random);
         self.schedule(at, EventKind::Written(node as u16, id));
     }
 
@@ -346,11 +344,7 @@ impl<'a> World<'a> {
     fn spec(&mut self, link: usize) -> LinkSpec {
         let count = self.nodes.len();
         let (from, to) = (link / count, link % count);
-        let mut spec = self.setup.links[from][to];
-        if let Some(round_trips) = &self.conditions.round_trips {
-            spec.delay =
-                Delay { base_ns: round_trips.draw_above(0.0, &mut self.random) as u64 / 2, tail_ns: 0 };
-        }
+        let mut spec = self.conditions.link(self.setup.links[from][to], &mut self.random);
         if let Some((node, by)) = self.slow
             && (node == from || node == to)
         {

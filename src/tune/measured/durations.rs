@@ -70,6 +70,35 @@ impl Durations {
         Durations(self.0.iter().map(|(range, own)| (*range, own * factor)).collect())
     }
 
+    /// The durations of a summary, changed so that they have this mean in nanoseconds. If they are too long, fewer of them are above the
+    /// median. If they are too short, those beyond the last quantile take the missing time.
+    pub(super) fn with_mean(&self, mean_ns: f64) -> Durations {
+        let middle = |(low, high): (u64, u64)| {
+            (low as f64 + if high == OPEN { 2.0 * low as f64 } else { high as f64 }) / 2.0
+        };
+        let total =
+            |part: &Durations| part.0.iter().map(|(range, count)| middle(*range) * count).sum::<f64>();
+        let missing = mean_ns * self.count() - total(self);
+        let mut changed = self.clone();
+        if missing >= 0.0 {
+            if let Some(((low, OPEN), count)) = changed.0.pop_last().filter(|(_, count)| *count > 0.0) {
+                changed.0.insert((low, (2.0 * (low as f64 + missing / count)).min(1e15) as u64 + 1), count);
+                return changed;
+            }
+            return self.clone();
+        }
+        let median = self.distribution(2.0).map_or(0.0, |all| all.exceeded_by(0.5));
+        let slow = Durations(changed.0.split_off(&((median * 0.999).ceil().max(1.0) as u64, 0)));
+        let fast_ns = total(&changed) / changed.count();
+        let kept = (1.0 + missing / (total(&slow) - fast_ns * slow.count())).clamp(0.0, 1.0);
+        if !kept.is_finite() {
+            return self.clone();
+        }
+        changed = changed.scaled_to(self.count() - kept * slow.count());
+        changed.add(&slow.scaled_to(kept * slow.count()));
+        changed
+    }
+
     pub(in crate::tune) fn count(&self) -> f64 {
         self.0.values().sum()
     }
@@ -123,6 +152,17 @@ mod tests {
         let [earlier, later] =
             [[5.0, 6.0, 6.0], [8.0, 9.0, 10.0]].map(|counts| histogram(counts).expect("a histogram"));
         assert_eq!((later.since(&earlier), earlier.since(&later)), (histogram([3.0, 3.0, 4.0]), None));
+    }
+
+    /// By its quantiles, the mean of this summary is 0.5 × 1 + 0.4 × 6 + 0.09 × 15 + 0.01 × 30 = 4.55 ms.
+    #[test]
+    fn the_sum_of_a_summary_corrects_its_quantiles() {
+        let summary =
+            Durations::of_quantiles(&[(0.5, 0.002), (0.9, 0.01), (0.99, 0.02)], 1000.0).expect("quantiles");
+        let with_mean = |ms: f64| summary.with_mean(ms * 1e6).distribution(2.0).expect("durations");
+        let (stalling, calm) = (with_mean(14.55), with_mean(2.775));
+        assert_eq!([0.01, 0.005].map(|share| (stalling.exceeded_by(share) / 1e6).round()), [20.0, 1030.0]);
+        assert_eq!([2e6, 1e7].map(|ns| (1000.0 * calm.share_above(ns)).round()), [250.0, 50.0]);
     }
 
     #[test]

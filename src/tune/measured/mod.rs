@@ -73,6 +73,8 @@ pub(super) struct Measurements {
     pub(super) round_trips: Durations,
     /// The share of lost pings.
     pub(super) loss: f64,
+    /// Whether the version that the files name uses PreVote by default.
+    pub(super) pre_vote: Option<bool>,
     /// Whether only quantiles are known of some durations.
     has_summaries: bool,
     /// The time that the syncs of each node cover, if it is known.
@@ -99,7 +101,9 @@ impl MeasuredArguments {
             let invalid = |(line, problem): Problem| {
                 Error::InvalidFile(file.clone(), format!("{line}:1: {}", plain(&problem)).into())
             };
-            let timer = |values| Some(Timer { durations: Durations::of_values(values), is_summary: false });
+            let timer = |values| {
+                Some(Timer { durations: Durations::of_values(values), is_summary: false, sum: None })
+            };
             match (kind, lists::ping(&text), prometheus::is_metrics(&text)) {
                 (Kind::Metrics, _, true) => {
                     let scrape =
@@ -107,6 +111,7 @@ impl MeasuredArguments {
                     if *all.product.get_or_insert(scrape.product) != scrape.product {
                         return Err(invalid((1, "it is of another system than the files before it".into())));
                     }
+                    all.pre_vote = all.pre_vote.or(scrape.pre_vote);
                     nodes.entry(scrape.node.clone().ok_or(number)).or_default().push(scrape);
                 }
                 (_, _, true) => {
@@ -206,7 +211,7 @@ impl Measurements {
         self.seconds.extend(period.syncs.iter().map(|_| seconds));
         for (all, timer) in [(&mut self.syncs, period.syncs), (&mut self.round_trips, period.round_trips)] {
             self.has_summaries |= timer.as_ref().is_some_and(|timer| timer.is_summary);
-            timer.iter().for_each(|timer| all.add(&timer.durations));
+            timer.iter().for_each(|timer| all.add(&timer.all_durations()));
         }
         let both = self.leader_changes.into_iter().chain(period.leader_changes.zip(seconds));
         self.leader_changes = both.max_by(|one, other| one.0.total_cmp(&other.0));

@@ -25,6 +25,18 @@ pub(super) struct Timer {
     pub(super) durations: Durations,
     /// Its quantiles are those of a recent window, and cannot be subtracted.
     pub(super) is_summary: bool,
+    /// Of a summary: the sum of all its durations in seconds, also of those before its window.
+    pub(super) sum: Option<f64>,
+}
+
+impl Timer {
+    /// The durations of all the time. A window of a few seconds can have far more stalls than that time, or none.
+    pub(super) fn all_durations(&self) -> Durations {
+        match self.sum.filter(|sum| *sum > 0.0 && self.durations.count() > 0.0) {
+            Some(sum) => self.durations.with_mean(1e9 * sum / self.durations.count()),
+            None => self.durations.clone(),
+        }
+    }
 }
 
 /// Whether a text has a line that only this format has.
@@ -141,6 +153,7 @@ impl<'a> Metrics<'a> {
             series.entry(others).or_insert((*line, Vec::new())).1.push((place, *value));
         }
         let (counts, mut durations) = (self.samples(&format!("{name}_count"))?, Durations::default());
+        let (sums, mut sum) = (self.samples(&format!("{name}_sum"))?, is_summary.then_some(0.0));
         for (labels, (line, points)) in series {
             let count = counts.iter().find(|count| count.labels == labels).map(|count| count.value);
             let is_number = |value: f64| value.is_finite() && value >= 0.0;
@@ -168,8 +181,10 @@ impl<'a> Metrics<'a> {
                 )
             };
             durations.add(&own.ok_or_else(wrong)?);
+            let own = sums.iter().find(|own| own.labels == labels && is_number(own.value));
+            sum = sum.zip(own).map(|(sum, own)| sum + own.value * unit);
         }
-        Ok((!samples.is_empty()).then_some(Timer { durations, is_summary }))
+        Ok((!samples.is_empty()).then_some(Timer { durations, is_summary, sum }))
     }
 }
 

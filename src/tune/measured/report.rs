@@ -102,7 +102,7 @@ fn row(name: &str, durations: &Durations, distribution: &Distribution) -> Vec<St
 fn remarks(measurements: &Measurements) -> Vec<String> {
     let mut remarks = Vec::new();
     if measurements.has_summaries {
-        remarks.push("The files have only quantiles, so the durations between them are estimated.".into());
+        remarks.push("The files have only quantiles, so the durations between them are estimated. If the files also have the sum of all durations, the estimate is fitted to it.".into());
     }
     if measurements.stall_leader() {
         remarks.push("The leader is taken to send nothing while it waits for a sync.".into());

@@ -12,7 +12,7 @@ const COLLECTION_MAX: f64 = 180.0;
 pub(in crate::tune) struct Product {
     /// As `--system` has it, if rafture can run it.
     pub(in crate::tune) system: Option<&'static str>,
-    /// Each with its unit in seconds. The first one with durations counts.
+    /// Each with its unit in seconds. The first histogram with durations counts, or the summary with the most.
     syncs: &'static [(&'static str, f64)],
     round_trips: &'static [(&'static str, f64)],
     /// It counts the first leader too.
@@ -84,6 +84,8 @@ pub(super) struct Scrape {
     pub(super) product: &'static Product,
     /// What tells its node from others, if anything does.
     pub(super) node: Option<String>,
+    /// Whether its version uses PreVote by default, if that is known.
+    pub(super) pre_vote: Option<bool>,
     /// The start of its process, and the time of the file, in seconds since 1970.
     started: Option<f64>,
     time: Option<f64>,
@@ -120,7 +122,12 @@ fn timer(metrics: &Metrics<'_>, (name, unit): (&str, f64)) -> Result<Option<Time
         quantiles.extend(metrics.value(name)?.map(|us| (share, us / 1e6)));
     }
     let durations = metrics.value(name)?.and_then(|count| Durations::of_quantiles(&quantiles, count));
-    Ok(durations.map(|durations| Timer { durations, is_summary: true }))
+    Ok(durations.map(|durations| Timer { durations, is_summary: true, sum: None }))
+}
+
+/// etcd has it on since version 3.5.
+fn has_pre_vote(etcd_version: &str) -> bool {
+    etcd_version.split('.').take(2).map(|part| part.parse().unwrap_or(u32::MAX)).ge([3, 5])
 }
 
 impl Scrape {
@@ -160,10 +167,14 @@ impl Scrape {
             }
             None => {
                 let all: Vec<_> = usual.iter().map(|&own| timer(&metrics, own)).collect::<Result<_, _>>()?;
+                // A node of Consul has one summary from its time as the leader, and one from that as a follower.
+                let is_better = |first: &Timer, next: &Timer| {
+                    first.durations.count() <= if first.is_summary { next.durations.count() } else { 0.0 }
+                };
                 Ok(all
                     .into_iter()
                     .flatten()
-                    .reduce(|first, next| if first.durations.count() > 0.0 { first } else { next }))
+                    .reduce(|first, next| if is_better(&first, &next) { next } else { first }))
             }
         };
         let (syncs, round_trips) =
@@ -186,6 +197,7 @@ impl Scrape {
             file,
             product,
             node,
+            pre_vote: metrics.label("etcd_server_version", "server_version").map(has_pre_vote),
             started,
             time: metrics.time().or(saved),
             syncs,
@@ -225,13 +237,14 @@ impl Scrape {
         }
         let since =
             |later: &Option<Timer>, earlier: &Option<Timer>| match later.as_ref().zip(earlier.as_ref()) {
-                Some((Timer { durations, is_summary }, earlier)) => {
+                Some((Timer { durations, is_summary, sum }, earlier)) => {
                     let new = if *is_summary {
                         Some(durations.scaled_to((durations.count() - earlier.durations.count()).max(0.0)))
                     } else {
                         durations.since(&earlier.durations)
                     };
-                    new.map(|durations| Some(Timer { durations, is_summary: *is_summary }))
+                    let sum = sum.zip(earlier.sum).map(|(later, earlier)| later - earlier);
+                    new.map(|durations| Some(Timer { durations, is_summary: *is_summary, sum }))
                         .ok_or_else(restarted)
                 }
                 None => Ok(later.clone()),

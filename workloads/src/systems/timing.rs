@@ -33,6 +33,10 @@ pub struct TimingLimits {
     pub shortest: (Duration, Duration),
     /// Its leader steps down if no majority has answered for this share of the shortest timeout.
     pub lease_share: Option<f64>,
+    /// It is built on hashicorp/raft, whose elections take longer than those of other libraries.
+    pub elects_like_hashicorp: bool,
+    /// Whether it uses PreVote.
+    pub pre_vote: bool,
 }
 
 /// The configuration of systems that this suite cannot run: name and result.

@@ -29,10 +29,19 @@ pub(super) struct TimingDescription {
     /// Shares of the shortest election timeout.
     heartbeat: f64,
     lease: Option<f64>,
+    election: Option<Election>,
+    pre_vote: Option<bool>,
     /// What the operator writes, with placeholders.
     #[serde(default)]
     lines: Vec<String>,
     note: Option<String>,
+}
+
+/// A library whose election has a model of its own.
+#[derive(Debug, Deserialize, PartialEq)]
+#[serde(rename_all = "kebab-case")]
+enum Election {
+    Hashicorp,
 }
 
 fn one() -> f64 {
@@ -108,7 +117,12 @@ impl TimingDescription {
 
     pub(super) fn limits(&self) -> TimingLimits {
         let [lowest, highest] = self.values.map(|value| value * self.unit());
-        TimingLimits { shortest: (lowest, highest), lease_share: self.lease }
+        TimingLimits {
+            shortest: (lowest, highest),
+            lease_share: self.lease,
+            elects_like_hashicorp: self.election == Some(Election::Hashicorp),
+            pre_vote: self.pre_vote.unwrap_or(true),
+        }
     }
 
     pub(super) fn config(&self, name: &str, requested: &Timing) -> Result<TimingConfig, String> {
