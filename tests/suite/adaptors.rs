@@ -307,6 +307,17 @@ fn openraft_0_10_has_its_known_findings() {
 }
 
 #[test]
+fn openraft_runs_with_its_other_leader_ids_and_storage() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for (name, features) in
+        [("openraft", "single-term-leader,old-storage"), ("openraft-0.10", "single-term-leader")]
+    {
+        let mut search = with(folder.path(), "sim --scenario basic-agree", shipped(name).join("run"));
+        assert_ends(&end(search.env("FEATURES", features)), 0, "valid");
+    }
+}
+
+#[test]
 fn async_raft_has_its_known_findings() {
     assert_has_known_findings("async-raft");
 }

@@ -220,3 +220,11 @@ fn a_campaign_stops_after_too_many_failures() {
         "{results}"
     );
 }
+
+#[test]
+fn each_combination_gets_a_run_before_any_gets_its_second() {
+    let file = "name = \"night\"\njobs = 1\n[matrix]\nadaptor = [\"rafture\"]\nnodes = [3, 5]\nseeds = 2\n[run]\nseeds = 5\n";
+    let (ended, _) = TestCampaign::new(file).run("");
+    let place = |title: &str| ended.err.find(title).unwrap_or_else(|| panic!("{title}: {}", ended.err));
+    assert!(["3 · run 1", "5 · run 1", "3 · run 2", "5 · run 2"].map(place).is_sorted(), "{}", ended.err);
+}

@@ -76,6 +76,27 @@ fn each_sync_that_is_longer_than_the_timeout_is_an_election() {
     }
 }
 
+/// The names are those of Consul 1.7.3 and Nomad 1.11.3. Only the sum shows that some syncs took seconds.
+#[test]
+fn consul_and_nomad_get_their_own_elections_and_the_stalls_behind_a_summary() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let found = |system: &str, flags: &str| {
+        let lines = [r#"{quantile="0.5"} 1"#, r#"{quantile="0.99"} 2"#, "_sum 11000", "_count 1000"];
+        let text = lines.map(|line| format!("{system}_raft_leader_dispatchLog{line}\n")).concat();
+        fs::write(folder.path().join("metrics"), text).expect("a file");
+        let fixed = "--metrics metrics --nodes 3 --sim --trials 2000 --failures kill --candidates 2s..6s";
+        record(folder.path(), &format!("{fixed} --target-outage 1m {flags}"))
+    };
+    let timeouts = |found: &Value| found["candidates"][0]["outage_p50_ms"].as_f64().expect("a time") / 2000.0;
+    let (consul, nomad) = (found("consul", ""), found("nomad", ""));
+    assert!((2.7..3.3).contains(&timeouts(&consul)), "{}", timeouts(&consul));
+    for with_pre_vote in [&nomad, &found("consul", "--pre-vote on")] {
+        assert!((1.9..2.3).contains(&timeouts(with_pre_vote)), "{}", timeouts(with_pre_vote));
+    }
+    let longest = consul["measurements"]["syncs"]["share_above_ms"].as_array().and_then(|all| all.last());
+    assert_eq!(longest.and_then(|point| point[0].as_f64()).map(|ms| (ms / 100.0).round()), Some(20.0));
+}
+
 #[test]
 fn the_advice_says_what_an_open_bucket_changes() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -232,7 +253,28 @@ fn nomad_runs_with_the_advised_multiplier() {
 
 #[test]
 fn ovsdb_runs_with_the_advised_timer() {
-    advised("ovsdb", "4s..8s").inspect(|line| assert!(line.contains("--election-timer=4000 "), "{line}"));
+    let Some(line) = advised("ovsdb", "4s..8s") else { return };
+    assert!(line.contains("--election-timer=4000 "), "{line}");
+
+    // Both lines as they are printed: one makes a cluster, and the other doubles its timer while it runs.
+    let folder = tempfile::tempdir().expect("a folder");
+    let found = record(folder.path(), "--system ovsdb --sim --trials 100 --candidates 8s..9s --stall 500ms");
+    let change = found["recommendation"]["configuration"][0]["lines"][1].as_str().expect("a line");
+    let script = format!(
+        r#"set -e
+        echo '{{"name": "kv", "tables": {{"t": {{"columns": {{"c": {{"type": "integer"}}}}}}}}}}' > schema
+        {}
+        timeout 60 ovsdb-server -vconsole:err --pidfile --remote=punix:$PWD/client kv.db &
+        trap "kill $!; wait" EXIT
+        ovsdb-client --timeout=50 wait unix:$PWD/client kv connected
+        {}
+        until ovs-appctl -t ovsdb-server cluster/status kv | grep -x 'Election timer: 8000'; do kill -0 $!; sleep 0.1; done"#,
+        line.replace('…', "kv.db schema unix:$PWD/raft"),
+        change.replace("DATABASE", "kv")
+    );
+    let mut shell = Command::new("sh");
+    let ended = shell.args(["-c", &script]).current_dir(&folder).env("OVS_RUNDIR", folder.path()).output();
+    assert!(ended.as_ref().is_ok_and(|ended| ended.status.success()), "{ended:?}");
 }
 
 #[test]

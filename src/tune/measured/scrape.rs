@@ -260,3 +260,12 @@ impl Scrape {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn etcd_has_pre_vote_since_3_5() {
+        let versions = ["3.4.23", "3.5.0", "3.10.1", "4.0.0", "unknown"];
+        assert_eq!(versions.map(super::has_pre_vote), [false, true, true, true, true]);
+    }
+}
