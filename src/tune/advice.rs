@@ -64,10 +64,11 @@ impl Work<'_> {
         })
     }
 
-    /// The simulation runs our own node, and a described system may elect in another way.
+    /// The simulation has two kinds of elections, and a described system may have a third.
     fn model_warning(&self, tuning: &Tuning) -> Option<String> {
         let is_simulated = tuning.settings.iter().any(|setting| setting.source == Source::Simulated);
-        (is_simulated && self.system.timing_limits().is_some()).then(|| {
+        let is_modelled = self.system.timing_limits().is_none_or(|system| system.elects_like_hashicorp);
+        (is_simulated && !is_modelled).then(|| {
             format!(
                 "simulated figures come from the Raft of rafture with the timeouts of {}; that model was compared only with rafture and etcd, and \
                  real outages can be much longer",

@@ -93,8 +93,10 @@ pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
     let store = Store::open(&arguments.store).map_err(Error::from)?;
     let workplace = store.tunings().map_err(Error::from)?;
     let syncs = Syncs::measure(&workplace, [arguments.sync, arguments.sync_jitter])?;
-    let measured = plan.measurements.as_ref().and_then(|all| all.syncs.distribution(OPEN_FACTORS[0]));
-    let syncs = measured.map_or(syncs, |measured| syncs.like(&measured));
+    let measured = plan.measurements.as_ref();
+    let measured =
+        measured.and_then(|all| Some((all.syncs.distribution(OPEN_FACTORS[0])?, all.syncs_each())));
+    let syncs = measured.map_or(syncs, |(measured, each)| syncs.like(&measured, each));
     if let Some(missing) = disk::missing_requirement()
         .filter(|_| !arguments.is_simulated_only() && syncs.disk_condition().is_some())
     {

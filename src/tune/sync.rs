@@ -44,16 +44,17 @@ impl Syncs {
         Ok(Syncs { wanted, here, stalls: None })
     }
 
-    /// Disks like those that were measured: the median sync, and some that hang for their mean time.
-    pub(super) fn like(self, measured: &Distribution) -> Syncs {
+    /// Disks like those that were measured: the median sync, and some that hang for their mean time. Each measured duration has `each`
+    /// syncs.
+    pub(super) fn like(self, measured: &Distribution, each: f64) -> Syncs {
         let median = measured.exceeded_by(0.5);
         let share = measured.share_above(HANG_NS.max(10.0 * median));
         let parts =
             (0..100).map(|part| measured.exceeded_by(share * (f64::from(part) + 0.5) / 100.0) / 100.0);
         let stalls = (share > 0.0).then(|| {
-            (Duration::from_nanos(parts.sum::<f64>() as u64), (1.0 / share).round().min(1e9) as u32)
+            (Duration::from_nanos(parts.sum::<f64>() as u64), (each / share).round().min(1e9) as u32)
         });
-        Syncs { wanted: Delay { base_ns: median as u64, tail_ns: 0 }, stalls, ..self }
+        Syncs { wanted: Delay { base_ns: (median / each) as u64, tail_ns: 0 }, stalls, ..self }
     }
 
     /// What simulated disks must add; `None` if the disk of this machine is wanted.

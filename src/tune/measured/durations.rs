@@ -13,6 +13,17 @@ const STEP: f64 = 1.02;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(in crate::tune) struct Durations(BTreeMap<(u64, u64), f64>);
 
+/// Further quantiles between two that are far apart, one for each doubling. Without them, nearly all durations between 5 ms and 1 s would
+/// be stalls.
+fn between((first, short): (f64, f64), (last, long): (f64, f64)) -> impl Iterator<Item = (f64, f64)> {
+    let doublings =
+        if short > 0.0 && long > 10.0 * short { (long / short).log2().min(40.0) as u32 } else { 0 };
+    (1..doublings).map(move |step| {
+        let part = f64::from(step) / f64::from(doublings);
+        (first + part * (last - first), short * (long / short).powf(part))
+    })
+}
+
 impl Durations {
     /// From the buckets of a histogram: each bound in seconds, with the count of all durations up to it. `None` if the counts fall.
     pub(super) fn of_buckets(mut buckets: Vec<(f64, f64)>) -> Option<Durations> {
@@ -32,6 +43,9 @@ impl Durations {
     /// From the quantiles of `count` durations: each share with its duration in seconds.
     pub(super) fn of_quantiles(quantiles: &[(f64, f64)], count: f64) -> Option<Durations> {
         let mut sorted = quantiles.to_vec();
+        sorted.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let between: Vec<_> = sorted.windows(2).flat_map(|pair| between(pair[0], pair[1])).collect();
+        sorted.extend(between);
         sorted.sort_by(|one, other| one.0.total_cmp(&other.0));
         // Equal quantiles would be buckets with one bound, so each is a nanosecond later than the one before.
         let buckets = sorted
@@ -171,6 +185,8 @@ mod tests {
             Durations::of_quantiles(&[(0.99, 0.008), (0.5, 0.002), (0.9, 0.002)], 1000.0).expect("quantiles");
         assert_eq!(summary.open().map(|(_, count)| count.round()), Some(10.0));
         assert!((summary.distribution(2.0).expect("durations").exceeded_by(0.1) - 2e6).abs() < 5.0);
+        let wide = Durations::of_quantiles(&[(0.5, 0.004), (0.9, 1.024)], 1000.0).expect("quantiles");
+        assert_eq!((wide.distribution(2.0).expect("durations").exceeded_by(0.3) / 1e6).round(), 64.0);
         let values = Durations::of_values((1..=100).map(|ms| f64::from(ms) / 1e3))
             .distribution(2.0)
             .expect("durations");

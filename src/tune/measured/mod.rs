@@ -227,6 +227,11 @@ impl Measurements {
         self.syncs.count() > 0.0 && self.product.is_none_or(|product| product.waits_for_syncs)
     }
 
+    /// The syncs in each measured duration.
+    pub(super) fn syncs_each(&self) -> f64 {
+        self.product.map_or(1.0, |product| product.syncs_each)
+    }
+
     /// The hours of all nodes together.
     fn hours(&self) -> Option<f64> {
         self.seconds

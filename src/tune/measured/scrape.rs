@@ -21,6 +21,8 @@ pub(in crate::tune) struct Product {
     node: (&'static str, &'static str),
     /// Its leader sends no heartbeat while it waits for a sync.
     pub(in crate::tune) waits_for_syncs: bool,
+    /// So many syncs are in each measured duration. A commit of BoltDB has two.
+    pub(in crate::tune) syncs_each: f64,
 }
 
 /// For a system that is not known, the worse case is assumed.
@@ -31,6 +33,7 @@ const OTHER: Product = Product {
     leader_changes: "",
     node: ("", ""),
     waits_for_syncs: true,
+    syncs_each: 1.0,
 };
 
 static PRODUCTS: [Product; 6] = [
@@ -40,7 +43,7 @@ static PRODUCTS: [Product; 6] = [
         round_trips: &[("etcd_network_peer_round_trip_time_seconds", 1.0)],
         leader_changes: "etcd_server_leader_changes_seen_total",
         node: ("etcd_server_id", "server_id"),
-        waits_for_syncs: true,
+        ..OTHER
     },
     // TiKV, with Raft Engine or with RocksDB.
     Product {
@@ -62,12 +65,14 @@ static PRODUCTS: [Product; 6] = [
         system: Some("consul"),
         syncs: &[("consul_raft_leader_dispatchLog", 1e-3), ("consul_raft_rpc_appendEntries_storeLogs", 1e-3)],
         waits_for_syncs: false,
+        syncs_each: 2.0,
         ..OTHER
     },
     Product {
         system: Some("nomad"),
         syncs: &[("nomad_raft_leader_dispatchLog", 1e-3), ("nomad_raft_rpc_appendEntries_storeLogs", 1e-3)],
         waits_for_syncs: false,
+        syncs_each: 2.0,
         ..OTHER
     },
     OTHER,
