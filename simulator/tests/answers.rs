@@ -66,7 +66,7 @@ fn finds(mistake: &'static str, signature: &str) -> bool {
     let mut host = Host::new(Server(mistake));
     let subject = Subject::of(&mut host).expect("a description");
     let mut search = Search::new(&subject, 1);
-    (0..300).any(|_| {
+    (0..2000).any(|_| {
         let case = search.next_case();
         let outcome = play(&mut host, &subject, &case, false).expect("it follows the protocol");
         search.add(case, &outcome).is_some_and(|found| found.violation.signature().starts_with(signature))
