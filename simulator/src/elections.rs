@@ -41,7 +41,7 @@ pub enum Failure {
     Pause,
     /// No message passes its links.
     CutOff,
-    /// Its messages take one election timeout longer on average.
+    /// No message arrives for one election timeout. From then on, they take that much longer on average.
     Slow,
 }
 
@@ -105,7 +105,12 @@ impl Cluster<'_> {
                 }
                 Failure::Pause => world.nodes[leader].paused_until = Some(NEVER),
                 Failure::CutOff => world.impair(impairment(Effect::Cut)),
-                Failure::Slow => world.impair(impairment(Effect::Delay(2 * world.timeout))),
+                Failure::Slow => {
+                    // Random delays alone can let enough heartbeats through, so that the leader never fails.
+                    let until = world.expiry(world.timeout);
+                    world.impair(Impairment { until, ..impairment(Effect::Hold) });
+                    world.impair(impairment(Effect::Delay(2 * world.timeout)));
+                }
             }
             let mut outage = Outage::default();
             let mut watch = |world: &World<'_>| {

@@ -175,6 +175,11 @@ fn a_library_through_its_adaptor_has_the_outages_of_its_timeouts() {
     assert!((0.8..1.2).contains(&(adapted_ms / own_ms)), "{own_ms} and {adapted_ms}");
     let note = adapted["recommendation"]["configuration"][0]["note"].as_str().expect("a note");
     assert!(note.starts_with("Multiply all timers of the adaptor by "), "{note}");
+    let slow = record(
+        folder.path(),
+        "--adaptor rafture --trials 200 --failures slow --candidates 1s..2s --target-outage 9s",
+    );
+    assert_eq!(slow["candidates"][0]["simulated"]["slow"]["unfinished"], 0);
     assert_ends(&tune(folder.path(), "--adaptor no-such-program"), 4, "not found");
 }
 
