@@ -110,7 +110,7 @@ fn remarks(measurements: &Measurements) -> Vec<String> {
         remarks.push("This system sends heartbeats while it waits for a sync. So slow syncs make elections longer, but cause none.".into());
     }
     remarks.push(
-        "The model was compared with etcd and Consul on disks that stall. Real outages were up to a third longer, and twice as long if stalls were very frequent.".into(),
+        "The model was compared with etcd and Consul on disks that stall. Real outages were longer than predicted, and much longer if stalls were frequent (see docs/tuning-own.md).".into(),
     );
     remarks
 }
