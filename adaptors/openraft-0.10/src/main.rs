@@ -13,6 +13,7 @@ mod network;
 mod node;
 #[path = "../../openraft/src/outbox.rs"]
 mod outbox;
+mod permits;
 mod runtime;
 mod settings;
 mod status;
@@ -29,6 +30,8 @@ use amnesia::Amnesia;
 use disk::Write;
 use network::Message;
 use node::Node;
+use permits::Permits;
+use settings::{Reverts, Settings};
 
 #[cfg(not(feature = "alpha-25"))]
 openraft::declare_raft_types!(
@@ -54,6 +57,16 @@ type Snapshot = openraft::Snapshot<alias::CommittedLeaderIdOf<Types>, NodeId, op
 #[derive(Default)]
 struct OpenRaft {
     amnesia: Amnesia,
+    permits: Permits,
+}
+
+impl OpenRaft {
+    fn finish(&mut self, node: &Node, step: &mut Step<Self>) -> Result<(), Failure> {
+        node.finish(step)?;
+        self.amnesia.note(step.node, &node.disk);
+        self.permits.note(step.node, node.disk.contents().vote);
+        Ok(())
+    }
 }
 
 impl Adaptor for OpenRaft {
@@ -66,14 +79,18 @@ impl Adaptor for OpenRaft {
     }
 
     fn reset(&mut self) {
-        self.amnesia = Amnesia::default();
+        *self = OpenRaft::default();
     }
 
     fn start(&mut self, start: &Start, saved: Vec<Write>, step: &mut Step<Self>) -> Result<Node, Failure> {
-        let saved = if start.flag("amnesia") { self.amnesia.empty(saved, step) } else { saved };
-        let node = Node::start(start, saved, step)?;
-        node.finish(step)?;
-        self.amnesia.note(step.node, &node.disk);
+        let may_forget = match Settings::of(start).reverts {
+            Reverts::Never => false,
+            Reverts::Always => true,
+            Reverts::WithPermit => self.permits.take(step.node),
+        };
+        let saved = if may_forget { self.amnesia.empty(saved, step) } else { saved };
+        let node = Node::start(start, saved, self.permits.clone(), step)?;
+        self.finish(&node, step)?;
         Ok(node)
     }
 
@@ -100,9 +117,7 @@ impl Adaptor for OpenRaft {
             (Input::Call { name, peer }, Some(client)) => node.spawn(client.call(name, peer)),
             _ => {}
         }
-        node.finish(step)?;
-        self.amnesia.note(step.node, &node.disk);
-        Ok(())
+        self.finish(node, step)
     }
 
     fn label(message: &Message) -> (&'static str, Option<u64>) {

@@ -18,8 +18,9 @@ use crate::log::LogStore;
 use crate::machine::Machine;
 use crate::network::Network;
 use crate::outbox::{Outbox, Output};
+use crate::permits::Permits;
 use crate::runtime::Simulated;
-use crate::settings::{self, Settings};
+use crate::settings::{self, Reverts, Settings};
 use crate::transport::Factory;
 use crate::{OpenRaft, Raft, status};
 
@@ -34,12 +35,18 @@ pub struct Node {
     first_voters: BTreeSet<NodeId>,
     config: Arc<Config>,
     settings: Settings,
+    permits: Permits,
     /// Empty until `Raft::new` returns, which may wait for the disk.
     client: Rc<RefCell<Option<Client>>>,
 }
 
 impl Node {
-    pub fn start(start: &Start, saved: Vec<Write>, step: &Step<OpenRaft>) -> Result<Node, Failure> {
+    pub fn start(
+        start: &Start,
+        saved: Vec<Write>,
+        permits: Permits,
+        step: &Step<OpenRaft>,
+    ) -> Result<Node, Failure> {
         let (settings, outbox, executor) = (Settings::of(start), Outbox::default(), Executor::new());
         executor.enter(step.now, step.random);
         let node = Node {
@@ -50,6 +57,7 @@ impl Node {
             first_voters: start.voters.iter().copied().collect(),
             config: Arc::new(settings::config(start).validate()?),
             settings,
+            permits,
             client: Rc::default(),
         };
         node.spawn(node.open());
@@ -66,6 +74,8 @@ impl Node {
         let (disk, slot, voters) = (self.disk.clone(), self.client.clone(), self.first_voters.clone());
         let (log, machine) = (LogStore::new(disk.clone(), settings), Machine::new(disk.clone(), settings));
         let raft = Raft::new(id, self.config.clone(), Factory(self.network.clone()), log, machine);
+        let permits = self.permits.clone();
+        permits.forget(id);
         async move {
             let client = Client::new(raft.await?, disk, settings);
             slot.replace(Some(client.clone()));
@@ -75,6 +85,10 @@ impl Node {
                     Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
                     Err(error) => return Err(error.into()),
                 }
+            }
+            if settings.reverts == Reverts::WithPermit {
+                let collect = permits.collect(client.raft.clone());
+                return futures_util::future::try_join(collect, client.recover()).await.map(drop);
             }
             client.recover().await
         }

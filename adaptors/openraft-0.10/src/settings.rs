@@ -59,6 +59,7 @@ pub fn describe() -> Description {
         .setting("broadcast_submitted_on_append", [false, true])
         .setting("api_channel_size", [65536, 1])
         .setting("state_machine_channel_size", [1024, 1])
+        .setting("allow_next_revert", [false, true])
 }
 
 /// The settings that are the library's own.
@@ -73,7 +74,7 @@ pub fn config(start: &Start) -> Config {
         max_in_snapshot_log_to_keep: start.number("max_in_snapshot_log_to_keep"),
         purge_batch_size: start.number("purge_batch_size"),
         replication_lag_threshold: start.number("replication_lag_threshold"),
-        allow_log_reversion: Some(start.flag("amnesia")),
+        allow_log_reversion: Some(Settings::of(start).reverts == Reverts::Always),
         ..Config::default()
     };
     #[cfg(not(feature = "alpha-21"))]
@@ -111,6 +112,17 @@ pub struct Settings {
     pub wait_for_learners: bool,
     /// Whether a voter becomes a learner before it leaves.
     pub retain: bool,
+    pub reverts: Reverts,
+}
+
+/// When a follower may start with an empty disk.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Reverts {
+    Never,
+    /// Whenever that is safe, with `allow_log_reversion`.
+    Always,
+    /// Only after `allow_next_revert`.
+    WithPermit,
 }
 
 /// What is on disk besides the vote, the log and the snapshot.
@@ -153,6 +165,13 @@ impl Settings {
             unreachable: start.flag("unreachable"),
             wait_for_learners: start.flag("wait_for_learners"),
             retain: start.flag("retain"),
+            reverts: match start.flag("amnesia") {
+                false => Reverts::Never,
+                true if cfg!(not(feature = "alpha-25")) && start.flag("allow_next_revert") => {
+                    Reverts::WithPermit
+                }
+                true => Reverts::Always,
+            },
         }
     }
 }

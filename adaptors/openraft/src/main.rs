@@ -11,6 +11,8 @@ mod network;
 mod outbox;
 mod runtime;
 mod settings;
+#[cfg_attr(feature = "generic-snapshot-data", path = "whole_snapshots.rs")]
+mod snapshots;
 mod status;
 #[cfg_attr(feature = "old-storage", path = "old_storage.rs")]
 mod storage;

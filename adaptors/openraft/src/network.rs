@@ -6,26 +6,21 @@ use std::io;
 use std::rc::Rc;
 
 use openraft::EmptyNode;
-use openraft::error::{
-    Infallible, InstallSnapshotError, PayloadTooLarge, RPCError, RaftError, RemoteError, Unreachable,
-};
+use openraft::error::{Infallible, InstallSnapshotError, PayloadTooLarge, RPCError, RaftError, Unreachable};
 use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use rafture_adaptor::{Failure, NodeId};
 use tokio::sync::oneshot;
 
 use crate::leader::ballot;
 use crate::outbox::{Outbox, Output};
 use crate::settings::{LongAppends, Settings};
-use crate::{Raft, Types};
+use crate::{Raft, Types, snapshots};
 
 /// An append with more entries is long.
 const SHORT_APPEND: usize = 2;
 
-type Called<T, E = Infallible> = Result<T, RPCError<NodeId, EmptyNode, RaftError<NodeId, E>>>;
+pub type Called<T, E = Infallible> = Result<T, RPCError<NodeId, EmptyNode, RaftError<NodeId, E>>>;
 
 /// The life of the caller, and a number. A reply to an earlier life must match no call.
 pub type Call = (u64, u64);
@@ -44,7 +39,7 @@ pub enum Request {
         /// Whether the last reply on this connection was a conflict. Only the label uses this.
         after_conflict: bool,
     },
-    Snapshot(InstallSnapshotRequest<Types>),
+    Snapshot(snapshots::Request),
 }
 
 /// The library's responses cannot all be cloned.
@@ -64,7 +59,7 @@ impl Message {
                 (if request.entries.is_empty() { heartbeat } else { "append" }, Some(&request.vote))
             }
             Message::Request(_, Request::Snapshot(request)) => {
-                (if request.offset == 0 { "snapshot" } else { "snapshot-part" }, Some(&request.vote))
+                (snapshots::kind(request), Some(&request.vote))
             }
             Message::Reply(_, Reply::Vote(response)) => ("vote-reply", Some(&response.vote)),
             Message::Reply(_, Reply::Append(_)) => ("append-reply", None),
@@ -86,7 +81,7 @@ pub struct Factory(Rc<Network>);
 
 pub struct Connection {
     network: Rc<Network>,
-    target: NodeId,
+    pub target: NodeId,
     after_conflict: bool,
 }
 
@@ -109,11 +104,7 @@ impl Network {
         let reply = match request {
             Request::Vote(request) => Reply::Vote(raft.vote(request).await?.into()),
             Request::Append { request, .. } => Reply::Append(raft.append_entries(request).await?.into()),
-            Request::Snapshot(request) => Reply::Snapshot(match raft.install_snapshot(request).await {
-                Ok(response) => Ok(response.vote),
-                Err(RaftError::APIError(error)) => Err(error),
-                Err(RaftError::Fatal(error)) => return Err(error.into()),
-            }),
+            Request::Snapshot(request) => snapshots::receive(&raft, request).await?,
         };
         self.outbox.push(Output::Send(from, Message::Reply(call, reply)));
         Ok(())
@@ -132,7 +123,7 @@ impl Network {
 }
 
 impl Connection {
-    async fn call(&self, request: Request) -> Result<Reply, Unreachable> {
+    pub async fn call(&self, request: Request) -> Result<Reply, Unreachable> {
         let (network, (sender, receiver)) = (&self.network, oneshot::channel());
         network.last_call.update(|(life, number)| (life, number + 1));
         let call = network.last_call.get();
@@ -190,15 +181,23 @@ impl RaftNetwork<Types> for Connection {
         })
     }
 
-    async fn install_snapshot(
+    #[cfg(not(feature = "generic-snapshot-data"))]
+    async fn install_snapshot(&mut self, request: snapshots::Request, _: RPCOption) -> snapshots::Sent {
+        snapshots::send(self, request).await
+    }
+
+    #[cfg(feature = "generic-snapshot-data")]
+    async fn full_snapshot(
         &mut self,
-        request: InstallSnapshotRequest<Types>,
-        _: RPCOption,
-    ) -> Called<InstallSnapshotResponse<NodeId>, InstallSnapshotError> {
-        let Reply::Snapshot(result) = self.call(Request::Snapshot(request)).await? else {
-            unreachable!("a reply has the kind of its request")
-        };
-        let vote = result.map_err(|error| RemoteError::new(self.target, RaftError::APIError(error)))?;
-        Ok(InstallSnapshotResponse { vote })
+        vote: crate::Vote,
+        snapshot: openraft::Snapshot<Types>,
+        cancel: impl Future<Output = openraft::error::ReplicationClosed> + 'static,
+        option: RPCOption,
+    ) -> snapshots::Sent {
+        tokio::select! {
+            biased;
+            closed = cancel => Err(closed.into()),
+            sent = snapshots::send(self, snapshots::Request { vote, snapshot }, option.hard_ttl()) => sent,
+        }
     }
 }

@@ -7,6 +7,7 @@ use rafture_adaptor::{Description, Start};
 const ELECTION_TIMEOUT: u64 = 600_000;
 /// An append times out after the interval of heartbeats. It needs two messages and up to four writes, and may wait for earlier ones.
 const LATENCY: u64 = 5_000;
+const CHUNK_SIZES: &[u64] = if cfg!(feature = "generic-snapshot-data") { &[4096] } else { &[4096, 8, 16] };
 
 pub fn describe() -> Description {
     let version = std::env::var("VERSION").unwrap_or_else(|_| "0.9".into());
@@ -18,7 +19,7 @@ pub fn describe() -> Description {
         .setting("heartbeat_interval", [50, 100])
         .setting("max_payload_entries", [300, 1, 3])
         .setting("snapshot_logs_since_last", [5000, 2, 10])
-        .setting("snapshot_max_chunk_size", [4096, 8, 16])
+        .setting("snapshot_max_chunk_size", CHUNK_SIZES.iter().copied())
         .setting("max_in_snapshot_log_to_keep", [1000, 0, 2])
         .setting("purge_batch_size", [1, 4])
         .setting("replication_lag_threshold", [5000, 1])
