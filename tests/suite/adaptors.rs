@@ -307,12 +307,13 @@ fn openraft_0_10_has_its_known_findings() {
 }
 
 #[test]
-fn openraft_runs_with_its_other_leader_ids_and_storage() {
+fn openraft_runs_with_the_features_that_are_chosen_at_its_build() {
     let folder = tempfile::tempdir().expect("a folder");
-    for (name, features) in
-        [("openraft", "single-term-leader,old-storage"), ("openraft-0.10", "single-term-leader")]
-    {
-        let mut search = with(folder.path(), "sim --scenario basic-agree", shipped(name).join("run"));
+    for (name, features) in [
+        ("openraft", "single-term-leader,old-storage,generic-snapshot-data"),
+        ("openraft-0.10", "single-term-leader"),
+    ] {
+        let mut search = with(folder.path(), "sim --scenario snapshot-install", shipped(name).join("run"));
         assert_ends(&end(search.env("FEATURES", features)), 0, "valid");
     }
 }
