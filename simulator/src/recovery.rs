@@ -56,6 +56,7 @@ pub(crate) fn heal_majority(world: &mut World<'_>) {
     if others.is_empty() {
         return;
     }
+    world.core = core;
     let kept = if is_guarded(world) { *world.random.pick(&[0, 30, 60]) } else { 0 };
     let mut is_cut = |from: usize, to: usize| {
         from != to && !(core.has(from) && core.has(to)) && !world.random.percent(kept)
@@ -68,7 +69,9 @@ pub(crate) fn heal_majority(world: &mut World<'_>) {
     world.impair(Impairment { links, kind: None, effect: Effect::Cut, until, name: "cut" });
     world.end_faults(until - 1);
     serve(world, Switch::Majority, if kept == 0 { core } else { world.cluster });
-    if world.switches.has(Switch::PreVote) || world.switches.has(Switch::CheckQuorum) {
+    if is_quorum(world, core)
+        && (world.switches.has(Switch::PreVote) || world.switches.has(Switch::CheckQuorum))
+    {
         check_isolated(world, others, kept == 0);
     }
     world.end_faults(NEVER);
@@ -229,6 +232,10 @@ impl Flaw {
     /// The messages that a stuck node gets again and again tell the causes apart.
     fn report(self, world: &mut World<'_>, waited: Micros, since: &str) {
         let Flaw { check, detail, nodes, sentence } = self;
+        // A change that was still waiting can bring in voters of which the healthy nodes are no majority.
+        if check == Switch::Majority && !is_quorum(world, world.core) {
+            return;
+        }
         let stuck = nodes.iter().next().filter(|_| nodes.len() == 1 && detail == "behind");
         let kinds = stuck.map(|node| world.nodes[node].inputs.messages(LIMIT / 4)).unwrap_or_default();
         let gets = if kinds.is_empty() {

@@ -297,6 +297,14 @@ fn omnipaxos_has_its_known_findings() {
 }
 
 #[test]
+fn a_majority_need_not_serve_after_a_late_change_has_made_it_a_minority() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut replay = with(folder.path(), "sim", shipped("omnipaxos/run"));
+    replay.arg("--case").arg(shipped("omnipaxos/cases/late-change-needs-cut-node.json"));
+    assert_ends(&end(&mut replay), 0, "the case passes");
+}
+
+#[test]
 fn openraft_has_its_known_findings() {
     assert_has_known_findings("openraft");
 }

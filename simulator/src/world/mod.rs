@@ -59,6 +59,8 @@ pub(crate) struct World<'a> {
     pub(crate) kinds: Vec<&'static str>,
     /// Each set of voters that a node has had, or was asked for.
     pub(crate) configurations: Vec<NodeSet>,
+    /// The bare majority that was last kept healthy.
+    pub(crate) core: NodeSet,
     /// The nodes that another node has listed as members.
     pub(crate) listed: NodeSet,
     network: Network,
@@ -173,6 +175,7 @@ impl<'a> World<'a> {
             events: is_recorded.then(Vec::new),
             kinds: Vec::new(),
             configurations: vec![founders],
+            core: founders,
             listed: founders,
             network: Network::new(subject.description.network),
             start,
