@@ -42,6 +42,18 @@ impl Stored<Vec<u64>> {
     fn of(status: &Status) -> Self {
         Stored { term: status.term, vote: status.vote, last: status.last, terms: status.terms.clone() }
     }
+
+    /// Takes over what a step without a write has changed. It may show an earlier write only now, such as that of a snapshot.
+    fn gain(&mut self, before: &Status, after: &Status) {
+        if (before.term, before.vote) != (after.term, after.vote) {
+            (self.term, self.vote) = (after.term, after.vote);
+        }
+        // A compaction shortens `terms` and changes no entry.
+        let is_replaced = before.terms.last().zip(after.terms.last()).is_some_and(|(then, now)| then != now);
+        if before.last != after.last || is_replaced {
+            *self = Stored::of(after);
+        }
+    }
 }
 
 impl Stored<&[u64]> {
@@ -57,10 +69,10 @@ impl Quorums {
         Quorums { founders, before_writes: Default::default(), votes: BTreeMap::new() }
     }
 
-    /// Notes the writes of a step of a running node, whose status was `before`.
-    pub(crate) fn wrote(&mut self, node: usize, wrote: Wrote, before: &Status) {
+    /// Notes the writes of a step of a running node, whose status went from `before` to `after`.
+    pub(crate) fn wrote(&mut self, node: usize, wrote: Wrote, before: &Status, after: &Status) {
         match wrote {
-            Wrote::Nothing => {}
+            Wrote::Nothing => self.before_writes[node].iter_mut().for_each(|disk| disk.gain(before, after)),
             Wrote::Begun => self.before_writes[node].push_back(Stored::of(before)),
             Wrote::Synced => self.before_writes[node].clear(),
         }
@@ -241,4 +253,40 @@ fn check_progress(step: &Transition<'_>, now: &Progress, disk: &Stored<&[u64]>) 
         _ => return None,
     };
     Some(Violation::new(Switch::Progress, detail, leader | follower, sentence).after(step.input))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rafture_adaptor::Role;
+
+    fn status(last: u64, terms: &[u64]) -> Status {
+        Status { term: Some(1), last: Some(last), terms: terms.to_vec(), ..Status::default() }
+    }
+
+    /// Whether n1 may have the match index 3 for n2. n2 has gone through these statuses, with a write in its first step that is not done.
+    fn may_match(follower: &[Status]) -> bool {
+        let mut quorums = Quorums::new(NodeSet::of_ids(&[1, 2]));
+        for (number, pair) in follower.windows(2).enumerate() {
+            quorums.wrote(1, if number == 0 { Wrote::Begun } else { Wrote::Nothing }, &pair[0], &pair[1]);
+        }
+        let before = Status { role: Some(Role::Leader), ..status(3, &[1, 1, 1]) };
+        let after =
+            Status { followers: vec![Progress { node: 2, matched: 3, next: None }], ..before.clone() };
+        let statuses = [before.clone(), follower.last().expect("a status").clone()];
+        let step = Transition { node: 0, before: &before, after: &after, input: "reply" };
+        let mut found = Vec::new();
+        quorums.step(&step, &statuses, 0, &mut found);
+        found.is_empty()
+    }
+
+    #[test]
+    fn what_a_step_without_a_write_gains_is_on_disk_although_another_write_is_under_way() {
+        assert!(may_match(&[status(1, &[1]), status(1, &[1]), status(3, &[])]));
+    }
+
+    #[test]
+    fn a_compaction_does_not_bring_unfinished_entries_to_the_disk() {
+        assert!(!may_match(&[status(1, &[1]), status(3, &[1, 1, 1]), status(3, &[1, 1])]));
+    }
 }

@@ -172,7 +172,8 @@ impl World<'_> {
         } else {
             // At a start, nothing is known of the disk but the new status.
             if input != "start" {
-                self.checks.quorums.wrote(node, wrote, &self.checks.statuses[node]);
+                let (before, after) = (&self.checks.statuses[node], &self.nodes[node].report.status);
+                self.checks.quorums.wrote(node, wrote, before, after);
             }
             if is_changed {
                 self.observe(node, input);
