@@ -257,11 +257,14 @@ fn check_progress(step: &Transition<'_>, now: &Progress, disk: &Stored<&[u64]>) 
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use rafture_adaptor::Role;
 
+    use super::*;
+
     fn status(last: u64, terms: &[u64]) -> Status {
-        Status { term: Some(1), last: Some(last), terms: terms.to_vec(), ..Status::default() }
+        let mut status = Status::default();
+        (status.term, status.last, status.terms) = (Some(1), Some(last), terms.to_vec());
+        status
     }
 
     /// Whether n1 may have the match index 3 for n2. n2 has gone through these statuses, with a write in its first step that is not done.
@@ -270,9 +273,10 @@ mod tests {
         for (number, pair) in follower.windows(2).enumerate() {
             quorums.wrote(1, if number == 0 { Wrote::Begun } else { Wrote::Nothing }, &pair[0], &pair[1]);
         }
-        let before = Status { role: Some(Role::Leader), ..status(3, &[1, 1, 1]) };
-        let after =
-            Status { followers: vec![Progress { node: 2, matched: 3, next: None }], ..before.clone() };
+        let mut before = status(3, &[1, 1, 1]);
+        before.role = Some(Role::Leader);
+        let mut after = before.clone();
+        after.followers.push(Progress { node: 2, matched: 3, next: None });
         let statuses = [before.clone(), follower.last().expect("a status").clone()];
         let step = Transition { node: 0, before: &before, after: &after, input: "reply" };
         let mut found = Vec::new();
