@@ -92,13 +92,19 @@ impl Printer<'_> {
         Error::Cluster(format!("{trouble}{repeat}"))
     }
 
-    /// Stores a case. Returns its file, and the command that repeats it. Other cases get other folders, so a command stays right.
+    /// Stores the case of a finding that is not printed yet, for a search that is killed. Returns its file.
+    ///
+    /// A failure does not end the search: the disk may have room again at the end.
+    pub(super) fn save_draft(&self, signature: &str, case: &Case) -> Option<PathBuf> {
+        let text = case.to_string();
+        let file = self.folder.join(format!("{}.json", name(signature, &text)));
+        write(&file, &text).ok().map(|()| file)
+    }
+
+    /// Stores a case. Returns its file, and the command that repeats it.
     fn save(&self, signature: &str, case: &Case) -> Result<(PathBuf, String), Error> {
         let text = case.to_string();
-        let mut sum = flate2::Crc::new();
-        sum.update(text.as_bytes());
-        let name: String = signature.replace('/', "-").chars().take(NAME_LETTERS).collect();
-        let file = self.folder.join(format!("{name}-{:08x}", sum.sum())).join("case.json");
+        let file = self.folder.join(name(signature, &text)).join("case.json");
         write(&file, &text)?;
         let command =
             format!("rafture sim {} --case {}", self.adaptor.flags(), quoted(&file.to_string_lossy()));
@@ -171,6 +177,14 @@ impl Line {
         lines.extend([format!("  repeat: {}", as_started(&self.command)), String::new()]);
         lines
     }
+}
+
+/// Other cases get other names, so a command stays right.
+fn name(signature: &str, case: &str) -> String {
+    let mut sum = flate2::Crc::new();
+    sum.update(case.as_bytes());
+    let letters: String = signature.replace('/', "-").chars().take(NAME_LETTERS).collect();
+    format!("{letters}-{:08x}", sum.sum())
 }
 
 fn write(file: &Path, text: &str) -> Result<(), Error> {

@@ -1,6 +1,8 @@
 //! A search within a budget. Each thread has an instance of the adaptor, and takes its cases from one [`Search`].
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard};
 use std::thread;
@@ -51,6 +53,8 @@ struct Work<'a> {
     processor_time: AtomicU64,
     is_over: AtomicBool,
     seen: Mutex<BTreeMap<String, Seen>>,
+    /// The files with the first case of each new finding. They are removed when the findings are printed.
+    drafts: Mutex<Vec<PathBuf>>,
 }
 
 /// Searches, and prints the findings.
@@ -70,6 +74,7 @@ pub(super) fn search(
         processor_time: AtomicU64::new(0),
         is_over: AtomicBool::new(false),
         seen: Mutex::default(),
+        drafts: Mutex::default(),
     };
     let searched = thread::scope(|scope| {
         let more = || {
@@ -88,6 +93,7 @@ pub(super) fn search(
         first.subject()?;
     }
     let (new, known) = work.print_findings(first)?;
+    work.drafts.lock().expect(NO_PANIC).drain(..).for_each(|draft| _ = fs::remove_file(draft));
     if let Err(error) = searched {
         // A search for several signatures that ends early says nothing about those that it has not found.
         if new == 0 || !printer.sought.is_empty() {
@@ -157,8 +163,15 @@ impl Work<'_> {
         let outcome = play(nodes, subject, &case, false)?;
         let Some(found) = self.search().add(case, &outcome) else { return Ok(()) };
         let (seconds, signature) = (self.began.elapsed().as_secs_f64(), found.violation.signature());
-        let known = if self.is_known(&found) { " (known)" } else { "" };
-        tracing::info!("after {seconds:.1} s: {}{known}", plain(signature));
+        let is_known = self.is_known(&found);
+        tracing::info!(
+            "after {seconds:.1} s: {}{}",
+            plain(signature),
+            if is_known { " (known)" } else { "" }
+        );
+        if !is_known {
+            self.drafts.lock().expect(NO_PANIC).extend(self.printer.save_draft(signature, &found.case));
+        }
         self.seen.lock().expect(NO_PANIC).insert(signature.to_owned(), Seen { seconds, alone: None });
         let (began, mut left) = (Instant::now(), 0..FIRST_SHRINK_RUNS);
         let smaller = shrink(nodes, subject, found, &mut || left.next().is_some())?;
@@ -195,8 +208,12 @@ impl Work<'_> {
         let (counts, searched) = ((new.len() as u64, known.len() as u64), self.began.elapsed());
         // Small cases need less than their share, and leave the rest to the large ones.
         new.sort_by_key(|found| found.case.size());
-        let end = Instant::now()
-            + (SHRINK_TIME * new.len() as u32).clamp(searched / 3, searched).max(SHRINK_TIME_MIN);
+        let time = (SHRINK_TIME * new.len() as u32).clamp(searched / 3, searched).max(SHRINK_TIME_MIN);
+        if time > SHRINK_TIME_MIN && !new.is_empty() && !*self.limits.stop.borrow() {
+            let (findings, seconds) = (counted(counts.0, "finding"), time.as_secs());
+            tracing::info!("making {findings} smaller, for at most {seconds} s; Ctrl-C ends that early");
+        }
+        let end = Instant::now() + time;
         let (mut all, mut new_left) = (Vec::new(), new.len() as u32);
         for found in known.into_iter().chain(new) {
             let (nodes, is_known) = (&mut *instance.nodes, self.is_known(&found));

@@ -227,6 +227,40 @@ fn a_search_ends_at_ctrl_c_and_leaves_nothing() {
 }
 
 #[test]
+fn a_search_that_is_killed_leaves_the_case_of_its_finding() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let (folder, search) = (folder.path(), "sim --seeds 300 --threads 1 --keep-going");
+    // The adaptor kills rafture as soon as there is a case.
+    let kills = "import glob\nimport os\n\ndef reset():\n    \
+                 if 'KILLS' in os.environ and glob.glob('../runs/sim/findings/*.json'):\n        \
+                 os.kill(os.getppid(), 9)\n\nserve(DESCRIPTION, Node, reset)";
+    lab_with(folder, &[VOTES_TWICE, ("if __name__ == \"__main__\":\n    serve(DESCRIPTION, Node)", kills)]);
+    let files = || -> Vec<PathBuf> {
+        let all = fs::read_dir(folder.join("runs/sim/findings")).expect("a folder").flatten();
+        all.map(|entry| entry.path()).filter(|path| path.is_file()).collect()
+    };
+    // A killed process cannot remove its temporary folder.
+    let mut killed = with(folder, search, "exec adaptor/run");
+    assert_eq!(
+        killed.env("KILLS", "").env("TMPDIR", folder).output().expect("it starts").status.code(),
+        None
+    );
+    let [case] = &files()[..] else { panic!("{:?}", files()) };
+    assert_ends(&end(with(folder, "sim", "exec adaptor/run").arg("--case").arg(case)), 1, "voted for both");
+
+    fs::remove_file(case).expect("a file");
+    assert_ends(
+        &end(&mut with(folder, "sim --seeds 300 --threads 1", "exec adaptor/run")),
+        1,
+        "1 new finding",
+    );
+    assert_eq!(files(), Vec::<PathBuf>::new());
+}
+
+#[test]
 fn each_beginning_works() {
     for (language, program, version) in
         [("python", "python3", "--version"), ("go", "go", "version"), ("rust", "cargo", "--version")]
