@@ -193,6 +193,11 @@ pub fn frequency(per_hour: f64) -> String {
     }
 }
 
+/// A rate that was measured. If nothing was seen, it may still happen.
+pub(crate) fn measured_frequency(per_hour: f64) -> String {
+    if per_hour > 0.0 { frequency(per_hour) } else { "none seen".to_owned() }
+}
+
 /// Two digits are enough for a rate.
 fn rounded(value: f64) -> String {
     let unit = 10f64.powf(value.log10().floor() - 1.0);

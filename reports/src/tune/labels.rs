@@ -2,7 +2,7 @@
 //! Durations are written by `crate::wording`.
 
 use super::{Failure, LongerStalls, Recommendation, Setting, Target, Timing, Tuning};
-use crate::wording::{duration, frequency, number};
+use crate::wording::{duration, frequency, measured_frequency, number};
 
 /// `50 ms`.
 pub(crate) fn heartbeat(timing: &Timing) -> String {
@@ -54,6 +54,14 @@ pub(super) fn interval(bounds: [Option<f64>; 2]) -> String {
         [Some(low), None] => format!("{} or more", duration(low)),
         [None, Some(high)] => format!("{} or less", duration(high)),
         [None, None] => "unknown: too few trials".to_owned(),
+    }
+}
+
+/// The rate of false elections of a setting: `3 per day`, `none seen` or `not measured`.
+pub(super) fn false_elections(setting: &Setting) -> String {
+    match setting.false_elections_per_hour_interval {
+        Some(_) => measured_frequency(setting.false_elections_per_hour),
+        None => "not measured".to_owned(),
     }
 }
 
@@ -166,7 +174,7 @@ pub(super) fn table(tuning: &Tuning) -> Vec<Vec<String>> {
             heartbeat(&setting.timing),
             duration(setting.outage_p50_ms),
             duration(setting.outage_p99_ms),
-            frequency(setting.false_elections_per_hour),
+            false_elections(setting),
             note.to_owned(),
         ]
     });
@@ -208,5 +216,16 @@ mod tests {
         assert_eq!(interval([Some(380.0), None]), "380 ms or more");
         assert_eq!(interval([None, None]), "unknown: too few trials");
         assert_eq!(frequency_interval([0.0, 1.0 / 24.0]), "at most once per day");
+        let rate = |false_elections_per_hour, false_elections_per_hour_interval| {
+            false_elections(&Setting {
+                false_elections_per_hour,
+                false_elections_per_hour_interval,
+                ..crate::tune::sample::setting(150.0)
+            })
+        };
+        assert_eq!(
+            [rate(2.0, Some([1.0, 3.0])), rate(0.0, Some([0.0, 60.0])), rate(0.0, None)],
+            ["2 per hour", "none seen", "not measured"]
+        );
     }
 }

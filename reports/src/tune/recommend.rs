@@ -123,7 +123,7 @@ fn undecided(setting: &Setting, target: f64) -> String {
     format!(
         " {} has fewer false elections ({}), but there are too few trials to know whether its p99 outage is below {} (`--trials`).",
         capitalized(&label(&setting.timing)),
-        frequency(setting.false_elections_per_hour),
+        super::labels::false_elections(setting),
         duration(target)
     )
 }

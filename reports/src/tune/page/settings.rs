@@ -7,7 +7,7 @@ use crate::page::Column::{Number, Text};
 use crate::page::{self, prose};
 use crate::tune::labels::{self, frequency_interval, percent};
 use crate::tune::{Elections, Setting, Source, Steady, Tuning};
-use crate::wording::{duration_or_dash, frequency, grouped};
+use crate::wording::{duration_or_dash, grouped, measured_frequency};
 
 pub(super) fn section(tuning: &Tuning, pictures: &Pictures<'_>) -> Markup {
     html! {
@@ -45,7 +45,7 @@ fn table(tuning: &Tuning) -> Markup {
                 th scope="row" { (labels::timeout(&setting.timing)) } td.number { (labels::heartbeat(&setting.timing)) }
                 @for source in &sources { (outage(setting, *source)) }
                 td.number {
-                    (frequency(setting.false_elections_per_hour))
+                    (labels::false_elections(setting))
                     @if let Some(ends) = setting.false_elections_per_hour_interval { small { (frequency_interval(ends)) } }
                 }
                 td { (note(setting, is_recommended, is_dominated)) @if tuning.default == Some(index) { small { "default" } } }
@@ -97,7 +97,7 @@ pub(super) fn steady(tuning: &Tuning) -> Markup {
                 tr.marked[tuning.recommended() == Some(index)] {
                     th scope="row" { (name) } td { (steady.source.name()) } td { (steady.condition) }
                     td.number { (time(steady)) } td.number { (grouped(steady.elections)) }
-                    td.number { (frequency(steady.per_hour)) small { (frequency_interval(steady.per_hour_interval)) } }
+                    td.number { (measured_frequency(steady.per_hour)) small { (frequency_interval(steady.per_hour_interval)) } }
                 }
             }
         }
