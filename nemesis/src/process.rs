@@ -31,6 +31,8 @@ const TAIL_BYTES: u64 = 1 << 20;
 const KILL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long all threads of a process may take to stop or continue after the signal.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a process that has begun to end may take until its state shows that.
+const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Programs with the SDK of Antithesis write their assertions to the file that this variable names.
 const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
@@ -241,6 +243,26 @@ impl Process {
     pub(crate) fn is_ending(&self) -> bool {
         let has_ended = |process: u32| thread_states(process).contains(&'Z');
         has_ended(self.id()) || self.family.members().into_iter().any(has_ended)
+    }
+
+    /// Does something to it. `None` if that fails because the process ends: another fault or a bug can end it at any time.
+    pub(crate) fn unless_ended<T>(
+        &mut self,
+        act: impl FnOnce(&mut Process) -> io::Result<T>,
+    ) -> io::Result<Option<T>> {
+        let error = match act(self) {
+            Ok(result) => return Ok(Some(result)),
+            Err(error) => error,
+        };
+        // The kernel takes the memory of a process before its state shows the end.
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        while !self.is_ending() {
+            if Instant::now() > deadline {
+                return Err(error);
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        Ok(None)
     }
 
     /// Whether it was stopped by a signal, and not continued since.

@@ -222,9 +222,8 @@ impl Cluster {
 
     /// Pauses nodes, all at the same time, and waits until they are stopped. Returns the processes.
     pub fn pause(&mut self, nodes: &[usize]) -> Result<Vec<u32>, ClusterError> {
-        let processes = self.begin_pause(nodes)?;
-        self.each(nodes, "pause", |_, process| process.await_stopped(true))?;
-        Ok(processes)
+        self.begin_pause(nodes)?;
+        self.each_surviving(nodes, "pause", |_, process| process.await_stopped(true).map(|()| process.id()))
     }
 
     /// Resumes nodes that are paused.
@@ -317,6 +316,18 @@ impl Cluster {
         results.into_iter().collect()
     }
 
+    /// Like [`Cluster::each`], but a process that ends meanwhile has no result and no error.
+    fn each_surviving<T>(
+        &mut self,
+        nodes: &[usize],
+        task: &str,
+        mut act: impl FnMut(usize, &mut Process) -> io::Result<T>,
+    ) -> Result<Vec<T>, ClusterError> {
+        let results =
+            self.each(nodes, task, |node, process| process.unless_ended(|process| act(node, process)));
+        Ok(results?.into_iter().flatten().collect())
+    }
+
     fn signal(&mut self, nodes: &[usize], signal: Signal, task: &str) -> Result<Vec<u32>, ClusterError> {
         // First, so that all nodes get the signal at the same time.
         self.running(nodes).for_each(Process::refresh);
@@ -330,5 +341,39 @@ impl Drop for Cluster {
         // Errors are ignored: the nodes get a signal anyway when this process ends.
         let _ = self.kill_twins(&all);
         let _ = self.kill(&all);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hosts::NetworkChoice;
+
+    #[test]
+    fn an_action_fails_only_if_its_process_lives_on() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let spec = NodeSpec {
+            name: "n1".into(),
+            program: "sleep".into(),
+            arguments: vec!["60".into()],
+            joining: Vec::new(),
+            environment: Vec::new(),
+            folder: folder.path().into(),
+            files: Vec::new(),
+            setup: String::new(),
+            runs_in_data: false,
+        };
+        let hosts = Hosts::open(NetworkChoice::Proxy, 1).expect("proxies need nothing");
+        let mut cluster = Cluster::new(hosts, vec![spec]).expect("a cluster");
+        cluster.start(0).expect("a start");
+        let mut fail_after = |signal| {
+            let results = cluster.each_surviving(&[0], "pause", |_, process| {
+                process.signal(signal).and(Err::<(), _>(io::Error::other("no answer")))
+            });
+            results.map_err(|error| error.to_string())
+        };
+        assert_eq!(fail_after(Signal::SIGCONT), Err("cannot pause n1: no answer".into()));
+        assert_eq!(fail_after(Signal::SIGUSR1), Ok(Vec::new()));
+        assert!(cluster.nodes[0].process.is_some(), "its end is still to be judged");
     }
 }

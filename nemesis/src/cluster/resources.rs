@@ -15,7 +15,7 @@ impl Cluster {
     /// Limits each node to `share` of one processor, or removes the limit. Returns the processes.
     pub fn set_quota(&mut self, nodes: &[usize], share: Option<f64>) -> Result<Vec<u32>, ClusterError> {
         self.notice_crashes();
-        self.each(nodes, "limit the processor time of", |_, process| {
+        self.each_surviving(nodes, "limit the processor time of", |_, process| {
             process.set_quota(share).map(|()| process.id())
         })
     }
@@ -28,7 +28,7 @@ impl Cluster {
     /// Sets `RLIMIT_AS` of nodes, so that they get no further memory. Returns the bytes of address space that each has.
     pub fn limit_memory(&mut self, nodes: &[usize]) -> Result<Vec<u64>, ClusterError> {
         self.notice_crashes();
-        self.each(nodes, "limit the memory of", |_, process| process.limit_memory())
+        self.each_surviving(nodes, "limit the memory of", |_, process| process.limit_memory())
     }
 
     /// Lets nodes have more memory again.
@@ -44,10 +44,10 @@ impl Cluster {
         self.notice_crashes();
         let nodes: Vec<usize> = changes.keys().copied().collect();
         let changed = self.each_traced(&nodes, "change the clocks of", |node, process| {
-            Ok((process.id(), process.clocks()?.set(&changes[&node])?))
+            process.unless_ended(|process| Ok((process.id(), process.clocks()?.set(&changes[&node])?)))
         });
         // All clocks are changed before anything waits for threads that are in the kernel.
-        Ok(changed?.into_iter().map(|(process, _blocked)| process).collect())
+        Ok(changed?.into_iter().flatten().map(|(process, _blocked)| process).collect())
     }
 
     /// How long the last change of a node's clocks took; zero if it is down.
