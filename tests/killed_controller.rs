@@ -15,7 +15,9 @@ use command::{end, rafture, skip};
 use machine::Machine;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use rafture_checker::verdict::Verdict;
 use rafture_nemesis::ledger::{LedgerLine, State};
+use rafture_reports::results::Results;
 
 /// How often a controller is killed. The environment variable `KILLS` replaces it.
 const KILLS: u64 = 20;
@@ -53,6 +55,23 @@ fn states(store: &Path) -> Vec<State> {
     let text = fs::read_to_string(store.join("latest/faults.jsonl")).unwrap_or_default();
     let lines = text.lines().filter_map(|line| serde_json::from_str::<LedgerLine>(line).ok());
     lines.map(|line| (line.id, line.state)).collect::<BTreeMap<_, _>>().into_values().collect()
+}
+
+/// Checks that the suite itself has not failed in the latest run.
+///
+/// Some faults take synced data, so the run can be invalid, and the cluster can lose its quorum for good. That outage has the verdict
+/// `harness` if a member is still away, or if the machine is overloaded.
+fn check_harness(store: &Path) {
+    let text = fs::read_to_string(store.join("latest/results.json")).expect("results");
+    let results: Results = serde_json::from_str(&text).expect("results");
+    let is_outage = |reason: &String| {
+        reason.contains("may lack a quorum") || reason.contains("the machine was overloaded")
+    };
+    assert!(
+        results.verdict != Verdict::Harness || results.reasons.iter().all(is_outage),
+        "{:?}",
+        results.reasons
+    );
 }
 
 /// Processes that this controller has started, by their environment.
@@ -133,8 +152,8 @@ fn a_run_with_all_faults_changes_nothing_of_the_machine() {
     let before = Machine::now();
     let arguments = "run --nodes 5 --time-limit 18s --interval 300ms --recovery-time 500ms --rate 500 --seed 12 --json --faults";
     let ended = end(rafture(arguments).args([possible_faults(store.path()), "--store"]).arg(store.path()));
-    // Some of these faults lose synced data, so the run can be invalid.
-    assert!(matches!(ended.code, 0..=3), "{}{}", ended.out, ended.err);
+    assert!(matches!(ended.code, 0..=4), "{}", ended.err);
+    check_harness(store.path());
     before.check_unchanged();
     let status = fs::read_to_string(format!("/proc/{}/status", bystander.0.id())).expect("it is there");
     assert!(status.contains("State:\tS (sleeping)"), "{status}");
@@ -162,12 +181,11 @@ fn an_interrupted_run_heals_all_faults() {
     }
     nix::sys::signal::kill(controller, Signal::SIGINT).expect("it is there");
     let status = std::iter::repeat_with(ended).flatten().next().expect("it ends");
-    // Some of these faults lose synced data, so the run can be invalid.
-    assert!(matches!(status.code(), Some(0..=3)), "{status}");
+    assert!(matches!(status.code(), Some(0..=4)), "{status}");
+    check_harness(store.path());
     let states = states(store.path());
     let is_active = |state: &State| matches!(state, State::Planned | State::Applied | State::Proven);
     assert!(!states.iter().any(is_active), "{states:?}");
-    assert!(store.path().join("latest/results.json").exists(), "an interrupted run has no results");
     before.check_unchanged();
     assert_eq!(children_of(controller.as_raw().cast_unsigned()), [""; 0]);
 }

@@ -57,6 +57,11 @@ fn folders(run: &Path, nodes: usize) -> Vec<(String, PathBuf)> {
     folders
 }
 
+/// The node that has or had the trace with this name: `n1` for `n1'1`.
+pub(super) fn node_of(trace: &str) -> &str {
+    trace.split_once('\'').map_or(trace, |(node, _)| node)
+}
+
 /// The traces of the nodes of a run. They are read again each time, because those of a long run would fill the memory.
 pub(crate) fn of_run(run: &Path, nodes: usize) -> Traces {
     let traces = folders(run, nodes).into_iter().map(|(name, folder)| (name, folder.join("trace.jsonl")));

@@ -192,26 +192,54 @@ fn results_and_report_list_the_crash_points() {
     });
 }
 
+/// Makes a run of three built-in nodes with this schedule, which must be valid. Returns its ledger, or `None` if it is not possible here.
+fn run_valid_schedule(text: &str) -> Option<String> {
+    let store = tempfile::tempdir().expect("a folder");
+    let schedule = store.path().join("schedule.toml");
+    fs::write(&schedule, text).expect("a file");
+    let arguments =
+        ["--nodes", "3", "--recovery-time", "500ms", "--schedule", schedule.to_str().expect("a path")];
+    let (code, results) = run_if_possible(store.path(), &arguments)?;
+    assert_eq!(code, 0, "{results:#}");
+    Some(fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger"))
+}
+
 /// The partition causes the election. It comes long before the planned end of the other two faults.
 #[test]
 fn an_election_releases_held_connections_and_hanging_syncs() {
-    let store = tempfile::tempdir().expect("a folder");
-    let schedule = store.path().join("election.toml");
     let text = r#"fault = [
         { fault = "hold:election@leader,slow-disk:election@leader", at = "500ms", for = "6s" },
         { fault = "partition:isolate@leader", at = "1500ms", for = "4s" },
     ]"#;
-    fs::write(&schedule, text).expect("a file");
-    let arguments =
-        ["--nodes", "3", "--recovery-time", "500ms", "--schedule", schedule.to_str().expect("a path")];
-    if let Some((code, results)) = run_if_possible(store.path(), &arguments) {
-        assert_eq!(code, 0, "{results:#}");
-        let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
+    if let Some(ledger) = run_valid_schedule(text) {
         assert!(
             ledger.contains("of them after an election") && ledger.contains("until the election"),
             "{ledger}"
         );
     }
+}
+
+/// The partition keeps the new n3 from catching up until the last fault has killed it.
+#[test]
+fn a_member_that_is_killed_while_it_joins_comes_back_at_the_healing() {
+    let text = r#"end = { at = "2500ms" }
+    fault = [
+        { fault = "partition:isolate@n3", at = "200ms", for = "2300ms" },
+        { fault = "wipe@n3", at = "300ms", for = "1s" },
+        { fault = "crash-point:start@n3", at = "2s", for = "500ms" },
+    ]"#;
+    run_valid_schedule(text).inspect(|ledger| check_ledger(ledger));
+}
+
+/// The partition makes sure that no write depends on the data of n3.
+#[test]
+fn a_replaced_node_is_not_blamed_for_data_that_a_fault_took() {
+    let text = r#"fault = [
+        { fault = "partition:isolate@n3", at = "300ms", for = "4s" },
+        { fault = "amnesia@n3", at = "1500ms", for = "200ms" },
+        { fault = "wipe@n3", at = "4500ms", for = "200ms" },
+    ]"#;
+    run_valid_schedule(text).inspect(|ledger| check_ledger(ledger));
 }
 
 #[test]

@@ -91,6 +91,10 @@ impl Joining {
                 }
             }
             Joining::Add => {
+                // A fault that has killed the node meanwhile leaves its start to this one. Before the healing, the next attempt starts it.
+                if context.is_healing && context.admin.adds_running_nodes() {
+                    context.cluster.start(node)?;
+                }
                 execute(context, id, AdminCommand::Add, &[node], within.max(ADD_TIMEOUT)).await?;
                 context.cluster.allow_start(node);
             }

@@ -21,6 +21,7 @@ use rafture_checker::models::ModelKind;
 use rafture_checker::statistics::{self, Counts};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::disk::ASSUMES;
+use rafture_nemesis::injector::DECLINED;
 use rafture_reports::fault::{FaultSpan, LeaderChange};
 use rafture_reports::measure::{RunHistory, fault_counts, operation_counts};
 use rafture_reports::results::{CheckerResult, FaultCount, INTERRUPTION};
@@ -32,7 +33,7 @@ use rafture_workloads::workload::Workload;
 use serde_json::{Value, json};
 
 use super::own_checks::{Ended, Finding};
-use super::traces::{Traces, final_logs};
+use super::traces::{Traces, final_logs, node_of};
 pub(super) use downtime::Downtime;
 use histories::linearizability;
 pub(super) use observer::Observed;
@@ -274,7 +275,11 @@ fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> CheckerResult {
     // The leader of a node that has lost data does not expect that. So the node may never catch up.
     let judged = evidence.nodes.iter().filter(|node| is_judged && !forgetful.contains(*node));
     let circumstances = Circumstances {
-        nodes_with_data_loss: forgetful.clone(),
+        nodes_with_data_loss: traces
+            .keys()
+            .filter(|name| forgetful.contains(node_of(name)))
+            .cloned()
+            .collect(),
         healthy: judged.map(|node| (node.clone(), healthy_times(evidence, node))).collect(),
         // Before the healing, a member may still wait for a new disk.
         final_logs: match evidence.is_built_in
@@ -344,7 +349,12 @@ fn faults(evidence: &Evidence<'_>) -> CheckerResult {
     if let Some(fault) = evidence.faults.iter().find(failed) {
         let step = if fault.applied_ns.is_none() { "applied" } else { "undone" };
         let error = fault.error.as_deref().unwrap_or_default();
-        let reason = format!("the fault `{}` could not be {step}: {error}", fault.label);
+        let mut reason = format!("the fault `{}` could not be {step}: {error}", fault.label);
+        let forgetful = Vec::from_iter(forgetful(evidence.faults)).join(" ");
+        if error.starts_with(DECLINED) && !forgetful.is_empty() {
+            reason +=
+                &format!("; faults took synced data from {forgetful}, so the cluster may lack a quorum");
+        }
         return because(Verdict::Harness, reason);
     }
     let counts = fault_counts(evidence.faults);
@@ -601,6 +611,19 @@ mod tests {
             });
             assert_eq!(found, expected, "{reasons:?}");
         }
+    }
+
+    #[test]
+    fn a_member_that_cannot_join_is_explained_by_a_loss_of_synced_data() {
+        let (label, error) = ("wipe@n1".to_owned(), Some(format!("{DECLINED}no node leads")));
+        let wipe = FaultSpan { label, planned_ns: 1, applied_ns: Some(2), error, ..FaultSpan::default() };
+        let amnesia = FaultSpan { nodes: vec!["n2".into()], loses_synced_data: true, ..FaultSpan::default() };
+        check(
+            |evidence| Evidence { faults: vec![amnesia, wipe].leak(), ..evidence },
+            Verdict::Harness,
+            "the fault `wipe@n1` could not be undone: the cluster did not do it: no node leads; \
+             faults took synced data from n2, so the cluster may lack a quorum",
+        );
     }
 
     #[test]
