@@ -20,7 +20,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let outcome = play(&mut host, &subject, &case, false)?;
         search.add(case, &outcome);
     }
-    let (seconds, clock) = match processor_seconds().zip(used) {
+    let (seconds, clock) = match processor_seconds().zip(used).filter(|(after, before)| after > before) {
         Some((after, before)) => (after - before, "processor time"),
         None => (began.elapsed().as_secs_f64(), "real time"),
     };
@@ -36,5 +36,5 @@ fn main() -> Result<(), Box<dyn Error>> {
 fn processor_seconds() -> Option<f64> {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     let nanoseconds: f64 = text.split(' ').next()?.parse().ok()?;
-    Some(nanoseconds / 1e9).filter(|&seconds| seconds > 0.0)
+    Some(nanoseconds / 1e9)
 }
