@@ -153,8 +153,12 @@ impl Layout<'_> {
 
     fn step(&mut self, place: usize, event: &Event, node: usize, state: Option<&State>, is_last: bool) {
         let source = self.anchors.iter().copied().find(|&(other, ..)| Some(other) == event.source);
-        let y = self.bottoms[node].max(self.top + 8).max(source.map_or(0, |(.., y, _)| y + 4));
         let (x, is_lost) = (self.middle(node), event.kind == EventKind::Lost);
+        // A long label reaches the boxes of the next column, so it needs room there too.
+        let is_wide = (state.is_none() || is_lost) && 9 + 6 * event.title.len() > self.column - BOX / 2;
+        let right = (node + usize::from(is_wide)).min(NODES_MAX - 1);
+        let free = self.bottoms[node].max(self.bottoms[right]);
+        let y = free.max(self.top + 8).max(source.map_or(0, |(.., y, _)| y + 4));
         self.time(event.time, y);
         let first = self.layers[2].len();
         let height = match state.filter(|_| !is_lost) {
@@ -189,7 +193,8 @@ impl Layout<'_> {
             _ => {}
         }
         self.anchors.push((place, node, y + (height / 2).max(9), half));
-        (self.top, self.bottoms[node]) = (y, y + height + 6);
+        self.top = y;
+        self.bottoms[node..=right].fill(y + height + 6);
     }
 
     /// Draws a box, and returns its height.

@@ -9,10 +9,12 @@ use crate::record::{Event, EventKind, State};
 use crate::switch::Switch;
 use crate::violation::Violation;
 
-/// The most events of a story. Earlier ones are left out.
+/// The most events of a story, without the messages of batches. Earlier ones are left out.
 const EVENTS_MAX: usize = 48;
 /// A cluster that is stuck changes nothing. So many of its last messages are shown instead.
 const LAST_MESSAGES: usize = 4;
+/// The most messages that are shown for one step that has handled a batch of them.
+const BATCH_MAX: usize = 2;
 
 pub(crate) struct Story {
     /// Positions in the record, in order.
@@ -56,7 +58,12 @@ pub(crate) fn story(events: &[Event], violation: &Violation) -> Story {
             shown.insert(place);
         }
     }
-    let shown: Vec<usize> = shown.iter().copied().skip(shown.len().saturating_sub(EVENTS_MAX)).collect();
+    let begin = shown.iter().copied().nth_back(EVENTS_MAX - 1).unwrap_or(0);
+    // These take little room, so they push no earlier event out.
+    let batched: Vec<usize> =
+        shown.iter().filter(|&&place| is_change[place]).flat_map(|&place| batch(events, place)).collect();
+    shown.extend(batched.iter().flat_map(|&place| events[place].source.into_iter().chain([place])));
+    let shown: Vec<usize> = shown.range(begin..).copied().collect();
     let mut opening: [Option<(State, bool)>; NODES_MAX] = Default::default();
     for event in &events[..shown.first().copied().unwrap_or(0)] {
         match (event.node.map(|node| &mut opening[node]), &event.state) {
@@ -72,6 +79,26 @@ pub(crate) fn story(events: &[Event], violation: &Violation) -> Story {
 pub(crate) fn is_stuck(violation: &Violation) -> bool {
     use Switch::{Calm, CatchUp, Handover, Majority, Members, Replies, Rest, Serves};
     matches!(violation.check, CatchUp | Serves | Majority | Members | Calm | Rest | Handover | Replies)
+}
+
+/// The last messages that a node got without any effect, just before the timer or write at `place`. Some libraries handle their messages
+/// in batches, so the effect shows only there.
+fn batch(events: &[Event], place: usize) -> impl Iterator<Item = usize> {
+    let step = &events[place];
+    let earlier = if step.kind == EventKind::Local { &events[..place] } else { &[] };
+    let own = earlier
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(|(_, event)| event.node == step.node && event.kind != EventKind::Lost);
+    let is_waiting = |event: &Event| {
+        let has_effect = event.state.is_some() || !event.outputs.is_empty() || !event.answers.is_empty();
+        matches!(event.kind, EventKind::Message | EventKind::Request) && !has_effect
+    };
+    own.take_while(move |(_, event)| is_waiting(event))
+        .filter(|(_, event)| event.kind == EventKind::Message)
+        .map(|(place, _)| place)
+        .take(BATCH_MAX)
 }
 
 /// For each event, whether it happened before the end at a node of the violation, in Lamport's sense.
@@ -107,4 +134,26 @@ fn changes(events: &[Event], violation: &Violation) -> Vec<bool> {
         event.node.zip(event.state.as_ref()).into_iter().for_each(|(node, state)| states[node] = state);
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The story of a run in which n2 gets a message of n1, with these outputs, and then applies a command at its timer.
+    fn shown(outputs: Vec<String>) -> Vec<usize> {
+        let event = |node, kind| Event::new(1, Some(node), kind, String::new());
+        let events = [
+            event(0, EventKind::Local),
+            Event { source: Some(0), outputs, ..event(1, EventKind::Message) },
+            Event { state: Some(State { length: 1, ..State::default() }), ..event(1, EventKind::Local) },
+        ];
+        story(&events, &Violation::new(Switch::State, "", NodeSet::only(1), String::new())).shown
+    }
+
+    #[test]
+    fn a_message_is_shown_if_only_the_next_timer_can_have_handled_it() {
+        assert_eq!(shown(Vec::new()), [0, 1, 2]);
+        assert_eq!(shown(vec!["sends a reply".into()]), [2]);
+    }
 }

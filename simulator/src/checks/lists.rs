@@ -190,17 +190,15 @@ impl Lists {
         };
         self.acknowledged += 1;
         self.told = self.told.max((length, node));
-        let there = (length as usize)
-            .checked_sub(1)
-            .and_then(|place| self.agreed.get(place))
-            .map(|&(there, _)| there);
+        let there = (length as usize).checked_sub(1).and_then(|place| self.agreed.get(place));
         match (command, there) {
-            (Some(command), Some(there)) if there != command => wrong(
-                "of-another",
-                format!(
-                    "{name} acknowledged command {command} at place {length}, but command {there} is there"
-                ),
-            ),
+            (Some(command), Some(&(there, other))) if there != command => {
+                let other = NodeSet::only(other);
+                let sentence = format!(
+                    "{name} acknowledged command {command} at place {length}, but {other} had applied command {there} there"
+                );
+                Some(Violation::new(Switch::Answer, "of-another", name | other, sentence))
+            }
             (Some(command), None) => wrong(
                 "early",
                 format!(
@@ -220,5 +218,20 @@ impl Lists {
             }
             _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_for_a_taken_place_names_the_node_that_took_it() {
+        let mut lists = Lists::default();
+        let ((_, first), (second, _)) = (lists.propose(2, None), lists.propose(0, None));
+        assert!(lists.apply(2, first, "tick").is_none());
+        let violation = lists.answer(0, second, Answer::Ok(1)).expect("a violation");
+        assert_eq!(violation.nodes, NodeSet::of_ids(&[1, 3]));
+        assert!(violation.sentence().contains("but n3 had applied command 1 there"));
     }
 }
