@@ -245,7 +245,7 @@ impl Process {
         has_ended(self.id()) || self.family.members().into_iter().any(has_ended)
     }
 
-    /// Does something to it. `None` if that fails because the process ends: another fault or a bug can end it at any time.
+    /// Calls `act`. Returns `None` if the call fails and the process is ending. Another fault or a bug can end a process at any time.
     pub(crate) fn unless_ended<T>(
         &mut self,
         act: impl FnOnce(&mut Process) -> io::Result<T>,

@@ -46,7 +46,7 @@ pub fn page(
                 h2 { "What happens" }
                 p.note {
                     "Time runs down. A box is a node after a step: the input, its role and term, and the end of its log. Each entry shows its term, \
-                     and is filled if the node knows it to be committed. Messages that change nothing are left out. Point at a step to see all of it."
+                     and is filled if the node knows it to be committed. Most messages that change nothing are left out. Point at a step to see all of it."
                 }
                 figure { (PreEscaped(diagram(violation, outcome))) }
                 h2 { "Repeat it" }

@@ -59,7 +59,7 @@ pub(crate) fn story(events: &[Event], violation: &Violation) -> Story {
         }
     }
     let begin = shown.iter().copied().nth_back(EVENTS_MAX - 1).unwrap_or(0);
-    // These take little room, so they push no earlier event out.
+    // The messages of batches take little room, so they push no earlier event out.
     let batched: Vec<usize> =
         shown.iter().filter(|&&place| is_change[place]).flat_map(|&place| batch(events, place)).collect();
     shown.extend(batched.iter().flat_map(|&place| events[place].source.into_iter().chain([place])));

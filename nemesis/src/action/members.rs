@@ -91,7 +91,8 @@ impl Joining {
                 }
             }
             Joining::Add => {
-                // A fault that has killed the node meanwhile leaves its start to this one. Before the healing, the next attempt starts it.
+                // A crash point can kill a joining node, and does not restart it. During the run, the next attempt to join starts the node.
+                // The healing has no next attempt.
                 if context.is_healing && context.admin.adds_running_nodes() {
                     context.cluster.start(node)?;
                 }
