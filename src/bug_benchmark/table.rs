@@ -18,7 +18,7 @@ const INTRODUCTION: &str = "\
 # How soon planted bugs are found
 
 `rafture defects measure --output docs/planted-bugs-results.md` wrote this page. [The bug benchmark](planted-bugs.md) explains the searches and the columns.
-`rafture defects` describes each bug.
+`rafture defects` describes each bug. Each table is true for the commit that it names; later changes of the node or of the checks can change it.
 ";
 
 /// All searches for one bug, with the same method and budget.
@@ -171,8 +171,12 @@ fn summary(rows: &[Row<'_>]) -> String {
         let found = trials().filter(|trial| trial.finding.is_some()).count() as u64;
         if is_bug {
             let (count, total) = (seconds.len(), time(total));
+            let bugs = || rows.iter().filter(|row| row.defect.is_bug());
+            let bugs_found = bugs().filter(|row| row.findings().next().is_some()).count();
+            let bugs = bugs().count();
             return Some(format!(
-                "{found} of {count} searches found their bug. They took {total} together, and {middle} at the median.\n"
+                "{bugs_found} of {bugs} bugs were found at least once. {found} of {count} searches found their bug. \
+                 They took {total} together, and {middle} at the median.\n"
             ));
         }
         let (runs, valid) =
@@ -197,4 +201,54 @@ fn time(seconds: f64) -> String {
 /// The different words, in order.
 fn joined<'w>(words: impl Iterator<Item = &'w str>) -> String {
     Vec::from_iter(words.collect::<BTreeSet<_>>()).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::super::trial::Task;
+    use super::*;
+
+    /// The searches behind a row of the page. Their times are not in it.
+    fn trials_of(row: &str) -> Vec<Trial> {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let (found, searches) = cells[3].split_once(" of ").expect("two counts");
+        let [found, searches] = [found, searches].map(|count| count.parse::<u64>().expect("a count"));
+        let trial = |seed| Trial {
+            task: Task {
+                id: cells[1].replace('`', ""),
+                method: Method::Sim,
+                budget: Span(Duration::ZERO),
+                seed,
+            },
+            date: String::new(),
+            commit: None,
+            seconds: 1.0,
+            operations: 0,
+            runs: 1,
+            valid_runs: 0,
+            finding: (seed < found).then(|| Found {
+                oracle: String::new(),
+                sentence: String::new(),
+                faults: Vec::new(),
+                command: String::new(),
+            }),
+        };
+        (0..searches).map(trial).collect()
+    }
+
+    #[test]
+    fn the_page_counts_bugs_and_searches_as_the_program_does() {
+        let tables = include_str!("../../docs/planted-bugs-results.md").strip_prefix(INTRODUCTION);
+        let tables: Vec<&str> = tables.expect("the introduction").split("\n## ").skip(1).collect();
+        assert!(!tables.is_empty());
+        for table in tables {
+            let trials: Vec<Trial> =
+                table.lines().filter(|line| line.starts_with("| `")).flat_map(trials_of).collect();
+            let summary = summary(&Row::all(&Vec::from_iter(&trials)));
+            let counts = summary.split_once(" They took").expect("a line about the bugs").0;
+            assert!(table.contains(&format!("\n{counts}")), "{counts}");
+        }
+    }
 }

@@ -17,7 +17,7 @@ const FILE: &str = "attempt.json";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
-    /// A general search of the bad version, with its seed.
+    /// A search of the bad version, with its seed.
     Search(u64),
     /// The same search of the good version.
     GoodSearch,

@@ -102,6 +102,33 @@ pub(super) struct Row<'a> {
     pub(super) bug: &'a Bug,
 }
 
+/// How far the searches for a bug were fitted to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Aim {
+    /// The simulator without further flags.
+    Default,
+    /// The simulator with `--without`, so that other bugs do not come first.
+    Masked,
+    /// Other flags, and all runs with real processes: their flags are written for the system's bugs.
+    Aimed,
+}
+
+impl Row<'_> {
+    pub(super) fn aim(&self) -> Aim {
+        let flags = &self.system.flags.0;
+        let is_mask = |flag: &String| flag.split('=').next() == Some("--without");
+        if self.system.adaptor.is_none() {
+            Aim::Aimed
+        } else if self.bug.without.is_some() || flags.iter().any(is_mask) {
+            Aim::Masked
+        } else if flags.is_empty() {
+            Aim::Default
+        } else {
+            Aim::Aimed
+        }
+    }
+}
+
 impl<'de> Deserialize<'de> for Words {
     fn deserialize<D: Deserializer<'de>>(text: D) -> Result<Words, D::Error> {
         let words = shlex::split(&String::deserialize(text)?);
@@ -242,6 +269,22 @@ mod tests {
             for flags in system.runs.iter().chain(&bug.schedule) {
                 crate::run::flags::all().no_binary_name(true).try_get_matches_from(&flags.0).expect(&bug.id);
             }
+        }
+    }
+
+    #[test]
+    fn only_a_search_without_flags_counts_as_default() {
+        for (system, bug, aim) in [
+            ("adaptor = 'lab'", "", Aim::Default),
+            ("adaptor = 'lab'", "without = 'term'", Aim::Masked),
+            ("adaptor = 'lab'\nflags = '--nodes 3 --without=kill'", "", Aim::Masked),
+            ("adaptor = 'lab'\nflags = '--faults kill'", "", Aim::Aimed),
+            ("runs = ['--system etcd']", "", Aim::Aimed),
+        ] {
+            let text = format!(
+                "system = 'x'\n{system}\n[[bug]]\nid = 'one'\nbad = '1'\nsource = ''\nwhat = ''\nmissed = 'why'\n{bug}"
+            );
+            assert_eq!(rows(&[System::parse("x", &text).expect(&text)])[0].aim(), aim, "{text}");
         }
     }
 

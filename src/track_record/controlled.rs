@@ -2,6 +2,7 @@
 //!
 //! Each has a control: a run that must be valid, so that the bug and not the suite is what was found.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -180,9 +181,12 @@ impl Task<'_> {
 /// Their part of the page, and the verdict about all findings that have runs.
 fn page(findings: &[Finding], store: &Store) -> (String, Verdict) {
     let (mut table, mut details, mut verdict) = (String::new(), String::new(), Verdict::Valid);
+    let (mut dates, mut commits) = (BTreeSet::new(), BTreeSet::new());
     for finding in findings {
         let [bug, control] = [Kind::Bug, Kind::Control].map(|kind| finding.results(kind, store));
         let Some(last) = bug.last() else { continue };
+        dates.extend(last.started_at.get(..10).map(str::to_owned));
+        commits.extend(commit_before(&last.started_at));
         let found: Vec<&Results> = bug.iter().filter(|run| run.verdict == Verdict::Invalid).collect();
         let valid = control.iter().filter(|run| run.verdict == Verdict::Valid).count();
         if control.iter().any(|run| run.verdict == Verdict::Invalid) {
@@ -209,9 +213,7 @@ fn page(findings: &[Finding], store: &Store) -> (String, Verdict) {
         if let Some(run) = found.last() {
             // The sentence begins with the name of the anomaly.
             let anomaly = run.reasons.first().and_then(|reason| reason.split(':').next()).unwrap_or_default();
-            let date = run.started_at.get(..10).unwrap_or_default();
-            let commit = commit_before(&run.started_at).map(|commit| format!(", at commit {commit}"));
-            let _ = writeln!(details, "Last found on {date}{}: {anomaly}.\n", commit.unwrap_or_default());
+            let _ = writeln!(details, "The run reports: {anomaly}.\n");
         }
         if finding.drawing(store).is_some() {
             let _ = writeln!(details, "![The violation]({IMAGES}/{id}.svg)\n");
@@ -225,7 +227,17 @@ fn page(findings: &[Finding], store: &Store) -> (String, Verdict) {
     }
     let head = "| finding | version | kind | found in | median time of a run | control valid |\n|---|---|---|---|---|---|\n";
     let (id, observation) = OBSERVATION;
-    (format!("{INTRODUCTION}\n{head}{table}{details}\n### {id}\n\n{observation}\n"), verdict)
+    let measured = measured(dates, commits);
+    (format!("{INTRODUCTION}{measured}\n{head}{table}{details}\n### {id}\n\n{observation}\n"), verdict)
+}
+
+/// The line that says when the runs were made. Outside of a repository there are no commits.
+fn measured(dates: BTreeSet<String>, commits: BTreeSet<String>) -> String {
+    match [dates, commits].map(|words| Vec::from_iter(words).join(", ")) {
+        [dates, _] if dates.is_empty() => String::new(),
+        [dates, commits] if commits.is_empty() => format!("Measured on {dates}.\n"),
+        [dates, commits] => format!("Measured on {dates} at commit {commits}.\n"),
+    }
 }
 
 /// The name of a system with the number of its version.

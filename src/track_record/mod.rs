@@ -35,10 +35,12 @@ const INTRODUCTION: &str = "\
 # Track record
 
 What rafture finds in other people's code. `rafture record --output docs/track-record.md` makes the runs and writes this page.
-[The benchmark](real-bugs.md) explains the method. [Findings](findings/README.md) has the bugs that rafture has found in the newest versions.
+[The benchmark](real-bugs.md) explains the method. [Findings](findings/README.md) has the bugs of the newest versions that we ran.
 ";
 /// The parts of the page.
-const HEADINGS: [&str; 2] = ["## Bugs that a general search finds", "## Findings with a control"];
+const HEADINGS: [&str; 2] = ["## Published bugs", "## Findings with a control"];
+/// The heading of the first part in a page that release 0.2.0 wrote.
+const OLD_HEADING: &str = "## Bugs that a general search finds";
 /// The name that chooses all bugs of the benchmark.
 const ALL_BUGS: &str = "bugs";
 
@@ -121,7 +123,7 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
 
 /// The page with these parts. One that is missing is taken from the `earlier` page.
 fn page(parts: &[Option<String>; 2], earlier: &str) -> String {
-    let mut page = INTRODUCTION.to_owned();
+    let (mut page, earlier) = (INTRODUCTION.to_owned(), earlier.replace(OLD_HEADING, HEADINGS[0]));
     for (heading, part) in HEADINGS.iter().zip(parts) {
         let kept =
             earlier.split_once(&format!("\n{heading}\n\n")).and_then(|(_, rest)| rest.split("\n## ").next());
@@ -145,5 +147,12 @@ mod tests {
         let earlier = page(&[old.clone(), other.clone()], "");
         assert_eq!(page(&[new.clone(), None], &earlier), page(&[new.clone(), other], ""));
         assert_eq!(page(&[None, new.clone()], &earlier), page(&[old, new], ""));
+        assert_eq!(page(&[None, None], &earlier.replace(HEADINGS[0], OLD_HEADING)), earlier);
+    }
+
+    #[test]
+    fn the_page_in_the_manual_has_this_introduction_and_these_parts() {
+        let manual = include_str!("../../docs/track-record.md");
+        assert_eq!(page(&[None, None], manual), manual);
     }
 }

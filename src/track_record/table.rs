@@ -10,11 +10,11 @@ use rafture_reports::measure::median;
 use rafture_reports::text_drawing::plain;
 
 use super::attempts::{Attempt, Kind, Task, searches};
-use super::bugs::{Row, System};
+use super::bugs::{Aim, Row, System};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
-    /// A general search has its signature, and the good version is clean of it for at least as long.
+    /// A search has its signature, and the good version is clean of it for at least as long.
     Found,
     /// Only a written case or schedule shows it.
     Reproduced,
@@ -75,7 +75,7 @@ impl Evidence {
         }
     }
 
-    /// The cells `result`, `processor time`, `check` and `good version`.
+    /// The cells `result`, `CPU time`, `check` and `good version`.
     fn cells(&self) -> [String; 4] {
         let (outcome, none) = (self.outcome(), || "–".to_owned());
         let seconds: Vec<f64> = self.finds().map(|search| search.processor_seconds).collect();
@@ -94,6 +94,7 @@ impl Evidence {
         };
         let check = self.searches.iter().chain(&self.written).find_map(|attempt| attempt.find.as_ref());
         let time = median(&seconds).filter(|_| outcome == Outcome::Found).map(time);
+        let time = time.map(|time| if seconds.len() > 1 { time + " (median)" } else { time });
         [result, time.unwrap_or_else(none), check.map_or_else(none, |find| cell(&find.check)), good]
     }
 
@@ -132,23 +133,13 @@ fn cell(text: &str) -> String {
 pub(super) fn table(rows: &[Row<'_>], store: &Path, skipped: &BTreeMap<&str, String>) -> (String, Verdict) {
     let judged: Vec<(Row<'_>, Evidence)> = rows.iter().map(|&row| (row, Evidence::of(row, store))).collect();
     let mut page = String::new();
-    for (has_good, name) in [(true, "that have a fixed version"), (false, "that have no fixed version")] {
+    for has_good in [true, false] {
         let part: Vec<_> = judged.iter().filter(|(_, evidence)| evidence.has_good == has_good).collect();
-        let with = |outcome| part.iter().filter(move |(_, evidence)| evidence.outcome() == outcome);
         if part.is_empty() {
             continue;
         }
-        let systems: BTreeSet<&str> = with(Outcome::Found).map(|(row, _)| row.system.name.as_str()).collect();
-        let _ = writeln!(
-            page,
-            "Of the bugs {name}, a general search finds **{} of {}**, in {}. A written schedule reproduces {} more.\n\n\
-             | bug | system | versions | what goes wrong | where | result | median processor time | check | good version |\n\
-             |---|---|---|---|---|---|---|---|---|",
-            with(Outcome::Found).count(),
-            part.len(),
-            counted(systems.len() as u64, "system"),
-            with(Outcome::Reproduced).count(),
-        );
+        let outcomes: Vec<_> = part.iter().map(|(row, evidence)| (*row, evidence.outcome())).collect();
+        page.push_str(&head(has_good, &outcomes));
         part.iter().for_each(|(row, evidence)| page.push_str(&line(*row, evidence)));
         page.push('\n');
     }
@@ -164,12 +155,44 @@ pub(super) fn table(rows: &[Row<'_>], store: &Path, skipped: &BTreeMap<&str, Str
     (page, verdict(&judged))
 }
 
-fn line(Row { system, bug }: Row<'_>, evidence: &Evidence) -> String {
+/// The counts of one table, and its heading.
+fn head(has_good: bool, outcomes: &[(Row<'_>, Outcome)]) -> String {
+    let with = |wanted| outcomes.iter().filter(move |(_, outcome)| *outcome == wanted).map(|(row, _)| row);
+    let systems: BTreeSet<&str> = with(Outcome::Found).map(|row| row.system.name.as_str()).collect();
+    let [default, masked, aimed] = [Aim::Default, Aim::Masked, Aim::Aimed]
+        .map(|aim| with(Outcome::Found).filter(|row| row.aim() == aim).count());
+    format!(
+        "Of the bugs that have {} fixed version, rafture finds **{} of {}**, in {}: **{default} with default flags**, {masked} with other bugs masked,\n\
+         and {aimed} with aimed runs. A written schedule reproduces {} more. Not searched for, but part of the total: {}.\n\n\
+         | bug | system | versions | what goes wrong | where | search | result | CPU time | check | good version |\n\
+         |---|---|---|---|---|---|---|---|---|---|\n",
+        if has_good { "a" } else { "no" },
+        with(Outcome::Found).count(),
+        outcomes.len(),
+        counted(systems.len() as u64, "system"),
+        with(Outcome::Reproduced).count(),
+        with(Outcome::NotSearched).count(),
+    )
+}
+
+fn line(row: Row<'_>, evidence: &Evidence) -> String {
+    format!("{} | {} |\n", first_cells(row), evidence.cells().join(" | "))
+}
+
+/// The cells that do not depend on the attempts.
+fn first_cells(row: Row<'_>) -> String {
+    let Row { system, bug } = row;
     let versions = bug.good.as_ref().map_or_else(|| bug.bad.clone(), |good| format!("{} → {good}", bug.bad));
     let place = if system.adaptor().is_some() { "simulation" } else { "processes" };
+    let aim = match row.aim() {
+        _ if bug.signature.is_none() => "–",
+        Aim::Default => "default",
+        Aim::Masked => "masked",
+        Aim::Aimed => "aimed",
+    };
     let source = plain(&bug.source).replace(')', "%29").replace('|', "%7C").replace(' ', "%20");
-    let (name, what, cells) = (cell(&system.name), cell(&bug.what), evidence.cells().join(" | "));
-    format!("| `{}` | {name} | {versions} | [{what}]({source}) | {place} | {cells} |\n", bug.id)
+    let (name, what) = (cell(&system.name), cell(&bug.what));
+    format!("| `{}` | {name} | {versions} | [{what}]({source}) | {place} | {aim}", bug.id)
 }
 
 fn commands(system: &System) -> String {
@@ -217,7 +240,47 @@ fn verdict(judged: &[(Row<'_>, Evidence)]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::super::attempts::Find;
+    use super::super::bugs;
     use super::*;
+
+    /// The store behind the page is not in the repository. So the results are read from the page, and all else must follow from them.
+    #[test]
+    fn the_page_and_the_readme_count_as_the_program_does() {
+        let (page, systems) =
+            (include_str!("../../docs/track-record.md"), bugs::systems(&[]).expect("the files"));
+        let outcome = |row: Row<'_>| {
+            let cells = page.split_once(&format!("\n{} | ", first_cells(row))).expect(&row.bug.id).1;
+            [
+                ("**found**", Outcome::Found),
+                ("reproduced", Outcome::Reproduced),
+                ("not confirmed", Outcome::Unconfirmed),
+                ("missed", Outcome::Missed),
+                ("not searched", Outcome::NotSearched),
+            ]
+            .into_iter()
+            .find_map(|(word, outcome)| cells.starts_with(word).then_some(outcome))
+            .expect("a result")
+        };
+        let (fixed, open): (Vec<_>, Vec<_>) = bugs::rows(&systems)
+            .into_iter()
+            .map(|row| (row, outcome(row)))
+            .partition(|(row, _)| row.bug.good.is_some());
+        for text in [head(true, &fixed), head(false, &open)].into_iter().chain(systems.iter().map(commands)) {
+            assert!(page.contains(&text), "{text}");
+        }
+
+        let readme = Vec::from_iter(include_str!("../../README.md").split_whitespace()).join(" ");
+        let found = |aim| {
+            fixed.iter().filter(|(row, outcome)| *outcome == Outcome::Found && row.aim() == aim).count()
+        };
+        for claim in [
+            format!("Of {} bugs in older versions", fixed.len()),
+            format!("**{} with default flags**, and {} more", found(Aim::Default), found(Aim::Masked)),
+            format!("real processes find {} more", found(Aim::Aimed)),
+        ] {
+            assert!(readme.contains(&claim), "{claim}");
+        }
+    }
 
     #[test]
     fn a_find_counts_only_if_the_good_version_is_clean_for_as_long() {

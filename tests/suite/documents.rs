@@ -121,3 +121,53 @@ fn histories_as_in_the_document_are_valid() {
     }
     check();
 }
+
+/// The words of a page, with one space between them.
+fn words(page: &str) -> String {
+    Vec::from_iter(fs::read_to_string(root().join(page)).expect("a page").split_whitespace()).join(" ")
+}
+
+#[test]
+fn the_count_of_findings_follows_from_their_tables() {
+    let index = root().join("docs/findings/README.md");
+    let text = prose(&index);
+    let rows = text.lines().filter(|line| line.starts_with('|') && line.contains(".md)"));
+    let mut rows: Vec<Vec<&str>> =
+        rows.map(|line| line.split('|').map(str::trim).skip(3).collect()).collect();
+    assert_eq!(rows.len() + 1, pages(&root().join("docs/findings")).len());
+    let counted = rows.iter().filter(|cells| cells[4] == "**yes**").cloned().collect::<Vec<_>>();
+    let conditions: [fn(&[&str]) -> bool; 6] = [
+        |cells| cells[0] == "run",
+        |cells| cells[1] == "–",
+        |cells| cells[2] == "–",
+        |cells| cells[3] != "debug build",
+        |cells| cells[3] != "not in 0.10",
+        |cells| cells[3] == "–",
+    ];
+    let left = conditions.map(|condition| {
+        rows.retain(|cells| condition(cells));
+        rows.len()
+    });
+    let stated = text.lines().filter_map(|line| line.strip_suffix(" |")?.rsplit(' ').next()?.parse().ok());
+    assert_eq!(stated.collect::<Vec<usize>>(), left);
+    assert_eq!(rows, counted);
+    for page in ["README.md", "docs/findings/README.md"] {
+        assert!(words(page).contains(&format!("**{} bugs**", rows.len())), "{page}");
+    }
+}
+
+#[test]
+fn the_counts_of_planted_bugs_are_those_of_the_results() {
+    let results = words("docs/planted-bugs-results.md");
+    let tables: Vec<&str> = results.split("## From outside").skip(1).collect();
+    assert_eq!(tables.len(), 2);
+    for table in tables {
+        let before = table.split_once(" bugs were found").expect("a count").0;
+        let count = before.rsplit_once(". ").expect("a sentence before it").1;
+        let (found, all) = count.split_once(" of ").expect("two numbers");
+        assert!(words("docs/planted-bugs.md").contains(&format!("**{count}**")), "{count}");
+        let readme = words("README.md");
+        assert!(readme.contains(&format!("Of {all} bugs that we planted")), "{count}");
+        assert!(readme.contains(&format!("find **{found}**")), "{count}");
+    }
+}

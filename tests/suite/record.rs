@@ -57,14 +57,14 @@ fn a_bug_counts_only_if_the_good_version_is_clean_and_shards_make_one_table() {
     // Nothing runs again.
     fs::remove_file(folder.join("run")).expect("a file");
     let all = record("fixed not-fixed --searches 1 --store all");
-    assert_ends(&all, 1, "finds **1 of 2**, in 1 system");
+    assert_ends(&all, 1, "finds **1 of 2**, in 1 system: **1 with default flags**, 0 with other");
     assert_eq!(all.err, "");
     let cells: Vec<&str> = row(&all, "fixed").split(" | ").collect();
     assert_eq!(
-        cells[2..6],
-        ["1 → 3", "[a \\| &lt;b>](https://example.org)", "simulation", "**found** in 1 of 1"]
+        cells[2..7],
+        ["1 → 3", "[a \\| &lt;b>](https://example.org)", "simulation", "default", "**found** in 1 of 1"]
     );
-    assert_eq!(cells[7..], ["vote", "clean for 8.0 s |"]);
+    assert_eq!(cells[8..], ["vote", "clean for 8.0 s |"]);
     assert_ends(&record("absent --store all"), 3, "there is no `./run`");
     assert_ends(&record("fixd"), 254, "there is no finding `fixd`");
 }
@@ -96,7 +96,7 @@ fn versions_of_a_server_are_installed_into_the_store_and_a_missing_one_is_skippe
         .current_dir(folder)
         .env("PATH", path));
     assert_ends(&ended, 0, "installing store 1 from conda-forge into");
-    assert!(row(&ended, "lost").contains("| processes | **found** in 1 of 1 |"), "{}", ended.out);
+    assert!(row(&ended, "lost").contains("| processes | aimed | **found** in 1 of 1 |"), "{}", ended.out);
     assert!(
         ended.out.contains("Skipped: cannot install store 9 from conda-forge: nothing provides it."),
         "{}",
