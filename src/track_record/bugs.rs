@@ -81,6 +81,9 @@ pub(super) struct Bug {
     pub(super) signature: Option<Pattern>,
     /// Checks of the simulator that both versions break at once.
     pub(super) without: Option<String>,
+    /// Whether its signature is that of a rule which is stricter than safety, so that a search without `--strict` only warns.
+    #[serde(default)]
+    pub(super) warning: bool,
     /// Why no search finds it.
     pub(super) missed: Option<String>,
     /// A written case, or the flags of a run, that shows it.
@@ -209,6 +212,7 @@ impl Bug {
                 !is_simulated && (self.case.is_some() || self.without.is_some()),
                 "`case` and `without` are for an adaptor",
             ),
+            (!is_simulated && self.warning, "`warning` is for an adaptor"),
         ];
         problems
             .into_iter()
@@ -299,6 +303,11 @@ mod tests {
             ("'1'", "'1; ls'", "`1; ls` is no version"),
             ("'1'", "'1'\ngood = '1'", "the same version"),
             ("adaptor = 'lab'", "", "either `adaptor`"),
+            (
+                "adaptor = 'lab'\n[[bug]]",
+                "install = { tool = 'pip', package = 'a', program = 'a' }\nruns = ['']\n[[bug]]\nwarning = true",
+                "`warning` is for an adaptor",
+            ),
             ("'lab'", "'lab'\nflags = '\"'", "3:9: a quote"),
         ] {
             let error = System::parse("x", &right.replace(old, new)).expect_err(new);

@@ -161,9 +161,13 @@ fn head(has_good: bool, outcomes: &[(Row<'_>, Outcome)]) -> String {
     let systems: BTreeSet<&str> = with(Outcome::Found).map(|row| row.system.name.as_str()).collect();
     let [default, masked, aimed] = [Aim::Default, Aim::Masked, Aim::Aimed]
         .map(|aim| with(Outcome::Found).filter(|row| row.aim() == aim).count());
+    let warnings = match with(Outcome::Found).filter(|row| row.bug.warning).count() {
+        0 => String::new(),
+        count => format!(" Without `--strict`, a search only warns of {count} of them, marked `warning`."),
+    };
     format!(
         "Of the bugs that have {} fixed version, rafture finds **{} of {}**, in {}: **{default} with default flags**, {masked} with other bugs masked,\n\
-         and {aimed} with aimed runs. A written schedule reproduces {} more. Not searched for, but part of the total: {}.\n\n\
+         and {aimed} with aimed runs.{warnings} A written schedule reproduces {} more. Not searched for, but part of the total: {}.\n\n\
          | bug | system | versions | what goes wrong | where | search | result | CPU time | check | good version |\n\
          |---|---|---|---|---|---|---|---|---|---|\n",
         if has_good { "a" } else { "no" },
@@ -190,14 +194,19 @@ fn first_cells(row: Row<'_>) -> String {
         Aim::Masked => "masked",
         Aim::Aimed => "aimed",
     };
+    let mark = if bug.warning { ", warning" } else { "" };
     let source = plain(&bug.source).replace(')', "%29").replace('|', "%7C").replace(' ', "%20");
     let (name, what) = (cell(&system.name), cell(&bug.what));
-    format!("| `{}` | {name} | {versions} | [{what}]({source}) | {place} | {aim}", bug.id)
+    format!("| `{}` | {name} | {versions} | [{what}]({source}) | {place} | {aim}{mark}", bug.id)
 }
 
 fn commands(system: &System) -> String {
     let simulated = system.adaptor().map(|adaptor| {
-        format!("VERSION=… rafture sim --adaptor {} --keep-going {}", adaptor.display(), system.flags)
+        format!(
+            "VERSION=… rafture sim --adaptor {} --keep-going --strict {}",
+            adaptor.display(),
+            system.flags
+        )
     });
     let real = system.runs.iter().map(|flags| format!("rafture run --program … {flags}"));
     simulated.into_iter().chain(real).map(|command| plain(command.trim_end()) + "\n").collect()
@@ -276,6 +285,10 @@ mod tests {
         for claim in [
             format!("Of {} bugs in older versions", fixed.len()),
             format!("**{} with default flags**, and {} more", found(Aim::Default), found(Aim::Masked)),
+            format!(
+                "{} of these finds are [warnings]",
+                fixed.iter().filter(|(row, outcome)| *outcome == Outcome::Found && row.bug.warning).count()
+            ),
             format!("real processes find {} more", found(Aim::Aimed)),
         ] {
             assert!(readme.contains(&claim), "{claim}");
