@@ -47,15 +47,36 @@ pub struct Disruption<'a> {
     pub is_declined: bool,
 }
 
+/// An outage that is a violation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Outage {
+    /// When nothing succeeded.
+    pub time: Range<u64>,
+    /// What happened, for the report.
+    pub sentence: String,
+}
+
+impl Outage {
+    fn of(stall: &Stall, what: &str) -> Outage {
+        Outage { time: stall.from_ns..stall.to_ns, sentence: stall.describe(what) }
+    }
+}
+
 impl Service<'_> {
     /// One sentence for each outage before `end_ns` that lasted longer than `limit`, although a majority was healthy.
     pub fn long_outages(&self, limit: Duration, end_ns: u64) -> Vec<String> {
+        self.outages(limit, end_ns).into_iter().map(|outage| outage.sentence).collect()
+    }
+
+    /// The same outages with their times.
+    pub fn outages(&self, limit: Duration, end_ns: u64) -> Vec<Outage> {
         let faults = self.affected(end_ns);
         let all = liveness::stalls(&completions(self.all_attempts()), &faults, self.nodes, limit, end_ns);
         if all.is_empty() {
             return self.stalls_of_kinds(&faults, limit, end_ns);
         }
-        all.iter().map(|stall| stall.describe("operation")).collect()
+        all.iter().map(|stall| Outage::of(stall, "operation")).collect()
     }
 
     /// How long the cluster may need to recover from stopped nodes, compared with its speed before the faults. `None` if that is not known.
@@ -66,7 +87,18 @@ impl Service<'_> {
 
     /// One sentence for each outage that lasted longer than `limit`, although no fault could slow the cluster down.
     pub fn slow_failovers(&self, limit: Duration) -> Vec<String> {
+        self.failovers(limit).into_iter().map(|outage| outage.sentence).collect()
+    }
+
+    /// The same outages with their times.
+    pub fn failovers(&self, limit: Duration) -> Vec<Outage> {
         self.stalls_of_kinds(&self.slowed(), limit, self.end_ns)
+    }
+
+    /// For how long a majority was healthy before `end_ns`. Only then an outage can be a violation.
+    pub fn majority_ns(&self, end_ns: u64) -> u64 {
+        let all = liveness::stalls(&[], &self.affected(end_ns), self.nodes, Duration::ZERO, end_ns);
+        all.iter().map(|time| time.to_ns - time.from_ns).sum()
     }
 
     /// How many nanoseconds after `healed_ns` the cluster served again; `None` if it never served at all. `elections` are the times at
@@ -122,17 +154,17 @@ impl Service<'_> {
 
     /// The outages of each kind of operation. A system that answers reads may still refuse all writes. If there are none, the outages of
     /// all kinds together: clients that wait for their timeouts try each kind only a few times.
-    fn stalls_of_kinds(&self, faults: &[AffectedSpan], limit: Duration, end_ns: u64) -> Vec<String> {
+    fn stalls_of_kinds(&self, faults: &[AffectedSpan], limit: Duration, end_ns: u64) -> Vec<Outage> {
         let unusual = |what: &str, attempts: &[Attempt]| {
             let end_ns = attempts.last().map_or(0, |&(invoked_ns, _)| invoked_ns).min(end_ns);
             let stalls = liveness::stalls(&completions(attempts.iter()), faults, self.nodes, limit, end_ns);
             let unusual = stalls.iter().filter(|stall| is_unusual(stall, attempts));
-            unusual.map(|stall| stall.describe(what)).collect::<Vec<String>>()
+            unusual.map(|stall| Outage::of(stall, what)).collect::<Vec<Outage>>()
         };
-        let sentences: Vec<String> =
+        let outages: Vec<Outage> =
             self.attempts.iter().flat_map(|(f, attempts)| unusual(&format!("`{f}`"), attempts)).collect();
-        if !sentences.is_empty() {
-            return sentences;
+        if !outages.is_empty() {
+            return outages;
         }
         let mut all: Vec<Attempt> = self.all_attempts().copied().collect();
         all.order();

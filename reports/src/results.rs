@@ -104,6 +104,9 @@ pub const CRASH_POINTS: &str = "crash_points";
 /// The detail of a checker with sentences that every report shows, whatever the verdict is.
 pub const REMARKS: &str = "remarks";
 
+/// The detail of the checker `load` that says that the run did far less than it planned. It is a part of the verdict's sentence.
+pub const SHORTFALL: &str = "shortfall";
+
 /// The verdict of one checker, and its details.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CheckerResult {

@@ -6,7 +6,7 @@ use rafture_checker::consistency::Consistency;
 use rafture_checker::failure::Failure;
 use rafture_checker::verdict::Verdict;
 
-use crate::results::{CheckerResult, REMARKS, Results};
+use crate::results::{CheckerResult, REMARKS, Results, SHORTFALL};
 
 const DAY_H: f64 = 24.0;
 const YEAR_H: f64 = 8_766.0;
@@ -15,6 +15,19 @@ const YEARS_MAX: f64 = 1_000.0;
 
 /// One sentence that says why the run has its verdict.
 pub(crate) fn verdict_sentence(results: &Results) -> String {
+    let sentence = main_sentence(results);
+    let shortfall = results.checkers.values().find_map(|checker| checker.details.get(SHORTFALL)?.as_str());
+    // A violation stands, however little the run did.
+    match shortfall
+        .map(capitalized)
+        .filter(|text| results.verdict != Verdict::Invalid && !sentence.starts_with(text))
+    {
+        Some(shortfall) => format!("{} {}", ended(&sentence), ended(&shortfall)),
+        None => sentence,
+    }
+}
+
+fn main_sentence(results: &Results) -> String {
     if results.verdict == Verdict::Valid {
         return valid_sentence(results);
     }
@@ -37,7 +50,7 @@ pub(crate) fn self_checks(results: &Results) -> Option<&'static str> {
 
 /// The reasons that [`verdict_sentence`] does not already contain, how far the run came if it was stopped, and the remarks of checkers.
 pub(crate) fn further_reasons(results: &Results) -> Vec<&str> {
-    let sentence = verdict_sentence(results);
+    let sentence = main_sentence(results);
     let mut reasons: Vec<&str> = results.reasons.iter().map(String::as_str).collect();
     reasons.extend(results.interruption().filter(|reason| !reasons.contains(reason)));
     let remarks = results.checkers.values().filter_map(|checker| checker.details.get(REMARKS)?.as_array());

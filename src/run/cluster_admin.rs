@@ -202,7 +202,13 @@ impl ClusterAdmin for SystemAdmin {
             let statuses = self.statuses().await;
             let leader = systems::leader_of(&statuses).map(|(_, status)| status.progress);
             let own = statuses[node].as_ref().map(|status| status.progress);
-            leader.zip(own).is_some_and(|(leader, own)| own > 0 && own + ENTRIES_MISSING_MAX >= leader)
+            // A busy node may answer too late here, and the observer waits longer.
+            let observed = || {
+                let observer = self.counting_observer()?;
+                observer.progress().zip(observer.common_progress(&[node, observer.leader()?]))
+            };
+            let both = leader.zip(own).or_else(observed);
+            both.is_some_and(|(leader, own)| own > 0 && own + ENTRIES_MISSING_MAX >= leader)
         })
     }
 

@@ -10,18 +10,19 @@ use rafture_checker::consistency::Consistency;
 use rafture_checker::online::OnlineChecker;
 use rafture_checker::samples::Promise;
 use rafture_nemesis::clock::RunClock;
-use rafture_nemesis::cluster::Cluster;
+use rafture_nemesis::cluster::{Cluster, NodeState};
 use rafture_nemesis::disk::{CrashPoint, Disks};
 use rafture_nemesis::injector::{Injector, InjectorError};
 use rafture_nemesis::ledger::{Ledger, LedgerLine, State};
 use rafture_nemesis::machine::Reserve;
 use rafture_nemesis::trigger::{RaftEvent, TriggerWatch};
+use rafture_reports::fault::parse_ledger;
 use rafture_reports::measure::RunHistory;
-use rafture_reports::results::Lateness;
 use rafture_workloads::history_writer::{HistoryWriter, OnlineChecks};
 use rafture_workloads::load::{self, Gaps, Load, Replicas};
 use rafture_workloads::observer::{Observer, SAMPLES};
 use rafture_workloads::recorder::Recorder;
+use rafture_workloads::systems::System;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -31,22 +32,31 @@ use tokio::time::{sleep, timeout};
 use super::Plan;
 use super::cluster::TestCluster;
 use super::cluster_admin::SystemAdmin;
+use super::fault_activity::FaultActivity;
 use super::history::read_history;
-use super::lateness::{LatenessMonitor, SyncMonitor};
+use super::lateness::LatenessMonitor;
+use super::machine_monitor::MachineMonitor;
 use super::own_checks::{Ended, OwnChecks};
 use super::plan::has_inferred_leader;
 use super::progress::{self, Progress};
+use super::roll_call::{Absent, RollCall, return_time};
 use super::seen_leaders::SeenLeaders;
-use super::verdict::Downtime;
+use super::starvation::Machine;
+use super::verdict::{Downtime, excusing_fault};
 use super::{maelstrom, observation};
 use crate::error::Error;
 
+/// The acknowledged probe writes, in the folder of a run.
+pub(super) const PROBES: &str = "probes.jsonl";
+/// Probe writes go on for this long after a fault. A cluster may notice its end late.
+const PROBING_NS: u64 = 3_000_000_000;
 /// How often the nodes are looked after when the faults are over.
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// How often the progress line asks for the leader.
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
-/// How long faults may stay active after the time limit. The cluster is stopped in any case, which ends them all.
-const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long faults may stay active after the time limit. The cluster is stopped in any case, which ends them all. A member
+/// gets three attempts to join again, of 30 s each at most.
+const HEAL_TIMEOUT: Duration = Duration::from_secs(180);
 /// The last operations of a run are given up if none gets done for this long.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the free space and memory of the machine are checked.
@@ -80,9 +90,12 @@ pub(crate) struct Record {
     pub(super) wall_start: SystemTime,
     /// When all faults were healed; `None` if the run ended before its recovery time was over.
     pub(super) healed_ns: Option<u64>,
-    pub(super) lateness: Option<Lateness>,
-    /// The longest sync of this machine's disk, if outages are compared with the time before the faults.
-    pub(super) longest_sync: Option<Duration>,
+    /// The nodes that did not answer in the end; `None` if the run ended before they were asked.
+    #[serde(default)]
+    pub(super) absent: Option<Vec<Absent>>,
+    /// Only an emulated machine passes a record on, and it measures nothing.
+    #[serde(skip)]
+    pub(super) machine: Machine,
     /// When the user stopped the run, if that was before its end.
     pub(super) stopped_ns: Option<u64>,
     /// Why the run could not be finished, if so.
@@ -119,8 +132,8 @@ impl Record {
             clock: RunClock::start(),
             wall_start: SystemTime::now(),
             healed_ns: None,
-            lateness: None,
-            longest_sync: None,
+            absent: None,
+            machine: Machine::default(),
             stopped_ns: None,
             failure: None,
         }
@@ -155,13 +168,8 @@ async fn execute_load(
     let clock = record.clock;
     // An emulated machine has its own time, and nobody else uses its processor.
     let lateness = (!plan.arguments.exact).then(LatenessMonitor::start).transpose()?;
-    let is_quick = cluster.system.promises().has(Promise::QuickRecovery);
-    let compares_outages = is_quick
-        && lateness.is_some()
-        && plan.arguments.hosts.is_none()
-        && plan.arguments.serve_within.is_none()
-        && !plan.schedule.faults.is_empty();
-    let syncs = compares_outages.then(|| SyncMonitor::start(folder).ok()).flatten();
+    let monitor = || MachineMonitor::start(cluster.cluster.cpu_times().clone(), folder, clock);
+    let machine = (!plan.arguments.exact).then(monitor).transpose()?;
     // True as soon as a violation is found, the machine has no reserves left, or the user stops the run.
     let (halt, halted) = watch::channel(false);
     let checks = workloads.iter().map(|workload| {
@@ -194,18 +202,27 @@ async fn execute_load(
     let observer = observation::start(plan, cluster, folder, clock, &halt)?;
     let admin = SystemAdmin::new(plan, cluster, observer.clone(), recorder.clone());
     let (folders, starts) = (cluster.cluster.folders(), cluster.cluster.starts().clone());
-    let may_start_slowly = !is_quick;
+    let may_start_slowly = !cluster.system.promises().has(Promise::QuickRecovery);
     // Only the seed has chosen these roles.
     let may_drop_roles =
         plan.arguments.faults.is_some() && has_inferred_leader(&plan.arguments, &*cluster.system);
     let (end, ended) = watch::channel(false);
-    let clients = load::drive(&load, &*cluster.system, &cluster.layout, workloads, &recorder, ended);
+    let (system, layout, activity) = (&*cluster.system, &cluster.layout, FaultActivity::default());
+    let roll_call = RollCall::new(&plan.arguments, system, layout, workloads);
+    let may_probe = may_probe(plan, system);
+    let wants_probes = || {
+        let since_ns = clock.now().saturating_sub(PROBING_NS);
+        may_probe && activity.was_active_since(since_ns.min(recorder.latest_change_ns()))
+    };
+    let probes = load::probe(system, layout, workloads, &recorder, &wants_probes, ended.clone());
+    let clients = load::drive(&load, system, layout, workloads, &recorder, ended);
     let (healed_ns, stopped_ns) = (Cell::new(None), Cell::new(None));
-    let (shortage, replicas) = (RefCell::new(None), RefCell::new(None));
+    let (shortage, replicas, absent) = (RefCell::new(None), RefCell::new(None), RefCell::new(None));
     let nodes = &mut cluster.cluster;
     let nemesis = async {
         let on_line = |line: &LedgerLine| {
             observer.iter().filter(|_| line.loses_synced_data).for_each(Observer::expect_data_loss);
+            activity.note(line);
             note_fault(line, &progress, &recorder);
         };
         let mut injector = Injector::new(nodes, &admin, ledger, clock, on_line);
@@ -265,20 +282,34 @@ async fn execute_load(
             reserves,
             self_checks,
             admin.watch_starts(&starts),
+            roll_call.learn_refusals(&recorder, || !activity.was_active_since(0)),
             forward_stop(stop.clone(), &halt),
             checks.run_at_any_time(&halt)
         )
     };
     let load = async {
-        let (keys, (injected, nodes)) = tokio::join!(clients, nemesis);
-        if healed_ns.get().is_some() && !*halted.borrow() {
-            progress.phase.set("last reads");
+        let (keys, probes, (injected, nodes)) = tokio::join!(clients, probes, nemesis);
+        if let Some(healed_ns) = healed_ns.get().filter(|_| !*halted.borrow()) {
             let mut halted = halted.clone();
+            let down = (0..nodes.len()).filter(|&node| nodes.state(node) == NodeState::Down);
+            let down: Vec<String> = down.map(|node| nodes.name(node).to_owned()).collect();
             let last = async {
-                let (system, layout) = (&*cluster.system, &cluster.layout);
+                // If the cluster does not serve, the checker `recovery` says so. Its nodes may be unable to answer without a quorum.
+                if recorder.has_served(healed_ns) {
+                    progress.phase.set("waiting for all nodes");
+                    let time =
+                        return_time(&plan.arguments, system, Duration::from_nanos(clock.now() - healed_ns));
+                    absent.replace(Some(call_roll(&roll_call, time, &down, folder, clock).await));
+                }
+                progress.phase.set("last reads");
                 load::finish(system, layout, workloads, &recorder, keys.clone(), FINISH_TIMEOUT).await;
                 if let Some(observer) = &observer {
-                    observation::await_catching_up(observer, plan, system).await;
+                    let is_absent = |node: usize| {
+                        absent.borrow().iter().flatten().any(|one| one.node == layout.nodes[node].name)
+                    };
+                    let present: Vec<usize> =
+                        (0..layout.nodes.len()).filter(|&node| !is_absent(node)).collect();
+                    observation::await_catching_up(observer, &present, plan, system).await;
                 }
                 if plan.arguments.has_observer() && system.promises().has(Promise::State) {
                     let limit = 2 * plan.arguments.longest_outage();
@@ -292,10 +323,10 @@ async fn execute_load(
             }
         }
         stopped_ns.set(stop.borrow().then(|| clock.now()));
-        injected
+        (injected, probes)
     };
-    let injected = tokio::select! {
-        injected = load => injected,
+    let (injected, probes) = tokio::select! {
+        ended = load => ended,
         _ = background => unreachable!("the background tasks never end"),
     };
     if *halted.borrow() {
@@ -306,11 +337,11 @@ async fn execute_load(
     }
     // Before the nodes are stopped: a node that shuts down promises nothing.
     let observed = observer.as_ref().map_or(Ok(()), Observer::finish);
-    (record.gaps, record.replicas) = (recorder.gaps(), replicas.take());
+    (record.gaps, record.replicas, record.absent) = (recorder.gaps(), replicas.take(), absent.take());
     record.own_checks = checks.ended(*halted.borrow());
     (record.healed_ns, record.stopped_ns) = (healed_ns.get(), stopped_ns.get());
-    record.lateness = lateness.and_then(LatenessMonitor::stop);
-    record.longest_sync = syncs.and_then(SyncMonitor::stop);
+    record.machine = machine.map(MachineMonitor::stop).unwrap_or_default();
+    record.machine.lateness = lateness.and_then(LatenessMonitor::stop);
     cluster.cluster.notice_crashes();
     record.crashes = [cluster.cluster.crashes(), &cluster.fatal_lines()].concat();
     record.downtime = Downtime::of(&cluster.cluster, clock);
@@ -321,12 +352,41 @@ async fn execute_load(
     record.history = read_history(&path)?;
     record.online = written.map_err(|source| Error::UnwritableFile(path, source))?;
     observed.map_err(|source| Error::UnwritableFile(folder.join(SAMPLES), source))?;
+    if !probes.is_empty() {
+        let file = folder.join(PROBES);
+        std::fs::write(&file, probes).map_err(|source| Error::UnwritableFile(file, source))?;
+    }
     if !cluster.system.has_planted_bugs() || plan.arguments.hosts.is_some() {
         leaders.or_observed(observer.as_ref(), &cluster.layout).write(folder)?;
     }
     injected?;
     stopped?;
     disturbance.map_or(Ok(()), |disturbance| Err(InjectorError::Disturbed(disturbance).into()))
+}
+
+/// Whether a run may have writes that are not in its history. A check of the owner and the count of Maelstrom's messages would see them.
+/// Where each client is a process, or all share one emulated CPU, they would cost too much.
+fn may_probe(plan: &Plan, system: &dyn System) -> bool {
+    let arguments = &plan.arguments;
+    !(arguments.exact
+        || arguments.checks.is_some()
+        || maelstrom::is_program(arguments)
+        || system.needs_few_clients())
+}
+
+/// Asks each node for `time` at most. It does not wait for the nodes that are `down`, or that a fault allows to stay away.
+async fn call_roll(
+    roll_call: &RollCall<'_>,
+    time: Duration,
+    down: &[String],
+    folder: &Path,
+    clock: RunClock,
+) -> Vec<Absent> {
+    // The verdict reads the ledger again, and reports it if that fails.
+    let ledger = std::fs::read_to_string(folder.join("faults.jsonl")).unwrap_or_default();
+    let faults = parse_ledger(&ledger).unwrap_or_default();
+    let is_due = |node: &str| !down.iter().any(|one| one == node) && excusing_fault(node, &faults).is_none();
+    roll_call.call(|node| if is_due(node) { time } else { Duration::ZERO }, clock).await
 }
 
 /// Waits a moment, and does what the injector did before: a crash needs its time, and a monotonic clock may still be ahead.

@@ -1,15 +1,11 @@
 //! Is the machine overloaded? A thread that only sleeps measures how late it wakes up.
 //!
 //! What delays this thread delays clients and nodes too: other programs, or a host that gives its cores to another virtual
-//! machine. The smaller its lateness, the more exact are the latencies and outages of the run. Another thread measures how long the
-//! disk takes to sync.
+//! machine. The smaller its lateness, the more exact are the latencies and outages of the run.
 
 use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -17,7 +13,6 @@ use hdrhistogram::Histogram;
 use rafture_reports::results::Lateness;
 
 const SLEEP: Duration = Duration::from_millis(5);
-const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) struct LatenessMonitor {
     stop: Arc<AtomicBool>,
@@ -50,36 +45,6 @@ fn measure(stop: &AtomicBool) -> Option<Lateness> {
     let milliseconds = |us: u64| us as f64 / 1e3;
     let (p99_ms, max_ms) = (milliseconds(late_us.value_at_quantile(0.99)), milliseconds(late_us.max()));
     (!late_us.is_empty()).then_some(Lateness { p99_ms, max_ms })
-}
-
-/// Syncs a file again and again. While the machine's disk hangs, no node can commit.
-pub(super) struct SyncMonitor {
-    /// The thread ends when this is dropped.
-    stop: mpsc::Sender<()>,
-    thread: JoinHandle<io::Result<Duration>>,
-}
-
-impl SyncMonitor {
-    pub(super) fn start(folder: &Path) -> io::Result<SyncMonitor> {
-        let (file, (stop, stopped)) = (tempfile::tempfile_in(folder)?, mpsc::channel());
-        let thread = thread::Builder::new().name("syncs".into()).spawn(move || {
-            let mut longest = Duration::ZERO;
-            while stopped.recv_timeout(SYNC_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let start = Instant::now();
-                file.write_all_at(&[1], 0)?;
-                file.sync_all()?;
-                longest = longest.max(start.elapsed());
-            }
-            Ok(longest)
-        })?;
-        Ok(SyncMonitor { stop, thread })
-    }
-
-    /// Returns the longest sync, or nothing if one failed.
-    pub(super) fn stop(self) -> Option<Duration> {
-        drop(self.stop);
-        self.thread.join().ok()?.ok()
-    }
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ pub(super) fn messages(
     Some(CheckerResult { verdict: Verdict::Valid, details })
 }
 
-fn is_program(arguments: &RunArguments) -> bool {
+pub(super) fn is_program(arguments: &RunArguments) -> bool {
     maelstrom::command_of(&arguments.system).is_some()
 }
 

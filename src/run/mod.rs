@@ -13,7 +13,9 @@
 //! | `history` | reads the history back from its file |
 //! | `own_checks` | the programs of `--checks` |
 //! | `cluster_admin` | what faults ask the system for: its leader, a change of members |
-//! | `progress`, `lateness` | the progress line, and whether the machine is overloaded |
+//! | `progress`, `fault_activity` | the progress line, and whether faults are active |
+//! | `machine_monitor`, `lateness`, `starvation` | what the machine does to the run, and which slowness that explains |
+//! | `roll_call` | whether each node is back in the end |
 //! | `observation` | the observer, which asks each node for its state |
 //! | `seen_leaders` | the leaders of a system without traces, for its reports |
 //! | `trial` | a cluster without load and faults, for `rafture doctor FILE.toml` |
@@ -28,9 +30,11 @@ mod cluster_admin;
 mod crash_points;
 pub(crate) mod exact;
 mod execution;
+mod fault_activity;
 pub(crate) mod flags;
 pub(crate) mod history;
 pub(crate) mod lateness;
+mod machine_monitor;
 mod maelstrom;
 mod observation;
 mod old_names;
@@ -40,8 +44,10 @@ mod plan_file;
 pub(crate) mod process;
 mod progress;
 mod retention;
+mod roll_call;
 pub(crate) mod seen_leaders;
 mod start_failure;
+mod starvation;
 pub(crate) mod traces;
 pub(crate) mod trial;
 mod verdict;
@@ -59,7 +65,7 @@ use rafture_nemesis::fault::Available;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::machine::Reserve;
 use rafture_reports::measure::measure;
-use rafture_reports::results::{CheckerResult, Lateness, Results};
+use rafture_reports::results::{CheckerResult, Results};
 use rafture_reports::store::{RunFolder, Store, UtcTime};
 use rafture_reports::{Index, RunView, answer, counted, write_reports, write_results};
 use rafture_workloads::systems::{self, System};
@@ -285,20 +291,26 @@ fn restart_allowance(plan: &Plan, system: &dyn System, record: &Record) -> Durat
 /// How long one election and the return of the clients take at most, with the longest delays that this machine had.
 fn usual_failover(plan: &Plan, system: &dyn System, record: &Record) -> Option<Duration> {
     let clients = plan.arguments.operation_timeout.map_or(Duration::ZERO, |timeout| timeout.0);
-    record.longest_sync.and(record.lateness)?;
+    let RunArguments { hosts, serve_within, .. } = &plan.arguments;
+    let is_quick = system.promises().has(Promise::QuickRecovery) && hosts.is_none() && serve_within.is_none();
+    record
+        .machine
+        .longest_sync()
+        .and(record.machine.lateness)
+        .filter(|_| is_quick && !plan.schedule.faults.is_empty())?;
     Some(plan.arguments.election_timeout_of(system)? + longest_delay(record) + clients)
 }
 
 /// The longest time for which this machine or its disk stood still, as far as that was measured.
 fn longest_delay(record: &Record) -> Duration {
-    let lateness = record.lateness.map(|lateness| Duration::from_secs_f64(lateness.max_ms / 1e3));
-    record.longest_sync.max(lateness).unwrap_or_default()
+    let lateness = record.machine.lateness.map(|lateness| Duration::from_secs_f64(lateness.max_ms / 1e3));
+    record.machine.longest_sync().max(lateness).unwrap_or_default()
 }
 
 /// An election or a snapshot is hundreds of steps. On an overloaded machine, each of them may be late.
 fn overload_time(record: &Record) -> Duration {
     const STEPS: f64 = 200.0;
-    let lateness = record.lateness.filter(|lateness| lateness.is_overload());
+    let lateness = record.machine.lateness.filter(|lateness| lateness.is_overload());
     lateness.map(|lateness| Duration::from_secs_f64(STEPS * lateness.p99_ms / 1e3)).unwrap_or_default()
 }
 
@@ -369,7 +381,12 @@ fn conclude(
         nodes: &traces::node_names(plan.arguments.nodes),
         serve_within: plan.arguments.longest_outage() + restart_allowance(plan, &*system, record),
         usual_failover: usual_failover(plan, &*system, record),
-        is_overloaded: record.lateness.is_some_and(Lateness::is_overload),
+        machine: &record.machine,
+        absent: record.absent.as_deref(),
+        has_default_faults: &|| {
+            plan.arguments.configured_system().is_ok_and(|system| plan.has_default_faults(&*system))
+        },
+        rate: plan.arguments.rate,
         time_limit: plan.arguments.check_time_limit.0,
         interruption: record.stopped_ns.map(|stopped_ns| describe_interruption(plan, stopped_ns)),
         failure: record.failure.as_ref().map(Error::to_string),
@@ -413,7 +430,7 @@ fn conclude(
         wall_start_ns: record.wall_start.duration_since(UNIX_EPOCH).ok().map(|time| time.as_nanos() as i64),
         time_limit_s: plan.time_limit().as_secs_f64(),
         seconds: began.elapsed().as_secs_f64(),
-        lateness: record.lateness,
+        lateness: record.machine.lateness,
         throughput: figures.throughput,
         checkers,
         faults: figures.faults,

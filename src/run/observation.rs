@@ -80,12 +80,16 @@ pub(super) fn catch_up_limit(arguments: &RunArguments, system: &dyn System) -> D
     }
 }
 
-/// Waits until every node has all entries, or until the checker has seen for long enough that one has not. Nobody writes meanwhile.
-pub(super) async fn await_catching_up(observer: &Observer, plan: &Plan, system: &dyn System) {
+/// Waits until each of these nodes has all entries, or until the checker has seen for long enough that one has not. Nobody writes meanwhile.
+pub(super) async fn await_catching_up(
+    observer: &Observer,
+    nodes: &[usize],
+    plan: &Plan,
+    system: &dyn System,
+) {
     let Some(goal) = observer.progress().filter(|_| system.promises().has(Promise::CatchUp)) else { return };
-    let nodes: Vec<usize> = (0..plan.arguments.nodes).collect();
     let waiting = async {
-        while observer.common_progress(&nodes) < Some(goal) {
+        while !nodes.is_empty() && observer.common_progress(nodes) < Some(goal) {
             sleep(Duration::from_millis(20)).await;
         }
     };

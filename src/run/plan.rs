@@ -195,6 +195,13 @@ impl Plan {
         faults.is_some() && interval.0 == RunArguments::default().interval.0
     }
 
+    /// Whether its faults are those of a run without `--faults`. They are chosen again, so that the command of a run, which names them,
+    /// repeats the verdict.
+    pub(super) fn has_default_faults(&self, system: &dyn System) -> bool {
+        let chosen = || without_avoided(&choose_faults(&self.arguments, system), system);
+        self.arguments.faults.as_ref().is_some_and(|faults| chosen().is_ok_and(|chosen| chosen == *faults))
+    }
+
     /// How long faults are injected.
     pub fn time_limit(&self) -> Duration {
         Duration::from_millis(latest_ms(&self.schedule))

@@ -104,6 +104,16 @@ impl Trace for TraceFile {
     }
 }
 
+/// The time of the last `apply` in any trace. `None` if they have no such events.
+pub(super) fn last_apply(traces: &Traces) -> Option<u64> {
+    let of_trace = |trace: &TraceFile| {
+        let applies =
+            TraceFile { file: trace.file.clone(), only: Some(b"\"apply\""), error: OnceLock::new() };
+        applies.events().map(|event| event.time).max()
+    };
+    traces.values().filter_map(of_trace).max()
+}
+
 /// The log that each of the `nodes` has left beside its trace; `None` if there is none, or it cannot be read.
 pub(super) fn final_logs(traces: &Traces, nodes: &[String]) -> BTreeMap<String, Option<FinalLog>> {
     let read = |name: &String, id: u32| {

@@ -31,3 +31,4 @@ mod systems;
 mod traces;
 mod tune;
 mod tune_own;
+mod verdicts;

@@ -42,6 +42,8 @@ struct Inner {
     gaps: Gaps,
     /// The number of changes that succeeded.
     changes: u64,
+    /// When the latest of them was acknowledged.
+    latest_change_ns: u64,
     /// The latest start of an operation that succeeded.
     latest_success_started_ns: Option<u64>,
     /// The number of the next new process.
@@ -114,16 +116,18 @@ impl Recorder {
         let Invocation { process, operation, time_ns: started_ns } = invocation;
         let line = self.line(operation.event(0, process, Some(completion)), Some(node));
         let mut inner = self.lock();
+        let time_ns = self.now();
         match completion {
             Completion::Ok(_) => {
                 inner.counts.ok += 1;
-                inner.changes += u64::from(!operation.is_read());
+                if !operation.is_read() {
+                    (inner.changes, inner.latest_change_ns) = (inner.changes + 1, time_ns);
+                }
                 inner.latest_success_started_ns = inner.latest_success_started_ns.max(Some(started_ns));
             }
             Completion::Fail(_) => inner.counts.fail += 1,
             Completion::Info(_) => inner.counts.info += 1,
         }
-        let time_ns = self.now();
         inner.push(time_ns, &line);
         time_ns
     }
@@ -156,6 +160,11 @@ impl Recorder {
     /// How many operations have succeeded so far that change something.
     pub fn changes(&self) -> u64 {
         self.lock().changes
+    }
+
+    /// When the latest change was acknowledged; 0 before the first.
+    pub fn latest_change_ns(&self) -> u64 {
+        self.lock().latest_change_ns
     }
 
     /// What the clients have not done so far, although they were meant to.

@@ -2,8 +2,9 @@
 //!
 //! [`check`] judges all answers of a run by the [`Promises`] of the system. `safety` has the checks that need no time limit, and its
 //! [`Monitor`] also follows a run while it lasts. `timing` and `reigns` have those that depend on the faults and on time. `events` says
-//! what happened between two samples.
+//! what happened between two samples, and `coverage` how much of the run each check has seen.
 
+mod coverage;
 mod events;
 mod majority;
 mod promises;
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::lines::{self, ParseError};
 use crate::trace::Role;
+use coverage::Coverage;
 pub use events::{events, situations};
 pub use promises::{Promise, Promises};
 use reigns::Reigns;
@@ -31,6 +33,8 @@ use timing::Timing;
 const VIOLATIONS_MAX: usize = 3;
 /// So many transfers must fail in a healthy cluster, and more than succeed.
 const FAILED_TRANSFERS_MIN: usize = 3;
+/// A check that has seen less than this share of a run was blind.
+const SEEN_MIN: f64 = 0.5;
 
 /// The status of a node. Each part is `None` if the system does not report it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,6 +206,8 @@ pub struct Circumstances {
     pub catch_up: Duration,
     /// The longest election timeout, if it is known.
     pub election_timeout: Option<Duration>,
+    /// The end of the run. If it is zero, each check counts as having seen the whole run.
+    pub end_ns: u64,
 }
 
 impl Circumstances {
@@ -216,8 +222,13 @@ impl Circumstances {
 pub struct Outcome {
     /// The number of samples of each node.
     pub samples: BTreeMap<String, u64>,
-    /// The promises for which the samples had all parts.
+    /// The promises for which the samples had all parts, for at least half of the run.
     pub checked: Vec<Promise>,
+    /// The promises that had such samples for less than that. They have not passed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub blind: Vec<Promise>,
+    /// For the promises of both lists: the share of the run that their checks have seen, from 0 to 1.
+    pub seen_shares: BTreeMap<Promise, f64>,
     /// How often two nodes were seen with the same state, so that their hashes were compared.
     pub compared_states: u64,
     /// How many leaders lost their term although they and a majority were healthy.
@@ -237,10 +248,11 @@ pub fn check(answers: &mut dyn Iterator<Item = Answer>, circumstances: &Circumst
     let is_timed = !circumstances.catch_up.is_zero();
     let (mut timing, mut reigns) = (Timing::new(circumstances), Reigns::new(circumstances));
     let mut samples: BTreeMap<String, u64> = nodes.iter().map(|node| (node.clone(), 0)).collect();
-    let mut parts = BTreeSet::new();
+    let (mut parts, mut coverage) = (BTreeSet::new(), Coverage::default());
     for answer in answers {
         samples.get_mut(&answer.node).into_iter().for_each(|count| *count += 1);
         parts.extend(answer.sample.parts());
+        coverage.add(&answer, circumstances.end_ns);
         monitor.add(&answer);
         if is_timed {
             timing.add(&answer, &mut monitor.violations);
@@ -265,10 +277,15 @@ pub fn check(answers: &mut dyn Iterator<Item = Answer>, circumstances: &Circumst
         _ => true,
     };
     let all = Promise::ALL.iter().map(|&(promise, _)| promise);
-    let checked = all.filter(|&one| promises.has(one) && has_parts(one) && is_possible(one)).collect();
+    let made = all.filter(|&one| promises.has(one) && has_parts(one) && is_possible(one));
+    let seen_shares: BTreeMap<Promise, f64> =
+        made.map(|one| (one, (100.0 * coverage.share(one, circumstances)).floor() / 100.0)).collect();
+    let (checked, blind) = seen_shares.keys().partition(|one| seen_shares[one] >= SEEN_MIN);
     Outcome {
         samples,
         checked,
+        blind,
+        seen_shares,
         compared_states: monitor.compared_states,
         deposed_leaders: reigns.deposed.len(),
         violations: monitor.violations.0,

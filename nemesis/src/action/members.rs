@@ -17,6 +17,9 @@ const REMOVE_TIMEOUT: Duration = Duration::from_millis(1500);
 const ADD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a healthy cluster may take to add a member again. A working one needs far less.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a member tries to join a healthy cluster. The cluster may refuse for a while: etcd does so until all members have been
+/// connected for five seconds.
+const HEAL_ATTEMPTS: usize = 3;
 /// Time before a refused command is sent again.
 const COMMAND_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -45,6 +48,19 @@ pub(super) async fn add_again(
     injection: &mut Injection,
     context: &mut Context<'_>,
 ) -> Result<(), InjectionError> {
+    for attempt in 1..if context.is_healing { HEAL_ATTEMPTS } else { 1 } {
+        match join(injection, context).await {
+            // A member that was slow to catch up has had more time in the second attempt. The last attempt begins anew.
+            Err(InjectionError::Declined(_)) if attempt + 1 == HEAL_ATTEMPTS => injection.steps = 0,
+            Err(InjectionError::Declined(_)) => {}
+            joined => return joined,
+        }
+    }
+    join(injection, context).await
+}
+
+/// Takes the steps of joining that are left.
+async fn join(injection: &mut Injection, context: &mut Context<'_>) -> Result<(), InjectionError> {
     for (number, &node) in injection.nodes.iter().enumerate() {
         let first = (number * JOINING.len()) as u64;
         while let Some(step) = injection.steps.checked_sub(first).and_then(|done| JOINING.get(done as usize))

@@ -6,8 +6,10 @@
 //! | `ends` | who is to blame when a node ends |
 //! | `crash_points` | nodes that their disk ends in the middle of a call |
 //! | `starts` | how long nodes take until they answer |
+//! | `cpu_times` | how long nodes have run, and waited for a CPU |
 //! | `resources` | processor time, memory and clocks of a running node |
 
+mod cpu_times;
 mod crash_points;
 mod ends;
 mod launch;
@@ -27,6 +29,7 @@ use crate::error::{ClusterError, failed};
 use crate::hosts::Hosts;
 use crate::process::{self, NodeSpec, Process, Spawner};
 pub use crate::topology::NodeState;
+pub use cpu_times::{CpuTime, CpuTimes};
 pub use ends::Crash;
 use ends::Ends;
 use launch::Launch;
@@ -47,6 +50,7 @@ pub struct Cluster {
     spawner: Spawner,
     ends: Ends,
     starts: Starts,
+    cpu_times: CpuTimes,
     /// The file systems on the data folders, if they are mounted. After the nodes, which must be gone when it is dropped.
     pub disks: Option<Disks>,
     /// The program that nodes are upgraded to.
@@ -79,8 +83,18 @@ impl Cluster {
             was_started: false,
             crash_points: Vec::new(),
         };
+        let cpu_times = CpuTimes::new(specs.len());
         let nodes = specs.into_iter().enumerate().map(node).collect();
-        Ok(Cluster { nodes, hosts, spawner: Spawner::start()?, ends, starts, disks: None, upgrade: None })
+        Ok(Cluster {
+            nodes,
+            hosts,
+            spawner: Spawner::start()?,
+            ends,
+            starts,
+            cpu_times,
+            disks: None,
+            upgrade: None,
+        })
     }
 
     /// Number of nodes.
@@ -146,6 +160,7 @@ impl Cluster {
         let Node { launch, process, spawner, .. } = &mut self.nodes[node];
         self.starts.set_life(node, launch.disk_at_home());
         let started = launch.start("", &self.hosts, spawner.as_ref().unwrap_or(&self.spawner))?;
+        self.cpu_times.follow(node, started.family().clone());
         *family = Some(process.insert(started).family().clone());
         drop(family);
         let (now, is_restart) = (Instant::now(), std::mem::replace(&mut self.nodes[node].was_started, true));
@@ -173,6 +188,11 @@ impl Cluster {
     /// How long its nodes take to start.
     pub fn starts(&self) -> &Starts {
         &self.starts
+    }
+
+    /// How long its nodes have run, and waited for a CPU.
+    pub fn cpu_times(&self) -> &CpuTimes {
+        &self.cpu_times
     }
 
     /// Whether a node has not answered since its restart, and may still need time for it.

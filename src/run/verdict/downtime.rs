@@ -58,6 +58,11 @@ impl Downtime {
         judged
     }
 
+    /// Whether a node has crashed, and was down until the end.
+    pub(super) fn is_down(&self, node: &str) -> bool {
+        self.crashes.iter().any(|down| down.node == node && down.until_ns.is_none())
+    }
+
     /// A node that has crashed is not healthy.
     pub(super) fn disruptions(&self) -> impl Iterator<Item = Disruption<'_>> {
         self.crashes.iter().map(|down| Disruption {

@@ -1,12 +1,16 @@
 //! Whether the load was the one that was asked for and reached every node, and whether every node answered it.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use rafture_checker::verdict::Verdict;
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::Request;
-use rafture_reports::results::{CheckerResult, REMARKS};
+use rafture_reports::results::{CheckerResult, REMARKS, SHORTFALL};
 use serde_json::json;
 
+use super::machine::{Slowness, blame};
 use super::{Evidence, because, result, valid, violations};
 
 /// Operations with a condition. Their failure can be the right answer.
@@ -14,6 +18,9 @@ const CONDITIONAL: [&str; 3] = ["cas", "acquire", "release"];
 /// The faults of links. Between nodes, they are no excuse for a node that must always be available.
 const OF_LINKS: [&str; 9] =
     ["partition", "delay", "loss", "duplicate", "reorder", "corrupt", "bandwidth", "reset", "hold"];
+
+/// If a starved run does less than this share of its plan, it has tested the machine.
+const STARVED_SHARE_MIN: f64 = 0.1;
 
 /// What the load has left out. `None` if nothing.
 pub(super) fn reach(evidence: &Evidence<'_>) -> Option<CheckerResult> {
@@ -51,11 +58,19 @@ pub(super) fn reach(evidence: &Evidence<'_>) -> Option<CheckerResult> {
             gaps.unfinished
         ));
     }
-    if reasons.is_empty() && remarks.is_empty() {
+    let shortfall = shortfall(evidence);
+    if reasons.is_empty() && remarks.is_empty() && shortfall.is_none() {
         return None;
     }
     let mut judged =
         if reasons.is_empty() { valid() } else { because(Verdict::Vacuous, reasons.join(", and ")) };
+    if let Some((share, sentence)) = shortfall {
+        let slow = Slowness { time: 0..evidence.history.last_event_ns(), limit: Duration::MAX, sentence };
+        if let Some(reason) = slow.excused(evidence).filter(|_| share < STARVED_SHARE_MIN) {
+            judged = because(Verdict::Harness, reason);
+        }
+        judged.details.insert(SHORTFALL.into(), slow.sentence.into());
+    }
     let figures =
         json!({ "never_asked": never, "late": gaps.late, "left_out": gaps.left_out, REMARKS: remarks });
     judged.details.extend(result(judged.verdict, figures).details);
@@ -100,13 +115,43 @@ pub(super) fn availability(evidence: &Evidence<'_>) -> CheckerResult {
         first.invoked_ns as f64 / 1e9,
         error.unwrap_or_default()
     );
-    if evidence.is_overloaded && !first.is_fail && !missed.any(|request| request.is_fail) {
-        return because(
-            Verdict::Harness,
-            format!("{sentence}, but the machine was overloaded (hint: a lower --rate)"),
-        );
+    // Only a missing answer can be slowness.
+    if first.is_fail || missed.any(|request| request.is_fail) {
+        return violations(&[sentence]);
     }
-    violations(&[sentence])
+    blame(
+        evidence,
+        vec![Slowness { time: first.invoked_ns..first.completed_ns + 1, limit: Duration::MAX, sentence }],
+    )
+}
+
+/// A sentence, if the run did less than a third of what it planned, and the share that it did.
+fn shortfall(evidence: &Evidence<'_>) -> Option<(f64, String)> {
+    /// A smaller plan says too little.
+    const PLANNED_MIN: u64 = 6;
+    const SECOND_NS: u64 = 1_000_000_000;
+    let end_ns = evidence.healed_ns?;
+    let successes = || evidence.history.successes().filter(|&(invoked_ns, _)| invoked_ns < end_ns);
+    let seconds: BTreeSet<u64> = successes().map(|(_, completed_ns)| completed_ns / SECOND_NS).collect();
+    // A condition that does not hold is an answer, too.
+    let refused = evidence.history.requests().filter(|one| one.is_fail && one.invoked_ns < end_ns);
+    let answered = successes().count() + refused.filter(|one| CONDITIONAL.contains(&one.f)).count();
+    let operations = evidence.rate.map_or(0.0, |rate| rate * end_ns as f64 / 1e9) as u64;
+    // A rate may leave seconds without any operation.
+    let busy_seconds = if evidence.rate.is_some() { 0 } else { end_ns / SECOND_NS };
+    let proven = evidence.faults.iter().filter(|fault| fault.proven()).count();
+    let parts = [
+        (answered, operations, "planned operations were carried out"),
+        (seconds.len(), busy_seconds, "seconds had a successful operation"),
+        (proven, evidence.faults.len() as u64, "planned faults took effect"),
+    ];
+    let mut short =
+        parts.into_iter().filter(|&(done, planned, _)| planned >= PLANNED_MIN && 3 * (done as u64) < planned);
+    let (done, planned, what) = short.next()?;
+    Some((
+        done as f64 / planned as f64,
+        format!("the run did far less than it planned: only {done} of {planned} {what}"),
+    ))
 }
 
 #[cfg(test)]

@@ -30,8 +30,9 @@ pub(super) fn judge(evidence: &Evidence<'_>, checkers: &mut Checkers) {
     let Some(misfit) = misfit else { return };
     // The protocol of the built-in node is ours, so its violations stand.
     if misfit.verdict == Verdict::Harness && !evidence.is_built_in {
-        let rests_on_answers =
-            |name: &str| name.starts_with(&check_name(None)) || ["liveness", "recovery"].contains(&name);
+        let rests_on_answers = |name: &str| {
+            name.starts_with(&check_name(None)) || ["liveness", "recovery", "nodes"].contains(&name)
+        };
         for (_, result) in checkers.iter_mut().filter(|(name, _)| rests_on_answers(name)) {
             *result =
                 because(Verdict::Unknown, "not judged, because the clients do not understand all answers");

@@ -1,17 +1,22 @@
 //! The results of the checkers that look at the state of each node from outside. The rules are in [`rafture_checker::samples`].
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use rafture_checker::samples::{self, Circumstances, Disturbance, Harm, Promises, Transfer};
+use rafture_checker::samples::{
+    self, Circumstances, Disturbance, Harm, Outcome, Promise, Promises, Transfer, Violation,
+};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::{FaultKind, Simulated, Target};
+use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::results::{CheckerResult, REMARKS};
 use rafture_workloads::load::Replicas;
 use serde_json::json;
 
-use super::{Evidence, because, forgetful, result, rounded, violations};
+use super::machine::{Slowness, blame};
+use super::{Evidence, SEEN, because, forgetful, result, rounded, valid};
 use crate::run::observation;
 
 /// A report has so many keys whose copies differ.
@@ -34,34 +39,88 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<CheckerResult> {
     let observed = evidence.observed?;
     let mut outcome =
         samples::check(&mut observation::answers(observed.run)?, &circumstances(evidence, observed));
+    let mut excuse = None;
+    outcome.violations.retain(|violation| {
+        let excused = slowness(violation, observed).and_then(|slow| slow.excused(evidence));
+        let is_kept = excused.is_none();
+        excuse = excuse.take().or(excused);
+        is_kept
+    });
     // As in traces, so that reports find the place.
     let times = outcome.violations.iter_mut().flat_map(|violation| &mut violation.times_ns);
     times.for_each(|time| *time += evidence.clock_start_ns);
-    let verdict = if outcome.violations.is_empty() { Verdict::Valid } else { Verdict::Invalid };
-    let mut judged = result(verdict, json!(outcome));
-    judged.details.insert("catch_up_limit_s".into(), json!(rounded(observed.catch_up.as_secs_f64())));
-    let silent = outcome.samples.iter().filter(|(_, count)| **count == 0).map(|(node, _)| node.as_str());
-    let silent = Vec::from_iter(silent).join(" ");
-    if !silent.is_empty() {
-        let sentence =
-            format!("the observer got no status from {silent} (hint: `rafture doctor` tries a description)");
+    let gap = gap(&outcome);
+    let is_blind =
+        outcome.checked.is_empty() && (!outcome.blind.is_empty() || !silent_nodes(&outcome).is_empty());
+    let mut judged = match (excuse, gap) {
+        _ if !outcome.violations.is_empty() => result(Verdict::Invalid, json!({})),
+        (Some(excuse), _) => because(Verdict::Harness, excuse),
         // A run that a violation has ended early says nothing about the status.
-        if verdict == Verdict::Valid && evidence.healed_ns.is_some() && outcome.checked.is_empty() {
-            return Some(because(Verdict::Vacuous, sentence));
-        }
-        judged.details.insert(REMARKS.into(), json!([sentence]));
-    } else if verdict == Verdict::Valid && outcome.checked.is_empty() {
-        let sentence = "the observer has checked nothing: the status has too few parts, or the system makes no promise about it";
-        judged.details.insert(REMARKS.into(), json!([sentence]));
-    }
+        (None, Some(gap)) if is_blind && evidence.healed_ns.is_some() => because(Verdict::Vacuous, gap),
+        (None, Some(gap)) => result(Verdict::Valid, json!({ REMARKS: [gap] })),
+        (None, None) => valid(),
+    };
+    judged.details.extend(result(judged.verdict, json!(outcome)).details);
+    judged.details.insert("catch_up_limit_s".into(), json!(rounded(observed.catch_up.as_secs_f64())));
+    judged.details.insert(SEEN.into(), json!(seen(&outcome)));
     Some(judged)
+}
+
+/// The violation as slowness, if its check has a time limit.
+fn slowness(violation: &Violation, observed: &Observed<'_>) -> Option<Slowness> {
+    use Promise::{Calm, CatchUp, CheckQuorum, Members, PreVote, Transfer};
+    /// A violation with a single time was caused in about this time around it.
+    const AROUND_NS: u64 = 1_000_000_000;
+    let (&first_ns, &last_ns) = violation.times_ns.iter().min().zip(violation.times_ns.iter().max())?;
+    let time = if first_ns < last_ns {
+        first_ns..last_ns
+    } else {
+        first_ns.saturating_sub(AROUND_NS)..last_ns + AROUND_NS
+    };
+    let is_timed = matches!(violation.invariant, Calm | CatchUp | CheckQuorum | Members | PreVote | Transfer);
+    is_timed.then(|| Slowness { time, limit: observed.catch_up, sentence: violation.sentence.clone() })
+}
+
+/// The nodes that never gave a status.
+fn silent_nodes(outcome: &Outcome) -> Vec<&str> {
+    outcome.samples.iter().filter(|(_, count)| **count == 0).map(|(node, _)| node.as_str()).collect()
+}
+
+/// What the observer was not able to check, if anything.
+fn gap(outcome: &Outcome) -> Option<String> {
+    let (silent, hint) = (silent_nodes(outcome).join(" "), "hint: `rafture doctor` tries a description");
+    if !silent.is_empty() {
+        return Some(format!("the observer got no status from {silent} ({hint})"));
+    }
+    if !outcome.blind.is_empty() {
+        let blind =
+            Vec::from_iter(outcome.blind.iter().map(|promise| format!("`{}`", promise.name()))).join(", ");
+        return Some(format!(
+            "the observer has not checked {blind}: the status was missing for more than half of the run"
+        ));
+    }
+    let nothing = "the observer has checked nothing: the status has too few parts, or the system makes no promise about it";
+    outcome.checked.is_empty().then(|| nothing.into())
+}
+
+/// The samples, and the checks by the share of the run that they have seen.
+fn seen(outcome: &Outcome) -> String {
+    let mut by_share: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
+    for (promise, share) in &outcome.seen_shares {
+        by_share.entry((100.0 * share).round() as u64).or_default().push(promise.name());
+    }
+    let shares = by_share
+        .iter()
+        .rev()
+        .map(|(percent, names)| format!("; {percent} % of the run for {}", names.join(", ")));
+    shares.fold(counted(outcome.samples.values().sum(), "sample"), |text, share| text + &share)
 }
 
 fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstances {
     let mut all = Circumstances::default();
     (all.nodes, all.promises) = (evidence.nodes.to_vec(), observed.promises.clone());
     all.has_data_loss = !forgetful(evidence.faults).is_empty();
-    all.election_timeout = observed.election_timeout;
+    (all.election_timeout, all.end_ns) = (observed.election_timeout, evidence.history.last_event_ns());
     if evidence.has_correct_clocks() && evidence.failure.is_none() {
         all.catch_up = observed.catch_up;
     }
@@ -71,7 +130,7 @@ fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstan
         if kind.simulated == Some(Simulated::Transfer) {
             let end = fault.applied_ns.unwrap_or(fault.planned_ns + observed.command_time.as_nanos() as u64);
             // A busy machine may need longer.
-            let is_done = fault.applied_ns.is_some() || evidence.is_overloaded;
+            let is_done = fault.applied_ns.is_some() || evidence.machine.is_overloaded();
             all.transfers.push(Transfer { time: fault.planned_ns..end, is_done });
         } else if !fault.affected.is_empty() && !fault.label.starts_with("partition:clients") {
             let time = fault.planned_ns..fault.undone_ns.unwrap_or(u64::MAX);
@@ -113,14 +172,26 @@ pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<CheckerResult> {
     let is_whole =
         evidence.faults.iter().all(|fault| fault.applied_ns.is_none() || fault.undone_ns.is_some());
     let is_judged = is_whole && forgetful(evidence.faults).is_empty() && evidence.crashes.is_empty();
-    let mut judged =
-        violations(&differences[..if is_judged { differences.len().min(DIFFERENCES_MAX) } else { 0 }]);
-    judged.details.insert("equal_keys".into(), json!(equal));
-    let left = open + if is_judged { 0 } else { differences.len() };
-    if left > 0 {
-        judged
-            .details
-            .insert(REMARKS.into(), json!([format!("the copies of {left} keys could not be compared")]));
+    // A starved node may still be catching up. The comparison is the end of the run.
+    let time = evidence.history.last_event_ns()..u64::MAX;
+    let slow = differences.iter().take(if is_judged { DIFFERENCES_MAX } else { 0 });
+    let slow = slow.map(|sentence| Slowness {
+        time: time.clone(),
+        limit: evidence.serve_within,
+        sentence: sentence.clone(),
+    });
+    let mut judged = blame(evidence, slow.collect());
+    let (all, left) =
+        (equal + open + differences.len(), open + if is_judged { 0 } else { differences.len() });
+    let sentence = format!("the copies of {left} of {all} keys could not be compared");
+    if is_judged && judged.verdict == Verdict::Valid && 2 * left > all {
+        judged = because(Verdict::Vacuous, sentence);
+    } else if left > 0 {
+        judged.details.insert(REMARKS.into(), json!([sentence]));
     }
+    judged.details.insert("equal_keys".into(), json!(equal));
+    judged
+        .details
+        .insert(SEEN.into(), json!(format!("{} of {} at all nodes", all - left, counted(all as u64, "key"))));
     Some(judged)
 }

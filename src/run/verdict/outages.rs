@@ -1,8 +1,9 @@
 //! The results of the checkers that judge time. Their rules are in [`rafture_checker::outages`].
 
 use std::ops::Range;
+use std::time::Duration;
 
-use rafture_checker::outages::{Disruption, Service};
+use rafture_checker::outages::{Disruption, Outage, Service};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::FaultKind;
 use rafture_nemesis::injector::DECLINED;
@@ -10,17 +11,28 @@ use rafture_reports::measure::operation_counts;
 use rafture_reports::results::CheckerResult;
 use serde_json::json;
 
-use super::{Evidence, because, forgetful, result, rounded, violations};
+use super::machine::{Slowness, blame};
+use super::{Evidence, SEEN, forgetful, result, rounded};
+
+/// The limit for a member to join, in each of its attempts.
+const JOIN_TIME: Duration = Duration::from_secs(10);
 
 /// While a majority of nodes is healthy, the cluster must serve. After the last fault was healed, `recovery` judges.
 pub(super) fn liveness(evidence: &Evidence<'_>) -> CheckerResult {
     let service = service(evidence);
-    let sentences = service.long_outages(evidence.serve_within, evidence.healed_ns.unwrap_or(service.end_ns));
-    let Some(limit) = service.outage_limit().filter(|_| sentences.is_empty()) else {
-        return not_served(evidence, &sentences);
+    let end_ns = evidence.healed_ns.unwrap_or(service.end_ns);
+    let blame = |outages: Vec<Outage>, limit| {
+        let slow =
+            outages.into_iter().map(|Outage { time, sentence, .. }| Slowness { time, limit, sentence });
+        blame(evidence, slow.collect())
     };
-    let mut judged = violations(&service.slow_failovers(limit));
-    judged.details.insert("outage_limit_s".into(), json!(rounded(limit.as_secs_f64())));
+    let mut judged = blame(service.outages(evidence.serve_within, end_ns), evidence.serve_within);
+    if let Some(limit) = service.outage_limit().filter(|_| judged.verdict == Verdict::Valid) {
+        judged = blame(service.failovers(limit), limit);
+        judged.details.insert("outage_limit_s".into(), json!(rounded(limit.as_secs_f64())));
+    }
+    let (healthy, all) = (service.majority_ns(end_ns) as f64 / 1e9, end_ns as f64 / 1e9);
+    judged.details.insert(SEEN.into(), json!(format!("a healthy majority for {healthy:.1} s of {all:.1} s")));
     judged
 }
 
@@ -31,9 +43,8 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
         return valid(json!({ "note": "the run ended before the cluster had time to recover" }));
     };
     let service = service(evidence);
-    // Only a system that promises a quick recovery has such a limit. Another system may need longer, or other commands.
-    if let Some(sentence) = service.outage_limit().and_then(|_| missing_member(evidence)) {
-        return violations(&[sentence]);
+    if let Some(missing) = missing_member(evidence, healed_ns) {
+        return blame(evidence, vec![missing]);
     }
     let leaders = evidence.leaders.iter().filter(|_| evidence.has_correct_clocks());
     let elections: Vec<u64> = leaders.filter_map(|change| change.time_ns.try_into().ok()).collect();
@@ -41,20 +52,24 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
         Ok(Some(after_ns)) => valid(json!({ "served_after_ms": rounded(after_ns as f64 / 1e6) })),
         // The checker `operations` says so, with the reason. This may as well be a mistake in the description of the system.
         Ok(None) => valid(json!({ "note": "no operation ever succeeded" })),
-        Err(sentence) => not_served(evidence, &[sentence]),
+        Err(sentence) => {
+            let time = healed_ns..service.end_ns.max(healed_ns + 1);
+            blame(evidence, vec![Slowness { time, limit: evidence.serve_within, sentence }])
+        }
     }
 }
 
-/// When a node was healthy for long enough to catch up, in nanoseconds of the monotonic clock.
+/// When a node was healthy and not starved for long enough to catch up, in nanoseconds of the monotonic clock.
 pub(super) fn healthy_times(evidence: &Evidence<'_>, node: &str) -> Vec<Range<u64>> {
     let times = service(evidence).healthy_times(node).into_iter();
+    let times = times.filter(|time| evidence.machine.excuse(time, Duration::MAX).is_none());
     times.map(|time| evidence.clock_start_ns + time.start..evidence.clock_start_ns + time.end).collect()
 }
 
 fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
     let Evidence { history, faults, nodes, .. } = *evidence;
     let is_comparable =
-        !evidence.is_overloaded && evidence.has_correct_clocks() && forgetful(faults).is_empty();
+        !evidence.machine.is_overloaded() && evidence.has_correct_clocks() && forgetful(faults).is_empty();
     // A fault that was skipped has no time.
     let begun = faults.iter().filter(|fault| fault.planned_ns > 0).map(|fault| Disruption {
         from_ns: fault.planned_ns,
@@ -73,25 +88,15 @@ fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
     }
 }
 
-/// A violation if there are any sentences, unless the machine was overloaded: its trouble is not that of the system.
-fn not_served(evidence: &Evidence<'_>, sentences: &[String]) -> CheckerResult {
-    match sentences {
-        [first, ..] if evidence.is_overloaded => {
-            let hint = "hint: fewer runs at the same time";
-            because(Verdict::Harness, format!("{first}, but the machine was overloaded ({hint})"))
-        }
-        sentences => violations(sentences),
-    }
-}
-
-/// A healed cluster must add a member again.
-fn missing_member(evidence: &Evidence<'_>) -> Option<String> {
+/// A healed cluster must add a member again, unless it may lack a quorum because it has lost synced data.
+fn missing_member(evidence: &Evidence<'_>, healed_ns: u64) -> Option<Slowness> {
     let mut active =
         evidence.faults.iter().filter(|fault| fault.applied_ns.is_some() && fault.undone_ns.is_none());
-    active.find_map(|fault| {
-        let (nodes, reason) = (fault.nodes.join(" "), fault.error.as_ref()?.strip_prefix(DECLINED)?);
-        Some(format!(
-            "after all other faults were healed, {nodes} could not join the cluster again: {reason}"
-        ))
-    })
+    let (nodes, reason) = active
+        .find_map(|fault| Some((fault.nodes.join(" "), fault.error.as_ref()?.strip_prefix(DECLINED)?)))?;
+    let sentence =
+        format!("after all other faults were healed, {nodes} could not join the cluster again: {reason}");
+    // The healing has ended with the last attempt.
+    let time = healed_ns.saturating_sub(JOIN_TIME.as_nanos() as u64)..healed_ns;
+    forgetful(evidence.faults).is_empty().then_some(Slowness { time, limit: JOIN_TIME, sentence })
 }

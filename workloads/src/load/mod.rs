@@ -5,10 +5,11 @@
 //! - *Open loop*: operations start on schedule, whether or not earlier ones have ended. Their latency counts from the
 //!   scheduled start, so that a stall shows in full (coordinated omission). See `open_loop`.
 //!
-//! `last_operations` ends a run, and `replicas` compares the copies of the nodes after that.
+//! `probes` finds the end of an outage, `last_operations` ends a run, and `replicas` compares the copies of the nodes after that.
 
 mod last_operations;
 mod open_loop;
+mod probes;
 mod replicas;
 
 use std::collections::BTreeSet;
@@ -29,6 +30,7 @@ use crate::systems::{Boxed, Client, Layout, Route, System};
 use crate::workload::{Chooser, Generator, Workload};
 pub use last_operations::finish;
 use open_loop::Schedule;
+pub use probes::probe;
 pub use replicas::{Replicas, compare_replicas};
 
 /// The most operations that an open loop has open at once. Later ones wait, and their waiting counts as latency.

@@ -183,4 +183,22 @@ impl<P: Protocol> Client for RetryingClient<P> {
             end
         })
     }
+
+    fn attempt_at<'a>(
+        &'a mut self,
+        node: usize,
+        operation: &'a Operation,
+        deadline: Instant,
+    ) -> Boxed<'a, Attempt> {
+        Box::pin(async move {
+            if !self.nodes.contains(&node) {
+                return Attempt::Refused(Refusal::new("the client does not know this node"));
+            }
+            let next = std::mem::replace(&mut self.node, node);
+            self.protocol.begin();
+            let attempt = self.attempt(operation, deadline).await;
+            self.node = next;
+            attempt
+        })
+    }
 }

@@ -279,6 +279,21 @@ pub trait Client: Send {
         operation: &'a Operation,
         deadline: Instant,
     ) -> Boxed<'a, (Completion, usize)>;
+    /// Sends an operation once, and only to `node`. By default it uses [`Client::invoke`], and takes an answer of another node for a
+    /// refusal.
+    fn attempt_at<'a>(
+        &'a mut self,
+        node: usize,
+        operation: &'a Operation,
+        deadline: Instant,
+    ) -> Boxed<'a, Attempt> {
+        Box::pin(async move {
+            match self.invoke(operation, deadline).await {
+                (completion, answering) if answering == node => Attempt::Completed(completion),
+                _ => Attempt::Refused(Refusal::new("the client has asked another node")),
+            }
+        })
+    }
 }
 
 /// Which node a client tries first.

@@ -213,6 +213,13 @@ fn micro_operation(Step { key, access }: &Step, result: Value) -> Value {
     }
 }
 
+/// An operation of the workload `name` that only reads stored values, if it has one.
+pub fn plain_read(name: &str) -> Option<Operation> {
+    let is_plain =
+        |one: &Operation| !one.steps.is_empty() && one.steps.iter().all(|step| step.access.is_simple());
+    sample(&*find(name).ok()?).into_iter().find(|operation| operation.is_read() && is_plain(operation))
+}
+
 /// Operations of one client of a workload, as many as it takes to see all kinds.
 pub(crate) fn sample(workload: &dyn Workload) -> Vec<Operation> {
     let mut generator = workload.generator(Chooser::new(0, false, 1));

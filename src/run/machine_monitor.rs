@@ -1,0 +1,136 @@
+//! Measures what the machine does to a run: the wait of the nodes for a CPU, the pressure on memory, and the real disk.
+//!
+//! `starvation` says what the readings excuse.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use procfs::{Current, CurrentSI, KernelStats, MemoryPressure};
+use rafture_nemesis::clock::RunClock;
+use rafture_nemesis::cluster::{CpuTime, CpuTimes};
+
+use super::starvation::{Machine, Reading, Usage};
+
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Two threads, because a sync can hang for seconds. Each ends when its sender is dropped.
+pub(super) struct MachineMonitor {
+    stop: [Sender<()>; 2],
+    readings: JoinHandle<Vec<Reading>>,
+    syncs: JoinHandle<io::Result<Vec<Range<u64>>>>,
+}
+
+impl MachineMonitor {
+    /// Begins to measure. The disk is the one with `folder`.
+    pub(super) fn start(nodes: CpuTimes, folder: &Path, clock: RunClock) -> io::Result<MachineMonitor> {
+        let file = tempfile::tempfile_in(folder)?;
+        let ((stop_readings, readings), (stop_syncs, syncs)) = (mpsc::channel(), mpsc::channel());
+        let named = |name: &str| thread::Builder::new().name(name.into());
+        Ok(MachineMonitor {
+            stop: [stop_readings, stop_syncs],
+            readings: named("machine").spawn(move || read(&nodes, clock, &readings))?,
+            syncs: named("syncs").spawn(move || sync(&file, clock, &syncs))?,
+        })
+    }
+
+    /// Ends the measurement. If a sync has failed, the result has no syncs.
+    pub(super) fn stop(self) -> Machine {
+        drop(self.stop);
+        let syncs = self.syncs.join().ok().and_then(Result::ok).unwrap_or_default();
+        Machine { readings: self.readings.join().unwrap_or_default(), syncs, ..Machine::default() }
+    }
+}
+
+fn waits(stop: &Receiver<()>) -> bool {
+    stop.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout)
+}
+
+/// Syncs a file again and again. Returns the time of each sync.
+fn sync(file: &File, clock: RunClock, stop: &Receiver<()>) -> io::Result<Vec<Range<u64>>> {
+    let mut syncs = Vec::new();
+    while waits(stop) {
+        let start = clock.now();
+        file.write_all_at(&[1], 0)?;
+        file.sync_all()?;
+        syncs.push(start..clock.now());
+    }
+    Ok(syncs)
+}
+
+fn read(nodes: &CpuTimes, clock: RunClock, stop: &Receiver<()>) -> Vec<Reading> {
+    let (mut before, mut readings) = (Counters::now(nodes, clock), Vec::new());
+    loop {
+        let goes_on = waits(stop);
+        let now = Counters::now(nodes, clock);
+        readings.push(now.since(&before));
+        before = now;
+        if !goes_on {
+            return readings;
+        }
+    }
+}
+
+type Threads = BTreeMap<u32, CpuTime>;
+
+/// What the kernel has counted so far. A counter that this kernel lacks is zero.
+struct Counters {
+    time_ns: u64,
+    nodes: Vec<Threads>,
+    suite: Threads,
+    /// The CPU time of all programs, and what the host has taken from this virtual machine.
+    busy: Duration,
+    /// The time in which a thread waited for memory.
+    memory: Duration,
+}
+
+impl Counters {
+    fn now(nodes: &CpuTimes, clock: RunClock) -> Counters {
+        let busy_ms = KernelStats::current().map_or(0, |KernelStats { total, .. }| {
+            total.user_ms() + total.nice_ms() + total.system_ms() + total.steal_ms().unwrap_or(0)
+        });
+        Counters {
+            time_ns: clock.now(),
+            nodes: nodes.of_nodes(),
+            suite: CpuTimes::of_process(std::process::id()),
+            busy: Duration::from_millis(busy_ms),
+            memory: Duration::from_micros(
+                MemoryPressure::current().map_or(0, |pressure| pressure.some.total),
+            ),
+        }
+    }
+
+    fn since(&self, before: &Counters) -> Reading {
+        let length = Duration::from_nanos((self.time_ns - before.time_ns).max(1));
+        let share = |now: Duration, before: Duration| now.saturating_sub(before).div_duration_f64(length);
+        let threads = |now: &Threads, before: &Threads| -> Vec<Usage> {
+            let usage = |(id, now): (&u32, &CpuTime)| {
+                let before = before.get(id).copied().unwrap_or_default();
+                Usage { ran: share(now.ran, before.ran), waited: share(now.waited, before.waited) }
+            };
+            now.iter().map(usage).collect()
+        };
+        let sum = |threads: &[Usage]| Usage {
+            ran: threads.iter().map(|thread| thread.ran).sum(),
+            waited: threads.iter().map(|thread| thread.waited).sum::<f64>().min(1.0),
+        };
+        let nodes = self.nodes.iter().zip(&before.nodes).map(|(now, before)| sum(&threads(now, before)));
+        let (nodes, suite): (Vec<Usage>, _) = (nodes.collect(), threads(&self.suite, &before.suite));
+        let ours = sum(&nodes).ran + sum(&suite).ran;
+        Reading {
+            time: before.time_ns..self.time_ns,
+            nodes,
+            // Its threads have separate jobs, so their waits do not add up. The busiest one has the clients or the file system.
+            suite: suite.into_iter().max_by(|one, other| one.ran.total_cmp(&other.ran)).unwrap_or_default(),
+            others: (share(self.busy, before.busy) - ours).max(0.0),
+            memory_wait: share(self.memory, before.memory),
+            stalled: share(length, INTERVAL),
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Asks each node after the faults whether it is back. `verdict/nodes.rs` judges the answers.
+//!
+//! A node is back if it gives a status, serves a read, or redirects to the leader. A description may not say what a redirect looks
+//! like. So its nodes are also asked before the first fault, and a refusal that a healthy node gave then counts as an answer.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use rafture_checker::samples::Promise;
+use rafture_nemesis::clock::RunClock;
+use rafture_workloads::operation::{Completion, Operation};
+use rafture_workloads::recorder::Recorder;
+use rafture_workloads::systems::{self, Attempt, Layout, Refusal, Route, System};
+use rafture_workloads::workload::{self, Workload};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::{RunArguments, maelstrom};
+
+/// How long a node may take for one answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_millis(100);
+/// Without `--serve-within`, a node gets at least this time after the healing, as it does for a start.
+const RETURN_TIME_MIN: Duration = Duration::from_secs(30);
+
+/// A node that did not answer.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Absent {
+    pub(super) node: String,
+    /// When it was asked, in nanoseconds since the start of the run.
+    pub(super) asked: Range<u64>,
+    /// What the last question got.
+    pub(super) got: String,
+    /// False if a healthy node may give the same refusal, for all that is known.
+    pub(super) is_certain: bool,
+}
+
+pub(super) struct RollCall<'a> {
+    system: &'a dyn System,
+    layout: &'a Arc<Layout>,
+    read: Option<Operation>,
+    /// Whether a status says more than that a port is open.
+    has_status: bool,
+    /// The refusals of healthy nodes, once they are known.
+    usual: RefCell<Option<BTreeSet<String>>>,
+}
+
+impl<'a> RollCall<'a> {
+    pub(super) fn new(
+        arguments: &RunArguments,
+        system: &'a dyn System,
+        layout: &'a Arc<Layout>,
+        workloads: &[Box<dyn Workload>],
+    ) -> RollCall<'a> {
+        let is_foreign =
+            systems::described::is_description(&arguments.system) || maelstrom::is_program(arguments);
+        RollCall {
+            system,
+            layout,
+            read: workloads.iter().find_map(|workload| workload::plain_read(workload.name())),
+            has_status: !is_foreign || system.sampler(Arc::clone(layout), 0).is_some(),
+            // The built-in clients know all redirects.
+            usual: RefCell::new((!is_foreign).then(BTreeSet::new)),
+        }
+    }
+
+    /// Asks each node once, as soon as the cluster serves. The answers count only if `is_healthy` still holds then.
+    pub(super) async fn learn_refusals(&self, recorder: &Recorder, is_healthy: impl Fn() -> bool) {
+        if self.usual.borrow().is_some() {
+            return;
+        }
+        while !recorder.has_served(0) {
+            sleep(PAUSE).await;
+        }
+        // The followers hear of a new leader a moment after it serves.
+        sleep(PAUSE).await;
+        let answers = join_all((0..self.layout.nodes.len()).map(|node| self.read_at(node))).await;
+        if is_healthy() {
+            let refusals = answers.into_iter().filter_map(|answer| answer?.err());
+            self.usual.replace(Some(refusals.map(|refusal| without_numbers(&refusal)).collect()));
+        }
+    }
+
+    /// Asks each node until it answers, or until its time is over. Each is asked at least once.
+    pub(super) async fn call(&self, time_of: impl Fn(&str) -> Duration, clock: RunClock) -> Vec<Absent> {
+        let of_node = async |node: usize| {
+            let (name, from_ns) = (&self.layout.nodes[node].name, clock.now());
+            let deadline = Instant::now() + time_of(name);
+            loop {
+                let is_last = Instant::now() >= deadline;
+                let (got, is_certain) = self.ask(node).await.err()?;
+                if is_last || !is_certain {
+                    return Some(Absent { node: name.clone(), asked: from_ns..clock.now(), got, is_certain });
+                }
+                sleep(PAUSE).await;
+            }
+        };
+        join_all((0..self.layout.nodes.len()).map(of_node)).await.into_iter().flatten().collect()
+    }
+
+    /// The error says what the question got, and whether a healthy node would certainly answer otherwise.
+    async fn ask(&self, node: usize) -> Result<(), (String, bool)> {
+        let is_up = self.system.status(&self.layout.nodes[node], ANSWER_TIMEOUT).await.is_some();
+        if is_up && self.has_status {
+            return Ok(());
+        }
+        match (self.read_at(node).await, &*self.usual.borrow()) {
+            (Some(Ok(())), _) => Ok(()),
+            (Some(Err(got)), Some(usual)) if usual.contains(&without_numbers(&got)) => Ok(()),
+            (Some(Err(got)), usual) => Err((got, usual.is_some() || !is_up)),
+            (None, _) if is_up => Ok(()),
+            (None, _) => Err(("no status".into(), true)),
+        }
+    }
+
+    /// `None` if the workloads have no read.
+    async fn read_at(&self, node: usize) -> Option<Result<(), String>> {
+        let read = self.read.as_ref()?;
+        let mut client = self.system.client(Arc::clone(self.layout), Route::Fixed(node));
+        Some(match client.attempt_at(node, read, Instant::now() + ANSWER_TIMEOUT).await {
+            Attempt::Completed(Completion::Ok(_)) | Attempt::Refused(Refusal { leader: Some(_), .. }) => {
+                Ok(())
+            }
+            Attempt::Completed(Completion::Fail(reason) | Completion::Info(reason))
+            | Attempt::Refused(Refusal { reason, .. })
+            | Attempt::Unknown(reason) => Err(reason.into_owned()),
+        })
+    }
+}
+
+/// How long a node is asked, if the faults were healed so long ago.
+pub(super) fn return_time(
+    arguments: &RunArguments,
+    system: &dyn System,
+    since_healing: Duration,
+) -> Duration {
+    let has_limit = arguments.serve_within.is_some() || system.promises().has(Promise::QuickRecovery);
+    let for_start = if has_limit { Duration::ZERO } else { RETURN_TIME_MIN.max(system.start_timeout()) };
+    arguments.longest_outage().max(for_start.saturating_sub(since_healing))
+}
+
+/// A refusal names another address or term each time. Its first number is kept if that is a status of HTTP.
+fn without_numbers(refusal: &str) -> String {
+    let is_status = |word: &&str| word.len() == 3 && word.starts_with(['3', '4', '5']);
+    let first = refusal.split(|letter: char| !letter.is_ascii_digit()).find(|word| !word.is_empty());
+    let words = refusal
+        .split(|letter: char| !letter.is_alphanumeric())
+        .filter(|word| !word.contains(char::is_numeric));
+    first.filter(is_status).into_iter().chain(words).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_that_differ_only_in_addresses_and_terms_are_the_same() {
+        assert_eq!(
+            without_numbers("421 ask n1 at 10.0.0.1:80, term 3"),
+            without_numbers("421 ask n2 at 10.0.0.12:80, term 15")
+        );
+        assert_ne!(without_numbers("421 ask n1"), without_numbers("503 locked"));
+        assert_ne!(without_numbers("status 421"), without_numbers("status 503"));
+    }
+}

@@ -1,0 +1,218 @@
+//! Whether the machine explains that a cluster was slow. A wrong answer is never excused.
+//!
+//! `docs/faults.md` has these rules for users. Times are nanoseconds since the start of the run.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use rafture_reports::results::Lateness;
+
+/// Threads are starved if they wait for a CPU for this share of the time, and so many times longer than they run. One pair is enough.
+const CPU_WAITS: [(f64, f64); 2] = [(0.3, 2.0), (0.1, 6.0)];
+/// Other programs must use this many CPUs to be the cause of such a wait.
+const OTHERS_MIN: f64 = 0.5;
+/// A node that gets this many CPUs is not starved. If it does not serve, it spins.
+const SPINNING: f64 = 0.5;
+/// A sync of one byte that takes longer shows a disk that cannot keep up.
+const SLOW_SYNC_NS: u64 = 100_000_000;
+/// A time counts as starved if this share of it was.
+const STARVED: f64 = 0.25;
+
+/// What some threads did in a reading, in CPUs: 1 is one thread all the time.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Usage {
+    pub(super) ran: f64,
+    pub(super) waited: f64,
+}
+
+/// About half a second of a run.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Reading {
+    pub(super) time: Range<u64>,
+    pub(super) nodes: Vec<Usage>,
+    /// The busiest thread of rafture.
+    pub(super) suite: Usage,
+    /// The CPUs that other programs used.
+    pub(super) others: f64,
+    /// The share of the time in which a thread of the machine waited for memory.
+    pub(super) memory_wait: f64,
+    /// The share of the time by which the reading was late.
+    pub(super) stalled: f64,
+}
+
+/// All that was measured of the machine. It is empty for an exact run.
+#[derive(Debug, Default)]
+pub(super) struct Machine {
+    /// In the order of time.
+    pub(super) readings: Vec<Reading>,
+    /// The syncs of a file on the real disk, in the order of time.
+    pub(super) syncs: Vec<Range<u64>>,
+    pub(super) lateness: Option<Lateness>,
+}
+
+/// How the machine can starve a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Want {
+    NodeCpu,
+    SuiteCpu,
+    Disk,
+    Memory,
+    Time,
+}
+
+const WANTS: [(Want, &str); 5] = [
+    (Want::NodeCpu, "other programs made the nodes wait for a CPU"),
+    (Want::Disk, "a sync of the real disk took more than 100 ms"),
+    (Want::SuiteCpu, "other programs made the clients or the file system wait for a CPU"),
+    (Want::Memory, "programs waited for memory"),
+    (Want::Time, "the whole machine stood still"),
+];
+
+impl Usage {
+    fn is_starved(self) -> bool {
+        let Usage { ran, waited } = self;
+        ran < SPINNING && CPU_WAITS.iter().any(|&(share, times)| waited >= share && waited >= times * ran)
+    }
+}
+
+impl Reading {
+    fn length(&self) -> f64 {
+        (self.time.end - self.time.start) as f64
+    }
+
+    fn nodes_ran(&self) -> f64 {
+        self.nodes.iter().map(|node| node.ran).sum()
+    }
+
+    /// Whether the nodes themselves keep the CPUs busy.
+    fn nodes_spin(&self) -> bool {
+        self.nodes_ran() >= SPINNING.max(self.others) || self.nodes.iter().any(|node| node.ran >= SPINNING)
+    }
+}
+
+impl Machine {
+    /// Whether the machine was overloaded for much of the run. Then short time limits do not apply.
+    pub(super) fn is_overloaded(&self) -> bool {
+        self.lateness.is_some_and(Lateness::is_overload) || self.starved(&(0..u64::MAX)) >= STARVED
+    }
+
+    /// What the machine did to the cluster in `time`, if that explains why the cluster needed more than `limit`. It explains nothing if
+    /// `time` has a calm part of that length.
+    pub(super) fn excuse(&self, time: &Range<u64>, limit: Duration) -> Option<String> {
+        let time = &(time.start..time.end.min(self.readings.last().map_or(0, |last| last.time.end)));
+        let limit_ns = limit.min(Duration::from_nanos(time.end.saturating_sub(time.start))).as_nanos() as u64;
+        let starts = self.during(time).iter().map(|reading| reading.time.start.max(time.start));
+        let mut parts =
+            starts.map(|start| start..start + limit_ns).filter(|part| part.end <= time.end).peekable();
+        if parts.peek().is_some() && parts.all(|part| self.starved(&part) >= STARVED) {
+            let share = |want| self.mean(time, |reading| f64::from(self.lacks(want, reading)));
+            let shares = WANTS.into_iter().rev().map(|(want, text)| (share(want), text));
+            let (share, text) = shares.max_by(|one, other| one.0.total_cmp(&other.0))?;
+            return Some(format!("in {:.0} % of that time, {text}", 100.0 * share));
+        }
+        // Nodes that spin make other threads late, too.
+        let do_nodes_spin = self.mean(time, |reading| f64::from(reading.nodes_spin())) >= 0.5;
+        let lateness = self.lateness.filter(|lateness| lateness.is_overload() && !do_nodes_spin)?;
+        Some(format!("a sleeping thread woke up {:.0} ms late in 1 % of the cases", lateness.p99_ms))
+    }
+
+    /// The share of `time` in which the cluster was starved in any way.
+    pub(super) fn starved(&self, time: &Range<u64>) -> f64 {
+        self.mean(time, |reading| f64::from(WANTS.iter().any(|&(want, _)| self.lacks(want, reading))))
+    }
+
+    /// The mean of a figure over the readings in `time`; 0 if there is none.
+    pub(super) fn mean(&self, time: &Range<u64>, figure: impl Fn(&Reading) -> f64) -> f64 {
+        let readings = self.during(time);
+        let sum: f64 = readings.iter().map(|reading| figure(reading) * reading.length()).sum();
+        sum / readings.iter().map(Reading::length).sum::<f64>().max(1.0)
+    }
+
+    pub(super) fn longest_sync(&self) -> Option<Duration> {
+        self.syncs.iter().map(|sync| Duration::from_nanos(sync.end - sync.start)).max()
+    }
+
+    fn during(&self, time: &Range<u64>) -> &[Reading] {
+        let later = &self.readings[self.readings.partition_point(|reading| reading.time.end <= time.start)..];
+        &later[..later.partition_point(|reading| reading.time.start < time.end)]
+    }
+
+    fn lacks(&self, want: Want, reading: &Reading) -> bool {
+        let is_by_others = reading.others >= OTHERS_MIN && !reading.nodes_spin();
+        match want {
+            Want::NodeCpu => is_by_others && reading.nodes.iter().any(|node| node.is_starved()),
+            Want::SuiteCpu => is_by_others && reading.suite.is_starved(),
+            Want::Disk => {
+                let later = &self.syncs[self.syncs.partition_point(|sync| sync.end <= reading.time.start)..];
+                let mut own = later.iter().take_while(|sync| sync.start < reading.time.end);
+                own.any(|sync| sync.end - sync.start > SLOW_SYNC_NS)
+            }
+            Want::Memory => reading.memory_wait >= STARVED,
+            Want::Time => reading.stalled >= STARVED && !reading.nodes_spin(),
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+    const IDLE: Usage = Usage { ran: 0.01, waited: 0.01 };
+    const WAITING: Usage = Usage { ran: 0.05, waited: 0.6 };
+
+    /// A minute with three nodes. In `seconds`, each has this usage, and other programs use this many CPUs.
+    fn machine(seconds: Range<u64>, node: Usage, others: f64) -> Machine {
+        let reading = |second| {
+            let (node, others) = if seconds.contains(&second) { (node, others) } else { (IDLE, 0.0) };
+            Reading {
+                time: second * SECOND..(second + 1) * SECOND,
+                nodes: vec![node; 3],
+                others,
+                ..Reading::default()
+            }
+        };
+        Machine { readings: (0..60).map(reading).collect(), ..Machine::default() }
+    }
+
+    /// A machine on which other programs starve the nodes in these seconds.
+    pub(in crate::run) fn starving(seconds: Range<u64>) -> &'static Machine {
+        Box::leak(Box::new(machine(seconds, WAITING, 1.8)))
+    }
+
+    fn excuse(machine: &Machine) -> Option<String> {
+        machine.excuse(&(10 * SECOND..40 * SECOND), Duration::from_secs(10))
+    }
+
+    #[test]
+    fn starvation_excuses_an_outage_unless_a_calm_part_is_too_long_by_itself() {
+        let expected = "in 100 % of that time, other programs made the nodes wait for a CPU";
+        assert_eq!(excuse(starving(10..40)).as_deref(), Some(expected));
+        assert!(excuse(starving(10..35)).is_some());
+        assert_eq!(excuse(starving(10..25)), None);
+        assert_eq!(excuse(starving(40..60)), None);
+    }
+
+    #[test]
+    fn other_programs_that_do_not_delay_the_nodes_excuse_nothing() {
+        assert_eq!(excuse(&machine(0..60, IDLE, 1.9)), None);
+    }
+
+    #[test]
+    fn nodes_that_spin_are_not_excused_by_the_delays_that_they_cause() {
+        let lateness = Some(Lateness { p99_ms: 30.0, max_ms: 90.0 });
+        assert_eq!(
+            excuse(&Machine { lateness, ..machine(0..60, Usage { ran: 0.3, waited: 0.7 }, 0.05) }),
+            None
+        );
+        assert!(excuse(&Machine { lateness, ..machine(0..60, IDLE, 1.9) }).is_some());
+    }
+
+    #[test]
+    fn a_slow_disk_excuses_an_outage() {
+        let syncs = |took| (0..60).map(|second| second * SECOND..second * SECOND + took).collect();
+        let with = |took| excuse(&Machine { syncs: syncs(took), ..machine(0..0, IDLE, 0.0) });
+        assert!(with(SECOND / 2).is_some_and(|excuse| excuse.contains("disk")));
+        assert_eq!(with(SECOND / 100), None);
+    }
+}

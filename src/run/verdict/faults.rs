@@ -1,0 +1,88 @@
+//! The checker `faults`: whether each kind of fault took effect, and was undone.
+
+use std::collections::BTreeSet;
+
+use rafture_checker::verdict::Verdict;
+use rafture_nemesis::disk::ASSUMES;
+use rafture_nemesis::injector::DECLINED;
+use rafture_reports::fault::FaultSpan;
+use rafture_reports::measure::fault_counts;
+use rafture_reports::results::{CheckerResult, FaultCount, REMARKS};
+use serde_json::json;
+
+use super::{Evidence, because, forgetful, result, valid};
+
+/// A kind of fault that never took effect tested nothing. A fault that could not be injected or undone is a failure of the
+/// suite.
+pub(super) fn judge(evidence: &Evidence<'_>) -> CheckerResult {
+    // A fault without a planned time was skipped, because none of its target nodes was running.
+    let failed = |fault: &&FaultSpan| {
+        let was_not_applied = fault.planned_ns > 0 && fault.applied_ns.is_none() && !fault.is_declined;
+        let was_not_undone = fault.applied_ns.is_some() && fault.undone_ns.is_none();
+        fault.error.is_some() && (was_not_applied || was_not_undone)
+    };
+    if let Some(fault) = evidence.faults.iter().find(failed) {
+        let step = if fault.applied_ns.is_none() { "applied" } else { "undone" };
+        let error = fault.error.as_deref().unwrap_or_default();
+        let mut reason = format!("the fault `{}` could not be {step}: {error}", fault.label);
+        let forgetful = Vec::from_iter(forgetful(evidence.faults)).join(" ");
+        if error.starts_with(DECLINED) && !forgetful.is_empty() {
+            reason +=
+                &format!("; faults took synced data from {forgetful}, so the cluster may lack a quorum");
+        }
+        return because(Verdict::Harness, reason);
+    }
+    let counts = fault_counts(evidence.faults);
+    let count = |kind: &String| counts.get(kind).copied().unwrap_or_else(FaultCount::default);
+    let missing = evidence.fault_kinds.iter().filter(|kind| count(kind).proven == 0);
+    let (mut left_out, mut missing): (Vec<&String>, Vec<&String>) =
+        missing.partition(|kind| refusal(evidence, kind).is_some());
+    if !left_out.is_empty() && !(evidence.has_default_faults)() {
+        missing.append(&mut left_out);
+    }
+    let mut judged = missing.first().map_or_else(valid, |kind| without_effect(evidence, kind, count(kind)));
+    if !left_out.is_empty() {
+        let remark = |kind: &&String| {
+            let refusal = refusal(evidence, kind).unwrap_or_default();
+            format!(
+                "the default fault `{kind}` was left out, because the system refused it each time: {refusal}"
+            )
+        };
+        judged.details.insert(REMARKS.into(), left_out.iter().map(remark).collect());
+        judged.details.insert("left_out".into(), json!(left_out));
+    }
+    judged
+}
+
+/// What the system answered, if it has refused a kind of fault each time, also when it was healthy. Then its version may lack the
+/// command. The built-in node has all commands.
+fn refusal<'e>(evidence: &Evidence<'e>, kind: &str) -> Option<&'e str> {
+    let of_kind = evidence.faults.iter().filter(|fault| fault.kind == kind && fault.planned_ns > 0);
+    let last = of_kind.clone().max_by_key(|fault| fault.planned_ns)?;
+    let is_lacking = of_kind.clone().all(|fault| fault.is_declined) && !evidence.is_built_in;
+    last.error.as_ref()?.strip_prefix(DECLINED).filter(|_| is_lacking)
+}
+
+/// The result for a kind of fault that never took effect.
+fn without_effect(evidence: &Evidence<'_>, kind: &str, count: FaultCount) -> CheckerResult {
+    let was_cut_short =
+        evidence.online.iter().flat_map(|(_, online)| online).any(|online| online.violation().is_some());
+    if was_cut_short && count.applied == 0 {
+        let note = format!("a violation ended the run before the first `{kind}`");
+        return result(Verdict::Valid, json!({ "note": note }));
+    }
+    let of_kind = evidence.faults.iter().rev().filter(|fault| fault.kind == kind);
+    let error = of_kind.filter_map(|fault| fault.error.as_ref()).next();
+    let error = error.map(|error| format!(": {error}")).unwrap_or_default();
+    because(Verdict::Vacuous, format!("`{kind}` never took effect{error}"))
+}
+
+/// What the power losses of a run assumed beyond what ext4 does, in a sentence. A violation may depend on it.
+pub(super) fn assumption(faults: &[FaultSpan]) -> Option<String> {
+    let proofs = faults.iter().filter_map(|fault| fault.evidence.as_deref());
+    let lists =
+        proofs.flat_map(|proof| proof.split(ASSUMES).skip(1)).filter_map(|rest| rest.split(';').next());
+    let all = Vec::from_iter(lists.flat_map(|list| list.split(", and that ")).collect::<BTreeSet<&str>>());
+    let all = (!all.is_empty()).then(|| all.join(", and that "))?;
+    Some(format!("a power loss took more than ext4 would, so the verdict assumes that {all}"))
+}

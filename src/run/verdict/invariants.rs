@@ -1,0 +1,71 @@
+//! The checker of the traces that the nodes write.
+
+use std::collections::BTreeMap;
+
+use rafture_checker::invariants::{self, Circumstances};
+use rafture_checker::verdict::Verdict;
+use rafture_reports::results::CheckerResult;
+use serde_json::json;
+
+use super::outages::healthy_times;
+use super::{Evidence, because, forgetful, result};
+use crate::run::traces::{Traces, final_logs, last_apply, node_of};
+
+pub(super) fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> CheckerResult {
+    let forgetful = forgetful(evidence.faults);
+    // On an overloaded machine, a node may need more time to catch up.
+    let is_judged =
+        evidence.has_correct_clocks() && !evidence.machine.is_overloaded() && evidence.failure.is_none();
+    // The leader of a node that has lost data does not expect that. So the node may never catch up.
+    let judged = evidence.nodes.iter().filter(|node| is_judged && !forgetful.contains(*node));
+    let circumstances = Circumstances {
+        nodes_with_data_loss: traces
+            .keys()
+            .filter(|name| forgetful.contains(node_of(name)))
+            .cloned()
+            .collect(),
+        healthy: judged.map(|node| (node.clone(), healthy_times(evidence, node))).collect(),
+        // Before the healing, a member may still wait for a new disk.
+        final_logs: match evidence.is_built_in
+            && evidence.healed_ns.is_some()
+            && evidence.failure.is_none()
+            && forgetful.is_empty()
+        {
+            true => final_logs(traces, evidence.nodes),
+            false => BTreeMap::new(),
+        },
+    };
+    let outcome = invariants::check(traces, &circumstances);
+    // What follows a bad line is missing, and that can look like a violation. Our own node writes such a line only on a full disk.
+    if let Some(error) = traces.values().find_map(|trace| trace.error.get()).filter(|_| !evidence.is_built_in)
+    {
+        return because(Verdict::Harness, format!("{error} (hint: see docs/trace-format.md)"));
+    }
+    let final_logs = circumstances.final_logs.values().flatten().count();
+    let mut details = json!({ "events": outcome.events, "nodes": traces.len(), "final_logs": final_logs });
+    if !forgetful.is_empty() {
+        details["forgetful"] = json!(forgetful);
+    }
+    if !outcome.violations.is_empty() {
+        details["violations"] = json!(outcome.violations);
+    }
+    if let Some(reason) = blindness(traces, evidence).filter(|_| outcome.verdict == Verdict::Valid) {
+        details["reason"] = json!(reason);
+        return result(Verdict::Vacuous, details);
+    }
+    result(outcome.verdict, details)
+}
+
+/// A sentence, if all traces stop in the first half of the time in which the cluster served.
+fn blindness(traces: &Traces, evidence: &Evidence<'_>) -> Option<String> {
+    /// A buffer can hold the last events of a trace.
+    const LOST_NS: u64 = 2_000_000_000;
+    let healed_ns = evidence.healed_ns.filter(|_| !evidence.is_built_in && evidence.has_correct_clocks())?;
+    let served_ns = evidence.history.successes().map(|(_, completed_ns)| completed_ns).max()?.min(healed_ns);
+    // An earlier time is from another clock.
+    let traced_ns = last_apply(traces)?.checked_sub(evidence.clock_start_ns)?;
+    (2 * traced_ns + LOST_NS < served_ns).then(|| {
+        let (traced, served) = (traced_ns as f64 / 1e9, served_ns as f64 / 1e9);
+        format!("the traces have no `apply` after {traced:.1} s, but the cluster served until {served:.1} s (hint: flush each line)")
+    })
+}

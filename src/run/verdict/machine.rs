@@ -1,0 +1,66 @@
+//! Who is to blame for slowness: the system or the machine. The checker `machine` has the figures of the whole run.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use rafture_checker::verdict::Verdict;
+use rafture_reports::results::{CheckerResult, REMARKS};
+use serde_json::json;
+
+use super::{Evidence, SEEN, because, result, rounded, violations};
+use crate::run::starvation::Reading;
+
+/// Something that took too long.
+pub(super) struct Slowness {
+    /// In nanoseconds since the start of the run.
+    pub(super) time: Range<u64>,
+    /// How long it may take.
+    pub(super) limit: Duration,
+    pub(super) sentence: String,
+}
+
+impl Slowness {
+    /// Its sentence with what the machine did, if the machine explains it.
+    pub(super) fn excused(&self, evidence: &Evidence<'_>) -> Option<String> {
+        let excuse = evidence.machine.excuse(&self.time, self.limit)?;
+        Some(format!(
+            "{}, but the machine was overloaded: {excuse} (hint: fewer programs at the same time)",
+            self.sentence
+        ))
+    }
+}
+
+/// `invalid` for what the machine does not explain. `harness` if it explains all.
+pub(super) fn blame(evidence: &Evidence<'_>, slow: Vec<Slowness>) -> CheckerResult {
+    let first_excuse = slow.first().and_then(|first| first.excused(evidence));
+    let own = slow.into_iter().filter(|one| one.excused(evidence).is_none());
+    let own: Vec<String> = own.map(|one| one.sentence).collect();
+    match first_excuse {
+        Some(excuse) if own.is_empty() => because(Verdict::Harness, excuse),
+        _ => violations(&own),
+    }
+}
+
+/// `None` if nothing was measured. A busy machine alone does not spoil a run, so the result is always `valid`.
+pub(super) fn figures(evidence: &Evidence<'_>) -> Option<CheckerResult> {
+    let (machine, run) = (evidence.machine, 0..u64::MAX);
+    machine.readings.first()?;
+    let mean = |figure: fn(&Reading) -> f64| rounded(machine.mean(&run, figure));
+    let starved = machine.starved(&run);
+    let seen = format!("the machine starved the cluster for {:.0} % of the run", 100.0 * starved);
+    let mut details = json!({
+        SEEN: seen,
+        "overloaded": machine.is_overloaded(),
+        "starved": rounded(starved),
+        "node_cpu_wait": mean(|reading| reading.nodes.iter().map(|node| node.waited).fold(0.0, f64::max)),
+        "suite_cpu_wait": mean(|reading| reading.suite.waited),
+        "other_programs_cpus": mean(|reading| reading.others),
+        "memory_wait": mean(|reading| reading.memory_wait),
+        "longest_sync_ms": machine.longest_sync().map(|sync| rounded(sync.as_secs_f64() * 1e3)),
+    });
+    if machine.is_overloaded() {
+        details[REMARKS] =
+            json!(["the machine was overloaded, so recovery times and latencies are too long"]);
+    }
+    Some(result(Verdict::Valid, details))
+}
