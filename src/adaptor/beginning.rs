@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use clap::ValueEnum;
+use rafture_adaptor::SOURCES;
 use rafture_checker::verdict::Verdict;
 
 use crate::command_line::{as_started, quoted};
@@ -13,6 +14,8 @@ use crate::error::Error;
 
 /// The script that `--adaptor` takes.
 const RUN: &str = "run";
+/// The crate that an adaptor in Rust depends on, and the folder of its copy.
+const INTERFACE: &str = "rafture-adaptor";
 
 /// The language of an adaptor.
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -23,7 +26,7 @@ pub(crate) enum Language {
 }
 
 /// The name and the text of each file.
-fn files(language: Language) -> Vec<(&'static str, String)> {
+fn files(language: Language) -> Vec<(String, String)> {
     let run = |command: &str| {
         (
             RUN,
@@ -32,7 +35,7 @@ fn files(language: Language) -> Vec<(&'static str, String)> {
             ),
         )
     };
-    match language {
+    let own = match language {
         Language::Python => vec![
             run("exec python3 adaptor.py"),
             ("adaptor.py", include_str!("../../adaptors/lab/adaptor.py").into()),
@@ -48,7 +51,9 @@ fn files(language: Language) -> Vec<(&'static str, String)> {
             ("Cargo.toml", manifest()),
             ("src/main.rs", include_str!("beginning/main.rs").into()),
         ],
-    }
+    };
+    let own = own.into_iter().map(|(name, text)| (name.to_owned(), text));
+    own.chain(matches!(language, Language::Rust).then(interface).into_iter().flatten()).collect()
 }
 
 fn building(build: &str, program: &str) -> String {
@@ -57,15 +62,23 @@ fn building(build: &str, program: &str) -> String {
     format!("(\n{waiting}\n{build} >&2\n)\nexec {program}")
 }
 
-/// A rafture that was built from its sources names them. They fit it for certain.
+/// A copy of the crate `rafture-adaptor`. It fits this program for certain, and builds wherever the folder is moved.
+fn interface() -> impl Iterator<Item = (String, String)> {
+    let manifest = format!(
+        "# A copy that `rafture init --adaptor rust` has written.\n[package]\nname = \"{INTERFACE}\"\nversion = \"{}\"\n\
+         edition = \"2024\"\nlicense = \"{}\"\npublish = false\n\n[lib]\ndoctest = false\n\n\
+         [dependencies]\nserde = {{ version = \"1\", features = [\"derive\"] }}\n\
+         serde_json = {{ version = \"1\", features = [\"raw_value\"] }}\n",
+        env!("CARGO_PKG_VERSION"),
+        env!("CARGO_PKG_LICENSE"),
+    );
+    let sources = SOURCES.iter().map(|&(name, text)| (format!("{INTERFACE}/src/{name}"), text.to_owned()));
+    sources.chain([(format!("{INTERFACE}/Cargo.toml"), manifest)])
+}
+
 fn manifest() -> String {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("simulator/adaptor");
-    let source = match sources.is_dir() {
-        true => format!("{{ path = {} }}", serde_json::json!(sources.to_string_lossy())),
-        false => format!("\"{}\"", env!("CARGO_PKG_VERSION")),
-    };
     format!(
-        "[package]\nname = \"adaptor\"\nedition = \"2024\"\n\n[dependencies]\nrafture-adaptor = {source}\n\n\
+        "[package]\nname = \"adaptor\"\nedition = \"2024\"\n\n[dependencies]\n{INTERFACE} = {{ path = \"{INTERFACE}\" }}\n\n\
          # The assertions of a library find bugs too.\n[profile.release]\ndebug-assertions = true\noverflow-checks = true\n\n[workspace]\n"
     )
 }
@@ -79,7 +92,7 @@ pub(crate) fn write(language: Language, folder: &Path) -> Result<Verdict, Error>
         _ => Error::UnwritableFile(folder.to_owned(), source),
     })?;
     for (name, text) in files(language) {
-        let (path, mode) = (folder.join(name), if name == RUN { 0o777 } else { 0o666 });
+        let (path, mode) = (folder.join(&name), if name == RUN { 0o777 } else { 0o666 });
         let file = fs::create_dir_all(path.parent().unwrap_or(folder));
         let file = file.and_then(|()| File::options().write(true).create_new(true).mode(mode).open(&path));
         if let Err(source) = file.and_then(|mut file| file.write_all(text.as_bytes())) {

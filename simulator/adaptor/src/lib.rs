@@ -36,6 +36,20 @@ pub use serve::serve;
 pub use status::{Progress, Role, Status};
 pub use step::{Answer, Step};
 
+/// The name and the text of each file in `src`. `rafture init` writes them into a new adaptor, which then needs no checkout of rafture.
+#[doc(hidden)]
+pub const SOURCES: &[(&str, &str)] = &[
+    ("description.rs", include_str!("description.rs")),
+    ("host.rs", include_str!("host.rs")),
+    ("input.rs", include_str!("input.rs")),
+    ("lib.rs", include_str!("lib.rs")),
+    ("panics.rs", include_str!("panics.rs")),
+    ("protocol.rs", include_str!("protocol.rs")),
+    ("serve.rs", include_str!("serve.rs")),
+    ("status.rs", include_str!("status.rs")),
+    ("step.rs", include_str!("step.rs")),
+];
+
 /// The number of a node, from 1 to 9.
 pub type NodeId = u64;
 
