@@ -11,10 +11,10 @@ fn rules(id: &str) -> Rules {
     id.parse::<Defect>().expect("a planted bug").rules
 }
 
-/// The first finding of a check in so many runs without the self-checks.
+/// The first finding of a check in so many strict runs without the self-checks.
 fn find(rules: Rules, check: &str, runs: usize) -> Option<(Host<BuiltIn>, Subject, Finding)> {
     let mut host = Host::new(BuiltIn::new(rules));
-    let mut subject = Subject::of(&mut host).expect("a description");
+    let mut subject = Subject::of(&mut host).expect("a description").strict();
     subject.fix_setting(SELF_CHECKS, "false").expect("a setting");
     let mut search = Search::new(&subject, 1);
     let found = (0..runs).find_map(|_| {
@@ -27,7 +27,7 @@ fn find(rules: Rules, check: &str, runs: usize) -> Option<(Host<BuiltIn>, Subjec
 
 #[test]
 fn correct_nodes_are_not_accused() {
-    assert!(rafture_simulator::test(BuiltIn::new(Rules::ALL), 500).acknowledged > 1000);
+    assert!(Test::new(BuiltIn::new(Rules::ALL)).strict().run(500).acknowledged > 1000);
     assert!(find(Defect::ALL_LEGAL.rules, "", 500).is_none());
 }
 

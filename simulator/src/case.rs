@@ -40,6 +40,10 @@ pub struct Case {
     pub(crate) without: Vec<String>,
     /// The signatures of violations after which the run goes on.
     pub(crate) passes: Vec<String>,
+    /// The signatures of the warnings that end the run. It goes on after all other warnings.
+    /// Without this key, the case is strict: each warning is a violation like any other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) warnings: Option<Vec<String>>,
     pub(crate) steps: Vec<Step>,
 }
 
@@ -243,6 +247,7 @@ impl Case {
             sync: latency,
             without: subject.turned_off.clone(),
             passes: Vec::new(),
+            warnings: (!subject.is_strict).then(Vec::new),
             steps: Vec::new(),
         }
     }
@@ -286,6 +291,7 @@ impl Case {
     }
 
     /// Checks that a library can run this case, which may be from another version of it. Settings that are new get their first value.
+    /// A strict subject makes the case strict.
     ///
     /// # Errors
     /// What the case needs and the library lacks, or what is out of range.
@@ -295,6 +301,7 @@ impl Case {
             return Err(format!("the case has the setting `{name}`, and the adaptor does not"));
         }
         self.settings = usual.into_iter().chain(std::mem::take(&mut self.settings)).collect();
+        self.warnings.take_if(|_| subject.is_strict);
         self.without.iter().try_for_each(|name| subject.check_name(name))?;
         let (switches, calls) = (subject.switches(&self.settings, &[]), subject.calls(&self.settings));
         for Step { action, .. } in &self.steps {

@@ -1,5 +1,7 @@
 //! Tries each part of an adaptor by itself, in a healthy cluster, and says what its status lacks.
 
+use std::collections::BTreeSet;
+
 use rafture_adaptor::host::Nodes;
 use rafture_adaptor::{Network, Status};
 
@@ -70,6 +72,8 @@ struct Doctor<'a> {
     kinds: Vec<String>,
     /// The settings of the next trial, if they may differ from the usual ones.
     settings: Option<Settings>,
+    /// The signatures of the warnings that were told.
+    warned: BTreeSet<String>,
 }
 
 /// Tries an adaptor, and tells each result at once. `twin` is a second instance of it, which must give the same runs.
@@ -82,7 +86,8 @@ pub fn examine(
     subject: &Subject,
     tell: &mut dyn FnMut(Trial),
 ) -> Result<(), Trouble> {
-    let mut doctor = Doctor { nodes, subject, tell, kinds: Vec::new(), settings: None };
+    let mut doctor =
+        Doctor { nodes, subject, tell, kinds: Vec::new(), settings: None, warned: BTreeSet::new() };
     doctor.describe();
     let Some(first) =
         doctor.try_part("commits", Vec::new(), |_| Ok("all nodes have applied a command".into()))?
@@ -192,6 +197,11 @@ impl Doctor<'_> {
         let works = judged.is_ok();
         let (Ok(text) | Err(text)) = judged;
         self.tell(part, if works { TrialResult::Works } else { TrialResult::Fails }, text);
+        for warning in &outcome.warnings {
+            if self.warned.insert(warning.signature().to_owned()) {
+                self.tell("warning", TrialResult::Absent, warning.to_string());
+            }
+        }
         Ok(works.then_some(outcome))
     }
 

@@ -50,7 +50,7 @@ use std::fmt;
 
 pub use case::Case;
 pub use diagram::diagram;
-pub use known::signatures;
+pub use known::{Known, signatures};
 pub use page::page;
 pub use play::{Outcome, play};
 pub use record::Event;

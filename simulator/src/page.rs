@@ -35,6 +35,9 @@ pub fn page(
                     h1 { (violation.signature()) }
                     p.why { (violation.sentence()) "." }
                     p { b { "The rule: " } (violation.rule()) }
+                    @if let Some(reason) = violation.stricter_than_safety() {
+                        p { b { "Here, this rule is stricter than safety: " } (reason) "." }
+                    }
                     @for passed in &outcome.passed {
                         p { b { "It may be a consequence of " (passed.signature()) ": " } (passed.sentence()) "." }
                     }

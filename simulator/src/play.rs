@@ -23,6 +23,8 @@ pub struct Outcome {
     pub violation: Option<Violation>,
     /// The known violations after which it went on.
     pub passed: Vec<Violation>,
+    /// The first violation of each signature whose rule is stricter than safety. The run went on after these too.
+    pub warnings: Vec<Violation>,
     /// The inputs that the nodes got.
     pub steps: u64,
     /// The messages that they sent.
@@ -37,6 +39,8 @@ pub struct Outcome {
     pub events: Vec<Event>,
     /// The step of the case in which it ended, and whether its action had begun.
     pub(crate) ended_in: (usize, bool),
+    /// The same for each warning.
+    pub(crate) warned_in: Vec<(usize, bool)>,
     /// The kind of state that the cluster was in before each action.
     pub(crate) situations: Vec<u64>,
     pub(crate) kinds: Vec<&'static str>,
@@ -54,6 +58,7 @@ impl Outcome {
         Ok(Outcome {
             violation,
             passed: world.passed,
+            warnings: world.warnings,
             steps: world.counts.steps,
             messages: world.counts.messages,
             acknowledged: world.checks.lists.acknowledged,
@@ -83,25 +88,27 @@ pub fn play(
     is_recorded: bool,
 ) -> Result<Outcome, Trouble> {
     let mut world = World::new(nodes, subject, case, is_recorded);
-    let (mut ended_in, mut situations) = ((0, false), Vec::new());
+    let (mut ended_in, mut warned_in, mut situations) = ((0, false), Vec::new(), Vec::new());
     for (number, Step { until, after, action, seed }) in case.steps.iter().enumerate() {
         if let Some(until) = until {
             let is_slow = matches!(until, Until::Leader | Until::Candidate);
             world.wait_until(until, world.timeout * if is_slow { 3 } else { 1 });
         }
         world.wait(*after);
+        warned_in.resize(world.warnings.len(), (number, false));
         ended_in = (number, world.end.is_none());
         if world.end.is_none() {
             situations.push(situation(&world));
             world.reseed(*seed);
             members::stop_removed(&mut world, false);
             act(&mut world, action);
+            warned_in.resize(world.warnings.len(), (number, true));
         }
         if world.end.is_some() {
             break;
         }
     }
-    Ok(Outcome { ended_in, situations, ..Outcome::of(world)? })
+    Ok(Outcome { ended_in, warned_in, situations, ..Outcome::of(world)? })
 }
 
 /// A kind of state: how each node stands beside the others, whatever its number.

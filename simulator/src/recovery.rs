@@ -10,7 +10,7 @@ use crate::members;
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::record::EventKind;
 use crate::switch::Switch;
-use crate::violation::Violation;
+use crate::violation::{Variant, Violation};
 use crate::world::{Effect, Impairment, NEVER, World};
 
 /// The limit of each check, in election timeouts. Each entry of the longest log adds one.
@@ -68,8 +68,8 @@ pub(crate) fn heal_majority(world: &mut World<'_>) {
     let until = NEVER - 1;
     world.impair(Impairment { links, kind: None, effect: Effect::Cut, until, name: "cut" });
     world.end_faults(until - 1);
-    serve(world, Switch::Majority, if kept == 0 { core } else { world.cluster });
-    if is_quorum(world, core)
+    if serve(world, Switch::Majority, if kept == 0 { core } else { world.cluster })
+        && is_quorum(world, core)
         && (world.switches.has(Switch::PreVote) || world.switches.has(Switch::CheckQuorum))
     {
         check_isolated(world, others, kept == 0);
@@ -190,7 +190,8 @@ pub(crate) fn check_handover(world: &mut World<'_>) {
     for _ in 0..TRANSFERS {
         let Some(leader) = await_calm(world, world.cluster, Switch::Calm) else { return };
         let voters = world.checks.quorums.voters(world.status(leader)).0;
-        let others = Vec::from_iter(((voters & world.cluster) - NodeSet::only(leader)).iter());
+        let others =
+            Vec::from_iter(((voters & world.cluster) - NodeSet::only(leader) - witnesses(world)).iter());
         if others.is_empty() {
             return;
         }
@@ -218,23 +219,36 @@ struct Flaw {
     detail: &'static str,
     nodes: NodeSet,
     sentence: String,
+    /// The legal variant that would explain it.
+    variant: Option<Variant>,
 }
 
 impl Flaw {
     fn new(check: Switch, detail: &'static str, node: usize, predicate: String) -> Flaw {
-        Flaw { check, detail, nodes: NodeSet::only(node), sentence: format!("n{} {predicate}", id(node)) }
+        Flaw::of_all(check, detail, NodeSet::only(node), &format!("n{} {predicate}", id(node)))
     }
 
     fn of_all(check: Switch, detail: &'static str, nodes: NodeSet, sentence: &str) -> Flaw {
-        Flaw { check, detail, nodes, sentence: sentence.into() }
+        Flaw { check, detail, nodes, sentence: sentence.into(), variant: None }
     }
 
     /// The messages that a stuck node gets again and again tell the causes apart.
     fn report(self, world: &mut World<'_>, waited: Micros, since: &str) {
-        let Flaw { check, detail, nodes, sentence } = self;
+        let Flaw { check, detail, nodes, sentence, mut variant } = self;
         // A change that was still waiting can bring in voters of which the healthy nodes are no majority.
         if check == Switch::Majority && !is_quorum(world, world.core) {
             return;
+        }
+        if variant == Some(Variant::Witness) {
+            // One warning is enough. The later checks of this run do not wait for that node again.
+            world.checks.witnesses = world.checks.witnesses | nodes;
+        } else if (check, detail) == (Switch::Majority, "no-leader")
+            && let Some(witness) = blocking_witness(world)
+        {
+            if world.status(witness).witness {
+                return;
+            }
+            variant = Some(Variant::Witness);
         }
         let stuck = nodes.iter().next().filter(|_| nodes.len() == 1 && detail == "behind");
         let kinds = stuck.map(|node| world.nodes[node].inputs.messages(LIMIT / 4)).unwrap_or_default();
@@ -245,9 +259,23 @@ impl Flaw {
         };
         let nodes = nodes | world.leader_among(world.cluster).into_iter().collect();
         let sentence = format!("{} {since}, {sentence}{gets}", duration(waited));
-        world
-            .report(kinds.into_iter().fold(Violation::new(check, detail, nodes, sentence), Violation::after));
+        let violation = Violation::new(check, detail, nodes, sentence).legal_as(variant);
+        world.report(kinds.into_iter().fold(violation, Violation::after));
     }
+}
+
+/// The nodes that need not apply anything. A node that was only taken for a witness may have shown since that it is none.
+fn witnesses(world: &World<'_>) -> NodeSet {
+    let is_one = |&node: &usize| world.status(node).witness || world.checks.passive().has(node);
+    world.checks.witnesses.iter().filter(is_one).collect()
+}
+
+/// A possible witness whose log is ahead of all others in the healthy majority. It votes for none of them, and cannot lead itself.
+fn blocking_witness(world: &World<'_>) -> Option<usize> {
+    let log = |node: usize| (world.status(node).terms.last(), world.status(node).last);
+    let possible = world.core & (world.checks.passive() | witnesses(world));
+    let best = (world.core - possible).iter().map(log).max()?;
+    possible.iter().find(|&node| log(node) > best)
 }
 
 fn limit(world: &World<'_>) -> Micros {
@@ -292,20 +320,37 @@ fn lag(world: &World<'_>, check: Switch) -> Option<Flaw> {
     let (lists, index, members) = (&world.checks.lists, world.checks.logs.committed(), members_of(world));
     let is_behind =
         |&node: &usize| lists.lengths[node] < lists.length() || committed(world.status(node)) < index;
-    let behind: NodeSet = members.iter().filter(is_behind).collect();
+    // A log that does not say where it ends counts as long enough only if the node is known as a witness.
+    let witnesses = witnesses(world);
+    let has_log = |&node: &usize| world.status(node).last.map_or(witnesses.has(node), |last| last >= index);
+    let stored: NodeSet = members.iter().filter(has_log).collect();
+    let behind = members.iter().filter(is_behind).collect::<NodeSet>() - (witnesses & stored);
+    // Witnesses are a minority. If more nodes apply nothing, that is a bug.
+    let passive = behind & stored & world.checks.passive();
+    let passive =
+        if (members - passive - witnesses).is_majority_of(members) { passive } else { NodeSet::NONE };
     let leader = world.leader_among(world.cluster);
     if leader.is_none() && members.iter().any(|node| world.status(node).role.is_some()) {
         return Some(Flaw::of_all(check, "no-leader", members, "no node leads"));
     }
-    let node = leader.filter(|&leader| behind.has(leader)).or(behind.iter().next())?;
+    let node = leader
+        .filter(|&leader| behind.has(leader))
+        .or((behind - passive).iter().chain(passive.iter()).next())?;
     let predicate = match (lists.lengths[node], lists.length()) {
         (own, all) if own < all => format!("has applied {own} of {all} commands"),
         _ => format!("has committed {} of {index} entries", committed(world.status(node))),
     };
-    Some(match Some(node) == leader {
-        true => Flaw::new(check, "leader-behind", node, format!("leads, but {predicate}")),
-        false => Flaw::new(check, "behind", node, predicate),
-    })
+    if Some(node) != leader {
+        let variant = passive.has(node).then_some(Variant::Witness);
+        return Some(Flaw { variant, ..Flaw::new(check, "behind", node, predicate) });
+    }
+    let led = world.status(node);
+    let awaits_entry = check == Switch::CatchUp
+        && stored.has(node)
+        && committed(led) < index
+        && led.terms.last().is_some_and(|&term| Some(term) < led.term);
+    let flaw = Flaw::new(check, "leader-behind", node, format!("leads, but {predicate}"));
+    Some(Flaw { variant: awaits_entry.then_some(Variant::NoEmptyEntry), ..flaw })
 }
 
 fn disagreement(world: &World<'_>) -> Option<Flaw> {
@@ -341,10 +386,10 @@ fn disagreement(world: &World<'_>) -> Option<Flaw> {
     })
 }
 
-/// One of the `nodes` must carry out a write, and then a read.
-fn serve(world: &mut World<'_>, check: Switch, nodes: NodeSet) {
+/// One of the `nodes` must carry out a write, and then a read. Returns `false` if that was tried in vain.
+fn serve(world: &mut World<'_>, check: Switch, nodes: NodeSet) -> bool {
     if !world.switches.has(check) {
-        return;
+        return true;
     }
     let kinds = [("write", true), ("read", world.switches.has(Switch::Read))];
     for (kind, _) in kinds.into_iter().filter(|&(_, is_on)| is_on) {
@@ -375,10 +420,12 @@ fn serve(world: &mut World<'_>, check: Switch, nodes: NodeSet) {
                     }
                     None => Flaw::of_all(check, kind, nodes, &format!("no node carries out a {kind}")),
                 };
-                return flaw.report(world, limit, "after the last fault");
+                flaw.report(world, limit, "after the last fault");
+                return false;
             }
             world.wait(if answer(world).is_some() { world.timeout / 4 } else { 0 });
             operate(world, world.now - began, limit);
         }
     }
+    true
 }

@@ -2,15 +2,20 @@
 //!
 //! A shallow bug would end most runs and hide the deep ones. So runs go on after a known violation that has harmed no client yet. For
 //! each other known violation, many runs lack something that all its cases have.
+//!
+//! A warning ends no run of a search. It is kept apart from a violation with the same signature, so it cannot hide that violation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rafture_adaptor::Value;
+
 use crate::case::Case;
 use crate::generate::{Generator, Ingredient};
+use crate::known::{Known, need};
 use crate::play::Outcome;
 use crate::random::Random;
-use crate::subject::Subject;
+use crate::subject::{Settings, Subject};
 use crate::violation::Violation;
 
 /// So many of a hundred runs vary an earlier one.
@@ -34,6 +39,8 @@ pub struct Finding {
     avoidance: u64,
     /// What all its cases have in common.
     needs: Vec<Ingredient>,
+    /// The settings that all its runs had, other than first values.
+    settings: Settings,
 }
 
 /// The sums over all runs.
@@ -53,7 +60,9 @@ pub struct Totals {
 pub struct Search {
     subject: Subject,
     random: Random,
+    known: Known,
     findings: BTreeMap<String, Finding>,
+    warnings: BTreeMap<String, Finding>,
     totals: Totals,
     kinds: Vec<String>,
     /// How often each situation was reached or varied.
@@ -66,16 +75,41 @@ pub struct Search {
 }
 
 impl Finding {
-    /// The case ends with the step in which the violation happened. It passes only the violations that it has met.
-    pub(crate) fn of(mut case: Case, outcome: &Outcome) -> Option<Finding> {
-        let violation = outcome.violation.clone()?;
-        let (last, has_acted) = outcome.ended_in;
+    /// The finding of the violation that has ended a run.
+    pub(crate) fn of(case: Case, outcome: &Outcome) -> Option<Finding> {
+        Some(Finding::at(case, outcome.violation.as_ref()?, outcome.ended_in, outcome))
+    }
+
+    /// The case ends with the step in which the violation happened. It passes only the violations that it has met until then.
+    fn at(
+        mut case: Case,
+        violation: &Violation,
+        (last, has_acted): (usize, bool),
+        outcome: &Outcome,
+    ) -> Finding {
         case.steps.truncate(last + 1);
         if let Some(step) = case.steps.last_mut().filter(|_| !has_acted) {
             step.action = crate::case::Action::Wait;
         }
-        case.passes = outcome.passed.iter().map(|passed| passed.signature().to_owned()).collect();
-        Some(Finding { violation, case, runs: 1, avoidance: 0, needs: Vec::new() })
+        let before = outcome.passed.iter().filter(|passed| passed.time <= violation.time);
+        case.passes = before.map(|passed| passed.signature().to_owned()).collect();
+        let (needs, settings) = (Vec::new(), Settings::new());
+        Finding { violation: violation.clone(), case, runs: 1, avoidance: 0, needs, settings }
+    }
+
+    /// Whether it is only a warning: its rule is stricter than safety, and the search is not strict.
+    pub fn is_warning(&self) -> bool {
+        self.violation.variant.is_some() && self.case.warnings.is_some()
+    }
+
+    /// The settings that all its runs had, other than first values. Each is `NAME=VALUE`, as a line of [`Known`] has it.
+    pub fn shared_settings(&self) -> Vec<String> {
+        let is_kept = |(name, value): &(&String, &Value)| self.case.settings.get(*name) == Some(value);
+        self.settings.iter().filter(is_kept).map(|(name, value)| need(name, value)).collect()
+    }
+
+    fn share_settings(&mut self, case: &Case) {
+        self.settings.retain(|name, value| case.settings.get(name) == Some(value));
     }
 
     /// Whether another violation comes before it in its case.
@@ -83,9 +117,9 @@ impl Finding {
         !self.case.passes.is_empty()
     }
 
-    /// A case that needs no other violation is better than any that does.
-    pub(crate) fn weight(&self) -> (usize, usize, usize) {
-        (self.case.passes.len(), self.case.size(), self.case.nodes)
+    /// A case that needs no other violation is better than any that does. Then comes one that no legal variant explains.
+    pub(crate) fn weight(&self) -> (usize, bool, usize, usize) {
+        (self.case.passes.len(), self.violation.variant.is_some(), self.case.size(), self.case.nodes)
     }
 
     fn ingredients(&self, subject: &Subject) -> Vec<Ingredient> {
@@ -101,7 +135,9 @@ impl Search {
         Search {
             subject: subject.clone(),
             random: Random::new(seed, 0),
+            known: Known::default(),
             findings: BTreeMap::new(),
+            warnings: BTreeMap::new(),
             totals: Totals::default(),
             kinds: Vec::new(),
             visits: BTreeMap::new(),
@@ -115,6 +151,17 @@ impl Search {
     #[must_use]
     pub fn unguided(self) -> Search {
         Search { is_guided: false, ..self }
+    }
+
+    /// The same search, but for each signature it goes on looking for a case that is not accepted.
+    #[must_use]
+    pub fn accepting(self, known: &Known) -> Search {
+        Search { known: known.clone(), ..self }
+    }
+
+    /// Whether the lines that were given to [`Search::accepting`] accept a finding.
+    pub fn accepts(&self, found: &Finding) -> bool {
+        self.known.accepts(found.violation.signature(), self.subject.name(), &found.case)
     }
 
     /// The case of the next run.
@@ -143,7 +190,11 @@ impl Search {
             Some((earlier, step)) => generator.varied(&earlier, step),
             None => generator.new_case(),
         };
-        let passable = self.findings.iter().filter(|(_, finding)| finding.violation.check.is_passable());
+        // An accepted finding says nothing about a case that lacks its needs, so that case must end with the violation.
+        let passable = self.findings.iter().filter(|(signature, finding)| {
+            finding.violation.check.is_passable()
+                && (!self.accepts(finding) || self.known.accepts(signature, self.subject.name(), &case))
+        });
         case.passes = passable.map(|(signature, _)| signature.clone()).collect();
         case
     }
@@ -156,7 +207,8 @@ impl Search {
         Some((Arc::clone(case), *step))
     }
 
-    /// Notes the outcome of a run. Returns its finding if the signature is new; [`Search::improve`] takes it back when it is smaller.
+    /// Notes the outcome of a run. Returns its finding if the signature is new, or if all its cases so far were accepted and this one
+    /// is not. [`Search::improve`] takes it back when it is smaller.
     pub fn add(&mut self, case: Case, outcome: &Outcome) -> Option<Finding> {
         self.totals.runs += 1;
         self.totals.steps += outcome.steps;
@@ -167,7 +219,14 @@ impl Search {
             }
         }
         for passed in &outcome.passed {
-            self.findings.get_mut(passed.signature()).into_iter().for_each(|finding| finding.runs += 1);
+            if let Some(finding) = self.findings.get_mut(passed.signature()) {
+                finding.runs += 1;
+                finding.share_settings(&case);
+            }
+        }
+        for (warning, &place) in outcome.warnings.iter().zip(&outcome.warned_in) {
+            let own = Case { warnings: Some(vec![warning.signature().to_owned()]), ..case.clone() };
+            self.note(Finding::at(own, warning, place, outcome));
         }
         let first = outcome.passed.first().and_then(|first| self.findings.get(first.signature()));
         if first.is_some_and(Finding::may_be_consequence) {
@@ -177,14 +236,29 @@ impl Search {
             self.add_situations(case, &outcome.situations);
             return None;
         }
-        let found = Finding::of(case, outcome)?;
-        let Some(known) = self.findings.get_mut(found.violation.signature()) else {
-            let needs = found.ingredients(&self.subject);
-            self.findings.insert(found.violation.signature().to_owned(), Finding { needs, ..found.clone() });
+        self.note(Finding::of(case, outcome)?)
+    }
+
+    /// The findings or the warnings, whichever this one belongs to.
+    fn kept_with(&mut self, found: &Finding) -> &mut BTreeMap<String, Finding> {
+        if found.is_warning() { &mut self.warnings } else { &mut self.findings }
+    }
+
+    /// Notes the finding of one run, and returns it if it is news.
+    fn note(&mut self, found: Finding) -> Option<Finding> {
+        let signature = found.violation.signature();
+        let all = if found.is_warning() { &self.warnings } else { &self.findings };
+        let is_news = all.get(signature).is_none_or(|kept| self.accepts(kept) && !self.accepts(&found));
+        if is_news {
+            let settings = found.case.unusual_settings(&self.subject);
+            let settings = settings.map(|(name, value)| (name.clone(), value.clone())).collect();
+            let found = Finding { settings, needs: found.ingredients(&self.subject), ..found.clone() };
+            self.kept_with(&found).insert(signature.to_owned(), found.clone());
             return Some(found);
-        };
-        known.runs += 1;
-        known.avoidance += (1000 - known.avoidance) / 3;
+        }
+        let kept = self.kept_with(&found).get_mut(signature)?;
+        kept.runs += 1;
+        kept.avoidance += (1000 - kept.avoidance) / 3;
         self.improve(found);
         None
     }
@@ -201,23 +275,33 @@ impl Search {
         }
     }
 
-    /// Keeps this case for its signature, unless a smaller one is known.
+    /// Keeps this case for its signature, unless a smaller one is known. An accepted case never replaces one that is not accepted.
     pub fn improve(&mut self, found: Finding) {
-        let Some(known) = self.findings.get_mut(found.violation.signature()) else { return };
-        let ingredients = found.ingredients(&self.subject);
+        let (ingredients, is_accepted) = (found.ingredients(&self.subject), self.accepts(&found));
+        let all = if found.is_warning() { &mut self.warnings } else { &mut self.findings };
+        let Some(kept) = all.get_mut(found.violation.signature()) else { return };
+        let was_accepted = self.known.accepts(found.violation.signature(), self.subject.name(), &kept.case);
         // With nothing in common, several faults lead to it. Then those of the last case are avoided.
-        known.needs.retain(|need| ingredients.contains(need));
-        if known.needs.is_empty() {
-            known.needs = ingredients;
+        kept.needs.retain(|need| ingredients.contains(need));
+        if kept.needs.is_empty() {
+            kept.needs = ingredients;
         }
-        if found.weight() <= known.weight() {
-            (known.violation, known.case) = (found.violation, found.case);
+        kept.share_settings(&found.case);
+        if (is_accepted, found.weight()) <= (was_accepted, kept.weight()) {
+            (kept.violation, kept.case) = (found.violation, found.case);
         }
     }
 
     /// One finding for each signature, in the order of the signatures.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.findings.values()
+    }
+
+    /// The same for the warnings. A signature that also has a finding is left out, unless that finding is accepted.
+    pub fn warnings(&self) -> impl Iterator<Item = &Finding> {
+        let is_alone =
+            |signature: &String| self.findings.get(signature).is_none_or(|found| self.accepts(found));
+        self.warnings.iter().filter(move |(signature, _)| is_alone(signature)).map(|(_, warning)| warning)
     }
 
     /// The sums over all runs so far.

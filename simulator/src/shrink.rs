@@ -55,8 +55,7 @@ impl Shrinker<'_> {
             return Ok(false);
         }
         let outcome = play(self.nodes, self.subject, &case, false)?;
-        let same = Finding::of(case, &outcome)
-            .filter(|found| found.violation.signature() == self.best.violation.signature());
+        let same = Finding::of(case, &outcome).filter(|found| found.violation.is_like(&self.best.violation));
         let Some(found) = same else { return Ok(false) };
         (self.best.violation, self.best.case) = (found.violation, found.case);
         Ok(true)

@@ -24,6 +24,8 @@ pub struct Subject {
     pub(crate) description: Description,
     /// The names that the user has turned off.
     pub(crate) turned_off: Vec<String>,
+    /// Whether a rule that is stricter than safety gives an error, and not a warning.
+    pub(crate) is_strict: bool,
 }
 
 impl Subject {
@@ -37,7 +39,7 @@ impl Subject {
         if description.nodes.is_empty() {
             description.nodes = vec![3, 5, 3, 4];
         }
-        let subject = Subject { description, turned_off: Vec::new() };
+        let subject = Subject { description, turned_off: Vec::new(), is_strict: false };
         subject
             .check()
             .map_err(|problem| Trouble::new(format!("the description of the adaptor {problem}")))?;
@@ -112,6 +114,12 @@ impl Subject {
     /// The library and its version.
     pub fn name(&self) -> &str {
         &self.description.name
+    }
+
+    /// The same, but a rule that is stricter than safety gives an error, and not a warning.
+    #[must_use]
+    pub fn strict(self) -> Subject {
+        Subject { is_strict: true, ..self }
     }
 
     /// Turns a fault, a feature, a call, a check or a promise off.

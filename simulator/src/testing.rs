@@ -4,7 +4,7 @@ use rafture_adaptor::Adaptor;
 use rafture_adaptor::host::{Host, Nodes};
 
 use crate::search::{Finding, Search, Totals};
-use crate::{Case, Subject, Trouble, play, shrink};
+use crate::{Case, Known, Subject, Trouble, play, shrink};
 
 /// The most runs that make a case smaller. A known finding gets a tenth of them.
 const SHRINK_RUNS: u32 = 3000;
@@ -13,7 +13,8 @@ const SHRINK_RUNS: u32 = 3000;
 pub struct Test<A: Adaptor> {
     host: Host<A>,
     seed: u64,
-    known: Vec<String>,
+    known: Known,
+    is_strict: bool,
 }
 
 /// Makes this many runs.
@@ -42,7 +43,7 @@ pub fn replay(adaptor: impl Adaptor, case: &str) {
 impl<A: Adaptor> Test<A> {
     /// A search with the seed 1.
     pub fn new(adaptor: A) -> Test<A> {
-        Test { host: Host::new(adaptor), seed: 1, known: Vec::new() }
+        Test { host: Host::new(adaptor), seed: 1, known: Known::default(), is_strict: false }
     }
 
     /// The same with another seed.
@@ -51,10 +52,16 @@ impl<A: Adaptor> Test<A> {
         Test { seed, ..self }
     }
 
-    /// The same, but it accepts these signatures. They are the text of a file for `rafture sim --known`.
+    /// The same, but it accepts these findings. They are the text of a file for `rafture sim --known`.
     #[must_use]
     pub fn known(self, signatures: &str) -> Test<A> {
-        Test { known: expect(crate::known::signatures(signatures)), ..self }
+        Test { known: expect(Known::parse(signatures)), ..self }
+    }
+
+    /// The same, but a rule that is stricter than safety gives an error. Otherwise it gives a warning on standard error.
+    #[must_use]
+    pub fn strict(self) -> Test<A> {
+        Test { is_strict: true, ..self }
     }
 
     /// Makes this many runs.
@@ -63,16 +70,36 @@ impl<A: Adaptor> Test<A> {
     /// At the first violation that is not known, or if no request was ever done.
     pub fn run(mut self, runs: u64) -> Totals {
         let subject = expect(Subject::of(&mut self.host));
-        let mut search = Search::new(&subject, self.seed);
+        let subject = if self.is_strict { subject.strict() } else { subject };
+        let mut search = Search::new(&subject, self.seed).accepting(&self.known);
         for _ in 0..runs {
             let case = search.next_case();
             let outcome = expect(play(&mut self.host, &subject, &case, false));
             let Some(found) = search.add(case, &outcome) else { continue };
-            let is_known = self.known.iter().any(|known| known == found.violation.signature());
-            let mut left = 0..if is_known { SHRINK_RUNS / 10 } else { SHRINK_RUNS };
-            let found = expect(shrink(&mut self.host, &subject, found, &mut || left.next().is_some()));
-            assert!(is_known, "{}", expect(explain(&mut self.host, &subject, &found)));
-            search.improve(found);
+            let signature = found.violation.signature().to_owned();
+            if search.accepts(&found) {
+                let mut left = 0..SHRINK_RUNS / 10;
+                search
+                    .improve(expect(shrink(&mut self.host, &subject, found, &mut || left.next().is_some())));
+            }
+            // The smaller case may lack what the accepted bug needs.
+            let is_new =
+                |found: &&Finding| found.violation.signature() == signature && !search.accepts(found);
+            if let Some(found) = search.findings().find(is_new) {
+                let mut left = 0..SHRINK_RUNS;
+                let small =
+                    expect(shrink(&mut self.host, &subject, found.clone(), &mut || left.next().is_some()));
+                let shown = if search.accepts(&small) { found } else { &small };
+                panic!("{}", expect(explain(&mut self.host, &subject, shown)));
+            }
+        }
+        for Finding { violation, case, .. } in search.findings() {
+            if let Some(warning) = self.known.warning_of_breadth(violation, subject.name(), case) {
+                eprintln!("warning: {warning}");
+            }
+        }
+        for warning in search.warnings().filter(|warning| !search.accepts(warning)) {
+            eprintln!("warning: {}", expect(explain(&mut self.host, &subject, warning)));
         }
         assert!(search.totals().acknowledged > 0, "{runs} runs prove nothing: no request was ever done");
         search.totals()
@@ -85,9 +112,9 @@ fn explain(
     Finding { violation, case, .. }: &Finding,
 ) -> Result<String, Trouble> {
     let schedule = play(nodes, subject, case, true)?.schedule().join("\n  ");
-    let (signature, sentence, cluster) = (violation.signature(), violation.sentence(), case.cluster(subject));
+    let cluster = case.cluster(subject);
     Ok(format!(
-        "{signature}: {sentence}\nwith {cluster}:\n  {schedule}\nsave this case in a file, and give its text to `replay`:\n{case}"
+        "{violation}\nwith {cluster}:\n  {schedule}\nsave this case in a file, and give its text to `replay`:\n{case}"
     ))
 }
 

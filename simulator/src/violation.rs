@@ -1,5 +1,7 @@
 //! A broken rule, and its signature: what violations with the same cause probably have in common.
 
+use std::fmt;
+
 use rafture_adaptor::Micros;
 
 use crate::node_set::NodeSet;
@@ -7,6 +9,17 @@ use crate::switch::Switch;
 
 /// A signature has at most this many words of the text of an error.
 const WORDS_MAX: usize = 12;
+
+/// A legal variant of Raft that breaks one of the rules. There, the rule is stricter than safety.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Variant {
+    NextIndex,
+    FallingIndex,
+    SafeOldEntry,
+    SpentVote,
+    NoEmptyEntry,
+    Witness,
+}
 
 /// A rule that a run has broken.
 #[derive(Debug, Clone, PartialEq)]
@@ -17,13 +30,15 @@ pub struct Violation {
     /// The nodes whose states show it.
     pub(crate) nodes: NodeSet,
     pub(crate) time: Micros,
+    /// The legal variant that would explain it.
+    pub(crate) variant: Option<Variant>,
 }
 
 impl Violation {
     /// `detail` tells the ways apart in which the check can fail. It may be empty.
     pub(crate) fn new(check: Switch, detail: &str, nodes: NodeSet, sentence: String) -> Violation {
         let signature = check.name().to_owned();
-        Violation { check, signature, sentence, nodes, time: 0 }.after(detail)
+        Violation { check, signature, sentence, nodes, time: 0, variant: None }.after(detail)
     }
 
     /// A panic or an error of the library.
@@ -45,6 +60,39 @@ impl Violation {
         self
     }
 
+    /// The same, with the legal variant that would explain it, if there is one.
+    #[must_use]
+    pub(crate) fn legal_as(self, variant: Option<Variant>) -> Violation {
+        Violation { variant, ..self }
+    }
+
+    /// Why a correct library may do this. `None` unless the rule is stricter than safety here.
+    pub fn stricter_than_safety(&self) -> Option<&'static str> {
+        Some(match self.variant? {
+            Variant::NextIndex => {
+                "Figure 2 of the Raft paper lowers the next index at each rejection, which only repeats entries"
+            }
+            Variant::FallingIndex => {
+                "the specification of Raft lets the commit index and the match index decrease after a late message"
+            }
+            Variant::SafeOldEntry => "every later leader will have this entry (Raft paper, 5.4.2)",
+            Variant::SpentVote => {
+                "the term has its leader, and a follower may store that leader in place of its vote, as KRaft does"
+            }
+            Variant::NoEmptyEntry => {
+                "a leader without a no-op entry commits earlier entries only with the next command (Raft paper, 8)"
+            }
+            Variant::Witness => {
+                "a node that applies nothing and never campaigns may be a witness; if so, set `witness` in its status"
+            }
+        })
+    }
+
+    /// Whether the other one has the same signature, and is as harmful.
+    pub(crate) fn is_like(&self, other: &Violation) -> bool {
+        (&self.signature, self.variant) == (&other.signature, other.variant)
+    }
+
     /// The name of the check.
     pub fn check(&self) -> &'static str {
         self.check.name()
@@ -63,6 +111,14 @@ impl Violation {
     /// What should have held.
     pub fn rule(&self) -> &'static str {
         self.check.rule()
+    }
+}
+
+/// Its signature and what happened, in one line. The line also says if the rule is stricter than safety.
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.signature, self.sentence)?;
+        self.stricter_than_safety().map_or(Ok(()), |reason| write!(f, " (stricter than safety: {reason})"))
     }
 }
 

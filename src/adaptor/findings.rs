@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use rafture_reports::store::replace;
 use rafture_reports::text_drawing::plain;
 use rafture_reports::{counted, visible};
-use rafture_simulator::{Case, Outcome, Subject, Trouble, Violation, diagram, page};
+use rafture_simulator::{Case, Known, Outcome, Subject, Trouble, Violation, diagram, page};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
@@ -23,17 +23,30 @@ pub(super) struct Printer<'a> {
     pub(super) adaptor: &'a Adaptor,
     pub(super) subject: &'a Subject,
     pub(super) folder: PathBuf,
-    pub(super) known: &'a [String],
-    /// If there are any, all other signatures count as known.
+    pub(super) known: &'a Known,
+    /// The patterns of `--look-for`.
     pub(super) sought: &'a [Regex],
     pub(super) json: bool,
+}
+
+/// What a finding means for the user.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// What the search is for.
+    New,
+    /// A violation that `--look-for` does not ask for. The search goes on, but it is not valid any more.
+    Unsought,
+    /// Its rule is stricter than safety.
+    Warning,
+    /// The file of `--known` has it.
+    Accepted,
 }
 
 /// When a search had a signature, in seconds.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Seen {
     pub(super) seconds: f64,
-    /// The processor time until its first run without another violation before it. `None` without such a run.
+    /// The processor time until its first run without another violation before it, less that of shrinking. `None` without such a run.
     pub(super) alone: Option<f64>,
 }
 
@@ -43,6 +56,11 @@ pub(super) struct Shown<'a> {
     pub(super) case: &'a Case,
     /// The recorded run of the case. `None` if the violation did not come again.
     pub(super) outcome: Option<&'a Outcome>,
+    pub(super) standing: Standing,
+    /// Whether it is only named, beside the findings that the search was for.
+    pub(super) is_known: bool,
+    /// The settings that all its runs had.
+    pub(super) needs: Vec<String>,
     pub(super) runs: u64,
     pub(super) seen: Seen,
 }
@@ -57,6 +75,17 @@ pub(crate) struct Line {
     pub(crate) command: String,
     pub(crate) sentence: String,
     pub(crate) known: bool,
+    /// Whether it leaves the verdict as it is, because its rule is stricter than safety.
+    #[serde(default)]
+    pub(crate) warning: bool,
+    /// Why a correct library may do this, also if that is an error on request.
+    stricter_than_safety: Option<String>,
+    /// Whether it is what the search was for: not accepted, no warning, and a match of `--look-for` if that is given.
+    #[serde(default)]
+    pub(crate) sought: bool,
+    /// The settings that all its runs had. In a file for `--known`, they tie the line.
+    #[serde(default)]
+    needs: Vec<String>,
     pub(crate) library: String,
     /// Whether the case has failed in the same way again.
     repeats: bool,
@@ -72,11 +101,26 @@ pub(crate) struct Line {
 }
 
 impl Printer<'_> {
-    /// What may be a consequence of another violation is not the bug that is looked for.
-    pub(super) fn is_known(&self, violation: &Violation, may_be_consequence: bool) -> bool {
+    /// What may be a consequence of another violation is not the bug that is looked for. A warning that is looked for is a finding.
+    pub(super) fn standing(
+        &self,
+        violation: &Violation,
+        case: &Case,
+        may_be_consequence: bool,
+        is_warning: bool,
+    ) -> Standing {
         let signature = violation.signature();
-        let is_sought = !may_be_consequence && self.sought.iter().any(|pattern| pattern.is_match(signature));
-        self.known.iter().any(|known| known == signature) || !(self.sought.is_empty() || is_sought)
+        if self.known.accepts(signature, self.subject.name(), case) {
+            Standing::Accepted
+        } else if !may_be_consequence && self.sought.iter().any(|pattern| pattern.is_match(signature)) {
+            Standing::New
+        } else if is_warning {
+            Standing::Warning
+        } else if self.sought.is_empty() {
+            Standing::New
+        } else {
+            Standing::Unsought
+        }
     }
 
     /// Prints a line for people. With `--json`, standard output has only findings.
@@ -112,14 +156,13 @@ impl Printer<'_> {
     }
 
     pub(super) fn print(&self, shown: &Shown<'_>) -> Result<(), Error> {
-        let Shown { violation, case, outcome, runs, seen } = *shown;
+        let Shown { violation, case, outcome, standing, is_known, ref needs, runs, seen } = *shown;
         let (file, command) = self.save(violation.signature(), case)?;
         let page_file = file.with_file_name("report.html");
         if let Some(outcome) = outcome {
             write(&page_file, &visible(&page(self.subject, violation, case, outcome, &command)))?;
             write(&file.with_file_name("diagram.svg"), &visible(&diagram(violation, outcome)))?;
         }
-        let case_is_alone = outcome.map_or(seen.alone.is_some(), |outcome| outcome.passed.is_empty());
         let rounded = |seconds: f64| (seconds * 1e3).round() / 1e3;
         let line = Line {
             check: violation.check().into(),
@@ -127,7 +170,11 @@ impl Printer<'_> {
             steps: case.size(),
             command,
             sentence: violation.sentence().into(),
-            known: self.is_known(violation, !case_is_alone),
+            known: is_known,
+            warning: standing == Standing::Warning,
+            stricter_than_safety: violation.stricter_than_safety().map(Into::into),
+            sought: standing == Standing::New,
+            needs: needs.clone(),
             library: self.subject.name().into(),
             repeats: outcome.is_some(),
             runs,
@@ -147,6 +194,9 @@ impl Printer<'_> {
         } else {
             line.text(&case.cluster(self.subject)).iter().for_each(|line| println!("{}", plain(line)));
         }
+        if let Some(warning) = self.known.warning_of_breadth(violation, self.subject.name(), case) {
+            tracing::warn!("warning: {}", plain(&warning));
+        }
         Ok(())
     }
 }
@@ -162,8 +212,17 @@ impl Line {
         if self.known {
             return vec![format!("known: {} in {runs}", self.signature)];
         }
-        let mut lines =
-            vec![String::new(), format!("{} in {runs}", self.signature), format!("  {}", self.sentence)];
+        let title = format!("{}{} in {runs}", if self.warning { "warning: " } else { "" }, self.signature);
+        let mut lines = vec![String::new(), title, format!("  {}", self.sentence)];
+        if let Some(reason) = &self.stricter_than_safety {
+            lines.push(format!("  this rule is stricter than safety: {reason}"));
+        }
+        if self.warning {
+            lines.push(format!(
+                "  `--strict` makes it an error, and `--without {}` turns its check off",
+                self.check
+            ));
+        }
         lines.extend(self.after.iter().map(|passed| format!("  it may be a consequence of {passed}")));
         lines.push(format!("  with {cluster}"));
         lines.extend(self.schedule.iter().map(|step| format!("    {step}")));
@@ -174,6 +233,9 @@ impl Line {
                     .into()
             }
         });
+        if !self.needs.is_empty() {
+            lines.push(format!("  its line for --known: {} with {}", self.signature, self.needs.join(" ")));
+        }
         lines.extend([format!("  repeat: {}", as_started(&self.command)), String::new()]);
         lines
     }

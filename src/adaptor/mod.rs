@@ -23,7 +23,7 @@ use rafture_node::rules::Defect;
 use rafture_reports::store::check_name;
 use rafture_reports::text_drawing::plain;
 use rafture_simulator::doctor::{self, Trial, TrialResult};
-use rafture_simulator::{Case, Search, Subject, Trouble, play, signatures};
+use rafture_simulator::{Case, Known, Search, Subject, Trouble, play};
 use regex::Regex;
 
 use crate::command_line::{as_started, quoted};
@@ -31,7 +31,7 @@ use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::run::{pairs, read_text};
 use crate::workers;
-use findings::Printer;
+use findings::{Printer, Standing};
 pub(crate) use program::{Adaptor, Instance};
 use search::Limits;
 
@@ -56,15 +56,18 @@ pub(crate) struct AdaptorArguments {
     /// Search until rafture and the adaptor have used this much processor time, however busy the machine is
     #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "adaptor", conflicts_with = "scenario")]
     processor_time: Option<Span>,
-    /// Accept all signatures but those that match this regular expression, and end when each expression has a finding; repeatable
+    /// Go on until a signature matches this regular expression; other violations still fail the search; repeatable
     #[arg(long, value_name = "PATTERN", value_parser = pattern, requires = "adaptor", conflicts_with_all = ["scenario", "keep_going"])]
     look_for: Vec<Regex>,
     /// Go on after a finding, and keep the smallest case of each signature
     #[arg(long, requires = "adaptor", conflicts_with = "scenario")]
     keep_going: bool,
-    /// A file with one accepted signature on each line; only other findings fail
+    /// A file with one accepted finding on each line, such as `fresh-read with lease=true`; only other findings fail
     #[arg(long, value_name = "FILE", requires = "adaptor", conflicts_with = "scenario")]
     known: Option<PathBuf>,
+    /// Fail also for a rule that is stricter than safety, such as a next index behind the match index; otherwise that is a warning
+    #[arg(long, requires = "adaptor")]
+    strict: bool,
     /// Repeat a case that a search has saved
     #[arg(
         long,
@@ -122,7 +125,7 @@ impl AdaptorArguments {
         for (name, value) in pairs("set", &self.set)? {
             subject.fix_setting(&name, &value).map_err(Error::Argument)?;
         }
-        Ok(subject)
+        Ok(if self.strict { subject.strict() } else { subject })
     }
 }
 
@@ -154,7 +157,7 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Res
     )?;
     check_name(&arguments.name)?;
     let known =
-        arguments.known.as_deref().map(|file| read(file, signatures)).transpose()?.unwrap_or_default();
+        arguments.known.as_deref().map(|file| read(file, Known::parse)).transpose()?.unwrap_or_default();
     let case = arguments.case.as_deref().map(|file| read(file, Case::parse)).transpose()?;
     let scenarios = shared.scenario.map(scenarios::named).transpose()?;
     if shared.scenario == Some("list") {
@@ -163,6 +166,9 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Res
     let adaptor = Adaptor::new(arguments.adaptor.as_deref().unwrap_or_default(), shared.defect, !is_one_run)?;
     let mut instance = adaptor.start(true)?;
     let subject = arguments.subject(shared, &mut instance)?;
+    if let Some(warning) = known.warning_of_library(subject.name()) {
+        tracing::warn!("warning: {}", plain(&warning));
+    }
     let folder = arguments.store.join(&arguments.name).join(findings::FOLDER);
     let printer = Printer {
         adaptor: &adaptor,
@@ -187,7 +193,7 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Res
         keeps_going: arguments.keep_going,
         stop: adaptor.stop.clone(),
     };
-    let search = Search::new(&subject, shared.seed);
+    let search = Search::new(&subject, shared.seed).accepting(&known);
     search::search(instance, &printer, if shared.plain { search.unguided() } else { search }, &limits)
 }
 
@@ -214,6 +220,9 @@ fn replay(
     for event in outcome.events.iter().filter(|_| is_traced) {
         if printer.json { eprintln!("{event}") } else { println!("{event}") }
     }
+    for warning in &outcome.warnings {
+        printer.say(&format!("warning: {warning}"));
+    }
     let Some(violation) = &outcome.violation else {
         printer.say(&format!(
             "valid: the case passes with {}, in {} steps",
@@ -222,18 +231,19 @@ fn replay(
         ));
         return Ok(Verdict::Valid);
     };
+    // A case that ends with a warning fails too: it was asked for by name.
+    let standing = printer.standing(violation, &case, !outcome.passed.is_empty(), false);
     printer.print(&findings::Shown {
         violation,
         case: &case,
         outcome: Some(&outcome),
+        standing,
+        is_known: standing == Standing::Accepted,
+        needs: Vec::new(),
         runs: 1,
         seen: findings::Seen::default(),
     })?;
-    Ok(if printer.is_known(violation, !outcome.passed.is_empty()) {
-        Verdict::Valid
-    } else {
-        Verdict::Invalid
-    })
+    Ok(if standing == Standing::Accepted { Verdict::Valid } else { Verdict::Invalid })
 }
 
 /// An adaptor that does not follow the protocol says nothing about its library.

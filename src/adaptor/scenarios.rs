@@ -1,11 +1,12 @@
 //! `rafture sim --adaptor … --scenario`: the named scenarios, for any library that has what they need.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::plain;
-use rafture_simulator::Subject;
 use rafture_simulator::scenario::{self, Ending, Scenario};
+use rafture_simulator::{Subject, Violation};
 use serde_json::json;
 
 use super::Shared;
@@ -36,6 +37,7 @@ pub(super) fn run(
     shared: &Shared<'_>,
 ) -> Result<Verdict, Error> {
     let (mut verdicts, mut objects, mut lines) = (Vec::new(), Vec::new(), Vec::new());
+    let mut warned = BTreeSet::new();
     for scenario in scenarios {
         let (name, began) = (scenario.name, Instant::now());
         let ending = scenario::run(scenario, &mut *instance.nodes, subject, shared.seed, shared.trace);
@@ -48,8 +50,8 @@ pub(super) fn run(
                     continue;
                 }
             };
-        let broken =
-            outcome.violation.map(|violation| format!("{}: {}", violation.signature(), violation.sentence()));
+        let broken = outcome.violation.as_ref().map(ToString::to_string);
+        let warnings: Vec<String> = outcome.warnings.iter().map(ToString::to_string).collect();
         let (finding, seconds) = (broken.or(expected), began.elapsed().as_secs_f64());
         let (simulated, messages) = (outcome.time as f64 / 1e6, outcome.messages);
         let verdict = if finding.is_some() { Verdict::Invalid } else { Verdict::Valid };
@@ -57,8 +59,11 @@ pub(super) fn run(
         lines.extend(outcome.events.iter().map(ToString::to_string));
         let result = finding.as_deref().unwrap_or("valid");
         lines.push(format!("{name:<28} {result}: {simulated:.1} s in {seconds:.2} s, {messages} messages"));
+        let is_first = |warning: &&Violation| warned.insert(warning.signature().to_owned());
+        lines.extend(outcome.warnings.iter().filter(is_first).map(|warning| format!("  warning: {warning}")));
         objects.push(json!({
             "scenario": name, "verdict": verdict, "finding": finding, "simulated_s": simulated, "seconds": seconds, "messages": messages,
+            "warnings": warnings,
         }));
     }
     if verdicts.contains(&Verdict::Invalid) && !shared.trace {

@@ -15,7 +15,7 @@ use rafture_simulator::{Finding, Search, Trouble, play, shrink};
 use regex::Regex;
 use tokio::sync::watch;
 
-use super::findings::{Printer, Seen, Shown};
+use super::findings::{Printer, Seen, Shown, Standing};
 use super::program::Instance;
 use crate::error::Error;
 use crate::workers::NO_PANIC;
@@ -24,6 +24,8 @@ use crate::workers::NO_PANIC;
 const FIRST_SHRINK_RUNS: u32 = 16;
 /// The most runs that make one finding smaller at the end.
 const SHRINK_RUNS: u32 = 20_000;
+/// The same for a warning.
+const WARNING_SHRINK_RUNS: u32 = 200;
 /// The time for that, for each finding. The sum is kept between a third of the time of the search and all of it.
 const SHRINK_TIME: Duration = Duration::from_secs(6);
 /// The least time for all findings together, also after a short search.
@@ -51,8 +53,10 @@ struct Work<'a> {
     shrinking: AtomicU64,
     /// The microseconds of processor time of all threads and their programs.
     processor_time: AtomicU64,
+    /// The part of that in which they have made cases smaller.
+    shrinking_processor_time: AtomicU64,
     is_over: AtomicBool,
-    seen: Mutex<BTreeMap<String, Seen>>,
+    seen: Mutex<BTreeMap<(String, bool), Seen>>,
     /// The files with the first case of each new finding. They are removed when the findings are printed.
     drafts: Mutex<Vec<PathBuf>>,
 }
@@ -72,6 +76,7 @@ pub(super) fn search(
         runs: AtomicU64::new(0),
         shrinking: AtomicU64::new(0),
         processor_time: AtomicU64::new(0),
+        shrinking_processor_time: AtomicU64::new(0),
         is_over: AtomicBool::new(false),
         seen: Mutex::default(),
         drafts: Mutex::default(),
@@ -88,11 +93,14 @@ pub(super) fn search(
     let shrinking = work.shrinking.load(Relaxed) as f64 / 1e6 / limits.threads as f64;
     let seconds = work.began.elapsed().as_secs_f64() - shrinking;
     // What was found before the adaptor broke is not lost.
-    if searched.is_err() && work.search().findings().next().is_some() {
+    if searched.is_err() && all_of(&work.search()).next().is_some() {
         first = printer.adaptor.start(false)?;
         first.subject()?;
     }
-    let (new, known) = work.print_findings(first)?;
+    let standings = work.print_findings(first)?;
+    let [new, unsought, warnings, accepted] =
+        [Standing::New, Standing::Unsought, Standing::Warning, Standing::Accepted]
+            .map(|kind| standings.iter().filter(|&&standing| standing == kind).count() as u64);
     work.drafts.lock().expect(NO_PANIC).drain(..).for_each(|draft| _ = fs::remove_file(draft));
     if let Err(error) = searched {
         // A search for several signatures that ends early says nothing about those that it has not found.
@@ -105,20 +113,36 @@ pub(super) fn search(
     let (verdict, result) = match new {
         1.. => (Verdict::Invalid, counted(new, "new finding")),
         0 if *limits.stop.borrow() => (Verdict::Unknown, "interrupted".into()),
+        0 if unsought > 0 => (
+            Verdict::Invalid,
+            format!("nothing that --look-for asks for, but {}", counted(unsought, "other finding")),
+        ),
         0 if totals.acknowledged == 0 => {
             (Verdict::Vacuous, "no request was ever done (hint: `rafture doctor --adaptor`)".into())
         }
         0 => (Verdict::Valid, "no new finding".into()),
     };
+    let known = if new > 0 { accepted + unsought } else { accepted };
     let known = if known > 0 { format!(" and {known} known") } else { String::new() };
+    let warnings =
+        if warnings > 0 { format!(", with {},", counted(warnings, "warning")) } else { String::new() };
     printer.say(&format!(
-        "{verdict}: {result}{known} in {} of {}; {} steps in {seconds:.1} s, {:.0} a second",
+        "{verdict}: {result}{known}{warnings} in {} of {}; {} steps in {seconds:.1} s, {:.0} a second",
         counted(totals.runs, "run"),
         printer.subject.name(),
         totals.steps,
         totals.steps as f64 / seconds.max(1e-9),
     ));
     Ok(verdict)
+}
+
+fn all_of(search: &Search) -> impl Iterator<Item = &Finding> {
+    search.findings().chain(search.warnings())
+}
+
+/// A warning and a violation can have the same signature.
+fn key(found: &Finding) -> (String, bool) {
+    (found.violation.signature().to_owned(), found.is_warning())
 }
 
 impl Work<'_> {
@@ -130,8 +154,8 @@ impl Work<'_> {
         Duration::from_micros(self.processor_time.load(Relaxed))
     }
 
-    fn is_known(&self, found: &Finding) -> bool {
-        self.printer.is_known(&found.violation, found.may_be_consequence())
+    fn standing(&self, found: &Finding) -> Standing {
+        self.printer.standing(&found.violation, &found.case, found.may_be_consequence(), found.is_warning())
     }
 
     fn goes_on(&self) -> bool {
@@ -145,36 +169,53 @@ impl Work<'_> {
 
     fn make_runs(&self, instance: &mut Instance) -> Result<(), Error> {
         let mut counted = instance.processor_time();
-        while self.goes_on() {
-            self.make_run(instance).map_err(|trouble| {
-                self.is_over.store(true, Relaxed);
-                self.printer.broken(&trouble)
-            })?;
+        let mut count = |instance: &mut Instance| {
             let before = std::mem::replace(&mut counted, instance.processor_time());
-            self.processor_time.fetch_add(counted.saturating_sub(before).as_micros() as u64, Relaxed);
+            let used = counted.saturating_sub(before).as_micros() as u64;
+            self.processor_time.fetch_add(used, Relaxed);
+            used
+        };
+        let broken = |trouble: Trouble| {
+            self.is_over.store(true, Relaxed);
+            self.printer.broken(&trouble)
+        };
+        while self.goes_on() {
+            let found = self.make_run(instance).map_err(broken)?;
+            count(instance);
             self.note_findings();
+            if let Some(found) = found {
+                self.shrink_a_little(instance, found).map_err(broken)?;
+                self.shrinking_processor_time.fetch_add(count(instance), Relaxed);
+                self.note_findings();
+            }
         }
         Ok(())
     }
 
-    fn make_run(&self, instance: &mut Instance) -> Result<(), Trouble> {
-        let (nodes, subject) = (&mut *instance.nodes, self.printer.subject);
+    /// Returns the finding of the run if it is news.
+    fn make_run(&self, instance: &mut Instance) -> Result<Option<Finding>, Trouble> {
         let case = self.search().next_case();
-        let outcome = play(nodes, subject, &case, false)?;
-        let Some(found) = self.search().add(case, &outcome) else { return Ok(()) };
+        let outcome = play(&mut *instance.nodes, self.printer.subject, &case, false)?;
+        let Some(found) = self.search().add(case, &outcome) else { return Ok(None) };
         let (seconds, signature) = (self.began.elapsed().as_secs_f64(), found.violation.signature());
-        let is_known = self.is_known(&found);
-        tracing::info!(
-            "after {seconds:.1} s: {}{}",
-            plain(signature),
-            if is_known { " (known)" } else { "" }
-        );
-        if !is_known {
+        let standing = self.standing(&found);
+        let remark = match standing {
+            Standing::Accepted => " (known)",
+            Standing::Unsought => " (not looked for)",
+            Standing::New | Standing::Warning => "",
+        };
+        tracing::info!("after {seconds:.1} s: {}{remark}", plain(signature));
+        if standing == Standing::New {
             self.drafts.lock().expect(NO_PANIC).extend(self.printer.save_draft(signature, &found.case));
         }
-        self.seen.lock().expect(NO_PANIC).insert(signature.to_owned(), Seen { seconds, alone: None });
+        self.seen.lock().expect(NO_PANIC).insert(key(&found), Seen { seconds, alone: None });
+        Ok(Some(found))
+    }
+
+    fn shrink_a_little(&self, instance: &mut Instance, found: Finding) -> Result<(), Trouble> {
         let (began, mut left) = (Instant::now(), 0..FIRST_SHRINK_RUNS);
-        let smaller = shrink(nodes, subject, found, &mut || left.next().is_some())?;
+        let smaller =
+            shrink(&mut *instance.nodes, self.printer.subject, found, &mut || left.next().is_some())?;
         self.shrinking.fetch_add(began.elapsed().as_micros() as u64, Relaxed);
         self.search().improve(smaller);
         Ok(())
@@ -183,51 +224,58 @@ impl Work<'_> {
     /// Notes the time of each finding that needs no other one. Ends the search if it has what it wants.
     fn note_findings(&self) {
         let (mut seen, search) = (self.seen.lock().expect(NO_PANIC), self.search());
-        for found in search.findings().filter(|found| !found.may_be_consequence()) {
-            if let Some(seen) = seen.get_mut(found.violation.signature()) {
-                seen.alone.get_or_insert(self.processor_time().as_secs_f64());
+        let shrinking = Duration::from_micros(self.shrinking_processor_time.load(Relaxed));
+        for found in all_of(&search) {
+            let first = Seen { seconds: self.began.elapsed().as_secs_f64(), alone: None };
+            let seen = seen.entry(key(found)).or_insert(first);
+            if !found.may_be_consequence() {
+                seen.alone.get_or_insert(self.processor_time().saturating_sub(shrinking).as_secs_f64());
             }
         }
-        let new = || search.findings().filter(|found| !self.is_known(found));
+        let new = || all_of(&search).filter(|found| self.standing(found) == Standing::New);
         let has = |pattern: &Regex| new().any(|found| pattern.is_match(found.violation.signature()));
         let is_done =
             !self.limits.keeps_going && new().next().is_some() && self.printer.sought.iter().all(has);
         self.is_over.fetch_or(is_done, Relaxed);
     }
 
-    /// Makes each finding smaller, and prints it. Returns how many are new, and how many are known.
-    fn print_findings(&self, mut instance: Instance) -> Result<(u64, u64), Error> {
+    /// Makes each finding smaller, and prints it. Returns the standing of each.
+    fn print_findings(&self, mut instance: Instance) -> Result<Vec<Standing>, Error> {
         let (printer, seen) = (self.printer, self.seen.lock().expect(NO_PANIC));
-        let seen = |found: &Finding| seen.get(found.violation.signature()).copied().unwrap_or_default();
+        let seen = |found: &Finding| seen.get(&key(found)).copied().unwrap_or_default();
         let seconds = |found: &Finding| seen(found).seconds;
-        let mut findings: Vec<Finding> = self.search().findings().cloned().collect();
+        let mut findings: Vec<Finding> = all_of(&self.search()).cloned().collect();
         findings.sort_by(|one, other| seconds(one).total_cmp(&seconds(other)));
-        let (known, mut new): (Vec<_>, Vec<_>) = findings.into_iter().partition(|found| self.is_known(found));
+        let (mut new, others): (Vec<_>, Vec<_>) =
+            findings.into_iter().partition(|found| self.standing(found) == Standing::New);
         // Another thread may have found a second one meanwhile.
         new.truncate(if self.limits.keeps_going || !printer.sought.is_empty() { usize::MAX } else { 1 });
-        let (counts, searched) = ((new.len() as u64, known.len() as u64), self.began.elapsed());
+        let (count, searched) = (new.len() as u32, self.began.elapsed());
         // Small cases need less than their share, and leave the rest to the large ones.
         new.sort_by_key(|found| found.case.size());
-        let time = (SHRINK_TIME * new.len() as u32).clamp(searched / 3, searched).max(SHRINK_TIME_MIN);
-        if time > SHRINK_TIME_MIN && !new.is_empty() && !*self.limits.stop.borrow() {
-            let (findings, seconds) = (counted(counts.0, "finding"), time.as_secs());
+        let time = (SHRINK_TIME * count).clamp(searched / 3, searched).max(SHRINK_TIME_MIN);
+        if time > SHRINK_TIME_MIN && count > 0 && !*self.limits.stop.borrow() {
+            let (findings, seconds) = (counted(u64::from(count), "finding"), time.as_secs());
             tracing::info!("making {findings} smaller, for at most {seconds} s; Ctrl-C ends that early");
         }
         let end = Instant::now() + time;
-        let (mut all, mut new_left) = (Vec::new(), new.len() as u32);
-        for found in known.into_iter().chain(new) {
-            let (nodes, is_known) = (&mut *instance.nodes, self.is_known(&found));
-            let share = if is_known {
-                Duration::ZERO
-            } else {
-                end.saturating_duration_since(Instant::now()) / new_left
+        let warnings = others.iter().filter(|found| self.standing(found) == Standing::Warning).count();
+        let (mut all, mut shares) = (Vec::new(), count + warnings as u32);
+        for found in others.into_iter().chain(new) {
+            let (nodes, standing) = (&mut *instance.nodes, self.standing(&found));
+            let runs = match standing {
+                Standing::New => SHRINK_RUNS,
+                Standing::Warning => WARNING_SHRINK_RUNS,
+                Standing::Unsought | Standing::Accepted => 0,
             };
-            new_left -= u32::from(!is_known);
-            let (deadline, mut left) = (Instant::now() + share, 0..SHRINK_RUNS);
+            let share = end.saturating_duration_since(Instant::now()) / shares.max(1);
+            shares -= u32::from(runs > 0);
+            let (deadline, mut left) = (Instant::now() + share, 0..runs);
             let mut has_time =
                 || left.next().is_some() && Instant::now() < deadline && !*self.limits.stop.borrow();
-            // A smaller case may break the adaptor. Then the larger one is printed, without its run.
-            let found = shrink(nodes, printer.subject, found.clone(), &mut has_time).unwrap_or(found);
+            // A smaller case may break the adaptor, or be one that is accepted. Then the larger one is printed.
+            let smaller = shrink(nodes, printer.subject, found.clone(), &mut has_time).ok();
+            let found = smaller.filter(|smaller| self.standing(smaller) == standing).unwrap_or(found);
             let mut replays =
                 (0..REPLAYS).map_while(|_| play(nodes, printer.subject, &found.case, true).ok());
             let signature = found.violation.signature();
@@ -242,14 +290,18 @@ impl Work<'_> {
         for (found, outcome) in &all {
             let violation =
                 outcome.as_ref().and_then(|outcome| outcome.violation.as_ref()).unwrap_or(&found.violation);
+            let standing = self.standing(found);
             printer.print(&Shown {
                 violation,
                 case: &found.case,
                 outcome: outcome.as_ref(),
+                standing,
+                is_known: standing == Standing::Accepted || standing == Standing::Unsought && count > 0,
+                needs: found.shared_settings(),
                 runs: found.runs,
                 seen: seen(found),
             })?;
         }
-        Ok(counts)
+        Ok(all.iter().map(|(found, _)| self.standing(found)).collect())
     }
 }

@@ -16,8 +16,8 @@ use crate::run::process::RunProcess;
 /// The key that makes a campaign one of searches.
 pub(super) const ADAPTOR: &str = "adaptor";
 /// The keys of such a campaign, and those among them that take a list.
-pub(super) const KEYS: [&str; 10] =
-    [ADAPTOR, "budget", "seeds", "known", "without", "set", "faults", "nodes", "threads", "defect"];
+pub(super) const KEYS: [&str; 11] =
+    [ADAPTOR, "budget", "seeds", "known", "without", "set", "faults", "nodes", "threads", "defect", "strict"];
 pub(super) const REPEATABLE: [&str; 2] = ["without", "set"];
 /// So many further signatures of a search are named.
 const OTHERS_MAX: usize = 10;
@@ -25,13 +25,16 @@ const OTHERS_MAX: usize = 10;
 /// The arguments of a search. Several run at the same time, so each has one thread unless the file says otherwise.
 pub(super) fn words(flags: &[Flag]) -> Vec<String> {
     let has = |name: &str| flags.iter().any(|flag| flag.name == name);
-    // `--seed` excludes `--seeds`, and `--first` means the same for a search.
-    let word =
-        |Flag { name, value }: &Flag| format!("--{}={value}", if name == "seed" { "first" } else { name });
+    let word = |Flag { name, value }: &Flag| match (name.as_str(), value.as_str()) {
+        ("strict", "true") => Some("--strict".to_owned()),
+        ("strict", "false") => None,
+        ("seed", _) => Some(format!("--first={value}")),
+        _ => Some(format!("--{name}={value}")),
+    };
     let usual = [("adaptor", "--adaptor=rafture"), ("threads", "--threads=1")];
     flags
         .iter()
-        .map(word)
+        .filter_map(word)
         .chain(usual.iter().filter(|(name, _)| !has(name)).map(|(_, word)| (*word).to_owned()))
         .collect()
 }
@@ -45,7 +48,7 @@ pub(super) fn check(flags: &[Flag]) -> Result<(), clap::Error> {
 /// Makes a search. Its first new finding is the cause of its entry.
 pub(super) fn make(process: &RunProcess, cell: &Cell, store: &Path) -> Result<Entry, Error> {
     let (ended, seconds) = process.output()?;
-    let new: Vec<Line> = Line::all(&ended.stdout).filter(|line| !line.known).collect();
+    let new: Vec<Line> = Line::all(&ended.stdout).filter(|line| line.sought).collect();
     let broken = Entry::broken(
         cell.index,
         cell.title.clone(),

@@ -31,7 +31,7 @@ const TRACE_LINES: usize = 40;
 #[derive(Debug, Args)]
 pub struct SimArguments {
     /// Number of runs: new seeds, and variations of those that reached rare situations [default: 100; with --adaptor, as many as --budget allows]
-    #[arg(long, conflicts_with = "seed", value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT")]
     seeds: Option<u64>,
     /// The first seed
     #[arg(long, default_value_t = 1, conflicts_with = "seed", value_name = "SEED")]
@@ -107,6 +107,10 @@ pub(crate) fn sim(arguments: &SimArguments) -> Result<Verdict, Error> {
     if arguments.adaptor.is_given() {
         return adaptor::simulate(&arguments.adaptor, &arguments.shared());
     }
+    require(
+        arguments.seed.is_none() || arguments.seeds.is_none(),
+        "`--seed` is one run, so it cannot be used with `--seeds` (hint: `--first` sets the first of several seeds)",
+    )?;
     if let Some(name) = &arguments.scenario {
         return simulate_scenarios(name, arguments);
     }

@@ -24,6 +24,8 @@ pub(super) fn make(adaptor: &Path, group: &[Task<'_>], budget: f64) -> Result<Ma
         format!("--adaptor=VERSION={} {}", first.version, quoted(&adaptor.to_string_lossy())),
         format!("--store={}", first.store.display()),
         format!("--name={NAME}"),
+        // Some known bugs show only in a rule that is stricter than safety.
+        "--strict".into(),
     ];
     arguments.extend(first.row.bug.without.iter().map(|checks| format!("--without={checks}")));
     arguments.extend(group.iter().map(|task| format!("--look-for={}", task.signature)));
@@ -42,7 +44,7 @@ pub(super) fn make(adaptor: &Path, group: &[Task<'_>], budget: f64) -> Result<Ma
     let is_whole = [Verdict::Valid, Verdict::Invalid]
         .iter()
         .any(|verdict| ended.status.code() == Some(verdict.exit_code().into()));
-    let mut lines: Vec<Line> = Line::all(&ended.stdout).filter(|line| !line.known).collect();
+    let mut lines: Vec<Line> = Line::all(&ended.stdout).filter(|line| line.sought).collect();
     let seconds = |line: &Line| line.processor_seconds.unwrap_or(budget);
     lines.sort_by(|one, other| seconds(one).total_cmp(&seconds(other)));
     for task in group {

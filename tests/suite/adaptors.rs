@@ -129,8 +129,169 @@ fn a_search_looks_for_some_signatures_within_its_processor_time() {
     assert_ends(&found, 1, "1 new finding and 1 known");
     assert_eq!((&new[0]["check"], &new[0]["after"]), (&"term".into(), &serde_json::json!([])));
     assert!(new[0]["processor_seconds"].as_f64().is_some_and(|seconds| seconds > 0.0), "{}", new[0]);
-    assert_ends(&search("--look-for ^nothing --processor-time 300ms --plain"), 0, "no new finding");
+    // A pattern with a typo matches nothing, and the violations are still there.
+    let missed = search("--look-for ^trem --seeds 20 --plain");
+    assert_ends(&missed, 1, "invalid: nothing that --look-for asks for, but ");
+    let lines = findings(&missed);
+    assert!(!lines.is_empty() && lines.iter().all(|line| line["known"] == false && line["sought"] == false));
+    let case =
+        format!("sim --defect mem-vote --look-for ^trem --case {}", new[0]["case"].as_str().expect("a path"));
+    assert_ends(&end(&mut with(folder.path(), &case, "rafture")), 1, "term");
+    let correct = "sim --look-for ^term --processor-time 300ms";
+    assert_ends(&end(&mut with(folder.path(), correct, "rafture")), 0, "valid: no new finding in ");
     assert_ends(&search("--look-for ("), 254, "`(` is no regular expression");
+}
+
+#[test]
+fn a_seed_repeats_a_search_of_several_runs() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let steps = |flags: &str| {
+        let ended = end(&mut with(folder.path(), &format!("sim {flags} --seeds 2 --threads 1"), "rafture"));
+        assert_ends(&ended, 0, "no new finding in 2 runs");
+        ended.out.split(" steps").next().expect("a line").to_owned()
+    };
+    assert_eq!(steps("--seed 7"), steps("--first 7"));
+    assert_ne!(steps("--seed 7"), steps("--seed 8"));
+    assert_ends(&end(&mut rafture("sim --seed 7 --seeds 2")), 254, "hint: `--first`");
+}
+
+#[test]
+fn a_known_finding_does_not_hide_another_bug_with_its_signature() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let search = |known: &str| {
+        fs::write(folder.path().join("known.txt"), known).expect("a file");
+        let flags =
+            "sim --defect read-local --set self-checks=false --seeds 150 --threads 1 --known known.txt";
+        end(&mut with(folder.path(), flags, "rafture"))
+    };
+    let of_raft_rs = search(&fs::read_to_string(shipped("raft-rs/known.txt")).expect("a file"));
+    assert_ends(&of_raft_rs, 1, "the known findings of `raft-rs` are not accepted");
+    // Some cases of this bug have a lease too. The search must go on until one has none.
+    let tied = search("fresh-read with lease=true\nfresh-read with lease=false kill hold pause loss clock");
+    assert_ends(&tied, 1, "\nfresh-read in ");
+    let all_needs = search("fresh-read with read");
+    assert_ends(&all_needs, 0, "no new finding and 1 known");
+    assert!(!all_needs.err.contains("warning"), "{}", all_needs.err);
+    // The files of 0.2.0 have only signatures.
+    assert_ends(&search("fresh-read"), 0, "the known line `fresh-read` hides every bug");
+}
+
+/// The lab with these changes is a legal Raft. It gets a warning whose signature begins like this, and that is an error on request.
+fn assert_is_only_warned(signature: &str, changes: &[(&str, &str)]) {
+    if !has("python3", "--version") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let (folder, search) = (folder.path(), "sim --seeds 40 --threads 1 --json");
+    let adaptor = lab_with(folder, changes);
+    let is_it = |line: &Value| line["signature"].as_str().is_some_and(|own| own.starts_with(signature));
+    let warned = end(&mut with(folder, search, adaptor));
+    assert_ends(&warned, 0, "valid: no new finding, with ");
+    let warning = findings(&warned).into_iter().find(is_it).unwrap_or_else(|| panic!("{}", warned.out));
+    assert!(warning["warning"] == true && warning["stricter_than_safety"].is_string(), "{warning}");
+
+    // The case fails as it is, and also in the form that 0.2.0 has stored.
+    let file = folder.join(warning["case"].as_str().expect("a path"));
+    let replay = || end(with(folder, "sim", adaptor).arg("--case").arg(&file));
+    assert_ends(&replay(), 1, &format!("\n{signature}"));
+    let mut case: Value = serde_json::from_slice(&fs::read(&file).expect("a case")).expect("JSON");
+    assert!(case.as_object_mut().and_then(|case| case.remove("warnings")).is_some());
+    fs::write(&file, case.to_string()).expect("a file");
+    assert_ends(&replay(), 1, "this rule is stricter than safety");
+
+    let strict = end(with(folder, search, adaptor).arg("--strict"));
+    assert_ends(&strict, 1, "1 new finding");
+    assert!(findings(&strict).iter().all(|line| line["warning"] == false), "{}", strict.out);
+}
+
+const NO_EMPTY_ENTRY: (&str, &str) = ("self.append(0, step)", "self.send_heartbeats(step)");
+const OWN_TERM: &str = "self.is_majority(copies) and self.log[index][0] == self.term";
+const NEVER_CAMPAIGNS: (&str, &str) = (
+    "        elif request[\"type\"] == \"tick\":\n",
+    "        elif request[\"type\"] == \"tick\" and self.me == 3:\n            self.reset_timer(step)\n        \
+     elif request[\"type\"] == \"tick\":\n",
+);
+const APPLIES_NOTHING: (&str, &str) =
+    ("while self.applied < self.commit:", "while self.applied < self.commit and self.me != 3:");
+
+#[test]
+fn the_next_index_of_figure_2_is_legal() {
+    let lowers = ("self.matched[peer] + 1, min(before, message[\"index\"] + 1)", "1, before - 1");
+    assert_is_only_warned("progress/next-behind-match", &[lowers]);
+}
+
+#[test]
+fn indexes_that_decrease_as_in_the_specification_are_legal() {
+    let commit = ("max(self.commit, min(message[\"commit\"], index))", "min(message[\"commit\"], index)");
+    let matched = ("max(self.matched[peer], message[\"index\"])", "message[\"index\"]");
+    assert_is_only_warned("commit/append", &[commit, matched]);
+}
+
+#[test]
+fn a_leader_without_an_empty_entry_is_legal() {
+    assert_is_only_warned("catch-up/leader-behind", &[NO_EMPTY_ENTRY]);
+}
+
+#[test]
+fn a_leader_in_place_of_the_vote_is_legal() {
+    let follows = "            self.role = \"follower\"\n";
+    assert_is_only_warned("vote/append", &[(follows, &format!("{follows}            self.vote = leader\n"))]);
+}
+
+#[test]
+fn an_old_entry_that_all_voters_have_is_legal_to_commit() {
+    let all = format!("copies > len(self.peers) or {OWN_TERM}");
+    assert_is_only_warned("own-term", &[NO_EMPTY_ENTRY, (OWN_TERM, &all)]);
+}
+
+#[test]
+fn a_witness_is_legal() {
+    assert_is_only_warned("catch-up/behind", &[NEVER_CAMPAIGNS, APPLIES_NOTHING]);
+}
+
+#[test]
+fn a_witness_that_counts_its_entries_as_applied_is_legal() {
+    let skips = (
+        "if command := self.log[self.applied][1]:",
+        "if self.me != 3 and (command := self.log[self.applied][1]):",
+    );
+    assert_is_only_warned("state/length", &[NEVER_CAMPAIGNS, skips]);
+}
+
+#[test]
+fn a_witness_that_says_so_is_legal_also_in_a_strict_search() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let says = ("\"role\": self.role,", "\"role\": self.role, \"witness\": self.me == 3,");
+    let adaptor = lab_with(folder.path(), &[NEVER_CAMPAIGNS, APPLIES_NOTHING, says]);
+    let ended = end(&mut with(folder.path(), "sim --seeds 60 --threads 1 --strict", adaptor));
+    assert_ends(&ended, 0, "no new finding in 60 runs");
+}
+
+#[test]
+fn the_bugs_beside_the_legal_variants_are_errors() {
+    if !has("python3", "--version") {
+        return;
+    }
+    let only_leaders_apply =
+        (APPLIES_NOTHING.0, "while self.applied < self.commit and self.role == \"leader\":");
+    let bugs = [
+        ("own-term", vec![NO_EMPTY_ENTRY, (OWN_TERM, "self.is_majority(copies)")]),
+        ("catch-up/behind", vec![APPLIES_NOTHING]),
+        ("catch-up/behind", vec![only_leaders_apply]),
+    ];
+    for (signature, changes) in bugs {
+        let folder = tempfile::tempdir().expect("a folder");
+        let adaptor = lab_with(folder.path(), &changes);
+        let ended = end(&mut with(folder.path(), "sim --seeds 300 --threads 1 --json", adaptor));
+        let is_error = |line: &Value| {
+            line["signature"].as_str().is_some_and(|own| own.starts_with(signature))
+                && line["stricter_than_safety"].is_null()
+        };
+        assert!(ended.code == 1 && findings(&ended).iter().any(is_error), "{signature}: {}", ended.out);
+    }
 }
 
 #[test]
@@ -273,6 +434,10 @@ fn each_beginning_works() {
             || end(rafture(&format!("init --adaptor {language}")).arg("my adaptor").current_dir(&folder));
         assert_ends(&init(), 0, "'my adaptor/run'");
         assert_ends(&init(), 254, "exists already");
+        if language == "rust" {
+            let manifest = fs::read_to_string(folder.path().join("my adaptor/Cargo.toml")).expect("a file");
+            assert!(manifest.contains("rafture-adaptor = { path = \"rafture-adaptor\" }"), "{manifest}");
+        }
         assert_ends(&end(&mut with(folder.path(), "doctor", "my adaptor/run")), 0, "all parts work");
         assert_ends(
             &end(&mut with(folder.path(), "sim --seeds 60 --threads 1", "my adaptor/run")),
@@ -303,6 +468,7 @@ fn assert_has_known_findings(name: &str) {
     let mut search = with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", &adaptor);
     assert_ends(&end(search.arg("--known").arg(shipped(name).join("known.txt"))), 0, "in 100 runs of ");
     let pages = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/findings")).expect("a folder");
+    let mut replayed = 0;
     for case in pages
         .flatten()
         .map(|file| file.path())
@@ -311,13 +477,16 @@ fn assert_has_known_findings(name: &str) {
         let page = fs::read_to_string(case.with_extension("md")).expect("each case has a page");
         if page.contains(&format!("--adaptor adaptors/{name}/run ")) {
             let ended = end(with(folder.path(), "sim --json", &adaptor).arg("--case").arg(&case));
-            assert_ends(&ended, 1, "");
+            assert_ends(&ended, 1, "\"repeats\":true");
+            replayed += 1;
             // The end of an error differs between versions of Python.
             let signature: String =
                 findings(&ended)[0]["signature"].as_str().expect("a text").chars().take(30).collect();
             assert!(page.contains(&format!("`{signature}")), "{}: {signature}", case.display());
         }
     }
+    // async-raft is no longer maintained, so its findings have no pages.
+    assert_eq!(replayed == 0, name == "async-raft", "{replayed} cases");
 }
 
 #[test]
@@ -356,7 +525,7 @@ fn openraft_runs_with_the_features_that_are_chosen_at_its_build() {
         ("openraft-0.10", "single-term-leader"),
     ] {
         let mut search = with(folder.path(), "sim --scenario snapshot-install", shipped(name).join("run"));
-        assert_ends(&end(search.env("FEATURES", features)), 0, "valid");
+        assert_ends(&end(search.env("FEATURES", features)), 0, " valid: ");
     }
 }
 
@@ -424,4 +593,15 @@ fn shards_of_searches_make_one_night() {
 
     fs::write(folder.path().join("night.toml"), format!("{file}workload = 'set'\n")).expect("a file");
     assert_ends(&command("campaign night.toml"), 254, "night.toml:8:1: unknown key `workload`");
+}
+
+#[test]
+fn a_warning_fails_a_night_only_on_request() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = "name = 'sim'\n[run]\nadaptor = 'rafture'\ndefect = 'match-regress'\nseeds = 100\nset = ['self-checks=false']\n";
+    for (is_strict, code, text) in [(false, 0, "`read-local` was found"), (true, 1, "1 invalid")] {
+        fs::write(folder.path().join("night.toml"), format!("{file}strict = {is_strict}\n")).expect("a file");
+        let night = format!("campaign night.toml --store {is_strict}");
+        assert_ends(&end(rafture(&night).current_dir(&folder)), code, text);
+    }
 }

@@ -13,7 +13,7 @@ pub enum Promise {
     OneLeader,
     /// The term of a running node never falls, and a majority never forgets a term that had a leader.
     Term,
-    /// A running node keeps its vote until the next term, and a leader keeps its own also in a restart.
+    /// A running node keeps its vote until its term has a leader, and a leader keeps its own also in a restart.
     Vote,
     /// The commit index and the applied index of a running node never fall.
     Commit,

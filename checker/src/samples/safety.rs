@@ -43,6 +43,8 @@ struct Node {
     voted: Option<Answer>,
     /// Its last whole answer as a leader.
     led: Option<Answer>,
+    /// The last term in which it knew a leader.
+    decided: Option<u64>,
 }
 
 impl Monitor {
@@ -143,11 +145,15 @@ impl Monitor {
     }
 
     fn check_vote(&mut self, node: &mut Node, now: &Answer) {
-        let Sample { term: Some(term), vote, .. } = &now.sample else { return };
+        let Sample { term: Some(term), vote, leader, .. } = &now.sample else { return };
+        node.decided = leader.as_ref().map(|_| *term).or(node.decided);
+        // Once a term has a leader, the other nodes may store that leader in place of their vote, as Kafka's KRaft does.
+        let is_spent = node.decided == Some(*term) && (vote.is_none() || vote == leader);
         // The vote of a leader for itself is on its disk. Any other vote may not have been sent yet.
         let led = node.led.as_ref().filter(|led| led.disk == now.disk && !self.has_data_loss);
         let earlier = node.voted.as_ref().filter(|voted| voted.life == now.life).or(led);
         if let Some(earlier) = earlier.filter(|earlier| earlier.sample.term == Some(*term))
+            && (!is_spent || earlier.sample.role == Some(Role::Leader))
             && let Some(voted) = earlier.sample.vote.as_ref().filter(|&voted| Some(voted) != vote.as_ref())
         {
             let (name, when) = (&now.node, if earlier.life == now.life { "" } else { " in a restart" });

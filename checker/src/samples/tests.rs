@@ -127,6 +127,23 @@ fn a_leader_and_a_majority_keep_their_term() {
 }
 
 #[test]
+fn a_follower_may_store_its_leader_in_place_of_its_vote() {
+    for (role, later, expected) in [
+        ("follower", [(Some("n2"), Some("n2")); 2], &[][..]),
+        ("candidate", [(None, Some("n2")), (None, None)], &[]),
+        ("follower", [(None, Some("n2")), (Some("n3"), Some("n2"))], &["vote"]),
+        ("leader", [(None, Some("n1")); 2], &["vote"]),
+    ] {
+        let mut run = Run::default();
+        run.say(1, json!({ "term": 1, "role": role, "vote": "n1" }));
+        for (vote, leader) in later {
+            run.say(1, json!({ "term": 1, "role": "follower", "vote": vote, "leader": leader }));
+        }
+        assert_eq!(run.broken(), expected, "{role} {later:?}");
+    }
+}
+
+#[test]
 fn only_the_vote_of_a_leader_must_survive_a_restart() {
     let voted = |role: &str, vote: Option<&str>| json!({ "term": 1, "role": role, "vote": vote });
     for (role, restarts, vote, expected) in [

@@ -84,8 +84,8 @@ pub fn run(scenario: &Scenario, seed: u64, rules: Rules, traced: bool) -> Outcom
 
 fn run_general(scenario: &general::Scenario, seed: u64, rules: Rules, traced: bool) -> Outcome {
     let mut host = Host::new(BuiltIn::new(rules));
-    let ending =
-        Subject::of(&mut host).and_then(|subject| general::run(scenario, &mut host, &subject, seed, traced));
+    let ending = Subject::of(&mut host)
+        .and_then(|subject| general::run(scenario, &mut host, &subject.strict(), seed, traced));
     let (outcome, expected) = match ending {
         Ok(Ending::Played(outcome, expected)) => (*outcome, expected),
         Ok(Ending::Skipped(lack)) => unreachable!("the built-in node has {lack}"),

@@ -35,6 +35,9 @@ pub struct Status {
     pub learners: Vec<NodeId>,
     /// What a leader knows of each other member.
     pub followers: Vec<Progress>,
+    /// Whether it is a witness: it votes and stores entries, but applies no command and never leads.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub witness: bool,
 }
 
 /// The role of a node.

@@ -8,7 +8,7 @@ use rafture_adaptor::Answer;
 use super::Transition;
 use crate::node_set::{NODES_MAX, NodeSet};
 use crate::switch::Switch;
-use crate::violation::Violation;
+use crate::violation::{Variant, Violation};
 
 #[derive(Default)]
 pub(crate) struct Lists {
@@ -16,6 +16,8 @@ pub(crate) struct Lists {
     agreed: Vec<(u64, usize)>,
     /// The length of the list of each node.
     pub(crate) lengths: [usize; NODES_MAX],
+    /// The nodes that have ever applied a command.
+    pub(crate) appliers: NodeSet,
     /// By applied index: the length and the hash of the state there, and the first node that had it.
     states: Vec<Option<(usize, Option<u64>, usize)>>,
     /// The request with the number 1 comes first.
@@ -101,6 +103,7 @@ impl Lists {
     pub(crate) fn apply(&mut self, node: usize, command: u64, input: &str) -> Option<Violation> {
         self.lengths[node] += 1;
         let (place, name) = (self.lengths[node], NodeSet::only(node));
+        self.appliers = self.appliers | name;
         if let Some(&(known, other)) = self.agreed.get(place - 1) {
             return (known != command).then(|| {
                 let other = NodeSet::only(other);
@@ -139,13 +142,18 @@ impl Lists {
         found.extend(commands.iter().filter_map(|&command| self.apply(node, command, input)));
     }
 
-    /// An equal applied index means an equal state.
-    pub(super) fn step(&mut self, step: &Transition<'_>, found: &mut Vec<Violation>) {
+    /// An equal applied index means an equal state. The `passive` nodes may be witnesses, which have no state.
+    pub(super) fn step(&mut self, step: &Transition<'_>, passive: NodeSet, found: &mut Vec<Violation>) {
         let Some(index) = step.after.applied.filter(|&index| index > 0) else { return };
         self.states.resize(self.states.len().max(index as usize + 1), None);
         let (length, hash) = (self.lengths[step.node], step.after.hash);
         let (other_length, other_hash, other) =
             *self.states[index as usize].get_or_insert((length, hash, step.node));
+        let variant = (passive.has(step.node) || passive.has(other)).then_some(Variant::Witness);
+        // Later nodes must be compared with one that has a state.
+        if passive.has(other) && length > 0 {
+            self.states[index as usize] = Some((length, hash, step.node));
+        }
         let (node, other) = (step.name(), NodeSet::only(other));
         let (detail, sentence) = if length != other_length {
             (
@@ -162,7 +170,10 @@ impl Lists {
         } else {
             return;
         };
-        found.push(Violation::new(Switch::State, detail, node | other, sentence).after(step.input));
+        let variant = variant.filter(|_| length != other_length);
+        found.push(
+            Violation::new(Switch::State, detail, node | other, sentence).after(step.input).legal_as(variant),
+        );
     }
 
     pub(crate) fn answer(&mut self, node: usize, number: u64, answer: Answer) -> Option<Violation> {

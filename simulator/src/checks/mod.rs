@@ -34,6 +34,10 @@ pub(crate) struct Checks {
     samples: Samples,
     /// For each node, the voters that it has named with all of its log committed, in their order. They stay after a crash.
     settled_voters: [Vec<NodeSet>; NODES_MAX],
+    /// The nodes that have had another role than that of a follower, or none.
+    active: NodeSet,
+    /// The nodes that call themselves witnesses, and those that a warning has taken for one.
+    pub(crate) witnesses: NodeSet,
 }
 
 /// A step of a node that has changed its status.
@@ -97,6 +101,8 @@ impl Checks {
             quorums: Quorums::new(founders),
             samples: Samples::new(founders.len(), switches, changes_members),
             settled_voters: Default::default(),
+            active: NodeSet::NONE,
+            witnesses: NodeSet::NONE,
         }
     }
 
@@ -120,18 +126,33 @@ impl Checks {
         after: &Status,
         found: &mut Vec<Violation>,
     ) {
+        if after.role != Some(Role::Follower) {
+            self.active = self.active | NodeSet::only(node);
+        }
+        if after.witness {
+            self.witnesses = self.witnesses | NodeSet::only(node);
+        }
         let step = Transition { node, before: &self.statuses[node], after, input };
+        let leader =
+            after.term.and_then(|term| self.quorums.leader_of(term)).filter(|&leader| leader != node);
         let is_alone = self.quorums.voters(after).0.len() == 1;
         // The only voter leads before its term is on disk, and nobody else can know of that.
-        self.samples.step(&step, is_alone && self.quorums.has_unsynced(node), found);
+        self.samples.step(&step, is_alone && self.quorums.has_unsynced(node), leader, found);
         self.quorums.step(&step, &self.statuses, self.logs.committed(), found);
         self.logs.step(&step, is_alone, found);
-        self.lists.step(&step, found);
+        if !after.witness {
+            self.lists.step(&step, self.passive(), found);
+        }
         if after.last == Some(committed(after)) {
             let (voters, settled) = (NodeSet::of_ids(&after.voters), &mut self.settled_voters[node]);
             settled.extend((settled.last() != Some(&voters)).then_some(voters));
         }
         copy(after, &mut self.statuses[node]);
+    }
+
+    /// The nodes that have behaved like witnesses so far: they have only followed, and have applied no command.
+    pub(crate) fn passive(&self) -> NodeSet {
+        NodeSet::first(NODES_MAX) - self.active - self.lists.appliers
     }
 
     /// Whether a node has gone back to voters that it had replaced with these committed ones.
@@ -152,6 +173,7 @@ pub(crate) fn is_same(one: &Status, other: &Status) -> bool {
     (one.term, one.role, one.vote, one.leader) == (other.term, other.role, other.vote, other.leader)
         && (one.last, one.commit, one.applied, one.hash)
             == (other.last, other.commit, other.applied, other.hash)
+        && one.witness == other.witness
         && same(&one.followers, &other.followers)
         && same(&one.voters, &other.voters)
         && same(&one.old_voters, &other.old_voters)
@@ -169,6 +191,7 @@ fn copy(from: &Status, to: &mut Status) {
     }
     (to.term, to.role, to.vote, to.leader) = (from.term, from.role, from.vote, from.leader);
     (to.last, to.commit, to.applied, to.hash) = (from.last, from.commit, from.applied, from.hash);
+    to.witness = from.witness;
     copy_list(&from.terms, &mut to.terms);
     copy_list(&from.voters, &mut to.voters);
     copy_list(&from.old_voters, &mut to.old_voters);

@@ -10,7 +10,7 @@ use rafture_adaptor::{NodeId, Progress, Status};
 use super::{Transition, leads, term_at};
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::switch::Switch;
-use crate::violation::Violation;
+use crate::violation::{Variant, Violation};
 
 pub(crate) struct Quorums {
     founders: NodeSet,
@@ -18,6 +18,8 @@ pub(crate) struct Quorums {
     before_writes: [VecDeque<Stored<Vec<u64>>>; NODES_MAX],
     /// The nodes that have voted for each candidate of each term.
     votes: BTreeMap<(u64, NodeId), NodeSet>,
+    /// The first leader of each term.
+    leaders: BTreeMap<u64, usize>,
 }
 
 /// The writes of a step.
@@ -66,7 +68,12 @@ impl Stored<&[u64]> {
 
 impl Quorums {
     pub(super) fn new(founders: NodeSet) -> Quorums {
-        Quorums { founders, before_writes: Default::default(), votes: BTreeMap::new() }
+        Quorums {
+            founders,
+            before_writes: Default::default(),
+            votes: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+        }
     }
 
     /// Notes the writes of a step of a running node, whose status went from `before` to `after`.
@@ -87,6 +94,7 @@ impl Quorums {
     /// A node has crashed in the middle of a step. If a write was done before that, it may have sent what the whole step promises.
     pub(crate) fn interrupted(&mut self, node: usize, wrote: Wrote, after: &Status) {
         self.note_vote(node, after);
+        self.note_leader(node, after);
         if wrote == Wrote::Synced {
             self.before_writes[node] = [Stored::of(after)].into();
         }
@@ -116,6 +124,9 @@ impl Quorums {
         if !leads(after) {
             return;
         }
+        if step.becomes_leader() {
+            self.note_leader(node, after);
+        }
         let disk = |other: usize| {
             let status = if other == node { after } else { &statuses[other] };
             match self.before_writes[other].front() {
@@ -134,14 +145,13 @@ impl Quorums {
             found.extend(self.check_votes(step, &disk));
         } else if let Some(commit) = after.commit.filter(|&commit| commit > committed) {
             found.extend(self.check_commit(step, commit, &disk));
-            found.extend(check_own_term(step, commit));
+            found.extend(self.check_own_term(step, commit, &disk));
         }
         if before.followers != after.followers {
             let others = after.followers.iter().filter(|follower| follower.node != id(node));
-            found
-                .extend(others.filter_map(|follower| {
-                    check_progress(step, follower, &disk(follower.node as usize - 1))
-                }));
+            others.for_each(|follower| {
+                check_progress(step, follower, &disk(follower.node as usize - 1), found)
+            });
         }
     }
 
@@ -150,6 +160,17 @@ impl Quorums {
             let voters = self.votes.entry(ballot).or_default();
             *voters = *voters | NodeSet::only(node);
         }
+    }
+
+    fn note_leader(&mut self, node: usize, status: &Status) {
+        if let Some(term) = status.term.filter(|_| leads(status)) {
+            self.leaders.entry(term).or_insert(node);
+        }
+    }
+
+    /// The node that has won this term.
+    pub(super) fn leader_of(&self, term: u64) -> Option<usize> {
+        self.leaders.get(&term).copied()
     }
 
     /// A step may change the members after it has counted, or before.
@@ -189,8 +210,7 @@ impl Quorums {
         disk: &dyn Fn(usize) -> Stored<&'a [u64]>,
     ) -> Option<Violation> {
         step.after.last?;
-        let holders: NodeSet =
-            (0..NODES_MAX).filter(|&node| disk(node).has_entry(step.after, commit)).collect();
+        let holders = holders(step, commit, disk);
         (!self.is_quorum(step, holders)).then(|| {
             let (leader, voters) = (step.name(), self.all_voters(step));
             let sentence = format!(
@@ -205,54 +225,67 @@ impl Quorums {
             )
         })
     }
-}
 
-fn check_own_term(step: &Transition<'_>, commit: u64) -> Option<Violation> {
-    let (term, entry_term) = (step.after.term?, term_at(step.after.last, &step.after.terms, commit)?);
-    (entry_term != term).then(|| {
+    fn check_own_term<'a>(
+        &self,
+        step: &Transition<'_>,
+        commit: u64,
+        disk: &dyn Fn(usize) -> Stored<&'a [u64]>,
+    ) -> Option<Violation> {
+        let Status { term, last, ref terms, .. } = *step.after;
+        let entry_term = term_at(last, terms, commit).filter(|&entry_term| Some(entry_term) != term)?;
         let sentence = format!(
-            "{}, the leader of term {term}, committed entry {commit} of term {entry_term} without a later entry of its own term",
-            step.name()
+            "{}, the leader of term {}, committed entry {commit} of term {entry_term} without a later entry of its own term",
+            step.name(),
+            term?
         );
-        Violation::new(Switch::OwnTerm, "", step.name(), sentence)
-    })
+        // No node without the entry can win an election if all voters have it, or if a quorum has an entry of this term after it.
+        let first_own = (commit..=last?).find(|&index| term_at(last, terms, index) == term);
+        let is_safe = (self.all_voters(step) - step.name() - holders(step, commit, disk)).is_empty()
+            || first_own.is_some_and(|index| self.is_quorum(step, holders(step, index, disk)));
+        let violation = Violation::new(Switch::OwnTerm, "", step.name(), sentence);
+        Some(violation.legal_as(is_safe.then_some(Variant::SafeOldEntry)))
+    }
 }
 
-fn check_progress(step: &Transition<'_>, now: &Progress, disk: &Stored<&[u64]>) -> Option<Violation> {
+/// The nodes whose disks have the entry that the leader of this step has at `index`.
+fn holders<'a>(step: &Transition<'_>, index: u64, disk: &dyn Fn(usize) -> Stored<&'a [u64]>) -> NodeSet {
+    (0..NODES_MAX).filter(|&node| disk(node).has_entry(step.after, index)).collect()
+}
+
+fn check_progress(step: &Transition<'_>, now: &Progress, disk: &Stored<&[u64]>, found: &mut Vec<Violation>) {
     // A member that leaves and joins again begins at 0.
     let earlier = step.before.followers.iter().filter(|_| step.stays_leader() && !step.changes_members());
     let earlier = earlier.copied().find(|earlier| earlier.node == now.node);
-    let Progress { matched, next, .. } = *now;
-    let is_passed = |progress: &Progress| progress.next.is_some_and(|next| next <= progress.matched);
+    let (matched, matched_before) = (now.matched, earlier.map_or(0, |earlier| earlier.matched));
+    let passed = |progress: &Progress| progress.next.filter(|&next| next <= progress.matched);
     let (leader, follower) = (step.name(), NodeSet::only(now.node as usize - 1));
-    let (detail, sentence) = match earlier {
-        Some(Progress { matched: earlier, .. }) if matched < earlier => (
-            "match-falls",
-            format!("the match index that {leader} has for {follower} fell from {earlier} to {matched}"),
-        ),
-        _ if is_passed(now) && !earlier.as_ref().is_some_and(is_passed) => (
-            "next-behind-match",
-            format!(
-                "the next index that {leader} has for {follower} is {}, although its match index is {matched}",
-                next?
-            ),
-        ),
-        // A later leader may have replaced the entry.
-        _ if matched > earlier.map_or(0, |earlier| earlier.matched)
-            && disk.last.is_some()
-            && disk.term <= step.after.term
-            && !disk.has_entry(step.after, matched) =>
-        {
-            (
-                "match-untrue",
-                format!(
-                    "{leader} has the match index {matched} for {follower}, whose disk does not have that entry"
-                ),
-            )
-        }
-        _ => return None,
+    let mut report = |detail: &str, variant: Option<Variant>, sentence: String| {
+        let violation = Violation::new(Switch::Progress, detail, leader | follower, sentence);
+        found.push(violation.after(step.input).legal_as(variant));
     };
-    Some(Violation::new(Switch::Progress, detail, leader | follower, sentence).after(step.input))
+    if matched < matched_before {
+        let sentence = format!(
+            "the match index that {leader} has for {follower} fell from {matched_before} to {matched}"
+        );
+        report("match-falls", Some(Variant::FallingIndex), sentence);
+    } else if let Some(next) = passed(now).filter(|_| earlier.as_ref().and_then(passed).is_none()) {
+        let sentence = format!(
+            "the next index that {leader} has for {follower} is {next}, although its match index is {matched}"
+        );
+        report("next-behind-match", Some(Variant::NextIndex), sentence);
+    }
+    // A later leader may have replaced the entry.
+    if matched > matched_before
+        && disk.last.is_some()
+        && disk.term <= step.after.term
+        && !disk.has_entry(step.after, matched)
+    {
+        let sentence = format!(
+            "{leader} has the match index {matched} for {follower}, whose disk does not have that entry"
+        );
+        report("match-untrue", None, sentence);
+    }
 }
 
 #[cfg(test)]

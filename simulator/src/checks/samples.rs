@@ -7,7 +7,7 @@ use rafture_checker::trace;
 use super::Transition;
 use crate::node_set::{NODES_MAX, id};
 use crate::switch::{Switch, Switches};
-use crate::violation::Violation;
+use crate::violation::{Variant, Violation};
 
 const CHECKS: [(Promise, Switch); 5] = [
     (Promise::OneLeader, Switch::OneLeader),
@@ -38,20 +38,26 @@ impl Samples {
     }
 
     pub(super) fn end_life(&mut self, node: usize, last: &Status) {
-        self.add(node, last, true);
+        self.add(node, last, true, None);
         self.lives[node] += 1;
     }
 
-    /// With `hides_role`, the node does not count as a leader yet.
-    pub(super) fn step(&mut self, step: &Transition<'_>, hides_role: bool, found: &mut Vec<Violation>) {
+    /// With `hides_role`, the node does not count as a leader yet. `leader` is the other node that has won its term.
+    pub(super) fn step(
+        &mut self,
+        step: &Transition<'_>,
+        hides_role: bool,
+        leader: Option<usize>,
+        found: &mut Vec<Violation>,
+    ) {
         let Transition { node, before, after, .. } = *step;
         let falls = after.commit < before.commit || after.applied < before.applied;
         if falls {
-            self.add(node, before, hides_role);
+            self.add(node, before, hides_role, None);
         } else if (before.term, before.role, before.vote) == (after.term, after.role, after.vote) {
             return;
         }
-        self.add(node, after, hides_role);
+        self.add(node, after, hides_role, leader);
         for broken in &self.monitor.violations()[self.reported..] {
             let (_, check) =
                 *CHECKS.iter().find(|(promise, _)| *promise == broken.invariant).expect("it is on");
@@ -60,15 +66,20 @@ impl Samples {
             let input = if check.is_passable() { step.input } else { "" };
             // An index that falls with the end of the log has another cause than one that falls alone.
             let is_cut = check == Switch::Commit && after.last.is_some() && after.last < before.commit;
+            // If that leads to harm, the checks of the lists see it.
+            let variant = (check == Switch::Commit && !is_cut).then_some(Variant::FallingIndex);
             let sentence = broken.sentence.replace('`', "");
             found.push(
-                Violation::new(check, if is_cut { "beyond-log" } else { "" }, nodes, sentence).after(input),
+                Violation::new(check, if is_cut { "beyond-log" } else { "" }, nodes, sentence)
+                    .after(input)
+                    .legal_as(variant),
             );
         }
         self.reported = self.monitor.violations().len();
+        found.extend(leader.and_then(|leader| check_spent_vote(step, leader)));
     }
 
-    fn add(&mut self, node: usize, status: &Status, hides_role: bool) {
+    fn add(&mut self, node: usize, status: &Status, hides_role: bool, leader: Option<usize>) {
         let answer = &mut self.answer;
         answer.time += 1;
         (answer.asked, answer.life, answer.node) = (answer.time, self.lives[node], format!("n{}", id(node)));
@@ -76,6 +87,7 @@ impl Samples {
         (sample.term, sample.last) = (status.term, status.last);
         (sample.commit, sample.applied) = (status.commit, status.applied);
         sample.vote = status.vote.map(|vote| format!("n{vote}"));
+        sample.leader = leader.map(|leader| format!("n{}", id(leader)));
         sample.role = status.role.filter(|_| !hides_role).map(|role| match role {
             Role::Follower => trace::Role::Follower,
             Role::PreCandidate => trace::Role::PreCandidate,
@@ -84,4 +96,20 @@ impl Samples {
         });
         self.monitor.add(answer);
     }
+}
+
+/// The observer lets a node drop its vote once the term has a leader, or replace the vote with that leader. Here that is a warning.
+fn check_spent_vote(step: &Transition<'_>, leader: usize) -> Option<Violation> {
+    let (name, term) = (step.name(), step.after.term.filter(|_| step.before.term == step.after.term)?);
+    let voted = step.before.vote.filter(|&voted| Some(voted) != step.after.vote)?;
+    let sentence = match step.after.vote {
+        None => format!("{name} lost its vote for n{voted} in term {term}"),
+        Some(vote) if vote == id(leader) => {
+            format!("{name} voted for both n{voted} and n{vote} in term {term}")
+        }
+        Some(_) => return None,
+    };
+    Some(
+        Violation::new(Switch::Vote, "", name, sentence).after(step.input).legal_as(Some(Variant::SpentVote)),
+    )
 }

@@ -52,6 +52,8 @@ pub(crate) struct World<'a> {
     pub(crate) end: Option<End>,
     /// The first violation of each signature that the case passes.
     pub(crate) passed: Vec<Violation>,
+    /// The first warning of each signature after which the run went on.
+    pub(crate) warnings: Vec<Violation>,
     pub(crate) counts: Counts,
     /// `None` if the run is not recorded.
     pub(crate) events: Option<Vec<Event>>,
@@ -171,6 +173,7 @@ impl<'a> World<'a> {
             checks: Checks::new(founders, switches, changes_members),
             end: None,
             passed: Vec::new(),
+            warnings: Vec::new(),
             counts: Counts::default(),
             events: is_recorded.then(Vec::new),
             kinds: Vec::new(),
@@ -314,14 +317,22 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Ends the run with a violation, unless its check is off or the case passes it.
+    /// Ends the run with a violation, unless its check is off, the case passes it, or it is only a warning.
     pub(crate) fn report(&mut self, mut violation: Violation) {
         if self.end.is_some() || !self.switches.has(violation.check) && violation.check != Switch::Failure {
             return;
         }
         violation.time = self.now;
         let signature = violation.signature();
-        if !violation.check.is_passable() || self.case.passes.iter().all(|passed| passed != signature) {
+        if let Some(last) = self.case.warnings.as_ref().filter(|_| violation.variant.is_some()) {
+            if last.iter().any(|last| last == signature) {
+                self.end = Some(End::Violation(violation));
+            } else if self.warnings.iter().all(|warning| warning.signature() != signature) {
+                self.remark(|| format!("a warning: {}", violation.sentence()));
+                self.warnings.push(violation);
+            }
+        } else if !violation.check.is_passable() || self.case.passes.iter().all(|passed| passed != signature)
+        {
             self.end = Some(End::Violation(violation));
         } else if self.passed.iter().all(|passed| passed.signature() != signature) {
             self.remark(|| format!("a known violation: {}", violation.sentence()));
