@@ -5,13 +5,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 11] = [
+const PARTS: [(&str, &[&str]); 12] = [
     ("trace", &[]),
+    ("duration", &[]),
     ("node/decision", &[]),
     ("node", &["decision", "trace"]),
     ("checker", &["trace"]),
-    ("nemesis", &[]),
-    ("workloads", &["checker"]),
+    ("nemesis", &["duration"]),
+    ("workloads", &["checker", "duration"]),
     ("reports", &["checker"]),
     ("simulator/adaptor", &[]),
     ("simulator", &["adaptor", "checker"]),

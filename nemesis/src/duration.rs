@@ -4,20 +4,10 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use rafture_duration::UNITS;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-
-const UNITS: [(&str, u64); 7] = [
-    // `ms` must come before `s`, which it ends with.
-    ("ns", 1),
-    ("us", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-    ("d", 86_400_000_000_000),
-];
 
 /// A duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,14 +28,7 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Span, String> {
-        let error = || error(text);
-        let (unit, nanoseconds) = UNITS.iter().find(|(unit, _)| text.ends_with(unit)).ok_or_else(error)?;
-        let number: f64 = text[..text.len() - unit.len()].parse().map_err(|_| error())?;
-        let nanoseconds = number * *nanoseconds as f64;
-        if !(0.0..=1e18).contains(&nanoseconds) {
-            return Err(error());
-        }
-        Ok(Span(Duration::from_nanos(nanoseconds as u64)))
+        rafture_duration::parse(text).map(Span).ok_or_else(|| error(text))
     }
 }
 

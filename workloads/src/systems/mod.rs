@@ -156,6 +156,10 @@ pub trait System: Send + Sync {
     fn supports_proxies(&self) -> bool {
         false
     }
+    /// What its user should hear before it starts, one line each, such as the keys of its description that have no effect.
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
     /// The names of faults that a run has only if they are asked for. By default none.
     fn avoided_faults(&self) -> &[String] {
         &[]

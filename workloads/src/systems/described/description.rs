@@ -80,6 +80,9 @@ pub(super) struct Description {
     pub(super) commands: Commands,
     #[serde(default)]
     pub(super) promises: Promises,
+    /// A line for each key that has no effect.
+    #[serde(skip)]
+    pub(super) warnings: Vec<String>,
 }
 
 /// A duration, such as `500ms` or `2s`.
@@ -91,11 +94,10 @@ impl TryFrom<String> for Time {
     type Error = String;
 
     fn try_from(text: String) -> Result<Time, String> {
-        let in_unit = |unit, seconds: f64| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * seconds);
-        let seconds = in_unit("ms", 0.001).or_else(|| in_unit("s", 1.0));
-        let seconds = seconds.filter(|seconds| (0.001..=3600.0).contains(seconds));
-        let hint = || format!("`{text}` is no duration from 1ms to 3600s (hint: \"500ms\", \"2s\")");
-        seconds.map(|seconds| Time(Duration::from_secs_f64(seconds))).ok_or_else(hint)
+        let allowed = Duration::from_millis(1)..=Duration::from_secs(3600);
+        let time = rafture_duration::parse(&text).filter(|time| allowed.contains(time));
+        let hint = || format!("`{text}` is no duration from 1ms to 1h (hint: \"500ms\", \"2s\", \"1m\")");
+        time.map(Time).ok_or_else(hint)
     }
 }
 
@@ -263,9 +265,11 @@ impl Description {
         if !problem.is_empty() {
             return Err(format!("1:1: {problem}"));
         }
-        if let Some((at, reason)) = idle_keys::find(&description, text) {
+        if let Some((at, reason)) = idle_keys::first_unfit(&description, text) {
             return Err(format!("{}: {reason}", position(text, at)));
         }
+        let idle = idle_keys::take(&mut description, text).into_iter();
+        description.warnings = idle.map(|(at, reason)| format!("{}: {reason}", position(text, at))).collect();
         description.check_conditions().map_err(|(condition, reason)| {
             format!("{}: {reason}", position(text, text.find(&condition).unwrap_or(0)))
         })?;
@@ -351,7 +355,19 @@ mod tests {
     #[test]
     fn the_example_is_a_description() {
         let example = Description::parse(EXAMPLE, Path::new("")).expect("a description");
-        assert_eq!(example.client, Speaks::Http);
+        assert_eq!((example.client, example.warnings), (Speaks::Http, vec![]));
+    }
+
+    #[test]
+    fn durations_have_the_units_of_the_flags() {
+        let text = |time| format!("client = 'resp'\nnode.command = ['a']\nstart.timeout = '{time}'");
+        for (time, ms) in [("1m", 60_000), ("1.5s", 1500), ("1ms", 1), ("1h", 3_600_000)] {
+            let description = Description::parse(&text(time), Path::new("")).expect(time);
+            assert_eq!(description.start.timeout.map(|Time(limit)| limit.as_millis()), Some(ms));
+        }
+        for time in ["0s", "61m", "5"] {
+            assert!(error(&text(time)).contains("is no duration from 1ms to 1h"), "{time}");
+        }
     }
 
     #[test]

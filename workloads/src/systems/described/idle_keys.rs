@@ -1,7 +1,10 @@
-//! Keys of a description that would have no effect. Its author expects something from each key, so such a key is an error.
-//! So is a key that cannot work with the others.
+//! Keys of a description that have no effect, or cannot work with the others.
+//!
+//! The author expects something from each key, so a key without effect gets a warning. It is no error, because releases have run such
+//! files. A key that cannot work is an error.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use toml::de::DeTable;
 
@@ -9,14 +12,45 @@ use super::admin::usual_receiver;
 use super::answers::has_result;
 use super::description::{Description, Request, Sign, Speaks};
 use super::question::{At, Question};
-use super::start::{FACTS, variable};
+use super::start::{Choices, FACTS, variable};
 use super::timing::{PLACEHOLDERS, TimingDescription};
 use crate::systems::AdminCommand;
 use crate::workload;
 
-/// The first key of `text` without effect: its position in bytes, and the reason. `description` is what `text` says.
-pub(super) fn find(description: &Description, text: &str) -> Option<(usize, String)> {
-    let document = DeTable::parse(text).ok()?;
+/// The first key of `text` that cannot work: its position in bytes, and the reason. `description` is what `text` says.
+pub(super) fn first_unfit(description: &Description, text: &str) -> Option<(usize, String)> {
+    located(unfit(description), text).into_iter().next()
+}
+
+/// The keys of `text` without effect, each with its position in bytes and the reason. Removes those from `description` that other code
+/// would take as a sign of what the system can do.
+pub(super) fn take(description: &mut Description, text: &str) -> Vec<(usize, String)> {
+    let idle: Vec<_> = idle(description)
+        .into_iter()
+        .map(|(path, reason)| (path, format!("has no effect{reason}")))
+        .collect();
+    let paths: Vec<String> = idle.iter().map(|(path, _)| path.join(".")).collect();
+    let found = located(idle, text);
+    let is_idle = |path: &str| paths.iter().any(|idle| idle == path);
+    match description.client {
+        Speaks::Exec => {}
+        _ => (description.exec, description.local_exec, description.operations) = Default::default(),
+    }
+    if is_idle("resp") {
+        description.resp = Arc::default();
+    }
+    description.http.retain(|f, _| !is_idle("http") && !is_idle(&format!("http.{f}")));
+    for (f, request) in &mut description.http {
+        request.local_path.take_if(|_| is_idle(&format!("http.{f}.local-path")));
+    }
+    description.ready.take_if(|_| is_idle("ready"));
+    description.timing.take_if(|_| is_idle("timing"));
+    found
+}
+
+/// Those of `keys` that `text` has, in its order: the position in bytes, and the whole sentence.
+fn located(keys: Vec<(Vec<&str>, String)>, text: &str) -> Vec<(usize, String)> {
+    let Ok(document) = DeTable::parse(text) else { return Vec::new() };
     let position = |path: &[&str]| {
         let (mut table, mut at) = (Some(document.get_ref()), 0);
         for name in path {
@@ -25,9 +59,11 @@ pub(super) fn find(description: &Description, text: &str) -> Option<(usize, Stri
         }
         Some(at)
     };
-    let idle = idle(description).into_iter().map(|(path, reason)| (path, format!("has no effect{reason}")));
-    let all = idle.chain(unfit(description));
-    all.filter_map(|(path, rest)| Some((position(&path)?, format!("`{}` {rest}", path.join("."))))).min()
+    let locate =
+        |(path, rest): (Vec<&str>, String)| Some((position(&path)?, format!("`{}` {rest}", path.join("."))));
+    let mut found: Vec<_> = keys.into_iter().filter_map(locate).collect();
+    found.sort();
+    found
 }
 
 /// The keys that cannot work if the file has them, each with the rest of its sentence.
@@ -57,7 +93,6 @@ fn unfit(description: &Description) -> Vec<(Vec<&str>, String)> {
     let has = |command| commands.get(command).is_some();
     refuse(!has(AdminCommand::Remove), &["commands", "add"], "needs `commands.remove`");
     refuse(!has(AdminCommand::Add), &["commands", "remove"], "needs `commands.add`");
-    refuse(!has(AdminCommand::Add), &["commands", "add-needs-running-node"], "needs `commands.add`");
     refuse(node.proxies && !node.ports.is_empty(), &["node", "proxies"], "does not work with `node.ports`");
     refuse(
         description.start.before_node.iter().any(|step| step.command.is_empty()),
@@ -113,20 +148,16 @@ fn unfit(description: &Description) -> Vec<(Vec<&str>, String)> {
     }
     for (key, lists) in [("each-node", &settings.each_node), ("all-nodes", &settings.all_nodes)] {
         for (name, values) in lists {
-            let is_used = description.texts().any(|text| text.contains(&format!("{{{name}}}")))
-                || description.conditions().any(|condition| condition.variables().contains(&variable(name)));
             let problem = if !is_name(name)
                 || settings.names().chain(&node.ports).filter(|other| *other == name).count() > 1
             {
-                "cannot have this name (hint: another one)".into()
+                "cannot have this name (hint: another one)"
             } else if values.is_empty() {
-                "has no values (hint: [1, 1000])".into()
-            } else if !is_used {
-                format!("has no effect (hint: use `{{{name}}}` in `[node]`)")
+                "has no values (hint: [1, 1000])"
             } else {
                 continue;
             };
-            unfit.push((vec!["settings", key, name], problem));
+            unfit.push((vec!["settings", key, name], problem.into()));
         }
     }
     unfit
@@ -169,6 +200,20 @@ fn idle(description: &Description) -> Vec<(Vec<&str>, String)> {
     if !texts.any(|text| Description::names_others(text)) {
         let reason = ", because no text has `{members}` or `{others}` (hint: remove it)";
         idle.extend(["member", "separator"].map(|key| (vec!["node", key], reason.into())));
+    }
+    let Choices { each_node, all_nodes, .. } = &description.settings;
+    for (key, lists) in [("each-node", each_node), ("all-nodes", all_nodes)] {
+        for name in lists.keys() {
+            let is_used = description.texts().any(|text| text.contains(&format!("{{{name}}}")))
+                || description.conditions().any(|condition| condition.variables().contains(&variable(name)));
+            if !is_used {
+                idle.push((vec!["settings", key, name], format!(" (hint: use `{{{name}}}` in `[node]`)")));
+            }
+        }
+    }
+    if description.commands.get(AdminCommand::Add).is_none() {
+        let reason = " without `commands.add` (hint: remove it)";
+        idle.push((vec!["commands", "add-needs-running-node"], reason.into()));
     }
     if description.leader.as_ref().is_some_and(|leader| !is_pointer(&leader.value)) {
         idle.push((vec!["leader", "value"], NO_POINTER.into()));
@@ -267,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_without_effect_is_an_error_with_its_line() {
+    fn a_key_without_effect_is_a_warning_and_one_that_cannot_work_is_an_error() {
         let (resp, http) = (
             "client = 'resp'\nnode.command = ['a']",
             "client = 'http'\nnode.command = ['a']\n[http.write]\npath = '/'",
@@ -302,8 +347,20 @@ mod tests {
             (http, "local-path = '/'", "5:1: `http.write.local-path` has no effect"),
             (http, "fail = [40]", "5:1: `http.write.fail` has no effect for `40`"),
         ] {
-            let error = Description::parse(&format!("{begin}\n{rest}"), Path::new("")).expect_err(rest);
-            assert!(error.starts_with(expected), "{error}");
+            let parsed = Description::parse(&format!("{begin}\n{rest}"), Path::new(""));
+            assert_eq!(parsed.is_ok(), expected.contains("has no effect"), "{rest}");
+            let said = parsed.map_or_else(|error| error, |description| description.warnings.join("\n"));
+            assert!(said.starts_with(expected), "{said}");
         }
+    }
+
+    #[test]
+    fn each_key_without_effect_is_named_and_really_has_none() {
+        let text = "client = 'resp'\nready = '/health'\nexec = ['b']\nlocal-exec = ['c']\nnode.command = ['a']\n\
+                    [http.read]\npath = '/'\nlocal-path = '/local'";
+        let description = Description::parse(text, Path::new("")).expect("a description");
+        let keys: Vec<_> = description.warnings.iter().filter_map(|line| line.split('`').nth(1)).collect();
+        assert_eq!(keys, ["ready", "exec", "local-exec", "http"]);
+        assert!(description.ready.is_none() && description.exec.is_empty() && !description.has_local_reads());
     }
 }

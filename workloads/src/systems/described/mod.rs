@@ -385,6 +385,10 @@ impl System for Described {
         self.description.node.proxies
     }
 
+    fn warnings(&self) -> Vec<String> {
+        self.description.warnings.iter().map(|warning| format!("{}:{warning}", self.name)).collect()
+    }
+
     fn avoided_faults(&self) -> &[String] {
         &self.description.avoid_faults
     }

@@ -202,10 +202,16 @@ mod tests {
             ("[1, 10]", "[10, 1]", "4:1: `timing.values` must be the lowest"),
             ("longest = 3", "", "needs a range of timeouts"),
             ("0.2", "200", "7:1: `timing.heartbeat` must be a share"),
-            (", '{timing-value}', '{heartbeat-ms}'", "", "`timing` has no effect"),
         ] {
             let error = Description::parse(&TEXT.replace(old, new), Path::new("")).expect_err(new);
             assert!(error.contains(message), "{error}");
         }
+    }
+
+    #[test]
+    fn a_timing_that_reaches_no_node_cannot_be_tuned() {
+        let text = TEXT.replace(", '{timing-value}', '{heartbeat-ms}'", "");
+        let description = Description::parse(&text, Path::new("")).expect("a description");
+        assert!(description.timing.is_none() && description.warnings[0].contains("`timing` has no effect"));
     }
 }

@@ -65,14 +65,7 @@ impl MaelstromOptions {
 
 /// A number without a unit is milliseconds, as in Maelstrom.
 fn latency(text: &str) -> Option<Duration> {
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let per_second = match unit {
-        "us" => 1e6,
-        "ms" | "" => 1e3,
-        "s" => 1.0,
-        _ => return None,
-    };
-    let latency = Duration::try_from_secs_f64(number.parse::<f64>().ok()? / per_second).ok()?;
+    let latency = rafture_duration::parse(text).or_else(|| rafture_duration::parse(&format!("{text}ms")))?;
     (latency <= LATENCY_MAX).then_some(latency)
 }
 
