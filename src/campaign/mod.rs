@@ -251,7 +251,9 @@ impl Progress<'_> {
             for _ in 0..self.jobs.min(total) {
                 let (next_cell, is_halted, sender) = (&next_cell, &is_halted, sender.clone());
                 scope.spawn(move || {
+                    // The receiver sets `is_halted` only after this thread has taken its next cell.
                     while !is_halted.load(Ordering::Relaxed)
+                        && self.reason_to_stop(&[]).is_none()
                         && let Some(cell) = next_cell()
                     {
                         let made = self.make_run(cell);
@@ -287,7 +289,7 @@ impl Progress<'_> {
             }
             failed.map_or(Ok(()), Err)
         })?;
-        Ok(stopped.filter(|_| count < total))
+        Ok(stopped.or_else(|| self.reason_to_stop(done)).filter(|_| count < total))
     }
 
     /// Makes one run and writes its result down.
