@@ -50,28 +50,39 @@ fn possible_faults(store: &Path) -> &'static str {
     PLAIN
 }
 
-/// The last state of each fault in the ledger of the latest run.
-fn states(store: &Path) -> Vec<State> {
+/// The ledger of the latest run, as far as it is written.
+fn ledger(store: &Path) -> Vec<LedgerLine> {
     let text = fs::read_to_string(store.join("latest/faults.jsonl")).unwrap_or_default();
-    let lines = text.lines().filter_map(|line| serde_json::from_str::<LedgerLine>(line).ok());
-    lines.map(|line| (line.id, line.state)).collect::<BTreeMap<_, _>>().into_values().collect()
+    text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
 
-/// Checks that the suite itself has not failed in the latest run.
+/// The last state of each fault in the ledger of the latest run.
+fn states(store: &Path) -> Vec<State> {
+    ledger(store)
+        .into_iter()
+        .map(|line| (line.id, line.state))
+        .collect::<BTreeMap<_, _>>()
+        .into_values()
+        .collect()
+}
+
+/// Checks the verdict of the latest run, which has ended with `code`. It is one of `usual`, unless the faults explain another one.
 ///
 /// Some faults take synced data, so the run can be invalid, and the cluster can lose its quorum for good. That outage has the verdict
 /// `harness` if a member is still away, or if the machine is overloaded.
-fn check_harness(store: &Path) {
+fn check_verdict(store: &Path, code: i32, usual: &[Verdict]) {
     let text = fs::read_to_string(store.join("latest/results.json")).expect("results");
-    let results: Results = serde_json::from_str(&text).expect("results");
+    let Results { verdict, reasons, .. } = serde_json::from_str(&text).expect("results");
+    assert_eq!(code, i32::from(verdict.exit_code()), "{reasons:?}");
     let is_outage = |reason: &String| {
         reason.contains("may lack a quorum") || reason.contains("the machine was overloaded")
     };
-    assert!(
-        results.verdict != Verdict::Harness || results.reasons.iter().all(is_outage),
-        "{:?}",
-        results.reasons
-    );
+    let is_explained = match verdict {
+        Verdict::Invalid => ledger(store).iter().any(|line| line.loses_synced_data),
+        Verdict::Harness => reasons.iter().all(is_outage),
+        _ => usual.contains(&verdict),
+    };
+    assert!(is_explained, "{verdict}: {reasons:?}");
 }
 
 /// Processes that this controller has started, by their environment.
@@ -150,10 +161,10 @@ fn a_run_with_all_faults_changes_nothing_of_the_machine() {
     let store = tempfile::tempdir().expect("a folder");
     let bystander = Bystander(std::process::Command::new("sleep").arg("600").spawn().expect("a bystander"));
     let before = Machine::now();
-    let arguments = "run --nodes 5 --time-limit 18s --interval 300ms --recovery-time 500ms --rate 500 --seed 12 --json --faults";
+    let arguments = "run --nodes 5 --time-limit 18s --interval 300ms --recovery-time 500ms --rate 500 --self-checks on --seed 12 --json --faults";
     let ended = end(rafture(arguments).args([possible_faults(store.path()), "--store"]).arg(store.path()));
-    assert!(matches!(ended.code, 0..=4), "{}", ended.err);
-    check_harness(store.path());
+    // Among so many faults, one may find no node that it can affect.
+    check_verdict(store.path(), ended.code, &[Verdict::Valid, Verdict::Vacuous]);
     before.check_unchanged();
     let status = fs::read_to_string(format!("/proc/{}/status", bystander.0.id())).expect("it is there");
     assert!(status.contains("State:\tS (sleeping)"), "{status}");
@@ -163,7 +174,9 @@ fn a_run_with_all_faults_changes_nothing_of_the_machine() {
 fn an_interrupted_run_heals_all_faults() {
     let store = tempfile::tempdir().expect("a folder");
     let before = Machine::now();
-    let mut command = rafture("run --nodes 3 --time-limit 5m --interval 200ms --rate 500 --seed 13 --store");
+    let mut command = rafture(
+        "run --nodes 3 --time-limit 5m --interval 200ms --rate 500 --self-checks on --seed 13 --store",
+    );
     command.arg(store.path()).args(["--faults", possible_faults(store.path())]);
     let mut child = command.stdout(Stdio::null()).spawn().expect("a run");
     let controller = Pid::from_raw(child.id().cast_signed());
@@ -181,8 +194,7 @@ fn an_interrupted_run_heals_all_faults() {
     }
     nix::sys::signal::kill(controller, Signal::SIGINT).expect("it is there");
     let status = std::iter::repeat_with(ended).flatten().next().expect("it ends");
-    assert!(matches!(status.code(), Some(0..=4)), "{status}");
-    check_harness(store.path());
+    check_verdict(store.path(), status.code().expect("no signal has ended it"), &[Verdict::Unknown]);
     let states = states(store.path());
     let is_active = |state: &State| matches!(state, State::Planned | State::Applied | State::Proven);
     assert!(!states.iter().any(is_active), "{states:?}");

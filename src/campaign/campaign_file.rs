@@ -3,7 +3,7 @@
 //! Each key is a flag of `rafture run`, and its value is parsed like the argument of that flag. So a campaign supports every flag
 //! of `run`, with the same error messages. In a campaign of searches, each key is a flag of `rafture sim`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,10 +17,12 @@ use toml::de::DeValue;
 use super::searches;
 use crate::error::Error;
 use crate::run::flags::{self, Flag};
-use crate::run::{Plan, RunArguments, read_text};
+use crate::run::{self, Plan, RunArguments, read_text};
 
 /// Most runs of one campaign. Its summary is in memory, and people read it.
 const CELLS_MAX: usize = 100_000;
+/// The planted bug of a campaign that names none.
+const CANARY_DEFECT: &str = "read-local";
 /// Flags of `run` that the campaign sets itself.
 const OWN_FLAGS: [&str; 6] = ["store", "name", "seed", "json", "label", "help"];
 const TOP_KEYS: [&str; 10] =
@@ -47,6 +49,8 @@ pub(crate) struct Campaign {
     /// The planted bug that must be found.
     pub(super) canary: Canary,
     pub(super) labels: BTreeMap<String, String>,
+    /// What its runs will warn of.
+    warnings: BTreeSet<String>,
     /// The text of the file.
     pub(super) text: String,
 }
@@ -103,6 +107,7 @@ pub(super) fn read(path: &Path) -> Result<Campaign, Error> {
     let campaign = parse(&text).map_err(|TomlError { at, message }| {
         Error::InvalidFile(path.to_owned(), format!("{}: {message}", Position::of(&text, at)).into())
     })?;
+    run::warn(campaign.warnings.clone());
     let flags = campaign.axes.iter().flatten().chain(&campaign.fixed).map(|setting| &setting.flag);
     for Flag { value: name, .. } in flags.filter(|flag| flag.name == "system") {
         if let Some(missing) = systems::named(name).map_err(Error::Argument)?.missing_requirement() {
@@ -129,7 +134,7 @@ pub(crate) fn parse(text: &str) -> Result<Campaign, TomlError> {
     };
     let run = top.entries("run")?.into_iter().map(|(key, value)| parse_settings(kind, "run", key, value));
     let fixed: Vec<Vec<Setting>> = run.collect::<Result<_, TomlError>>()?;
-    let campaign = Campaign {
+    let mut campaign = Campaign {
         name,
         kind,
         time_budget: top.time("time-budget")?.map(Duration::from_millis),
@@ -141,6 +146,7 @@ pub(crate) fn parse(text: &str) -> Result<Campaign, TomlError> {
         seeds,
         canary: parse_canary(kind, &top)?,
         labels: top.entries("labels")?.into_iter().map(label).collect::<Result<_, TomlError>>()?,
+        warnings: BTreeSet::new(),
         text: text.to_owned(),
     };
     campaign.check().map(|()| campaign)
@@ -233,7 +239,8 @@ fn parse_value(kind: Kind, name: &str, value: Value<'_>) -> Result<Setting, Toml
         _ => return Err(problem(value, &format!("`{name}` must be a text, a number, `true` or `false`"))),
     };
     let alone = std::slice::from_ref(&flag);
-    let checked = if kind == Kind::Runs { meaning(alone).map(drop) } else { check_run(kind, alone) };
+    let checked =
+        if kind == Kind::Runs { meaning(alone).map(drop) } else { check_run(kind, alone).map(drop) };
     checked.map_err(|message| problem(value, &message))?;
     Ok(Setting { flag, at: toml_file::start(value) })
 }
@@ -250,7 +257,7 @@ fn parse_retention(kind: Kind, top: &Keys<'_>) -> Result<Option<Setting>, TomlEr
 }
 
 fn parse_canary(kind: Kind, top: &Keys<'_>) -> Result<Canary, TomlError> {
-    let mut canary = Canary { defect: "read-local".into(), tries: 3, flags: Vec::new() };
+    let mut canary = Canary { defect: CANARY_DEFECT.into(), tries: 3, flags: Vec::new() };
     let Some(value) = top.get("canary") else { return Ok(canary) };
     for (key, value) in top.entries("canary")? {
         match &**key.get_ref() {
@@ -266,6 +273,31 @@ fn parse_canary(kind: Kind, top: &Keys<'_>) -> Result<Canary, TomlError> {
 }
 
 impl Canary {
+    /// Turns off the oracles that `run` lacks, unless `[canary]` asks for them. A bug that such an oracle finds says nothing about `run`.
+    fn limit_to_oracles_of(&mut self, run: &Plan) {
+        let Ok(own) = meaning(&self.flags) else { return };
+        for (name, has_oracle) in [
+            (run::SELF_CHECKS, run.has_self_checks() || own.audit_disks == Some(true)),
+            (run::OBSERVER, run.arguments.has_observer()),
+        ] {
+            if !has_oracle && own.switch(name).is_none() {
+                self.flags.push(Flag::new(name, "off"));
+            }
+        }
+    }
+
+    /// Without self-checks, the usual bug shows only at a leader that is cut off. The default faults do that too rarely for a short run.
+    fn aim_faults(&mut self) {
+        let mut aimed = self.clone();
+        aimed.flags.push(Flag::new("faults", "partition:isolate@leader"));
+        let is_needed =
+            self.defect == CANARY_DEFECT && self.flags.contains(&Flag::new(run::SELF_CHECKS, "off"));
+        // The run is not possible if `[canary]` has faults of its own, or too few nodes.
+        if is_needed && check_run(Kind::Runs, &aimed.flags(Kind::Runs, 1)).is_ok() {
+            *self = aimed;
+        }
+    }
+
     /// The flags of the run that looks for the bug.
     pub(super) fn flags(&self, kind: Kind, seed: u64) -> Vec<Flag> {
         let mut flags = self.flags.clone();
@@ -306,11 +338,11 @@ fn meaning(flags: &[Flag]) -> Result<RunArguments, String> {
     flags::meaning(flags).map_err(|error| first_line(&error))
 }
 
-/// Checks that a run with these flags is possible.
-fn check_run(kind: Kind, flags: &[Flag]) -> Result<(), String> {
+/// Checks that a run with these flags is possible. Returns its plan, unless it is a search.
+fn check_run(kind: Kind, flags: &[Flag]) -> Result<Option<Plan>, String> {
     match kind {
-        Kind::Runs => Plan::new(&meaning(flags)?).map(drop).map_err(|error| error.to_string()),
-        Kind::Searches => searches::check(flags).map_err(|error| first_line(&error)),
+        Kind::Runs => Plan::new(&meaning(flags)?).map(Some).map_err(|error| error.to_string()),
+        Kind::Searches => searches::check(flags).map(|()| None).map_err(|error| first_line(&error)),
     }
 }
 
@@ -356,8 +388,8 @@ impl Campaign {
         cells
     }
 
-    /// Checks that every combination is a possible run.
-    fn check(&self) -> Result<(), TomlError> {
+    /// Checks that every combination is a possible run. Collects the warnings of these runs, and fits the canary to them.
+    fn check(&mut self) -> Result<(), TomlError> {
         for Setting { flag: Flag { name, .. }, at } in &self.fixed {
             if self.axes.iter().any(|axis| axis[0].flag.name == *name) && !self.kind.is_repeatable(name) {
                 return Err(TomlError::new(
@@ -376,10 +408,19 @@ impl Campaign {
             let message = format!("the campaign has {cells} runs (hint: 1 to {CELLS_MAX})");
             return Err(TomlError::new(0, message));
         }
+        let (mut canary, mut warnings) = (self.canary.clone(), BTreeSet::new());
         for combination in combinations {
-            check_run(self.kind, &self.flags(&combination, 1))
+            let plan = check_run(self.kind, &self.flags(&combination, 1))
                 .map_err(|message| self.locate(&combination, &message))?;
+            if let Some(plan) = plan {
+                canary.limit_to_oracles_of(&plan);
+                warnings.extend(
+                    plan.arguments.configured_system().iter().flat_map(|system| plan.warnings(&**system)),
+                );
+            }
         }
+        canary.aim_faults();
+        (self.canary, self.warnings) = (canary, warnings);
         Ok(())
     }
 
@@ -423,5 +464,42 @@ fn as_count(value: Value<'_>) -> Result<usize, TomlError> {
     match whole_number(value)? {
         0 => Err(problem(value, &"expected at least 1")),
         number => Ok(number as usize),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn campaign(tables: &str) -> Campaign {
+        parse(&format!("name = 'n'\n{tables}")).unwrap_or_else(|error| panic!("{tables}: {}", error.message))
+    }
+
+    #[test]
+    fn a_canary_has_only_the_oracles_that_all_runs_of_its_night_have() {
+        let aimed = "--self-checks=off --faults=partition:isolate@leader";
+        for (tables, expected) in [
+            ("", ""),
+            ("run = { rate = 100, faults = 'kill' }", aimed),
+            ("run = { rate = 100, faults = 'kill', self-checks = 'on' }", ""),
+            ("run.rate = 100\nmatrix.faults = ['power-loss', 'kill', 'pause']", aimed),
+            ("matrix.system = ['rafture', 'etcd']", aimed),
+            ("run.observer = 'off'", "--observer=off"),
+            ("run.system = 'etcd'\ncanary.faults = 'pause'", "--faults=pause --self-checks=off"),
+            ("run.system = 'etcd'\ncanary.defect = 'mem-log'", "--self-checks=off"),
+            ("run.system = 'etcd'\ncanary.self-checks = 'on'", "--self-checks=on"),
+        ] {
+            let words = flags::words(&campaign(tables).canary.flags(Kind::Runs, 1));
+            assert_eq!(words[..words.len() - 3].join(" "), expected, "{tables}");
+        }
+    }
+
+    #[test]
+    fn a_warning_of_many_runs_comes_once() {
+        let warnings = campaign("run.pack = true\nmatrix.nodes = [3, 5]").warnings;
+        assert_eq!(
+            Vec::from_iter(warnings),
+            ["`--pack` has no effect without `--exact` (hint: leave it out)"]
+        );
     }
 }

@@ -52,6 +52,7 @@ const EXAMPLES: &[&str] = &[
     "topology = 'line'; system = 'maelstrom:cat'; workload = 'broadcast'",
     "model = 'DIR/program'; workload = 'register'",
     "observer = 'off'; system = 'etcd'",
+    "self-checks = 'on'; rate = 100",
     "latency = 100; system = 'maelstrom:cat'",
     "availability = 'total'; system = 'maelstrom:cat'",
 ];

@@ -157,7 +157,9 @@ fn check(arguments: &BenchArguments) -> Result<(), Error> {
         return Err(Error::MissingRequirement(format!("`--mounted` cannot run here: {missing}")));
     }
     for name in &arguments.system {
-        if let Some(missing) = systems::named(name).map_err(Error::Argument)?.missing_requirement() {
+        let system = systems::named(name).map_err(Error::Argument)?;
+        crate::run::warn(system.warnings());
+        if let Some(missing) = system.missing_requirement() {
             return Err(Error::MissingRequirement(format!("`{name}` cannot run here: {missing}")));
         }
     }

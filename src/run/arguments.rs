@@ -26,7 +26,9 @@ pub(super) const TIME_LIMIT: Span = Span(Duration::from_secs(30));
 /// The option that `--model` is short for.
 pub(super) const MODEL: &str = "model";
 /// The option that `--observer` is short for.
-pub(super) const OBSERVER: &str = "observer";
+pub(crate) const OBSERVER: &str = "observer";
+/// The option that `--self-checks` is short for.
+pub(crate) const SELF_CHECKS: &str = "self-checks";
 /// A larger file is neither a schedule nor a campaign.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -196,16 +198,27 @@ impl RunArguments {
     pub(crate) fn configured_system(&self) -> Result<Box<dyn System>, Error> {
         let mut options = pairs("option", &self.options)?;
         options.remove(MODEL);
-        require(
-            options.remove(OBSERVER).is_none_or(|value| ["on", "off"].contains(&&*value)),
-            "`--observer` is `on` or `off` (hint: leave it out)",
-        )?;
+        for name in [OBSERVER, SELF_CHECKS] {
+            require(
+                options.remove(name).is_none_or(|value| ["on", "off"].contains(&&*value)),
+                &format!("`--{name}` is `on` or `off` (hint: leave it out)"),
+            )?;
+        }
         systems::configured(&self.system, &options).map_err(Error::Argument)
     }
 
     /// Whether the nodes are asked for their state, if the system can tell it.
-    pub(super) fn has_observer(&self) -> bool {
-        !self.options.contains(&format!("{OBSERVER}=off"))
+    pub(crate) fn has_observer(&self) -> bool {
+        self.switch(OBSERVER) != Some(false)
+    }
+
+    /// Whether the flag `name` is `on`. `None` if it was not given.
+    pub(crate) fn switch(&self, name: &str) -> Option<bool> {
+        self.option(name).map(|value| value == "on")
+    }
+
+    fn option(&self, name: &str) -> Option<&str> {
+        self.options.iter().find_map(|option| option.strip_prefix(name)?.strip_prefix('='))
     }
 
     /// Whether the nodes write traces that are read during the run. Those of other machines would have to be copied here.
@@ -220,7 +233,7 @@ impl RunArguments {
 
     /// The program of `--model`.
     pub(super) fn model_program(&self) -> Option<&str> {
-        self.options.iter().find_map(|option| option.strip_prefix(MODEL)?.strip_prefix('='))
+        self.option(MODEL)
     }
 
     /// The network that this process needs privileges for. With `--hosts` it needs none, and must stay the user who started it: in a user

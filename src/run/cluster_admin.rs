@@ -39,6 +39,8 @@ pub(super) struct SystemAdmin {
     /// What the clients got done is the progress of a system that reports none.
     recorder: Recorder,
     command_time: Duration,
+    /// Whether a fault names a role that no node reports.
+    has_unknown_role: bool,
     /// The last known leader, and the leader before it.
     leaders: Cell<(Option<usize>, Option<usize>)>,
     /// If the leader is inferred: how much more often all nodes agreed on one than several nodes served.
@@ -83,6 +85,7 @@ impl SystemAdmin {
             system: Arc::clone(&cluster.system),
             layout: Arc::clone(&cluster.layout),
             control: cluster.control.clone(),
+            has_unknown_role: plan.unknown_role(&*cluster.system).is_some(),
             observer,
             recorder,
             command_time: command_time(&plan.arguments, &*cluster.system),
@@ -117,7 +120,9 @@ impl SystemAdmin {
     }
 
     async fn find_roles(&self) -> Roles {
-        if self.layout.nodes.len() > 1 && matches!(self.system.leadership(), Leadership::Unknown(_)) {
+        let has_no_roles =
+            self.layout.nodes.len() > 1 && matches!(self.system.leadership(), Leadership::Unknown(_));
+        if has_no_roles || self.has_unknown_role {
             return Roles::default();
         }
         let statuses = self.statuses().await;

@@ -204,8 +204,9 @@ async fn execute_load(
     let (folders, starts) = (cluster.cluster.folders(), cluster.cluster.starts().clone());
     let may_start_slowly = !cluster.system.promises().has(Promise::QuickRecovery);
     // Only the seed has chosen these roles.
-    let may_drop_roles =
-        plan.arguments.faults.is_some() && has_inferred_leader(&plan.arguments, &*cluster.system);
+    let may_drop_roles = plan.arguments.faults.is_some()
+        && has_inferred_leader(&plan.arguments, &*cluster.system)
+        && plan.unknown_role(&*cluster.system).is_none();
     let (end, ended) = watch::channel(false);
     let (system, layout, activity) = (&*cluster.system, &cluster.layout, FaultActivity::default());
     let roll_call = RollCall::new(&plan.arguments, system, layout, workloads);

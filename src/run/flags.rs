@@ -2,8 +2,8 @@
 //!
 //! Flags from these sources are joined as text, and then parsed once. So no code here knows what a flag means, and none can lose one.
 //!
-//! Some flags are short for an option of the system: `--topology line` is `--option topology=line`. `--model` and `--observer` are
-//! carried in the same way, but no system gets them.
+//! Some flags are short for an option of the system: `--topology line` is `--option topology=line`. `--model`, `--observer` and
+//! `--self-checks` are carried in the same way, but no system gets them.
 
 use std::iter::once;
 
@@ -14,7 +14,7 @@ use rafture_checker::consistency::Consistency;
 use rafture_workloads::systems::maelstrom::OPTIONS;
 use rafture_workloads::{systems, workload};
 
-use super::arguments::{MODEL, OBSERVER, RunArguments, TIME_LIMIT};
+use super::arguments::{MODEL, OBSERVER, RunArguments, SELF_CHECKS, TIME_LIMIT};
 use crate::command_line::quoted;
 
 /// A schedule decides these itself.
@@ -35,7 +35,7 @@ impl Flag {
 }
 
 /// The flags that are short for an option.
-pub(crate) fn short_forms() -> [Arg; 5] {
+pub(crate) fn short_forms() -> [Arg; 6] {
     let [topology, latency, availability] = OPTIONS
         .map(|name| Arg::new(name).long(name).help_heading("Programs for Maelstrom (see docs/maelstrom.md)"));
     [
@@ -47,6 +47,10 @@ pub(crate) fn short_forms() -> [Arg; 5] {
             .long(OBSERVER)
             .value_name("on|off")
             .help("Ask each node for its state during the run, and check the answers (see docs/observer.md) [default: on]"),
+        Arg::new(SELF_CHECKS)
+            .long(SELF_CHECKS)
+            .value_name("on|off")
+            .help("Built-in nodes check each of their steps, which adds latency (see docs/node.md) [default: on; with --rate, on only if another flag needs them]"),
         topology
             .value_name("NAME")
             .help("Neighbours for `broadcast`: grid, line, tree2, tree3, tree4 or total [default: grid]"),
@@ -58,7 +62,7 @@ pub(crate) fn short_forms() -> [Arg; 5] {
 }
 
 fn is_short_form(name: &str) -> bool {
-    [MODEL, OBSERVER].contains(&name) || OPTIONS.contains(&name)
+    [MODEL, OBSERVER, SELF_CHECKS].contains(&name) || OPTIONS.contains(&name)
 }
 
 /// All flags of `rafture run`.

@@ -73,7 +73,7 @@ use rafture_workloads::workload;
 use tokio::sync::watch;
 
 pub use arguments::RunArguments;
-pub(crate) use arguments::{Keep, pairs, read_text};
+pub(crate) use arguments::{Keep, OBSERVER, SELF_CHECKS, pairs, read_text};
 #[expect(deprecated, reason = "programs for the first release use it")]
 pub use old_names::judge;
 pub use plan::Plan;
@@ -148,10 +148,18 @@ pub fn assert_valid(arguments: &RunArguments) -> Results {
     results
 }
 
+/// Shows the warnings of a plan or a system.
+pub(crate) fn warn(warnings: impl IntoIterator<Item = String>) {
+    for warning in warnings {
+        tracing::warn!("warning: {warning}");
+    }
+}
+
 fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
     let began = Instant::now();
     let started = SystemTime::now();
     let system = plan.arguments.configured_system()?;
+    warn(plan.warnings(&*system));
     if let Some(program) = plan.arguments.model_program() {
         // A model that does not even start should not cost a whole run.
         RunningModel::start(program, plan.arguments.check_time_limit.0)?;
@@ -188,7 +196,7 @@ fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Resul
     };
     let results = conclude(plan, &folder, &record, network, started, began)?;
     // Before files are deleted that a replay compares.
-    if plan.arguments.pack {
+    if plan.arguments.pack && plan.arguments.exact {
         exact::pack(folder.path())?;
     }
     if results.verdict == Verdict::Valid {

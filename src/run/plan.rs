@@ -24,7 +24,7 @@ use rafture_workloads::systems::{self, Leadership, System};
 use rafture_workloads::workload;
 use serde::{Deserialize, Serialize};
 
-use super::arguments::{RunArguments, TIME_LIMIT, pairs, read_text};
+use super::arguments::{RunArguments, SELF_CHECKS, TIME_LIMIT, pairs, read_text};
 use super::cluster_admin::system_command;
 use super::flags::{self, command_line};
 use super::observation::is_observed;
@@ -104,13 +104,11 @@ impl Plan {
             !arguments.exact || arguments.hosts.is_none(),
             "`--exact` and `--hosts` exclude each other (hint: leave one of them out)",
         )?;
-        let is_for_machine = arguments.pack
-            || arguments.disturb.is_some()
-            || arguments.kernel.is_some()
-            || !arguments.with.is_empty();
+        let is_for_machine =
+            arguments.disturb.is_some() || arguments.kernel.is_some() || !arguments.with.is_empty();
         require(
             arguments.exact || !is_for_machine,
-            "`--disturb`, `--kernel`, `--pack` and `--with` are for exact runs (hint: --exact)",
+            "`--disturb`, `--kernel` and `--with` are for exact runs (hint: --exact)",
         )?;
         for path in arguments.with.iter().chain(&arguments.kernel) {
             let found = path.metadata();
@@ -141,6 +139,10 @@ impl Plan {
         require(
             arguments.audit_disks != Some(true) || !schedule.loses_synced_data(),
             "`--trial-crashes` does not work with faults that destroy synced data (hint: leave it out)",
+        )?;
+        require(
+            arguments.audit_disks != Some(true) || arguments.switch(SELF_CHECKS) != Some(false),
+            "`--trial-crashes` does not work with `--self-checks off` (hint: leave one of them out)",
         )?;
         Ok(Plan {
             rafture: env!("CARGO_PKG_VERSION").into(),
@@ -182,11 +184,35 @@ impl Plan {
         Ok(schedule.as_postponed(|id| injected(id).map(|fault| fault.planned_ns / 1_000_000)))
     }
 
-    /// Whether the nodes run their self-checks. A run with `--rate` measures latency, so it has none unless another flag needs them.
-    pub(super) fn has_self_checks(&self) -> bool {
+    /// Whether the nodes run their self-checks. A run with `--rate` measures latency, so by default it has none unless another flag
+    /// needs them.
+    pub(crate) fn has_self_checks(&self) -> bool {
         let RunArguments { system, hosts, rate, defect, fail_fast, audit_disks, .. } = &self.arguments;
         let is_needed = defect.is_some() || *fail_fast || *audit_disks == Some(true);
-        system == "rafture" && hosts.is_none() && (rate.is_none() || is_needed)
+        let is_wanted = self.arguments.switch(SELF_CHECKS).unwrap_or(rate.is_none() || is_needed);
+        system == "rafture" && hosts.is_none() && is_wanted
+    }
+
+    /// What the user has asked for and will not get, one line each. None of it is an error, because releases have made such runs.
+    pub(crate) fn warnings(&self, system: &dyn System) -> Vec<String> {
+        let arguments = &self.arguments;
+        let idle = [
+            (
+                arguments.pack && !arguments.exact,
+                "`--pack` has no effect without `--exact` (hint: leave it out)",
+            ),
+            (
+                arguments.switch(SELF_CHECKS) == Some(true) && !self.has_self_checks(),
+                "`--self-checks on` has no effect: only built-in nodes on this machine have self-checks",
+            ),
+        ];
+        let idle = idle.into_iter().filter(|(is_idle, _)| *is_idle).map(|(_, line)| line.to_owned());
+        system.warnings().into_iter().chain(idle).chain(self.unknown_role(system)).collect()
+    }
+
+    /// A sentence if a fault names a role that no node reports. Such a fault is declined, so that no other node is taken for the role.
+    pub(super) fn unknown_role(&self, system: &dyn System) -> Option<String> {
+        unknown_role(&self.schedule, self.arguments.faults.as_deref(), &self.arguments, system)
     }
 
     /// Whether the user has left the pace of the faults to the suite. Then they follow the time that a restart takes.
@@ -234,7 +260,10 @@ fn choose_faults(arguments: &RunArguments, system: &dyn System) -> String {
         has_namespaces: &|| has_namespaces(arguments),
         forgets_when_killed: system.forgets_when_killed(),
         survives_harsh_faults: system.promises().has(Promise::HarshFaults),
-        allows: &|fault| random_schedule(fault, arguments, system).is_ok(),
+        allows: &|fault| {
+            let schedule = random_schedule(fault, arguments, system);
+            schedule.is_ok_and(|schedule| unknown_role(&schedule, Some(fault), arguments, system).is_none())
+        },
     })
 }
 
@@ -258,7 +287,9 @@ fn add_node_flags(arguments: &mut RunArguments, schedule: &Schedule, system: &dy
     use Simulated::{Duplicate, Loss, PowerLoss, Reorder};
     if system.has_planted_bugs() && arguments.hosts.is_none() && !schedule.loses_synced_data() {
         let needed_by = |faults: &[Simulated]| faults.iter().any(|&what| schedule.has(what)).then_some(true);
-        arguments.audit_disks = arguments.audit_disks.or(needed_by(&[PowerLoss]));
+        if arguments.switch(SELF_CHECKS) != Some(false) {
+            arguments.audit_disks = arguments.audit_disks.or(needed_by(&[PowerLoss]));
+        }
         arguments.late_messages = arguments.late_messages.or(needed_by(&[Loss, Duplicate, Reorder]));
     }
 }
@@ -313,13 +344,6 @@ fn missing_requirement<'s>(
     arguments: &RunArguments,
     system: &dyn System,
 ) -> Option<(&'s PlannedFault, String)> {
-    // A single node is its own leader.
-    if let Leadership::Unknown(hint) = system.leadership()
-        && arguments.nodes > 1
-        && let Some(planned) = schedule.faults.iter().find(|planned| planned.fault.needs_leader())
-    {
-        return Some((planned, needs_leader(planned, system, hint)));
-    }
     schedule.missing_requirement(&Available::Plan {
         system: system.name(),
         executes: &|command| system.admin_commands().contains(&system_command(command)),
@@ -381,14 +405,11 @@ fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) 
         None => Schedule::random(seed, &specs, interval, limit, nodes),
     };
     let mut schedule = schedule.map_err(|error| Error::Argument(error.to_string()))?;
-    let named = schedule.clone().without_roles(&specs);
-    let is_inferred = has_inferred_leader(arguments, system);
-    // Who names a role wants that node, and nobody knows before the run whether clients can see it.
-    if let Some(planned) = named.faults.iter().find(|planned| is_inferred && planned.fault.needs_leader()) {
-        return Err(Error::Argument(needs_leader(planned, system, "add `[leader]` to the description")));
-    }
-    if system.leadership() != Leadership::Reported && !(is_inferred && election.is_some()) {
-        schedule = named;
+    let aims_at_inferred = has_inferred_leader(arguments, system)
+        && election.is_some()
+        && unknown_role(&schedule, Some(faults), arguments, system).is_none();
+    if system.leadership() != Leadership::Reported && !aims_at_inferred {
+        schedule = schedule.without_roles(&specs);
     }
     match missing_requirement(&schedule, arguments, system) {
         Some((_, reason)) => Err(Error::Argument(reason)),
@@ -403,11 +424,28 @@ pub(super) fn has_inferred_leader(arguments: &RunArguments, system: &dyn System)
         && arguments.nodes > 1
 }
 
-fn needs_leader(planned: &PlannedFault, system: &dyn System, hint: &str) -> String {
-    let (fault, name) = (planned.fault, system.name());
-    format!(
-        "`{fault}` needs the leader, and `{name}` reports none (hint: {hint}, or use a target such as `@one`)"
-    )
+/// See [`Plan::unknown_role`]. `faults` is the list from which `schedule` was drawn, or `None` for a schedule file.
+fn unknown_role(
+    schedule: &Schedule,
+    faults: Option<&str>,
+    arguments: &RunArguments,
+    system: &dyn System,
+) -> Option<String> {
+    let (named, hint) = match (system.leadership(), faults) {
+        // A single node is its own leader.
+        (Leadership::Unknown(hint), _) if arguments.nodes > 1 => (schedule.clone(), hint),
+        // Who names a role wants that node, and nobody knows before the run whether clients can see it. A schedule file is different:
+        // it may have been recorded with an inferred leader.
+        (_, Some(faults)) if has_inferred_leader(arguments, system) => {
+            (schedule.clone().without_roles(&fault::parse(faults).ok()?), "add `[leader]` to the description")
+        }
+        _ => return None,
+    };
+    let (fault, name) =
+        (named.faults.iter().find(|planned| planned.fault.needs_leader())?.fault, system.name());
+    Some(format!(
+        "`{fault}` needs the leader, and `{name}` reports none, so the fault cannot take effect (hint: {hint}, or use a target such as `@one`)"
+    ))
 }
 
 /// The election timeout by which faults are timed so that they meet each other. `None` if they come only at random.
@@ -503,7 +541,58 @@ mod tests {
             |flags| plan(flags).expect(flags).schedule.faults.iter().any(|one| one.fault.needs_leader());
         let many = "--time-limit 2m --faults kill,pause,partition,power-loss,torn-write,slow-disk,loss,hold";
         assert_eq!((aims("--faults kill,partition"), aims(many)), (false, true));
-        assert!(plan("--faults hold:election").is_err_and(|error| error.contains("needs the leader")));
+    }
+
+    fn warnings(flags: &str) -> Vec<String> {
+        let plan = plan(flags).expect(flags);
+        plan.warnings(&*plan.arguments.configured_system().expect("a system"))
+    }
+
+    #[test]
+    fn what_cannot_take_effect_is_a_warning() {
+        let bare = "--system examples/rafture-bare.toml";
+        for (flags, start) in [
+            (format!("{bare} --faults kill@leader"), "`kill@leader` needs the leader, and"),
+            (format!("{bare} --faults hold:election"), "`hold:election"),
+            ("--system galera --faults pause@follower".into(), "`pause@follower` needs the leader, and"),
+            ("--pack".into(), "`--pack` has no effect without `--exact`"),
+            ("--system etcd --option self-checks=on".into(), "`--self-checks on` has no effect"),
+        ] {
+            let warnings = warnings(&flags);
+            assert!(matches!(&warnings[..], [only] if only.starts_with(start)), "{flags}: {warnings:?}");
+        }
+        for flags in
+            ["--faults kill@leader --nodes 1", "--time-limit 2m", "--faults kill,pause --time-limit 2m"]
+        {
+            assert_eq!(warnings(&format!("{bare} {flags}")), [""; 0], "{flags}");
+        }
+        assert_eq!(warnings("--exact --pack --faults kill@leader --option self-checks=on"), [""; 0]);
+    }
+
+    #[test]
+    fn no_shipped_description_has_a_warning() {
+        for shipped in systems::described::SHIPPED {
+            assert_eq!(systems::named(shipped.name).expect("a system").warnings(), [""; 0]);
+        }
+    }
+
+    #[test]
+    fn the_flag_for_self_checks_wins_over_all_others() {
+        for (flags, expected) in [
+            ("", true),
+            ("--rate 100", false),
+            ("--rate 100 --defect mem-log", true),
+            ("--rate 100 --option self-checks=on", true),
+            ("--defect mem-log --option self-checks=off", false),
+        ] {
+            assert_eq!(
+                plan(&format!("--faults kill {flags}")).expect(flags).has_self_checks(),
+                expected,
+                "{flags}"
+            );
+        }
+        let without = plan("--faults power-loss --option self-checks=off").expect("a plan");
+        assert_eq!((without.has_self_checks(), without.arguments.audit_disks), (false, None));
     }
 
     #[test]
@@ -653,6 +742,11 @@ lasts = "1s"
             ("--system etcd --network proxy", "`etcd` cannot be tested with `--network proxy`"),
             ("--system etcd --defect read-local", "`etcd` has no planted bugs"),
             ("--system etcd --option observer=no", "`--observer` is `on` or `off`"),
+            ("--option self-checks=yes", "`--self-checks` is `on` or `off`"),
+            (
+                "--option self-checks=off --faults kill --trial-crashes",
+                "`--trial-crashes` does not work with `--self-checks off`",
+            ),
             ("--system etcd --late-messages", "`--late-messages` is only for the built-in node"),
             ("--faults bit-flip --trial-crashes", "`--trial-crashes` does not work with faults that destroy"),
             ("--program /bin/true", "`--program` does not work with `rafture`"),

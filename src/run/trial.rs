@@ -30,6 +30,7 @@ const COMMAND_MAX: usize = 600;
 /// Tries the description `name`, with this workload or its usual one, and prints what each part has shown.
 pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Error> {
     let trial = Trial::new(name).map_err(Error::Argument)?;
+    super::warn(trial.system().warnings());
     let folder = tempfile::Builder::new().prefix("rafture-doctor-").tempdir()?;
     let plan = plan(&*trial.system(), workload, folder.path())?;
     process::prepare_run(plan.arguments.local_network()?);

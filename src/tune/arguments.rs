@@ -245,6 +245,7 @@ impl TuneArguments {
             .or(measurements.as_ref().and_then(Measurements::system).filter(|_| self.adaptor.is_none()))
             .unwrap_or("rafture");
         let system = systems::configured(name, &options).map_err(Error::Argument)?;
+        crate::run::warn(system.warnings());
         let mut timings = if self.figure16 {
             figure16::chosen(&self.candidates).map(|_| Vec::new())?
         } else {

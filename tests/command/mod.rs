@@ -28,10 +28,14 @@ pub(crate) fn end(command: &mut Command) -> Ended {
 }
 
 /// `rafture run` in `store`. If the test does not choose the load, it is low, so that several tests can run at the same time.
+/// Built-in nodes have their self-checks, which `--rate` would turn off.
 fn run_in(store: &Path, arguments: &[&str]) -> Ended {
     let chooses_load = arguments.iter().any(|argument| ["--rate", "--concurrency"].contains(argument));
     let load: &[&str] = if chooses_load { &[] } else { &["--rate", "200"] };
-    end(rafture("run --json --store").arg(store).args(arguments).args(load))
+    let is_built_in = arguments.windows(2).all(|pair| pair[0] != "--system" || pair[1] == "rafture");
+    let chooses_checks = arguments.iter().any(|argument| ["--self-checks", "--hosts"].contains(argument));
+    let checks: &[&str] = if is_built_in && !chooses_checks { &["--self-checks", "on"] } else { &[] };
+    end(rafture("run --json --store").arg(store).args(arguments).args(load).args(checks))
 }
 
 /// Makes a run in `store`. Returns its exit code and its results.

@@ -133,13 +133,27 @@ fn failed_runs_keep_all_files_and_are_in_every_summary() {
     );
 
     // The next night knows which failures are not new.
-    let (_, next) = campaign.run("--night next");
+    let (ended, next) = campaign.run("--night next");
+    assert_eq!(ended.code, 1, "{}{}", ended.out, ended.err);
     let before = &next["night"]["before"];
     assert_eq!(before["night"], results["night"]["night"], "{next}");
     assert!(before["causes"].as_array().is_some_and(|causes| !causes.is_empty()), "{before}");
     let summary =
         fs::read_to_string(campaign.store().join("night/nights/next/summary.md")).expect("a summary");
     assert!(summary.contains("| known |") || summary.contains("no longer seen"), "{summary}");
+}
+
+#[test]
+fn the_usual_canary_is_found_without_self_checks_if_the_night_has_none() {
+    let campaign = TestCampaign::new(
+        "name = 'night'\n[run]\nfaults = 'none'\ntime-limit = '1s'\nrecovery-time = '100ms'\nrate = 100\nnodes = 1\n\
+         [canary]\ntime-limit = '8s'\nnodes = 3\n",
+    );
+    let (ended, results) = campaign.run("");
+    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let canary = &results["night"]["canaries"][0];
+    let says = |key: &str, text: &str| canary[key].as_str().expect(key).contains(text);
+    assert!(says("command", "--self-checks off") && !says("sentence", "self-check"), "{canary}");
 }
 
 #[test]

@@ -22,8 +22,8 @@ fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
     }
     let found = (1..=SEEDS).find_map(|seed| {
         let (code, results) = run(store.path(), &format!("{RUN} --seed {seed}"));
-        assert!(code <= 1, "seed {seed}: {results:#}");
         // The traces of the nodes show the bug in every run.
+        assert_eq!(code, 1, "seed {seed}: {results:#}");
         results["checkers"]["linearizability"]["failure"].is_object().then_some(results)
     });
     let results = found.unwrap_or_else(|| panic!("none of {SEEDS} runs has found the planted bug"));
@@ -75,14 +75,7 @@ fn a_packed_run_repeats_in_another_folder() {
 #[test]
 fn bad_arguments_of_exact_runs_are_explained() {
     for (arguments, expected) in [
-        (
-            "run --with /etc",
-            "`--disturb`, `--kernel`, `--pack` and `--with` are for exact runs (hint: --exact)",
-        ),
-        (
-            "run --pack --faults nonsense",
-            "`--disturb`, `--kernel`, `--pack` and `--with` are for exact runs (hint: --exact)",
-        ),
+        ("run --with /etc", "`--disturb`, `--kernel` and `--with` are for exact runs (hint: --exact)"),
         ("run --exact --with /nowhere", "cannot read `/nowhere`: "),
         ("replay /nowhere", "`/nowhere` is not a stored run: "),
     ] {

@@ -93,9 +93,10 @@ fn the_proof_of_a_fault_names_the_process_that_serves() {
 
 #[test]
 fn no_role_is_invented_for_a_system_that_reports_none() {
-    let Some(refused) = Run::of_case("leader-unknown") else { return };
-    assert_eq!(refused.ended.code, 254, "{}", refused.ended.err);
-    assert!(refused.ended.err.contains("add `[leader]` to the description"), "{}", refused.ended.err);
+    let Some(named) = Run::of_case("leader-unknown") else { return };
+    assert_eq!(named.results(3)["verdict"], "vacuous");
+    assert!(named.ended.err.contains("add `[leader]` to the description"), "{}", named.ended.err);
+    assert!(!named.file("faults.jsonl").contains("\"applied\""), "{}", named.file("faults.jsonl"));
     // A schedule may have been recorded with an inferred leader. The other nodes redirect their clients to n1.
     let schedule = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&schedule, "[[fault]]\nfault = 'kill@leader'\nat = '3s'\nfor = '200ms'").expect("a file");

@@ -15,7 +15,16 @@ fn run_valid(system: &str, fault: &str, more: &[&str]) -> Option<tempfile::TempD
     Some(store)
 }
 
-/// Like [`run_valid`], with any verdict.
+/// Makes a run of etcd with a fault that it may not survive. The suite must still reach a verdict about etcd, and say what went wrong.
+fn run_fragile_etcd(fault: &str, more: &[&str]) -> Option<tempfile::TempDir> {
+    let (store, code, results) = run("etcd", fault, more)?;
+    let has_reason = results["reasons"].as_array().is_some_and(|reasons| !reasons.is_empty());
+    let ending = (code, results["verdict"].as_str());
+    assert!(ending == (0, Some("valid")) || ending == (1, Some("invalid")) && has_reason, "{results:#}");
+    Some(store)
+}
+
+/// Makes a short run with one fault, which must have taken effect. Returns its store, its exit code and its results.
 fn run(system: &str, fault: &str, more: &[&str]) -> Option<(tempfile::TempDir, i32, Value)> {
     let store = tempfile::tempdir().expect("a folder");
     let seed = 1 + fault.bytes().map(u64::from).sum::<u64>();
@@ -27,6 +36,9 @@ fn run(system: &str, fault: &str, more: &[&str]) -> Option<(tempfile::TempDir, i
     let (code, results) = run_if_possible(store.path(), &[&arguments, more].concat())?;
     let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
     check_ledger(&ledger);
+    if system == "rafture" {
+        assert_eq!(results["checkers"]["raft-invariants"]["self_checks"], true, "{results:#}");
+    }
     Some((store, code, results))
 }
 
@@ -49,9 +61,9 @@ fn run_both(fault: &str) {
 }
 
 /// The run with built-in nodes must be valid. etcd can crash.
-fn run_etcd_with_any_verdict(fault: &str, more: &[&str]) {
+fn run_both_with_fragile_etcd(fault: &str, more: &[&str]) {
     at_once(&["rafture", "etcd"], |&system| match system {
-        "etcd" => drop(run(system, fault, &[])),
+        "etcd" => drop(run_fragile_etcd(fault, &[])),
         _ => drop(run_valid(system, fault, more)),
     });
 }
@@ -105,13 +117,13 @@ faults! {
 /// etcd 3.4.23 accepts messages that are meant for another member, and sometimes crashes (etcd issue 17081).
 #[test]
 fn swap_addresses() {
-    run_etcd_with_any_verdict("swap-addresses", &[]);
+    run_both_with_fragile_etcd("swap-addresses", &[]);
 }
 
 /// Built-in nodes detect corrupted messages with checksums. Nodes of etcd do not, and can crash.
 #[test]
 fn corrupt() {
-    run_etcd_with_any_verdict("corrupt:to@follower", &[]);
+    run_both_with_fragile_etcd("corrupt:to@follower", &[]);
 }
 
 /// A follower loses synced data that the leader still has. The leader must stay, also on a slow machine, because a new one may lack
@@ -119,7 +131,7 @@ fn corrupt() {
 #[test]
 fn followers_lose_synced_data() {
     for fault in ["rollback@follower", "amnesia@follower"] {
-        run_etcd_with_any_verdict(fault, &["--election-timeout", "1s..2s"]);
+        run_both_with_fragile_etcd(fault, &["--election-timeout", "1s..2s"]);
     }
 }
 
@@ -128,13 +140,13 @@ fn followers_lose_synced_data() {
 #[test]
 fn followers_read_wrong_data() {
     for fault in ["bit-flip@follower", "lost-write@follower", "misdirected-write@follower"] {
-        run_etcd_with_any_verdict(fault, &[]);
+        run_both_with_fragile_etcd(fault, &[]);
     }
 }
 
 #[test]
 fn bits_flip_only_in_chosen_files() {
-    if let Some((store, ..)) = run("etcd", "bit-flip@follower", &["--files", "*.wal"]) {
+    if let Some(store) = run_fragile_etcd("bit-flip@follower", &["--files", "*.wal"]) {
         let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
         let proofs = ledger.lines().filter(|line| line.contains("\"proven\""));
         assert!(

@@ -73,7 +73,8 @@ fn copies_that_stay_different_are_found_by_local_reads() {
             "--nodes 2 --faults none --time-limit 2s --recovery-time 0s --rate 10 --serve-within 5s --seed 1";
         let flags: Vec<&str> =
             ["--system", system.to_str().expect("a path")].into_iter().chain(flags.split(' ')).collect();
-        let Some((_, results)) = run_if_possible(&folder.path().join("runs"), &flags) else { return };
+        let Some((code, results)) = run_if_possible(&folder.path().join("runs"), &flags) else { return };
+        assert_eq!(code, i32::from(*expected == "invalid"), "{results:#}");
         assert_eq!(results["checkers"]["replicas"]["verdict"], *expected, "{results:#}");
     });
 }

@@ -37,9 +37,18 @@ fn count(results: &Value, kind: &str, what: &str) -> u64 {
 
 #[test]
 fn a_run_that_measures_latency_has_no_self_checks_and_another_one_says_so() {
-    for (load, has_self_checks) in [("--rate 200", false), ("--concurrency 1", true)] {
+    for (load, has_self_checks) in [
+        ("--rate 200", false),
+        ("--concurrency 1", true),
+        ("--rate 200 --self-checks on", true),
+        ("--concurrency 1 --self-checks off", false),
+    ] {
         let store = tempfile::tempdir().expect("a folder");
-        let (_, results) = run(store.path(), &format!("--nodes 1 --faults none --time-limit 1s {load}"));
+        let line =
+            format!("run --json --nodes 1 --faults none --time-limit 1s --recovery-time 0s {load} --store");
+        let ended = end(rafture(&line).arg(store.path()));
+        assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+        let results: Value = serde_json::from_str(&ended.out).expect("results");
         assert_eq!(results["checkers"]["raft-invariants"]["self_checks"], has_self_checks, "{results:#}");
         for page in ["report.html", "summary.md"] {
             let text = fs::read_to_string(store.path().join("latest").join(page)).expect(page);
@@ -355,7 +364,8 @@ fn a_planted_bug_is_found_and_explained() {
 fn an_outage_of_known_length_is_measured_to_ten_milliseconds() {
     let store = tempfile::tempdir().expect("a folder");
     let arguments = "--nodes 1 --faults pause@all --time-limit 5s --interval 1s --recovery-time 1s --seed 2 --concurrency 4 --operation-timeout 5s";
-    let (_, results) = run(store.path(), arguments);
+    let (code, results) = run(store.path(), arguments);
+    assert_eq!(code, 0, "{results:#}");
     let each = results["recovery"]["each"].as_array().expect("faults");
     assert!(each.len() >= 3, "{each:#?}");
     // A shared machine can delay any process, so only half of the outages must be exact.

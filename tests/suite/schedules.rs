@@ -220,7 +220,8 @@ fn a_paused_node_may_end_because_of_an_earlier_io_error() {
         ]
     "#;
     let schedule = write_schedule(folder.path(), text);
-    if let Some((_, results)) = run(&folder.path().join("runs"), &schedule, "--seed 1") {
+    if let Some((code, results)) = run(&folder.path().join("runs"), &schedule, "--seed 1") {
+        assert_eq!(code, 0, "{results:#}");
         assert_eq!(results["checkers"]["crashes"]["verdict"], "valid", "{results:#}");
     }
 }
