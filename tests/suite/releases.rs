@@ -12,7 +12,6 @@ use flate2::read::GzDecoder;
 use rafture::run::Plan;
 use rafture_checker::ModelKind;
 use rafture_checker::consistency::Consistency;
-use rafture_checker::history::Format;
 use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_nemesis::{fault, hosts::ports};
 use rafture_reports::RunFolder;
@@ -25,7 +24,8 @@ use crate::node::{Connection, Running, wait_for};
 
 const FIRST: &str = "4b444a4";
 const SECOND: &str = "3367b60";
-const RELEASES: [&str; 2] = [FIRST, SECOND];
+const THIRD: &str = "d5153fe";
+const RELEASES: [&str; 3] = [FIRST, SECOND, THIRD];
 
 /// A copy of what one release has written.
 struct Stored(TempDir);
@@ -114,12 +114,14 @@ fn all_names_are_still_known() {
         assert!(names.lines().count() > 100, "{names}");
         for (kind, name) in names.lines().map(|line| line.split_once(' ').expect("a kind and a name")) {
             let is_known = match kind {
-                "system" => systems::find(name).is_ok(),
+                "system" => systems::named(name).is_ok(),
                 "workload" => workload::find(name).is_ok(),
                 "fault" => fault::parse(name).is_ok(),
                 "model" => name.parse::<ModelKind>().is_ok(),
                 "consistency" => name.parse::<Consistency>().is_ok(),
-                "format" => name.parse::<Format>().is_ok(),
+                "format" => {
+                    !stored.run(&format!("check --format {name} names.txt")).err.contains("unknown format")
+                }
                 "defect" => defects.split_whitespace().any(|word| word == name),
                 "scenario" => scenarios.split_whitespace().any(|word| word == name),
                 _ => panic!("unknown kind `{kind}`"),
@@ -199,6 +201,8 @@ fn a_run_opens_with_all_operations_and_faults() {
         (SECOND, "valid", 0),
         (SECOND, "invalid", 1),
         (SECOND, "exact", 0),
+        (THIRD, "valid", 0),
+        (THIRD, "invalid", 1),
     ];
     at_once(&runs, |&(release, name, code)| {
         let (stored, run) = (Stored::by(release), format!("runs/{name}/latest"));
@@ -253,7 +257,8 @@ fn a_failed_run_can_be_shrunk() {
         let stored = Stored::by(release);
         let ended = stored.run("shrink runs/invalid/latest --runs 1 --json");
         // One run may or may not fail again.
-        assert!([1, 2].contains(&ended.code), "{release}: {}", ended.err);
+        let has_failed = lines(&ended.out)[0]["failed"] != 0;
+        assert_eq!(ended.code, if has_failed { 1 } else { 2 }, "{release}: {}{}", ended.out, ended.err);
         assert_eq!(lines(&ended.out)[0]["runs"], 1, "{release}");
         assert!(ended.out.contains(r#""checker":"linearizability""#), "{release}: {}", ended.out);
     });
@@ -402,26 +407,98 @@ fn a_node_starts_on_old_data() {
     });
 }
 
-/// The descriptions are those of `examples/http-store` and of `rafture init`.
-#[test]
-fn a_description_still_describes_its_system() {
-    let stored = Stored::by(SECOND);
-    for file in ["init.toml", "store.toml", "stale-store.toml", "own-client.toml"] {
-        let system = systems::named(&stored.path(file).to_string_lossy());
-        system.unwrap_or_else(|error| panic!("{file}: {error}"));
-    }
-    if let Err(error) = Command::new("python3").arg("--version").output() {
-        return skip(&format!("python3 cannot be started: {error}"));
-    }
+fn has_python() -> bool {
+    let found = Command::new("python3").arg("--version").output();
+    found.inspect_err(|error| skip(&format!("python3 cannot be started: {error}"))).is_ok()
+}
+
+/// Makes a short, valid run of the server of `examples/http-store` with `store.toml`. `None` if that is not possible here.
+fn run_http_store(stored: &Stored, flags: &str) -> Option<Ended> {
+    has_python().then_some(())?;
     let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/http-store/server.py");
     fs::copy(server, stored.path("server.py")).expect("a copy");
-    let ended = stored.run(
-        "run --system store.toml --nodes 3 --faults none --time-limit 1s --recovery-time 0s --rate 50 --json",
-    );
+    let ended = stored.run(&format!(
+        "run --system store.toml --faults none --time-limit 1s --recovery-time 0s --rate 50 --json {flags}"
+    ));
     if ended.code == 4 && ended.err.contains("cannot run here") {
-        return skip(ended.err.trim_end());
+        skip(ended.err.trim_end());
+        return None;
     }
     assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
     let operations = &lines(&ended.out)[0]["operations"];
     assert!(["read", "write"].iter().all(|f| operations[f]["ok"].as_u64() > Some(0)), "{operations}");
+    Some(ended)
+}
+
+/// The descriptions are those of `examples/http-store` and of `rafture init`.
+#[test]
+fn a_description_still_describes_its_system() {
+    let copies =
+        ["consul", "nomad", "dqlite", "ovsdb", "mongodb", "rafture"].map(|name| format!("like/{name}.toml"));
+    for (release, more) in [(SECOND, &[][..]), (THIRD, &copies[..])] {
+        let stored = Stored::by(release);
+        let files = ["init.toml", "store.toml", "stale-store.toml", "own-client.toml"];
+        for file in files.into_iter().chain(more.iter().map(String::as_str)) {
+            let system = systems::named(&stored.path(file).to_string_lossy());
+            system.unwrap_or_else(|error| panic!("{release} {file}: {error}"));
+        }
+        run_http_store(&stored, "--nodes 3");
+    }
+}
+
+/// 3367b60 made this run, and d5153fe refused it.
+#[test]
+fn keys_and_flags_without_effect_get_a_warning_each() {
+    let stored = Stored::by(SECOND);
+    let text = format!("exec = ['no-such-client']\n{}", stored.read("store.toml"));
+    fs::write(stored.path("store.toml"), text).expect("a file");
+    let Some(ended) = run_http_store(&stored, "--nodes 1 --pack") else { return };
+    let warnings: Vec<&str> = ended.err.lines().filter_map(|line| line.strip_prefix("warning: ")).collect();
+    let expected = [
+        "store.toml:1:1: `exec` has no effect unless `client = \"exec\"` (hint: remove it)",
+        "`--pack` has no effect without `--exact` (hint: leave it out)",
+    ];
+    assert_eq!(warnings, expected);
+}
+
+/// The adaptor is that of `init --adaptor python`, with its own copy of the protocol. Its nodes vote twice in a term.
+#[test]
+fn an_old_adaptor_is_understood_and_its_case_still_fails() {
+    if !has_python() {
+        return;
+    }
+    let stored = Stored::by(THIRD);
+    for flags in ["--case runs/lab/findings/vote-vote-1df6ca47/case.json", "--seeds 200 --threads 1"] {
+        let ended = stored.run(&format!("sim --adaptor adaptor/run --json {flags}"));
+        assert_eq!(ended.code, 1, "{flags}: {}{}", ended.out, ended.err);
+        assert!(lines(&ended.out).iter().any(|finding| finding["check"] == "vote"), "{flags}: {}", ended.out);
+    }
+}
+
+#[test]
+fn a_night_of_searches_opens_and_its_commands_repeat_its_findings() {
+    let stored = Stored::by(THIRD);
+    let old = stored.json("runs/searches/nights/first/summary.json");
+    let ended = stored.run("campaign searches.toml --night first --json");
+    assert_eq!(ended.code, 1, "{}{}", ended.out, ended.err);
+    let night = &lines(&ended.out)[0]["night"];
+    for list in ["canaries", "entries"] {
+        assert_eq!(night[list][0]["sentence"], old[list][0]["sentence"]);
+        let command = night[list][0]["command"].as_str().and_then(|line| line.strip_prefix("rafture "));
+        let again = stored.run(command.expect("a command"));
+        assert_eq!(again.code, 1, "{list}: {}{}", again.out, again.err);
+    }
+}
+
+#[test]
+fn the_searches_of_both_benchmarks_still_count() {
+    let stored = Stored::by(THIRD);
+    let page = stored.run("record --bugs bugs.toml --budget 8s --searches 0 --store benchmark");
+    let row = page.out.lines().find(|line| line.starts_with("| `votes-twice`")).expect(&page.err);
+    assert!(page.code == 0 && row.contains("1 of 1") && row.contains("1.2 s"), "{}", page.out);
+
+    let old = stored.read("benchmark/defects.jsonl");
+    let ended = stored.run("defects measure mem-log --sim --seeds 1 --store benchmark --json");
+    assert_eq!((ended.code, &lines(&ended.out)[0]["found"]), (0, &json!(1)), "{}", ended.err);
+    assert_eq!(stored.read("benchmark/defects.jsonl"), old, "no search is made again");
 }
