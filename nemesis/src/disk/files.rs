@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata};
 use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{DirEntryExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -263,7 +264,11 @@ impl Files {
 
     /// Looks a name up for the kernel.
     pub(super) fn look_up(&self, folder: &Inode, name: &OsStr) -> Reply<(Arc<Inode>, FileAttr)> {
-        let at = open_path(folder, name)?;
+        self.make_known(open_path(folder, name)?)
+    }
+
+    /// Counts one more lookup of a file.
+    fn make_known(&self, at: File) -> Reply<(Arc<Inode>, FileAttr)> {
         let attributes = self.attributes(&at.metadata()?)?;
         let mut table = locked(&self.table);
         let number = attributes.ino.0;
@@ -306,7 +311,8 @@ impl Files {
         };
         *lookups = lookups.saturating_sub(count);
         let is_synced = locked(&inode.unsynced).is_none() && locked(&inode.dropped).is_empty();
-        if *lookups == 0 && number != INodeNo::ROOT.0 && is_synced && !inode.has_overlay() {
+        if *lookups == 0 && number != INodeNo::ROOT.0 && (is_synced && !inode.has_overlay() || is_gone(inode))
+        {
             table.inodes.remove(&number);
         }
     }
@@ -352,8 +358,6 @@ impl Files {
         self.faults.before_sync(number.0)?;
         let _pass = self.pass();
         locked(&self.names).synced_folder(self.inode(number)?.id);
-        // Files without a name are gone for ever once their removal is durable.
-        let is_gone = |inode: &Inode| inode.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
         locked(&self.table).inodes.retain(|_, (inode, lookups)| *lookups > 0 || !is_gone(inode));
         Ok(())
     }
@@ -444,10 +448,8 @@ impl Files {
         let folder = self.inode(parent)?;
         let mut names = locked(&self.names);
         make(&folder).map_err(system)?;
-        if let Some((user, group)) = owner.filter(|owner| *owner != (Uid::effective(), Gid::effective())) {
-            let inherits_group = folder.metadata()?.mode() & libc::S_ISGID != 0;
-            let group = (!inherits_group).then_some(group);
-            fchownat(folder.at(), name, Some(user), group, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(system)?;
+        if let Some(owner) = owner {
+            hand_over(&folder, (folder.at(), name), owner)?;
         }
         let (inode, attributes) = self.look_up(&folder, name)?;
         names.created(inode.id, (folder, name.to_owned()), is_folder);
@@ -471,6 +473,17 @@ impl Files {
         self.create((parent, name), Some(owner), false, |folder| {
             openat(folder.at(), name, flags, mode).map(drop)
         })
+    }
+
+    /// Creates a file without a name (`O_TMPFILE`). A link can give it one later.
+    pub(super) fn create_unnamed(&self, parent: INodeNo, owner: Owner, mode: u32) -> Reply<FileAttr> {
+        self.faults.before_create()?;
+        let _pass = self.pass();
+        let folder = self.inode(parent)?;
+        let flags = OFlag::O_TMPFILE | OFlag::O_RDWR | OFlag::O_CLOEXEC;
+        let file = openat(folder.at(), ".", flags, Mode::from_bits_truncate(mode)).map_err(system)?;
+        hand_over(&folder, (file.as_fd(), OsStr::new("")), owner)?;
+        Ok(self.make_known(file.into())?.1)
     }
 
     pub(super) fn remove(&self, parent: INodeNo, name: &OsStr, is_folder: bool) -> Reply<()> {
@@ -540,6 +553,21 @@ impl Files {
         table.listings.insert(handle, entries);
         Ok(handle)
     }
+}
+
+/// Whether no power loss can bring a file back: it never had a name, or its removal is durable.
+fn is_gone(inode: &Inode) -> bool {
+    inode.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+}
+
+/// Gives a new file in `folder` to its owner. The file is `name` relative to `at`, or `at` itself if the name is empty.
+fn hand_over(folder: &Inode, (at, name): (BorrowedFd<'_>, &OsStr), (user, group): Owner) -> Reply<()> {
+    if (user, group) == (Uid::effective(), Gid::effective()) {
+        return Ok(());
+    }
+    let inherits_group = folder.metadata()?.mode() & libc::S_ISGID != 0;
+    let flags = AtFlags::AT_SYMLINK_NOFOLLOW | AtFlags::AT_EMPTY_PATH;
+    fchownat(at, name, Some(user), (!inherits_group).then_some(group), flags).map_err(system)
 }
 
 fn is_empty(folder: &Path) -> io::Result<bool> {

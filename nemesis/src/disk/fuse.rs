@@ -40,8 +40,13 @@ fn send_entry(reply: ReplyEntry, result: Reply<FileAttr>) {
     send!(reply, result, attributes => reply.entry(&CACHE_TIME, &attributes, Generation(0)));
 }
 
-fn owner(request: &Request) -> Owner {
-    (Uid::from_raw(request.uid()), Gid::from_raw(request.gid()))
+fn send_created(reply: ReplyCreate, result: Reply<FileAttr>) {
+    let (handle, flags) = (FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
+    send!(reply, result, attributes => reply.created(&CACHE_TIME, &attributes, Generation(0), handle, flags));
+}
+
+fn ids(owner: fuser::Owner) -> Owner {
+    (Uid::from_raw(owner.uid), Gid::from_raw(owner.gid))
 }
 
 /// A call on a file or folder.
@@ -77,12 +82,12 @@ impl Server {
     /// Creates a name with `make`.
     fn make_entry(
         &self,
-        request: &Request,
+        (request, owner): (&Request, fuser::Owner),
         (parent, name): (INodeNo, &OsStr),
         is_folder: bool,
         make: impl FnOnce(&Inode) -> nix::Result<()>,
     ) -> Reply<FileAttr> {
-        let create = || self.0.create((parent, name), Some(owner(request)), is_folder, make);
+        let create = || self.0.create((parent, name), Some(ids(owner)), is_folder, make);
         self.0.watched(on_name(request, Verb::Create, parent, name), create)
     }
 
@@ -147,6 +152,7 @@ impl Filesystem for Server {
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         let set = || -> Reply<FileAttr> {
@@ -191,16 +197,26 @@ impl Filesystem for Server {
         mode: u32,
         _: u32,
         device: u32,
+        owner: fuser::Owner,
         reply: ReplyEntry,
     ) {
         let (kind, mode) = (SFlag::from_bits_truncate(mode) & SFlag::S_IFMT, Mode::from_bits_truncate(mode));
         let make = |folder: &Inode| mknodat(folder.at(), name, kind, mode, device.into());
-        send_entry(reply, self.make_entry(request, (parent, name), false, make));
+        send_entry(reply, self.make_entry((request, owner), (parent, name), false, make));
     }
 
-    fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
+    fn mkdir(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        owner: fuser::Owner,
+        reply: ReplyEntry,
+    ) {
         let make = |folder: &Inode| mkdirat(folder.at(), name, Mode::from_bits_truncate(mode));
-        send_entry(reply, self.make_entry(request, (parent, name), true, make));
+        send_entry(reply, self.make_entry((request, owner), (parent, name), true, make));
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -213,9 +229,17 @@ impl Filesystem for Server {
         send!(reply, self.0.watched(call, || self.0.remove(parent, name, true)), () => reply.ok());
     }
 
-    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: fuser::Owner,
+        reply: ReplyEntry,
+    ) {
         let make = |folder: &Inode| symlinkat(target, folder.at(), name);
-        send_entry(reply, self.make_entry(request, (parent, name), false, make));
+        send_entry(reply, self.make_entry((request, owner), (parent, name), false, make));
     }
 
     fn rename(
@@ -226,6 +250,7 @@ impl Filesystem for Server {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: fuser::RenameFlags,
+        _: Option<fuser::Owner>,
         reply: ReplyEmpty,
     ) {
         let call =
@@ -246,7 +271,7 @@ impl Filesystem for Server {
     }
 
     /// With this answer, the kernel opens files itself, and does not ask again.
-    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         reply.error(Errno::ENOSYS);
     }
 
@@ -258,14 +283,27 @@ impl Filesystem for Server {
         mode: u32,
         _: u32,
         flags: i32,
+        _: bool,
+        owner: fuser::Owner,
         reply: ReplyCreate,
     ) {
-        let create = || self.0.create_file((parent, name), owner(request), mode, flags);
-        let created = self.0.watched(on_name(request, Verb::Create, parent, name), create);
-        let (handle, flags) = (FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
-        send!(reply, created, attributes => {
-            reply.created(&CACHE_TIME, &attributes, Generation(0), handle, flags);
-        });
+        let create = || self.0.create_file((parent, name), ids(owner), mode, flags);
+        send_created(reply, self.0.watched(on_name(request, Verb::Create, parent, name), create));
+    }
+
+    /// A crash before this call leaves the same files as one after it, so it is no crash point.
+    fn tmpfile(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        mode: u32,
+        _: u32,
+        _: i32,
+        _: bool,
+        owner: fuser::Owner,
+        reply: ReplyCreate,
+    ) {
+        send_created(reply, self.0.create_unnamed(parent, ids(owner), mode));
     }
 
     fn read(

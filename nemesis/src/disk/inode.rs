@@ -19,7 +19,7 @@ use super::undo::{Undo, read_up_to};
 pub(super) struct Inode {
     /// Its number, the same in the mount and in the backing folder, except for the root.
     pub(super) id: u64,
-    /// Opened with `O_PATH`.
+    /// Opened with `O_PATH`, unless the file was made without a name.
     at: File,
     content: OnceLock<File>,
     /// How to undo all changes since the last sync; `None` if there are none.
@@ -33,7 +33,7 @@ pub(super) struct Inode {
 }
 
 impl Inode {
-    /// `at` was opened with `O_PATH`.
+    /// `at` is only used to find the file.
     pub(super) fn new(id: u64, at: File) -> Inode {
         Inode {
             id,

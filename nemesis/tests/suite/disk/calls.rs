@@ -2,9 +2,12 @@
 
 use std::fs::{self, File};
 use std::io::{self, Seek, SeekFrom, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use nix::fcntl::{AT_FDCWD, AtFlags};
 use rafture_nemesis::disk::Loss;
 use skipped_tests::skip;
 
@@ -124,5 +127,20 @@ fn syncs_through_the_mount_are_compared_with_the_bare_folder() {
         through.sort_by(f64::total_cmp);
         println!("syncs a second, best of 4: bare {:.0}, through the mount {:.0}", bare[3], through[3]);
         assert!(through[3] > 0.0);
+    });
+}
+
+#[test]
+fn a_file_without_a_name_can_be_written_and_linked() {
+    with_mount(|mounted, _, _| {
+        let opened = File::options().write(true).custom_flags(libc::O_TMPFILE).open(mounted);
+        let mut file = opened.expect("a file without a name");
+        file.write_all(b"scratch").expect("a write");
+        assert_eq!(fs::read_dir(mounted).expect("a folder").count(), 0);
+        let (unnamed, named) = (format!("/proc/self/fd/{}", file.as_raw_fd()), mounted.join("named"));
+        nix::unistd::linkat(AT_FDCWD, &*unnamed, AT_FDCWD, &named, AtFlags::AT_SYMLINK_FOLLOW)
+            .expect("a link");
+        drop(file);
+        assert_eq!(fs::read(named).expect("a file"), b"scratch");
     });
 }
