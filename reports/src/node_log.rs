@@ -120,6 +120,8 @@ pub(crate) fn nodes(folder: &Path) -> Vec<(String, PathBuf)> {
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     let mut nodes: Vec<(String, PathBuf)> =
         folders.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect();
+    // Steps of a description may leave other folders there.
+    nodes.retain(|(name, _)| name.strip_prefix('n').is_some_and(|number| number.parse::<u32>().is_ok()));
     nodes.order_by_key(|(name, _)| (name.len(), name.clone()));
     nodes.truncate(NODES_MAX);
     nodes

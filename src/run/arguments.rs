@@ -181,7 +181,11 @@ impl RunArguments {
 
     /// The name of the run. By default that of the system and the workload; for a program, the name of its file.
     pub(crate) fn run_name(&self) -> String {
-        let file = self.system.rsplit([':', '/']).next().unwrap_or_default().trim_end_matches(".toml");
+        let file = self.system.rsplit([':', '/']).next().unwrap_or_default();
+        let file = file
+            .rsplit_once('.')
+            .filter(|(_, ending)| ending.eq_ignore_ascii_case("toml"))
+            .map_or(file, |(stem, _)| stem);
         let words = file.split(|letter: char| !letter.is_alphanumeric() && !matches!(letter, '_' | '.'));
         let words = words.filter(|word| !word.is_empty()).chain(self.workload.split(','));
         let name = words.collect::<Vec<_>>().join("-");

@@ -48,6 +48,8 @@ fn is_recent(run: &RunFolder) -> bool {
 
 fn delete_node_data(run: &RunFolder) -> Result<(), StoreError> {
     let nodes = fs::read_dir(run.path().join("nodes")).into_iter().flatten().flatten();
+    // Steps of a description may leave files and links beside the folders of the nodes.
+    let nodes = nodes.filter(|node| node.file_type().is_ok_and(|kind| kind.is_dir()));
     nodes.flat_map(|node| NODE_DATA.map(|name| node.path().join(name))).try_for_each(|data| remove(&data))
 }
 

@@ -5,7 +5,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rafture_workloads::systems::{self, Layout, NodeLayout, Status, System};
+use rafture_workloads::systems::{self, Layout, Leadership, NodeLayout, Status, System};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -43,9 +43,18 @@ pub(super) async fn explain(
     let mut nodes: Vec<usize> = (0..statuses.len()).collect();
     nodes.sort_by_key(|&node| statuses[node].is_some());
     nodes.truncate(NODES_MAX);
+    let mut answers: Vec<(String, String)> = Vec::new();
     for &node in &nodes {
-        parts.push(answer(system, &layout.nodes[node], statuses[node]).await);
+        let (name, answer) =
+            (&layout.nodes[node].name, answer(system, &layout.nodes[node], statuses[node]).await);
+        match answers.iter_mut().find(|(_, other)| *other == answer) {
+            Some((names, _)) => *names += &format!(", {name}"),
+            None => answers.push((name.clone(), answer)),
+        }
     }
+    let answers = answers.iter().map(|(names, answer)| format!("{names}: {answer}"));
+    let new: Vec<String> = answers.filter(|answer| !parts[0].contains(answer)).collect();
+    parts.extend(new);
     let (name, folder) = (&layout.nodes[nodes[0]].name, &folders[nodes[0]]);
     parts.extend(["stdout", "stderr"].map(|log| match log_end(folder, log) {
         Some(end) => format!("{log} of {name} ends with: {end}"),
@@ -59,7 +68,10 @@ async fn answer(system: &dyn System, node: &NodeLayout, status: Option<Status>) 
     let asking = async {
         match (system.complaint(node).await, status) {
             (Some(complaint), _) => complaint,
+            (None, Some(_)) if system.leadership() == Leadership::Inferred => "it is ready".into(),
             (None, Some(Status { leads: true, .. })) => "it leads".into(),
+            // A system without terms has one of these.
+            (None, Some(Status { term: 0 | 1, .. })) => "it does not lead".into(),
             (None, Some(Status { term, .. })) => format!("it reports term {term}, and does not lead"),
             (None, None) => match TcpStream::connect(node.client).await {
                 Ok(_) => format!(
@@ -71,7 +83,7 @@ async fn answer(system: &dyn System, node: &NodeLayout, status: Option<Status>) 
         }
     };
     let silent = |_| format!("{} gives no answer within {COMPLAINT_TIMEOUT:?}", node.client);
-    format!("{}: {}", node.name, timeout(COMPLAINT_TIMEOUT, asking).await.unwrap_or_else(silent))
+    timeout(COMPLAINT_TIMEOUT, asking).await.unwrap_or_else(silent)
 }
 
 /// The last lines of `stdout` or `stderr` of the node with this folder, as one line. `None` if there are none.

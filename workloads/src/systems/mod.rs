@@ -465,6 +465,11 @@ pub fn named(name: &str) -> Result<Box<dyn System>, String> {
     if described::is_description(name) {
         return Ok(Box::new(described::read(name)?));
     }
+    if find(name).is_err() && std::path::Path::new(name).is_file() {
+        return Err(format!(
+            "the file `{name}` is not read as a description (hint: the name of one ends with `.toml`; `maelstrom:{name}` runs a program for Maelstrom)"
+        ));
+    }
     let shipped = described::SHIPPED.iter().map(|shipped| shipped.name).collect::<Vec<_>>().join(", ");
     find(name)
         .map_err(|error| format!("{}, {shipped}, maelstrom:PROGRAM, FILE.toml)", error.trim_end_matches(')')))

@@ -1,17 +1,24 @@
 //! What an administrator does to a described cluster: the steps of `[start]` around its first start, and `[commands]`.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use serde::Deserialize;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::Described;
-use super::question::{Asker, At, Question};
+use super::description::Description;
+use super::question::{Asker, At, NO_ANSWER, Question};
 use crate::systems::outcome::excerpt;
 use crate::systems::{AdminCommand, Layout, leader};
 
 /// How long nodes have to say who leads.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// After this time, the caller learns that a step still runs. So it can look for crashes meanwhile, and can name the step.
+const STEP_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -65,7 +72,61 @@ pub(super) fn usual_receiver(command: AdminCommand) -> At {
     if command == AdminCommand::Snapshot { At::Node } else { At::Leader }
 }
 
+/// How far the steps after the start are.
+#[derive(Default)]
+pub(super) struct Steps {
+    done: usize,
+    /// The next step, if it was sent and has not ended.
+    running: Option<JoinHandle<Result<String, String>>>,
+    /// The first answer to the next step. If the step works only once, the later answers do not say what went wrong.
+    first_refusal: Option<String>,
+}
+
+/// A step after the start.
+#[derive(Clone, Copy)]
+struct Step {
+    /// Finds its question. A step that outlives its caller cannot borrow one.
+    question: fn(&Description, usize) -> Option<&Question>,
+    number: usize,
+    usual: At,
+    node: usize,
+}
+
+impl Drop for Steps {
+    fn drop(&mut self) {
+        if let Some(running) = &self.running {
+            running.abort();
+        }
+    }
+}
+
+/// Asks the node `asked` a question about `node`, and returns the answer as a sentence.
+async fn ask(
+    description: &Arc<Description>,
+    question: &Question,
+    (asked, node): (usize, usize),
+    layout: Layout,
+) -> Result<String, String> {
+    let name = layout.nodes[asked].name.clone();
+    let answer = Asker::new(description, &layout.into(), asked).ask(question, node).await;
+    answer.map(|answer| format!("{name}: {answer}")).map_err(|error| format!("{name}: {error}"))
+}
+
 impl Described {
+    /// The node that gets a question about `node`.
+    async fn receiver(
+        &self,
+        question: &Question,
+        usual: At,
+        node: usize,
+        layout: &Layout,
+    ) -> Result<usize, String> {
+        Ok(match question.at.unwrap_or(usual) {
+            At::Node => node,
+            At::Leader => leader(self, layout, LEADER_TIMEOUT).await.ok_or("no node leads")?.0,
+        })
+    }
+
     /// Asks a question about a node, and returns the answer as a sentence.
     pub(super) async fn carry_out(
         &self,
@@ -74,17 +135,12 @@ impl Described {
         node: usize,
         layout: &Layout,
     ) -> Result<String, String> {
-        let asked = match question.at.unwrap_or(usual) {
-            At::Node => node,
-            At::Leader => leader(self, layout, LEADER_TIMEOUT).await.ok_or("no node leads")?.0,
-        };
-        let name = &layout.nodes[asked].name;
-        let answer = Asker::new(&self.description, &layout.clone().into(), asked).ask(question, node).await;
-        answer.map(|answer| format!("{name}: {answer}")).map_err(|error| format!("{name}: {error}"))
+        let asked = self.receiver(question, usual, node, layout).await?;
+        ask(&self.description, question, (asked, node), layout.clone()).await
     }
 
     pub(super) async fn run_steps_before(&self, layout: &Layout) -> Result<(), String> {
-        self.steps_done.store(0, Relaxed);
+        *self.steps.lock().await = Steps::default();
         for step in &self.description.start.before_cluster {
             if let Some(shared) = layout.nodes[0].folder.parent() {
                 std::fs::create_dir_all(shared).map_err(|error| excerpt(&error.to_string()))?;
@@ -97,20 +153,107 @@ impl Described {
     /// Takes the steps after the start that are not done yet, adds the nodes that are no founders, and waits until all are ready.
     pub(super) async fn run_steps_after(&self, layout: &Layout) -> Result<(), String> {
         let (start, nodes) = (&self.description.start, layout.nodes.len());
-        let mut steps: Vec<(&Question, At, usize)> = Vec::new();
-        steps.extend(start.after_cluster.iter().map(|step| (step, At::Node, 0)));
-        if let Some(add) = self.description.commands.get(AdminCommand::Add) {
-            steps.extend((self.founders.load(Relaxed)..nodes).map(|node| (add, At::Leader, node)));
+        let mut changes: Vec<Step> = Vec::new();
+        for number in 0..start.after_cluster.len() {
+            changes.push(Step {
+                question: |all, number| all.start.after_cluster.get(number),
+                number,
+                usual: At::Node,
+                node: 0,
+            });
+        }
+        for node in (self.founders.load(Relaxed)..nodes).filter(|_| self.description.commands.add.is_some()) {
+            changes.push(Step {
+                question: |all, _| all.commands.add.as_ref(),
+                number: 0,
+                usual: At::Leader,
+                node,
+            });
+        }
+        for (number, node) in
+            (0..start.after_node.len()).flat_map(|number| (0..nodes).map(move |node| (number, node)))
+        {
+            changes.push(Step {
+                question: |all, number| all.start.after_node.get(number),
+                number,
+                usual: At::Node,
+                node,
+            });
+        }
+        let mut steps = self.steps.lock().await;
+        while let Some(&step) = changes.get(steps.done) {
+            self.finish(step, &mut steps, layout).await?;
+            (steps.done, steps.first_refusal) = (steps.done + 1, None);
         }
         // A node that a fault hits while it joins would make the start a matter of chance.
-        let status = self.description.status_question();
-        for step in start.after_node.iter().chain(start.ready.as_ref().or(status)) {
-            steps.extend((0..nodes).map(|node| (step, At::Node, node)));
-        }
-        for &(question, usual, node) in &steps[self.steps_done.load(Relaxed)..] {
-            self.carry_out(question, usual, node, layout).await?;
-            self.steps_done.fetch_add(1, Relaxed);
+        let Some(ready) = start.ready.as_ref().or(self.description.status_question()) else { return Ok(()) };
+        for node in steps.done - changes.len()..nodes {
+            self.carry_out(ready, At::Node, node, layout).await?;
+            steps.done += 1;
         }
         Ok(())
+    }
+
+    /// Sends a step unless it runs already, and waits a while for its end. A step may work only once, so it goes on when its caller
+    /// stops waiting.
+    async fn finish(&self, step: Step, steps: &mut Steps, layout: &Layout) -> Result<(), String> {
+        let Step { question, number, usual, node } = step;
+        let found = question(&self.description, number).expect("the step exists");
+        let running = match &mut steps.running {
+            Some(running) => running,
+            idle @ None => {
+                let asked = self.receiver(found, usual, node, layout).await?;
+                let (description, layout) = (Arc::clone(&self.description), layout.clone());
+                idle.insert(tokio::spawn(async move {
+                    let question = question(&description, number).expect("the step exists");
+                    ask(&description, question, (asked, node), layout).await
+                }))
+            }
+        };
+        let Ok(ended) = timeout(STEP_WAIT, running).await else {
+            let texts: Vec<String> = found.texts().into_iter().filter(|text| !text.is_empty()).collect();
+            return Err(format!(
+                "{}: the step `{}` has not ended (hint: a higher `start.timeout`; with a `timeout` of its own, a step is sent again)",
+                layout.nodes[node].name,
+                excerpt(&texts.join(" "))
+            ));
+        };
+        steps.running = None;
+        let Err(error) = ended.map_err(|error| error.to_string())? else { return Ok(()) };
+        if steps.first_refusal.is_none() && !error.contains(NO_ANSWER) {
+            steps.first_refusal = Some(error.clone());
+        }
+        Err(match steps.first_refusal.as_ref().filter(|first| **first != error) {
+            Some(first) => format!("{error}; at first {first}"),
+            None => error,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{described, layout};
+    use super::*;
+
+    /// Prepares a cluster whose only step is this script, with a caller that never waits for long. Returns how often it was started.
+    async fn starts(script: &str, keys: &str) -> usize {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let text = format!(
+            "client = 'resp'\nnode.command = ['a']\nstart.after-node = [{{ command = ['sh', '-c', 'echo >>$0; {script}', '{}']{keys} }}]",
+            file.path().display()
+        );
+        let description = Arc::into_inner(described(&text)).expect("one owner");
+        let (system, layout) = (Described::new("a", description), layout(1));
+        let preparing = async {
+            while timeout(Duration::from_millis(20), system.run_steps_after(&layout)).await != Ok(Ok(())) {}
+        };
+        timeout(Duration::from_secs(60), preparing).await.expect("the step succeeds");
+        std::fs::read(file.path()).expect("a file").len()
+    }
+
+    #[tokio::test]
+    async fn a_step_is_sent_again_only_after_its_end_or_its_own_timeout() {
+        assert_eq!(starts("sleep 0.3", "").await, 1);
+        assert!(starts("[ $(wc -l <$0) -gt 1 ] || exec sleep 600", ", timeout = '500ms'").await > 1);
     }
 }

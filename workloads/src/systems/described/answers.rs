@@ -309,10 +309,15 @@ mod tests {
     #[track_caller]
     fn check(operation: &Operation, keys: &str, answers: &[(&str, &str)]) {
         let described: Request = toml::from_str(&format!("path = \"/\"\n{keys}")).expect("a request");
+        check_request(operation, &described, answers);
+    }
+
+    #[track_caller]
+    fn check_request(operation: &Operation, described: &Request, answers: &[(&str, &str)]) {
         for (answer, expected) in answers {
             let (code, body) = answer.split_at(3);
             let found = match interpret(
-                &described,
+                described,
                 operation,
                 code.parse().expect("a status code"),
                 body,
@@ -327,6 +332,17 @@ mod tests {
             };
             assert_eq!(found, *expected, "{answer}");
         }
+    }
+
+    #[test]
+    fn the_answers_of_old_and_new_versions_of_dqlite_are_understood() {
+        let dqlite = super::super::Shipped::named("dqlite").expect("it is shipped").described();
+        let missing = ["200 Error: sql: no rows in result set", "500 sql: no rows in result set"];
+        let locked = ["200 Error: database is locked", "500 database is locked"];
+        let (read, write) = (&dqlite.description.http["read"], &dqlite.description.http["write"]);
+        check_request(&Operation::read("k"), read, &missing.map(|answer| (answer, "null")));
+        check_request(&Operation::read("k"), read, &locked.map(|answer| (answer, "refused")));
+        check_request(&Operation::write("k", 5), write, &locked.map(|answer| (answer, "unknown")));
     }
 
     #[test]

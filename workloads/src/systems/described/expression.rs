@@ -23,8 +23,17 @@ const OF_ANSWER: [&str; 7] = ["answer", "text", "code", "name", "number", "clien
 
 static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut language = Environment::new();
-    // A field that an answer does not have must not pass for 0 or for an empty text.
-    language.set_undefined_behavior(UndefinedBehavior::SemiStrict);
+    // A field that an answer does not have must not pass for 0, for `false` or for an empty text.
+    language.set_undefined_behavior(UndefinedBehavior::Strict);
+    // With the built-in tests, `is not none` would hold for such a field.
+    for (name, expected) in
+        [("none", Value::from(())), ("true", Value::from(true)), ("false", Value::from(false))]
+    {
+        language.add_test(name, move |value: &Value| match value.is_undefined() {
+            true => Err(Error::from(ErrorKind::UndefinedError)),
+            false => Ok(value.kind() == expected.kind() && *value == expected),
+        });
+    }
     language.add_filter("from_base64", from_base64);
     language.add_filter("from_json", |text: &str| to_value(&node_commands::value(text.as_bytes())));
     language.add_filter("find_all", find_all);
@@ -78,6 +87,12 @@ impl Expression {
     /// Whether it is true. An expression without a value is not.
     pub(super) fn holds(&self, variables: &Variables) -> bool {
         self.compiled.eval(variables.0.clone()).is_ok_and(|value| value.is_true())
+    }
+
+    /// Whether it has no value because a field does not exist.
+    pub(super) fn lacks_field(&self, variables: &Variables) -> bool {
+        let value = self.compiled.eval(variables.0.clone());
+        value.map_or_else(|error| error.kind() == ErrorKind::UndefinedError, |value| value.is_undefined())
     }
 
     /// The names of its variables.
@@ -289,6 +304,11 @@ mod tests {
             ("[answer.term + 1, answer['the hash']]", "term:7\r\nthe hash = 007", json!([8, "007"])),
             ("text | find_all('at (x|y)')", "at x, at y", json!(["x", "y"])),
             ("code == 200 and answer.leader == name", r#"{"leader":"n1"}"#, json!(true)),
+            (
+                "[not answer.a | default(false), answer.a is defined, answer.b is none]",
+                r#"{"b":null}"#,
+                json!([true, false, true]),
+            ),
             ("answer.digest", "digest:18446744073709551615", json!(u64::MAX)),
         ] {
             assert_eq!(value(source, text), Ok(expected), "{source}");
@@ -300,6 +320,10 @@ mod tests {
         for (source, expected) in [
             ("answer.trem", "has no value"),
             ("answer.trem | int", "has no value"),
+            ("not answer.trem", "has no value"),
+            ("answer.trem is not none", "has no value"),
+            ("answer.trem is not true", "has no value"),
+            ("false if answer.trem else true", "has no value"),
             ("anwser.term", "unknown variable `anwser`"),
             ("answer.term | itn", "unknown filter `itn`"),
             ("answer.term ==", "is no expression"),

@@ -70,18 +70,21 @@ impl LogReader {
     }
 }
 
-/// The first line in the logs of `folder` that one of the patterns matches.
+/// The first line in the logs of `folder` that one of the patterns matches, with or without its colors. The last line of a log needs
+/// no line feed: a process may end before it writes one.
 pub(super) fn first_match(patterns: &[Pattern], folder: &Path) -> Option<String> {
-    let mut first = None;
-    for name in LOGS.into_iter().filter(|_| !patterns.is_empty()) {
-        // A node that has never started has no logs.
-        let _ = follow(&folder.join(name), &mut 0, |line| {
-            if first.is_none() && patterns.iter().any(|Pattern(pattern)| pattern.is_match(line)) {
-                first = Some(excerpt(line));
-            }
-        });
-    }
-    first
+    let colors = Regex::new("\x1b\\[[0-9;]*m").expect("a pattern");
+    // A node that has never started has no logs.
+    let logs = LOGS
+        .into_iter()
+        .filter(|_| !patterns.is_empty())
+        .filter_map(|name| File::open(folder.join(name)).ok());
+    logs.flat_map(|log| BufReader::new(log).split(b'\n').map_while(Result::ok)).find_map(|line| {
+        let line = String::from_utf8_lossy(&line);
+        let plain = colors.replace_all(&line, "");
+        let matches = |line: &str| patterns.iter().any(|Pattern(pattern)| pattern.is_match(line.trim_end()));
+        (matches(&line) || plain != line && matches(&plain)).then(|| excerpt(plain.trim_end()))
+    })
 }
 
 /// Calls `note` with each complete line after `position`, which moves on.
@@ -111,6 +114,22 @@ mod tests {
     use super::super::expression::AboutAnswer;
     use super::super::tests::layout;
     use super::*;
+
+    #[test]
+    fn a_fatal_line_needs_no_line_feed_and_may_have_colors() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let patterns = [Pattern::try_from("^FATAL: .*7$".to_owned()).expect("a pattern")];
+        for (log, is_found) in
+            [("a\nFATAL: 7", true), ("\x1b[31mFATAL\x1b[0m: 7\r\nb\n", true), ("no FATAL: 7", false)]
+        {
+            fs::write(folder.path().join(LOGS[1]), log).expect("a log");
+            assert_eq!(
+                first_match(&patterns, folder.path()).as_deref(),
+                is_found.then_some("FATAL: 7"),
+                "{log}"
+            );
+        }
+    }
 
     #[test]
     fn only_lines_of_the_running_process_are_a_status() {

@@ -76,8 +76,7 @@ pub(super) struct Described {
     layout: Mutex<Option<Arc<Layout>>>,
     /// How many of them began the cluster.
     founders: AtomicUsize,
-    /// How many steps after the start are done.
-    steps_done: AtomicUsize,
+    steps: tokio::sync::Mutex<admin::Steps>,
     accepting: Arc<Accepting>,
     latest: Mutex<BTreeMap<usize, Latest>>,
     /// The costly samplers of [`System::status`], by node. Each runtime has its own, because it has its own host.
@@ -88,7 +87,8 @@ type Kept = Arc<tokio::sync::Mutex<StatusSampler>>;
 
 /// Whether this value of `--system` names a description: a file, or one that is shipped.
 pub fn is_description(system: &str) -> bool {
-    system.ends_with(".toml") && !system.starts_with("maelstrom:") || Shipped::named(system).is_some()
+    let is_toml = system.to_ascii_lowercase().ends_with(".toml");
+    is_toml && !system.starts_with("maelstrom:") || Shipped::named(system).is_some()
 }
 
 /// Reads a description.
@@ -115,7 +115,7 @@ impl Described {
             description: Arc::new(description),
             layout: Mutex::default(),
             founders: AtomicUsize::new(usize::MAX),
-            steps_done: AtomicUsize::new(0),
+            steps: tokio::sync::Mutex::default(),
             accepting: Arc::default(),
             latest: Mutex::default(),
             kept: Mutex::default(),

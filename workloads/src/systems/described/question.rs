@@ -11,13 +11,16 @@ use serde_json::Value;
 use tokio::process::Command;
 
 use super::Texts;
-use super::description::{Description, Speaks};
+use super::description::{Description, Speaks, Time};
 use super::exec::ExecProtocol;
 use super::expression::{AboutAnswer, Variables, content, shown};
 use super::http;
 use crate::resp::{self, Reply};
 use crate::systems::outcome::excerpt;
 use crate::systems::{Layout, transcript};
+
+/// What an error says of a question that no node has answered.
+pub(super) const NO_ANSWER: &str = "got no answer";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -39,6 +42,8 @@ pub(super) struct Question {
     /// A question before this one. Its `value` replaces `{looked-up}`.
     pub(super) look_up: Option<Box<Question>>,
     value: Option<AboutAnswer>,
+    /// After this time, the question has got no answer.
+    timeout: Option<Time>,
 }
 
 /// Which node is asked.
@@ -70,6 +75,17 @@ impl Question {
     /// Whether asking starts a process, or needs one.
     pub(super) fn needs_process(&self) -> bool {
         !self.command.is_empty() || self.message.is_some()
+    }
+
+    /// Waits for the answer until its `timeout`.
+    async fn in_time(
+        &self,
+        asking: impl Future<Output = Result<Returned, String>>,
+    ) -> Result<Returned, String> {
+        let Some(Time(limit)) = self.timeout else { return asking.await };
+        tokio::time::timeout(limit, asking)
+            .await
+            .unwrap_or_else(|_| Err(format!("its `timeout` of {limit:?} is over")))
     }
 
     /// The texts that can have placeholders.
@@ -167,24 +183,30 @@ impl Asker {
         let words = |words: &[String]| words.iter().map(|word| fill(word)).collect::<Vec<String>>();
         let (request, returned) = if let Some(path) = &question.path {
             let (method, path) = (question.method.as_deref().unwrap_or("GET"), fill(path));
-            (format!("{method} {path}"), self.over_http(question, method, &path, fill).await)
+            (
+                format!("{method} {path}"),
+                question.in_time(self.over_http(question, method, &path, fill)).await,
+            )
         } else if let Some(body) = &question.message {
             let body = filled(body, fill);
-            (body.to_string(), self.by_message(body).await)
+            (body.to_string(), question.in_time(self.by_message(body)).await)
         } else if question.command.is_empty() {
             let words = words(&question.resp);
-            (words.join(" "), self.over_resp(question, &words).await)
+            (words.join(" "), question.in_time(self.over_resp(question, &words)).await)
         } else {
             let words = words(&question.command);
-            (words.join(" "), by_command(&words).await)
+            (words.join(" "), question.in_time(by_command(&words)).await)
         };
         let Returned { is_success, code, text, remark } =
-            returned.map_err(|error| format!("`{}` got no answer: {error}", excerpt(&request)))?;
+            returned.map_err(|error| format!("`{}` {NO_ANSWER}: {error}", excerpt(&request)))?;
         let variables = Variables::of_answer(&content(&text), text.trim(), code, &self.layout.nodes[subject]);
         if question.ok.as_ref().map_or(is_success, |ok| ok.holds(&variables)) {
             return Ok(Answer { request, text, variables });
         }
-        let expected = question.ok.as_ref().map(|ok| format!(", and `{}` does not hold", **ok));
+        let expected = question.ok.as_ref().map(|ok| {
+            let why = ", because a field is missing (hint: `| default(false)` after a field allows that)";
+            format!(", and `{}` does not hold{}", **ok, if ok.lacks_field(&variables) { why } else { "" })
+        });
         let answer = Answer { request, text: format!("{remark} {text}"), variables };
         Err(format!("{answer}{}", expected.unwrap_or_default()))
     }

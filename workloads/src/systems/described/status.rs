@@ -64,7 +64,7 @@ impl StatusDescription {
 
     /// The sample in an answer.
     pub(super) fn sample(&self, answer: &Variables) -> Result<Sample, String> {
-        let number = |part| read(part, answer, "a number", |value| shown(value).parse::<u64>().ok());
+        let number = |part| read(part, answer, "a number", whole_number);
         let text = |part| read(part, answer, "a text or a number", name);
         let mut sample = Sample::default();
         sample.term = number(&self.term)?;
@@ -99,6 +99,13 @@ fn read<T>(
     convert(&value).map(Some).ok_or_else(|| format!("`{}` is {value}, and not {expected}", **part))
 }
 
+/// Prometheus writes all numbers as floats: `3.0`, `1.2e+06`. Those above 2^53 may be rounded.
+fn whole_number(value: &Value) -> Option<u64> {
+    let text = shown(value);
+    let is_exact = |float: &f64| float.fract() == 0.0 && (0.0..=(1_u64 << 53) as f64).contains(float);
+    text.parse().ok().or_else(|| text.parse().ok().filter(is_exact).map(|float| float as u64))
+}
+
 fn name(value: &Value) -> Option<String> {
     (value.is_string() || value.is_number()).then(|| shown(value))
 }
@@ -106,7 +113,7 @@ fn name(value: &Value) -> Option<String> {
 fn role(value: &Value) -> Option<Role> {
     match &*shown(value).to_lowercase().replace(['-', '_', ' '], "") {
         "leader" | "true" => Some(Role::Leader),
-        "follower" | "false" => Some(Role::Follower),
+        "follower" | "learner" | "nonvoter" | "observer" | "false" => Some(Role::Follower),
         "candidate" => Some(Role::Candidate),
         "precandidate" => Some(Role::PreCandidate),
         _ => None,
@@ -203,6 +210,14 @@ mod tests {
         let Sample { term, role, vote, members, commit, .. } = found.expect("a sample");
         assert_eq!((term, role, vote, commit), (Some(7), Some(Role::PreCandidate), None, None));
         assert_eq!(members, Some(vec!["n1".into(), "2".into()]));
+    }
+
+    #[tokio::test]
+    async fn whole_floats_are_numbers_and_a_learner_follows() {
+        let parts = "term = 'answer.t'\nrole = 'answer.r'\ncommit = 'answer.c'";
+        let found = sample(r#"{"t": 3.0, "r": "Learner", "c": "1.2e+06"}"#, parts).await.expect("a sample");
+        assert_eq!((found.term, found.role, found.commit), (Some(3), Some(Role::Follower), Some(1_200_000)));
+        assert!(sample(r#"{"t": 3.5}"#, "term = 'answer.t'").await.is_err());
     }
 
     #[tokio::test]
