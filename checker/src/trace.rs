@@ -5,6 +5,7 @@
 //! files, and no verdict depends on it.
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::lines::{self, ParseError};
 
@@ -56,7 +57,63 @@ impl Trace for Vec<TraceEvent> {
 /// # Errors
 /// If it is not JSON, or not an event of a trace.
 pub fn parse_line(line: &[u8], number: usize) -> Result<Option<TraceEvent>, ParseError> {
-    lines::read_line(line, number)
+    let read = lines::read_line(line, number);
+    // Nearly all lines of a long trace are of these kinds, and name no node.
+    if let Ok(
+        None
+        | Some(TraceEvent {
+            body: TraceBody::Append { .. } | TraceBody::Apply { .. } | TraceBody::Commit { .. },
+            ..
+        }),
+    ) = read
+    {
+        return read;
+    }
+    let Ok(written) = serde_json::from_slice::<Map<String, Value>>(line) else { return read };
+    let usual = usual_spelling(written.clone());
+    if usual == written {
+        return read;
+    }
+    serde_json::from_value(Value::Object(usual)).map(Some).map_err(|error| lines::located(number, &error))
+}
+
+/// Other names of the field `vote`. The second is that of the paper.
+pub(crate) const VOTE_NAMES: [&str; 4] = ["voted_for", "votedFor", "VotedFor", "Vote"];
+
+/// How programs write that there is no node. 0 is not among them, because it can also be a node.
+const NO_NODE: [&str; 7] = ["", "-1", "18446744073709551615", "none", "null", "nil", "<nil>"];
+
+/// The same fields as the built-in node writes them: a node is a text, no node is `null`, and an empty list is `[]`.
+fn usual_spelling(mut fields: Map<String, Value>) -> Map<String, Value> {
+    let as_text = |node: &mut Value| {
+        if node.is_number() {
+            *node = node.to_string().into();
+        }
+    };
+    if let Some(vote) = VOTE_NAMES.iter().find_map(|&name| fields.get(name)).cloned() {
+        fields.entry("vote").or_insert(vote);
+    }
+    for (name, value) in &mut fields {
+        match name.as_str() {
+            "vote" | "leader" => {
+                as_text(value);
+                if value
+                    .as_str()
+                    .is_some_and(|node| NO_NODE.iter().any(|none| none.eq_ignore_ascii_case(node)))
+                {
+                    *value = Value::Null;
+                }
+            }
+            "entries" | "voters" | "outgoing" | "learners" if value.is_null() => {
+                *value = Value::Array(Vec::new())
+            }
+            "voters" | "outgoing" | "learners" => {
+                value.as_array_mut().into_iter().flatten().for_each(as_text)
+            }
+            _ => {}
+        }
+    }
+    fields
 }
 
 /// Reads a `trace.jsonl`. An incomplete last line is left out, because a node can be killed while it writes.
@@ -64,7 +121,8 @@ pub fn parse_line(line: &[u8], number: usize) -> Result<Option<TraceEvent>, Pars
 /// # Errors
 /// A line that is not JSON, or not an event of a trace.
 pub fn parse_trace(text: &[u8]) -> Result<Vec<TraceEvent>, ParseError> {
-    lines::read(text)
+    let lines = text.split_inclusive(|&byte| byte == b'\n').zip(1..);
+    lines.filter_map(|(line, number)| parse_line(line, number).transpose()).collect()
 }
 
 #[cfg(test)]

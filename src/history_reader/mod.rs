@@ -178,6 +178,15 @@ pub(crate) fn history_of_run(folder: &Path) -> Option<PathBuf> {
     all.find(|history| history.is_file())
 }
 
+/// The folder of the run that `path` is, or whose history it is.
+pub(crate) fn folder_of_run(path: &Path) -> Option<PathBuf> {
+    let history = history_of_run(path).unwrap_or_else(|| path.to_owned());
+    let name = history.file_name()?.to_str()?;
+    let is_of_run =
+        RUN_FILES.iter().any(|known| name.strip_prefix(known).is_some_and(|end| PACKED.contains(&end)));
+    history.parent().filter(|_| is_of_run).map(Path::to_owned)
+}
+
 /// The folder of the report that `file` is, or belongs to. One client alone has gaps that the other clients fill.
 fn report_of(file: &Path, format: Option<Format>) -> Option<PathBuf> {
     if file.is_dir() {

@@ -17,6 +17,7 @@ mod maelstrom;
 mod node;
 mod observer;
 mod old_names;
+mod open_questions;
 mod outcomes;
 mod own_model;
 mod own_system;

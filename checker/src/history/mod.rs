@@ -1,6 +1,7 @@
 //! Histories: events as clients record them, the operations that they form, and readers for several file formats.
 
 mod answers;
+mod doubts;
 mod event;
 mod formats;
 mod operation;
@@ -9,6 +10,7 @@ mod recorded_event;
 mod values;
 
 pub use crate::old_names::history::*;
+pub use doubts::OtherReading;
 pub use event::{Event, EventKind, Process, ProcessName};
 pub use formats::{FieldMap, Format, JepsenStore, ParsedHistory, Reader, parse_jsonl};
 pub use operation::{History, Name, Operation, Outcome};

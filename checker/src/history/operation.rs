@@ -7,6 +7,7 @@ use hashbrown::HashMap;
 use serde_json::Value;
 
 use super::answers::check_answer;
+use super::doubts;
 use super::order::Indices;
 use super::values::{Datum, Values};
 use super::{Event, EventKind, Process, ProcessName, RecordedEvent};
@@ -41,7 +42,7 @@ pub struct Operation {
     line: u32,
     /// The number of the node plus one; 0 if it is unknown.
     node: u32,
-    /// The number of the error of a `Fail` plus one; 0 if it has none.
+    /// The number of its error plus one; 0 if it has none, or one that only says that the outcome is unknown.
     error: u16,
     /// `Ok`, `Fail` or `Info`.
     pub outcome: Outcome,
@@ -95,7 +96,7 @@ pub struct History {
     /// The functions of all operations, as texts.
     names: Vec<Datum>,
     nodes: Vec<Datum>,
-    /// The errors of failed operations, as texts.
+    /// The errors of operations, as texts.
     errors: Vec<Datum>,
     clients: HashMap<u64, Client>,
     events: u32,
@@ -117,6 +118,10 @@ pub struct History {
     pub(super) initial: Option<Datum>,
     /// Whether the file has only the completions of operations.
     pub(super) lacks_invocations: bool,
+    /// Whether the format has no `ok`, `fail` and `info`, so that the reader had to tell them from the errors.
+    pub(super) lacks_outcomes: bool,
+    /// Whether the format has no place for [`Operation::is_final`].
+    pub(super) lacks_final_marks: bool,
     /// Whether a model of the user interprets the operations; see `Reader::verbatim`.
     pub(super) is_verbatim: bool,
     /// The first event, and its line, of each function that clients only logged.
@@ -168,17 +173,24 @@ impl History {
     pub fn push(&mut self, event: &Event) -> Result<(), String> {
         let recorded = RecordedEvent::of(event, &mut self.values);
         self.push_recorded(&recorded, 0)?;
-        if event.kind == EventKind::Invoke {
-            self.mark_final(event.is_final);
+        if event.is_final {
+            self.mark_final(event.process);
         }
         Ok(())
     }
 
-    /// Sets [`Operation::is_final`] of the latest operation.
-    pub(super) fn mark_final(&mut self, is_final: bool) {
-        if let Some(operation) = self.operations.last_mut() {
-            operation.is_final |= is_final;
+    /// Sets [`Operation::is_final`] of the latest operation of a client.
+    pub(super) fn mark_final(&mut self, process: Process) {
+        if let Process::Client(process) = process
+            && let Some(operation) = self.latest_operation(process)
+        {
+            self.operations[operation as usize].is_final = true;
         }
+    }
+
+    /// Whether its format can say which operations are final. The logs of Jepsen and Maelstrom cannot.
+    pub fn can_mark_final(&self) -> bool {
+        !self.lacks_final_marks
     }
 
     /// Whether the file does not say which client an event belongs to.
@@ -342,8 +354,12 @@ impl History {
         let number = client.operation as usize;
         self.check_completion(&self.operations[number], event, f)?;
         let node = number_of(event.node, &mut self.nodes);
-        let error = if event.kind == EventKind::Fail { event.error } else { Datum::NULL };
-        let error = number_of(error, &mut self.errors);
+        let is_kept = self.values.as_text(event.error).is_some_and(|error| match event.kind {
+            EventKind::Fail => true,
+            EventKind::Ok => !doubts::is_no_error(error),
+            EventKind::Info | EventKind::Invoke => doubts::may_be_answer(error, self.lacks_outcomes),
+        });
+        let error = if is_kept { number_of(event.error, &mut self.errors) } else { 0 };
         let operation = &mut self.operations[number];
         operation.completed_ns = event.time;
         operation.completed_at = at;
@@ -464,6 +480,11 @@ impl History {
 
     /// Why a failed operation failed, if the file says so.
     pub fn error(&self, operation: &Operation) -> Option<&str> {
+        self.kept_error(operation).filter(|_| operation.outcome == Outcome::Fail)
+    }
+
+    /// The error of a failed operation, or one that casts doubt on another outcome.
+    pub(super) fn kept_error(&self, operation: &Operation) -> Option<&str> {
         let number = operation.error.checked_sub(1)?;
         self.values.as_text(self.errors[number as usize])
     }

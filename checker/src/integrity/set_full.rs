@@ -9,8 +9,11 @@
 //!   have had time to agree.
 //!
 //! So only the last read without the element matters, and the last read with it.
+//!
+//! Without final reads, a stale element may never have reached one of the replicas. So if the last read of a node or a client misses
+//! it, the verdict is `unknown`.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 
 use super::Object;
 use super::findings::{Anomaly, Evidence, Findings};
@@ -83,6 +86,19 @@ pub(super) fn judge(object: &Object<'_>, findings: &mut Findings) -> Result<(), 
         }
     });
     elements.report(object, findings);
+    if !reads.iter().any(|(read, _)| read.is_final)
+        && let Some((element, read)) = elements.missed_at_the_end(object, &reads)
+    {
+        findings.leave_open(|| {
+            let describer = Describer::of(object.history, object.operations.iter().copied());
+            format!(
+                "{} may be lost or only late: {}, and never read again (hint: read each replica when all agree, and mark these reads \
+                 with `\"final?\": true`; Jepsen's `history.edn` has such marks, and its logs have none)",
+                describer.value(element),
+                describer.operation(read)
+            )
+        });
+    }
     Ok(())
 }
 
@@ -151,6 +167,36 @@ impl<'h> Elements<'h> {
         let mut duplicated: Vec<(u32, &Operation)> = duplicated.into_iter().collect();
         duplicated.order_by_key(|&(number, read)| (read.invoked_at, number));
         duplicated
+    }
+
+    /// A stale element that the last read of a node misses, and this read. Without nodes, each client may have a replica of its own. A
+    /// client with an unknown outcome goes on as another process, so its reads are not its last ones.
+    fn missed_at_the_end(
+        &self,
+        object: &Object<'h>,
+        reads: &[(&'h Operation, Vec<u32>)],
+    ) -> Option<(Datum, &'h Operation)> {
+        let stale = (0..).zip(&self.all).filter(|(_, element)| element.fate() == Some(Fate::Stale));
+        let stale: Vec<(u32, &Element<'h>)> = stale.collect();
+        if stale.is_empty() {
+            return None;
+        }
+        let unknown = object.operations.iter().filter(|operation| operation.outcome == Outcome::Info);
+        let mut processes: HashSet<u64> = unknown.map(|operation| operation.process).collect();
+        let mut nodes = HashSet::new();
+        let is_last = |(read, _): &&(&Operation, Vec<u32>)| match object.history.node(read) {
+            Some(node) => nodes.insert(node),
+            None => processes.insert(read.process),
+        };
+        reads.iter().rev().filter(is_last).find_map(|(read, contained)| {
+            let contained: HashSet<u32> = contained.iter().copied().collect();
+            let is_due = |element: &Element<'h>| {
+                element.known.is_some_and(|known| known.completed_at() < Some(read.invoked_at))
+            };
+            let (_, element) =
+                stale.iter().find(|(number, element)| is_due(element) && !contained.contains(number))?;
+            Some((element.value, *read))
+        })
     }
 
     fn report(&self, object: &Object<'h>, findings: &mut Findings) {

@@ -201,12 +201,16 @@ pub fn check<T: Trace>(traces: &BTreeMap<String, T>, circumstances: &Circumstanc
     examine(traces, circumstances).0
 }
 
-fn examine<T: Trace>(traces: &BTreeMap<String, T>, circumstances: &Circumstances) -> (Outcome, Comparisons) {
+fn examine<T: Trace>(
+    traces: &BTreeMap<String, T>,
+    circumstances: &Circumstances,
+) -> (Outcome, Comparisons, Kinds) {
     let (mut kinds, mut nodes_with_roles) = (Kinds::default(), 0);
     let (mut monitor, mut progress, mut events) = (Monitor::default(), Progress::new(circumstances), 0);
     // Files do not say in which order different nodes acted. So all are combined first, and then each disk is followed.
     for (name, trace) in traces {
         let node = monitor.add_node(name);
+        kinds.add_node(name);
         monitor.disks[node].has_data_loss = circumstances.nodes_with_data_loss.contains(name);
         let mut own = Progress::of_node(node, name, circumstances);
         let mut has_role = false;
@@ -227,6 +231,7 @@ fn examine<T: Trace>(traces: &BTreeMap<String, T>, circumstances: &Circumstances
     progress.check(&kinds, &mut monitor.violations);
     for (node, trace) in traces.values().enumerate() {
         monitor.disks[node].hides_appends = !kinds.has_appends;
+        monitor.disks[node].is_zero_no_vote = kinds.is_zero_no_vote();
         trace.events().for_each(|event| monitor.replay(Source { node, time: event.time }, &event.body));
     }
     monitor.check_final_logs(&circumstances.final_logs);
@@ -237,7 +242,7 @@ fn examine<T: Trace>(traces: &BTreeMap<String, T>, circumstances: &Circumstances
         (true, 0) => Verdict::Unknown,
         (true, _) => Verdict::Valid,
     };
-    (Outcome { verdict, events, violations }, monitor.violations.comparisons)
+    (Outcome { verdict, events, violations }, monitor.violations.comparisons, kinds)
 }
 
 /// All elections that a node won, in order of time: nanoseconds of the monotonic clock, the new leader, and its term.

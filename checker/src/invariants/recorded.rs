@@ -2,13 +2,14 @@
 //!
 //! Nothing is known about faults here, so `progress` and `final-logs` are not checked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::{Circumstances, Invariant, examine};
 use crate::lines::ParseError;
-use crate::trace::{TraceBody, TraceEvent, parse_line};
+use crate::trace::{TraceBody, TraceEvent, VOTE_NAMES, parse_line};
 use crate::verdict::Verdict;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -30,6 +31,18 @@ const NEEDS: [(Invariant, &str); 6] = [
 const BETWEEN_NODES: [Invariant; 3] =
     [Invariant::ElectionSafety, Invariant::LogMatching, Invariant::StateMachineSafety];
 
+/// The fields of all events.
+const FIELDS: &str = "time event term vote last_index last_term last_chain first entries role leader index chain digest voters \
+    outgoing learners sentence";
+
+/// A notice names at most this many other fields.
+const UNUSED_MAX: usize = 8;
+
+const ZERO_IS_NO_VOTE: &str = "a vote for 0 is read as no vote, because nothing shows a node 0 (hint: if there is one, name its trace `n0.jsonl`)";
+
+const NO_CHECKSUMS: &str =
+    "every `chain` and `digest` is 0, so only the terms of applied entries were compared";
+
 /// Reads the trace of one node, piece by piece.
 #[derive(Debug, Default)]
 pub struct RecordedTrace {
@@ -38,6 +51,8 @@ pub struct RecordedTrace {
     lines: usize,
     /// The beginning of a line whose end has not arrived.
     unread: Vec<u8>,
+    /// Fields that no event has. One of them may be an optional field with another name.
+    unused: BTreeSet<String>,
 }
 
 /// The result of a check.
@@ -54,6 +69,8 @@ pub struct Findings {
     pub tested: Vec<(Invariant, u64)>,
     /// The other invariants, each with what it needs.
     pub untested: Vec<(Invariant, &'static str)>,
+    /// What was left out or assumed, one line each.
+    pub notices: Vec<String>,
 }
 
 /// A violation, and the lines that show it.
@@ -109,6 +126,17 @@ impl RecordedTrace {
             error.message += " (hint: docs/trace-format.md lists the events and their fields)";
             error
         })?;
+        // The other events have no optional fields.
+        if let Some(TraceBody::Start { .. } | TraceBody::Save { .. } | TraceBody::Role { .. }) =
+            event.as_ref().map(|event| &event.body)
+        {
+            let fields = serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(line).unwrap_or_default();
+            let is_unused = |name: &String| FIELDS.split(' ').chain(VOTE_NAMES).all(|known| known != name);
+            let room = UNUSED_MAX - self.unused.len();
+            let new: Vec<String> =
+                fields.into_keys().filter(|name| is_unused(name) && !self.unused.contains(name)).collect();
+            self.unused.extend(new.into_iter().take(room));
+        }
         self.unread.clear();
         let Some(TraceEvent { body, .. }) = event else { return Ok(()) };
         if let Some(message) = wrong_index(&body) {
@@ -140,8 +168,11 @@ fn wrong_index(event: &TraceBody) -> Option<String> {
 
 /// Checks the traces of all nodes of one cluster, by their names.
 pub fn check(traces: BTreeMap<String, RecordedTrace>) -> Findings {
+    let unused: BTreeSet<String> =
+        traces.values().flat_map(|trace| &trace.unused).map(|name| format!("`{name:.40}`")).collect();
+    let unused = Vec::from_iter(unused.into_iter().take(UNUSED_MAX)).join(", ");
     let traces: BTreeMap<_, _> = traces.into_iter().map(|(name, trace)| (name, trace.events)).collect();
-    let (outcome, comparisons) = examine(&traces, &Circumstances::default());
+    let (outcome, comparisons, kinds) = examine(&traces, &Circumstances::default());
     let count = |invariant: Invariant| comparisons[invariant as usize];
     let violations = Vec::from_iter(outcome.violations.into_iter().map(|violation| LocatedViolation {
         invariant: violation.invariant,
@@ -160,5 +191,12 @@ pub fn check(traces: BTreeMap<String, RecordedTrace>) -> Findings {
         Verdict::Vacuous
     };
     let tested = tested.into_iter().map(|(invariant, _)| (invariant, count(invariant).max(1))).collect();
-    Findings { verdict, events: outcome.events, violations, tested, untested }
+    let notices = [
+        (!unused.is_empty())
+            .then(|| format!("not used: {unused} (hint: docs/trace-format.md lists the fields)")),
+        kinds.is_zero_no_vote().then(|| ZERO_IS_NO_VOTE.to_owned()),
+        (kinds.has_applies && !kinds.has_checksums).then(|| NO_CHECKSUMS.to_owned()),
+    ];
+    let notices = notices.into_iter().flatten().collect();
+    Findings { verdict, events: outcome.events, violations, tested, untested, notices }
 }

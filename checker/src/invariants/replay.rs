@@ -6,6 +6,7 @@
 use hashbrown::HashMap;
 
 use super::cluster::{Cluster, Source};
+use super::kinds::ZERO;
 use super::{Invariant, Violations};
 use crate::trace::{Role, TraceBody};
 
@@ -16,6 +17,8 @@ pub(super) struct Disk {
     pub(super) has_data_loss: bool,
     /// Whether the system writes no `append` events. Then only the ends of its logs are known.
     pub(super) hides_appends: bool,
+    /// Whether the system writes a vote for 0 if it has not voted.
+    pub(super) is_zero_no_vote: bool,
     saved: Option<(u64, Option<String>)>,
     /// Term and chain of each known entry, by index.
     log: HashMap<u64, (u64, u32)>,
@@ -82,6 +85,7 @@ impl Replay<'_> {
     }
 
     fn save(&mut self, term: u64, vote: Option<&String>, is_restart: bool) {
+        let vote = vote.filter(|vote| !(self.disk.is_zero_no_vote && *vote == ZERO));
         self.violations.count(Invariant::DurableState, self.disk.saved.is_some());
         let when = if is_restart { " after a restart" } else { "" };
         let node = self.violations.name(self.source);

@@ -234,13 +234,13 @@ impl Anomalies {
         Some(forbidden.min_by_key(rank)?.1.1.clone())
     }
 
-    /// The strongest levels that forbid none of the anomalies.
-    pub(super) fn holds(&self) -> Vec<Consistency> {
+    /// The strongest levels that forbid none of the anomalies. Without `is_timed`, those with real time were not checked.
+    pub(super) fn holds(&self, is_timed: bool) -> Vec<Consistency> {
         let holds = |level: Consistency| !self.0.keys().any(|anomaly| anomaly.is_forbidden_by(level));
         let mut strongest: Vec<(Consistency, IsolationLevel, CycleOrder)> = Vec::new();
         for (level, isolation, order) in LEVELS {
             let is_weaker = strongest.iter().any(|other| isolation <= other.1 && order <= other.2);
-            if holds(level) && !is_weaker {
+            if holds(level) && !is_weaker && (is_timed || order != CycleOrder::Realtime) {
                 strongest.push((level, isolation, order));
             }
         }

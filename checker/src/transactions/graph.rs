@@ -151,8 +151,12 @@ impl Edges {
     }
 
     /// Adds process order and real-time order. `operations` are sorted by invocation. Failed ones are ignored, and those with
-    /// unknown outcome never complete.
-    pub(super) fn add_orders<'o>(&mut self, operations: impl Iterator<Item = &'o Operation> + Clone) {
+    /// unknown outcome never complete. Without `is_timed`, the order of their events is not that of real time.
+    pub(super) fn add_orders<'o>(
+        &mut self,
+        operations: impl Iterator<Item = &'o Operation> + Clone,
+        is_timed: bool,
+    ) {
         let mut latest = hashbrown::HashMap::new();
         let mut completed: Vec<(u32, u32)> = Vec::new();
         for (operation, at) in operations.clone().zip(0..) {
@@ -165,7 +169,7 @@ impl Edges {
             {
                 self.add(before, at, EdgeKind::Process, NO_KEY);
             }
-            if operation.outcome == Outcome::Ok {
+            if is_timed && operation.outcome == Outcome::Ok {
                 completed.push((operation.completed_at().expect("an `ok` is a completion"), at));
             }
         }

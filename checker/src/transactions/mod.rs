@@ -169,7 +169,7 @@ fn out_of_time(progress: &str) -> String {
 
 fn outcome(history: &History, (model, consistency): (ModelKind, Consistency), found: Found) -> Outcome {
     let Found { anomalies, engine, keys, unclear, order } = found;
-    let holds: Vec<String> = anomalies.holds().iter().map(Consistency::to_string).collect();
+    let holds: Vec<String> = anomalies.holds(history.is_timed()).iter().map(Consistency::to_string).collect();
     let failure = anomalies.violation(consistency);
     let reason = unclear.filter(|_| failure.is_none());
     let verdict = match (&failure, &reason) {
@@ -221,7 +221,8 @@ fn find_cycles(
         unclear.get_or_insert_with(|| out_of_time("the search for cycles began"));
         return (Found { anomalies, engine, keys, unclear, order: None }, Vec::new());
     }
-    edges.add_orders((0..transactions.len() as u32).map(|at| transactions.operation(at)));
+    let operations = (0..transactions.len() as u32).map(|at| transactions.operation(at));
+    edges.add_orders(operations, transactions.history.is_timed());
     let graph = edges.grouped();
     let cycles = cycles::find(&graph, transactions.len(), &interleaved, limits.out_of_time);
     for (&anomaly, (count, cycle)) in &cycles.shortest {

@@ -167,7 +167,7 @@ impl<'t> Register<'t> {
         writers.retain(|&writer| is_committed[writer as usize]);
         writers.dedup();
         unordered.extend(writers.iter().map(|&writer| (writer, key)));
-        let realtime = RealtimeOrder::of(self, &writers);
+        let realtime = self.key.transactions.history.is_timed().then(|| RealtimeOrder::of(self, &writers));
         for reads in self.versions() {
             let readers: Vec<u32> = reads.iter().map(|read| read.transaction).collect();
             let value = reads[0].value;
@@ -181,7 +181,9 @@ impl<'t> Register<'t> {
             let is_committed = |write: &Write| is_committed[write.transaction as usize];
             if let Some(Write { transaction: writer, .. }) = self.writes.of(value).filter(is_committed) {
                 readers.iter().for_each(|&reader| edges.add(writer, reader, EdgeKind::Wr, key));
-                realtime.add_edges(self.key, writer, &readers, edges);
+                if let Some(realtime) = &realtime {
+                    realtime.add_edges(self.key, writer, &readers, edges);
+                }
             }
         }
     }

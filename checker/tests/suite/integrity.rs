@@ -322,6 +322,13 @@ fn growing_sets_are_judged_by_the_definition_of_each_element() {
     compare::<GrowingSet>(ModelKind::SetFull, |samples| {
         let reads = || samples.iter().filter(|sample| sample.f == "read" && sample.kind == EventKind::Ok);
         let (mut lost, mut phantom, mut duplicated, mut visible) = (0, 0, 0, 0);
+        let mut is_behind = false;
+        let is_last = |read: &Sample| {
+            let has_crashed =
+                samples.iter().any(|other| other.process == read.process && other.kind == EventKind::Info);
+            !has_crashed
+                && !reads().any(|other| other.process == read.process && other.invoked > read.invoked)
+        };
         for value in (0..6).map(|value| json!(value)) {
             let count = |read: &Sample| {
                 read.result.as_array().expect("a list").iter().filter(|item| **item == value).count()
@@ -336,14 +343,15 @@ fn growing_sets_are_judged_by_the_definition_of_each_element() {
             let known =
                 adds().filter(|add| add.kind == EventKind::Ok).chain(with()).map(|sample| sample.completed);
             let Some(known) = known.min() else { continue };
-            let mut without = reads().filter(|read| count(read) == 0 && read.invoked > known);
-            let is_lost = without.any(|read| !with().any(|other| other.completed > read.invoked));
+            let without = || reads().filter(|read| count(read) == 0 && read.invoked > known);
+            is_behind |= without().any(is_last);
+            let is_lost = without().any(|read| !with().any(|other| other.completed > read.invoked));
             lost += usize::from(is_lost);
             visible += usize::from(!is_lost && with().next().is_some());
         }
         let anomalies =
             vec![("lost element", lost), ("phantom element", phantom), ("duplicated element", duplicated)];
-        (verdict(&anomalies, visible == 0 || !has_success(samples)), anomalies)
+        (verdict(&anomalies, visible == 0 || is_behind || !has_success(samples)), anomalies)
     });
 }
 

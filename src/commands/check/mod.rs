@@ -2,7 +2,9 @@
 //! together, in `traces`.
 
 pub(crate) mod budget;
+mod doubts;
 mod own_model;
+mod promise;
 mod trace_files;
 mod traces;
 
@@ -29,6 +31,7 @@ use crate::model_program::{SharedModel, is_program};
 use crate::screen::screen;
 use budget::{Budget, Worker};
 use own_model::OwnModel;
+use promise::Promise;
 
 const NAMES: &str = "\
 Formats:
@@ -67,7 +70,7 @@ pub struct CheckArguments {
     /// Model that must explain the history (see below)
     #[arg(long, default_value = "auto", value_name = "NAME|PROGRAM")]
     model: String,
-    /// Consistency model (see below) [default: the strongest possible]
+    /// Consistency model (see below) [default: that of the run, or the strongest possible]
     #[arg(long, value_name = "NAME", value_parser = |name: &str| name.parse().map(|level: Consistency| (level, name.to_owned())))]
     consistency: Option<(Consistency, String)>,
     /// First value of every register, as JSON, or `unknown`: each key may have held something else before the recording [default:
@@ -257,20 +260,31 @@ fn read_and_check(
         Err(stopped) => return Ok(Err(stopped)),
     };
     budget.note_read(recorded.history.operations.len());
-    for notice in &recorded.notices {
-        tracing::warn!("{name}: {}", plain(notice));
-    }
+    let warn = |notice: &String| tracing::warn!("{name}: {}", plain(notice));
+    recorded.notices.iter().for_each(warn);
     let initials = question.initials(&mut recorded);
     let history = &recorded.history;
-    let model = question.program.is_none().then(|| question.model(file, history)).transpose()?;
-    let consistency = match (&arguments.consistency, model) {
-        (Some((asked, _)), _) => *asked,
+    let mut model = question.program.is_none().then(|| question.model(file, history)).transpose()?;
+    let promise = model.and_then(|_| Promise::beside(file));
+    if let (Some(promise), None) = (&promise, question.model) {
+        model = model.map(|guessed| promise.model(guessed));
+    }
+    let promise = promise.filter(|_| arguments.consistency.is_none());
+    // These flags ask for `linearizable`.
+    let may_use_promise = history.is_timed() && arguments.witness.is_none() && !question.has_leftovers;
+    let promised = promise.as_ref().zip(model).and_then(|(promise, model)| promise.consistency(model));
+    let promised = promised.filter(|_| may_use_promise);
+    let consistency = match (arguments.consistency.as_ref().map(|(asked, _)| *asked).or(promised), model) {
+        (Some(asked), _) => asked,
         (None, None) => Consistency::Linearizable,
         (None, Some(model)) if history.is_timed() => Consistency::strongest(model),
         // Lists show enough to decide the strongest consistency model without real time.
         (None, Some(ModelKind::Append)) => Consistency::StrongSessionSerializable,
         (None, Some(_)) => Consistency::Causal,
     };
+    let notice = promise.as_ref().and_then(|promise| promise.notice(consistency));
+    recorded.notices.extend(notice.inspect(warn));
+    let is_elle = promised.is_some() && promise.as_ref().is_some_and(|promise| promise.is_elle);
     require(
         arguments.witness.is_none() || consistency == Consistency::Linearizable,
         &format!("a witness cannot show that a history is {consistency} (hint: --consistency linearizable)"),
@@ -281,16 +295,19 @@ fn read_and_check(
         threads: arguments.threads,
         witness: arguments.witness.is_some(),
     };
+    let built_in = |history: &History, model, consistency, initial: Option<Datum>| match initial {
+        Some(initial) if is_elle => {
+            check::check_as_elle(history, &check::Question { model, consistency, initial }, &limits)
+        }
+        Some(initial) => check::check(history, &check::Question { model, consistency, initial }, &limits),
+        None => check::check_leftovers(history, model, &limits),
+    };
     let check = |initial: Option<Datum>| {
         let model = match (&question.program, model) {
             (Some(program), _) => return own_model::check(file, history, program, &limits),
             (None, model) => model.expect("without a program, the model is built in"),
         };
-        let checked = match initial {
-            Some(initial) => check::check(history, &check::Question { model, consistency, initial }, &limits),
-            None => check::check_leftovers(history, model, &limits),
-        };
-        checked.map_err(|error| {
+        built_in(history, model, consistency, initial).map_err(|error| {
             let source = format!("{}:1: {error}", error.line.unwrap_or(1)).into();
             Error::InvalidFile(file.to_owned(), source)
         })
@@ -324,12 +341,29 @@ fn read_and_check(
         && !allows_leftovers
         && !model.is_some_and(ModelKind::is_transactional)
     {
-        doubt_excerpt(&mut outcome);
+        // Only registers and transactions can be checked without their first state.
+        doubts::excuse(&mut outcome, "operations before this excerpt", "check the whole history");
     }
+    if let Some(model) = model {
+        let recheck = |history: &History, other: ModelKind| {
+            let consistency = if other == model { consistency } else { Consistency::strongest(other) };
+            built_in(history, other, consistency, initial).ok().map(|outcome| outcome.verdict)
+        };
+        let nothing = doubts::nothing(&mut recorded.history, model, initial.unwrap_or(Datum::NULL));
+        doubts::errors(&mut outcome, &recorded.history, (model, nothing), &recheck);
+        let is_guessed = question.model.is_none() && arguments.consistency.is_none();
+        doubts::final_marks(&mut outcome, &recorded.history, model, is_guessed, &recheck);
+        if let Some(unknown) = promise.as_ref().and_then(Promise::unknown_name) {
+            let why = format!("the test was for `{}`, which cannot be checked, and that", plain(unknown));
+            doubts::excuse(&mut outcome, &why, "`--consistency` names what to check");
+        }
+    }
+    let history = &recorded.history;
     if outcome.verdict != Verdict::Invalid && !history.operations.iter().any(has_succeeded) {
         outcome.verdict = Verdict::Vacuous;
         outcome.reason = Some("no operation succeeded, so the history proves nothing".into());
     }
+    doubts::gaps(&mut outcome, history, model.is_some());
     if let Some((_, name)) = &arguments.consistency {
         outcome.consistency.clone_from(name);
     }
@@ -344,17 +378,6 @@ fn read_and_check(
         );
     }
     Ok(Ok(answer))
-}
-
-/// Only registers and transactions can be checked without their first state.
-fn doubt_excerpt(outcome: &mut Outcome) {
-    if let Some(failure) = outcome.failure.take() {
-        outcome.verdict = Verdict::Unknown;
-        outcome.reason = Some(format!(
-            "operations before this excerpt may explain this: {} (hint: check the whole history)",
-            plain(&failure.sentence)
-        ));
-    }
 }
 
 fn has_succeeded(operation: &Operation) -> bool {

@@ -75,7 +75,9 @@ fn read_and_check(files: &Files, mut notices: Vec<String>) -> Result<(Findings, 
         notices.extend(is_empty.then(|| format!("{}: the file is empty", shown(file))));
         traces.insert(node.clone(), trace);
     }
-    Ok((recorded::check(traces), notices))
+    let findings = recorded::check(traces);
+    notices.extend(findings.notices.iter().map(|notice| plain(notice).to_string()));
+    Ok((findings, notices))
 }
 
 fn print_text(files: &Files, findings: &Findings) {

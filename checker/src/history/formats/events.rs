@@ -143,8 +143,8 @@ impl Events {
             );
         }
         history.push_recorded(&event, line)?;
-        if is_invocation {
-            history.mark_final(is_final);
+        if is_final {
+            history.mark_final(event.process);
         }
         Ok(())
     }

@@ -35,7 +35,7 @@ const NAMES: [(Role, &str, &[&str]); ROLES] = [
     (Role::Result, "result", &[]),
     (Role::Node, "node", &[]),
     (Role::Error, "error", &["err"]),
-    (Role::Final, "final?", &[]),
+    (Role::Final, "final?", &["final", "isfinal"]),
 ];
 
 /// Names that begin so never say what an operation did.

@@ -200,7 +200,7 @@ impl Names {
             event,
             index: part(Role::Index).json(values).as_u64().unwrap_or(Event::UNKNOWN),
             has_process: !process.is_null(),
-            is_final: part(Role::Final).json(values) == true,
+            is_final: is_yes(&part(Role::Final).json(values)),
             result: all.parts[Role::Result as usize].map(|(_, name, value)| [name, value.datum(values)]),
             unused: std::mem::take(unused),
         })
@@ -254,6 +254,12 @@ impl Names {
         }
         Ok(())
     }
+}
+
+/// Whether this is how JSON or a table says `true`.
+fn is_yes(value: &Value) -> bool {
+    let is_word = |text: &str| ["true", "yes"].iter().any(|word| word.eq_ignore_ascii_case(text));
+    *value == true || *value == 1 || value.as_str().is_some_and(is_word)
 }
 
 /// The value as a text, or `null`. Other values become their JSON.

@@ -15,7 +15,7 @@ mod independent_keys;
 mod jepsen_store;
 mod jsonl;
 mod lines;
-mod names;
+pub(super) mod names;
 mod operation_maps;
 mod plume;
 mod porcupine;

@@ -86,7 +86,7 @@ pub(super) fn only_reads(name: &str) -> bool {
 }
 
 /// Whether an operation of this name says nothing without its result.
-pub(super) fn has_result(name: &str) -> bool {
+pub(in super::super) fn has_result(name: &str) -> bool {
     only_reads(name) || matches!(name, "dequeue" | "pop" | "drain" | "generate" | "poll")
 }
 

@@ -145,6 +145,7 @@ impl Rows {
             return Err((1, error));
         }
         self.is_log |= has_prefix;
+        history.lacks_final_marks = true;
         let is_short = cells.iter().all(|cell| !cell.is(Role::Value));
         if is_last && self.is_cut(history, &cells, is_short, number) {
             return Ok(());

@@ -11,7 +11,7 @@ use hashbrown::HashMap;
 
 use super::super::operation::History;
 use super::super::values::{Datum, Values};
-use super::super::{EventKind, Process, RecordedEvent};
+use super::super::{EventKind, Process, RecordedEvent, doubts};
 use super::events::Events;
 use super::field_names::plain;
 use super::times;
@@ -20,6 +20,9 @@ use crate::sorting::SharedSort;
 
 /// Programs write this or more as the return of an operation that never returned: `MaxInt64`, perhaps rounded.
 const NEVER: u64 = 9_200_000_000_000_000_000;
+
+/// A notice quotes this much of an error.
+const ERROR_CHARACTERS_MAX: usize = 80;
 
 const INPUT: &[&str] = &["input"];
 const CALL: &[&str] = &["call", "calltime"];
@@ -159,7 +162,9 @@ impl Porcupine {
     /// Adds all operations to the history. Returns the notices for the user.
     pub(super) fn finish(&mut self, history: &mut History) -> Result<Vec<String>, ParseError> {
         let mut calls = std::mem::take(&mut self.calls);
-        let notice = versions::translate(&mut history.values, &mut calls)?;
+        history.lacks_outcomes |= !calls.is_empty();
+        let notices =
+            [unknown_errors(&history.values, &calls), versions::translate(&mut history.values, &mut calls)?];
         let mut events: Vec<(u64, bool, usize)> = Vec::new();
         for (number, call) in calls.iter().enumerate() {
             events.push((call.called, false, number));
@@ -191,8 +196,22 @@ impl Porcupine {
                 .push_recorded(&event, call.line)
                 .map_err(|message| ParseError::in_line(call.line as usize, message))?;
         }
-        Ok(notice.into_iter().collect())
+        Ok(notices.into_iter().flatten().collect())
     }
+}
+
+/// The notice for errors whose meaning is not known.
+fn unknown_errors(values: &Values, calls: &[Call]) -> Option<String> {
+    let errors = calls
+        .iter()
+        .filter(|call| call.outcome == EventKind::Info)
+        .filter_map(|call| values.as_text(call.error));
+    let mut errors = errors.filter(|error| doubts::may_be_answer(error, true));
+    let first: String = errors.next()?.chars().take(ERROR_CHARACTERS_MAX).collect();
+    let count = 1 + errors.count();
+    Some(format!(
+        "errors that are not understood are read as unknown outcomes: {count}, the first is `{first}`"
+    ))
 }
 
 /// The processes of the clients. Porcupine lets the operations of one client overlap. Then the client gets further processes, such as

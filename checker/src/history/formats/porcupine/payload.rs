@@ -4,9 +4,9 @@
 //! version and an error. The operation is a name or a number, of which 0 is `get`, 1 `put` and 2 `append`. Any other content is an
 //! error, because only the model of that program knows what it means.
 
-use super::super::super::EventKind;
 use super::super::super::operation::History;
 use super::super::super::values::{Datum, Values};
+use super::super::super::{EventKind, doubts};
 use super::super::events::Events;
 use super::super::field_names::{Meaning, Reason, Role};
 use super::super::names;
@@ -101,8 +101,10 @@ pub(super) fn answer(
         .take(&["error", "err"])
         .filter(|&error| !is_empty(values, error) && !names::is_success(values, error));
     let is_unknown = fields.take(&["unknown"]) == Some(Datum::boolean(true));
-    let is_refused =
-        fields.take(&["ok", "success"]).or((!has_result).then_some(value)) == Some(Datum::boolean(false));
+    // Go also writes the fields of a compare-and-set for other operations.
+    let successes: &[&str] =
+        if is_cas { &["swapped", "succeeded", "applied", "ok", "success"] } else { &["ok", "success"] };
+    let is_refused = fields.take(successes).or((!has_result).then_some(value)) == Some(Datum::boolean(false));
     let is_missing = fields.take(&["exists", "found"]) == Some(Datum::boolean(false));
     call.error = error.map_or(Datum::NULL, |error| values.text(&values.key_name(error)));
     // The errors are those of the labs of MIT's course 6.5840. Any other one may come after the operation took effect.
@@ -115,6 +117,14 @@ pub(super) fn answer(
         None if is_refused => EventKind::Info,
         None => EventKind::Ok,
     };
+    let may_be_answer = values.as_text(call.error).is_some_and(|error| doubts::may_be_answer(error, true));
+    if call.outcome == EventKind::Ok || is_unknown && may_be_answer {
+        // The output itself says what this error means.
+        call.error = Datum::NULL;
+    } else if has_result && is_refused && !is_unknown && call.error.is_null() && is_empty(values, value) {
+        // Lookups in Go say so that a key is missing.
+        call.error = values.text("ok: false");
+    }
     let version = fields.take(&["version"]);
     call.result = Datum::NULL;
     if call.outcome != EventKind::Ok {

@@ -1,0 +1,141 @@
+//! What a file leaves open. A verdict that depends on it becomes `unknown`, and a `valid` says what it does not cover.
+
+use std::collections::BTreeSet;
+
+use rafture_checker::check::Outcome;
+use rafture_checker::history::{self, Datum, History, Operation, OtherReading};
+use rafture_checker::models::ModelKind;
+use rafture_checker::statistics::{self, Counts};
+use rafture_checker::verdict::Verdict;
+use rafture_reports::text_drawing::plain;
+
+/// The verdict of another reading of the file. `None` if that reading does not fit the model.
+pub(super) type Recheck<'a> = &'a dyn Fn(&History, ModelKind) -> Option<Verdict>;
+
+/// Operations that return nothing which could show a loss.
+const BLIND: [&str; 9] =
+    ["write", "put", "append", "add", "delete", "enqueue", "push", "broadcast", "remove"];
+
+/// Makes a violation `unknown`, because `why` may explain it.
+pub(super) fn excuse(outcome: &mut Outcome, why: &str, hint: &str) {
+    if let Some(failure) = outcome.failure.take() {
+        outcome.verdict = Verdict::Unknown;
+        outcome.reason = Some(format!("{why} may explain this: {} (hint: {hint})", plain(&failure.sentence)));
+        outcome.anomalies.clear();
+        outcome.holds = None;
+    }
+}
+
+/// What a read of `model` returns if there is nothing. Registers hold `initial` then.
+pub(super) fn nothing(history: &mut History, model: ModelKind, initial: Datum) -> Datum {
+    match model {
+        ModelKind::Kv => history.values.text(""),
+        ModelKind::Set | ModelKind::List => history.values.list(&[]),
+        ModelKind::Counter => Datum::integer(0).expect("a small integer"),
+        ModelKind::Register | ModelKind::CasRegister => initial,
+        _ => Datum::NULL,
+    }
+}
+
+/// Makes a verdict `unknown` if it depends on the meaning of an error.
+pub(super) fn errors(
+    outcome: &mut Outcome,
+    history: &History,
+    (model, nothing): (ModelKind, Datum),
+    recheck: Recheck<'_>,
+) {
+    let described = |other: &OtherReading| {
+        let (f, line) = (history.f(&other.first), other.first.line().unwrap_or(1));
+        let more = if other.count > 1 { format!(" (and {} more)", other.count - 1) } else { String::new() };
+        format!("the error `{:.80}` of the `{f}` in line {line}{more}", plain(&other.error))
+    };
+    if outcome.verdict == Verdict::Valid
+        && let Some(other) = history.with_errors_as_answers(nothing)
+        && let Some(Verdict::Invalid | Verdict::Unknown) = recheck(&other.history, model)
+    {
+        outcome.verdict = Verdict::Unknown;
+        outcome.reason = Some(format!(
+            "{} may be the answer that nothing is there, and then the history is not valid (hint: record such an answer as a success \
+             with an empty value, and no answer with the error `timeout`)",
+            described(&other)
+        ));
+    } else if outcome.verdict == Verdict::Invalid
+        && let Some(other) = history.with_errors_as_unknown()
+        && recheck(&other.history, model) != Some(Verdict::Invalid)
+    {
+        let hint =
+            "record `fail` or `info` after an error; `--map ignore=error` if these operations took effect";
+        excuse(outcome, &format!("{}, whose type is `ok`,", described(&other)), hint);
+    }
+}
+
+/// Makes a verdict `unknown` if it depends on which operations are final, and the format cannot say that. `is_guessed`: nobody named
+/// the model.
+pub(super) fn final_marks(
+    outcome: &mut Outcome,
+    history: &History,
+    model: ModelKind,
+    is_guessed: bool,
+    recheck: Recheck<'_>,
+) {
+    if history.can_mark_final() {
+        return;
+    }
+    let weaker = match (outcome.verdict, model) {
+        (Verdict::Valid, ModelKind::Log) if never_read(outcome) > 0 => {
+            outcome.verdict = Verdict::Unknown;
+            outcome.reason = Some(format!(
+                "nobody read {} of the messages, and this format cannot say whether the last polls were final (hint: check `history.edn`)",
+                never_read(outcome)
+            ));
+            return;
+        }
+        (Verdict::Invalid, ModelKind::Set) if is_guessed => ModelKind::SetFull,
+        (Verdict::Invalid, ModelKind::Counter) if is_guessed => ModelKind::EventualCounter,
+        _ => return,
+    };
+    if with_final_reads(history).and_then(|marked| recheck(&marked, weaker)) == Some(Verdict::Valid) {
+        let hint = format!(
+            "this format cannot mark final reads; `--model {model}` if each read must be current, else check `history.edn`"
+        );
+        excuse(outcome, "replicas that agree only in the end", &hint);
+    }
+}
+
+/// The history in which the last read of each client is final, if it began after all changes. `None` if there is no such read.
+fn with_final_reads(history: &History) -> Option<History> {
+    let mut marked = history.clone();
+    let mut clients = BTreeSet::new();
+    let is_read = |operation: &&mut Operation| history.f(operation) == "read";
+    for read in marked.operations.iter_mut().rev().take_while(is_read) {
+        read.is_final = read.outcome == history::Outcome::Ok && clients.insert(read.process);
+    }
+    (!clients.is_empty()).then_some(marked)
+}
+
+fn never_read(outcome: &Outcome) -> u64 {
+    outcome.figures.get("never read").copied().unwrap_or(0)
+}
+
+/// Adds to a `valid` what the history was not able to show.
+pub(super) fn gaps(outcome: &mut Outcome, history: &History, is_built_in: bool) {
+    if outcome.verdict != Verdict::Valid {
+        return;
+    }
+    let counts = statistics::counts(history);
+    // A `crash` tells a client to end, so it never succeeds.
+    let kinds: Vec<&str> = counts.keys().map(String::as_str).filter(|&f| f != "crash").collect();
+    let sentence = |(f, Counts { ok, invoked, .. }): (&str, Counts)| match ok {
+        0 => format!("no `{f}` succeeded ({invoked} tried)"),
+        _ => format!("only {ok} of {invoked} `{f}` succeeded"),
+    };
+    let mut gaps: Vec<String> = statistics::untested(&counts, &kinds).into_iter().map(sentence).collect();
+    if is_built_in && kinds.iter().all(|f| BLIND.contains(f)) {
+        gaps.push("nothing was read".into());
+    } else if never_read(outcome) > 0 {
+        gaps.push(format!("nobody read {} of the elements", never_read(outcome)));
+    }
+    if !gaps.is_empty() {
+        outcome.reason.get_or_insert(format!("partly vacuous: {}", gaps.join(", and ")));
+    }
+}
