@@ -105,10 +105,10 @@ fn usual_spelling(mut fields: Map<String, Value>) -> Map<String, Value> {
                 }
             }
             "entries" | "voters" | "outgoing" | "learners" if value.is_null() => {
-                *value = Value::Array(Vec::new())
+                *value = Value::Array(Vec::new());
             }
             "voters" | "outgoing" | "learners" => {
-                value.as_array_mut().into_iter().flatten().for_each(as_text)
+                value.as_array_mut().into_iter().flatten().for_each(as_text);
             }
             _ => {}
         }

@@ -49,10 +49,10 @@ impl Kinds {
                 self.has_vote_for_zero |= vote.as_deref() == Some(ZERO);
             }
             TraceBody::Role { role: Role::Leader, leader, .. } => {
-                self.has_node_zero |= leader.as_deref() == Some(ZERO)
+                self.has_node_zero |= leader.as_deref() == Some(ZERO);
             }
             TraceBody::Configuration { voters, .. } => {
-                self.has_node_zero |= voters.iter().any(|voter| voter == ZERO)
+                self.has_node_zero |= voters.iter().any(|voter| voter == ZERO);
             }
             _ => {}
         }

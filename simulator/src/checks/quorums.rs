@@ -150,7 +150,7 @@ impl Quorums {
         if before.followers != after.followers {
             let others = after.followers.iter().filter(|follower| follower.node != id(node));
             others.for_each(|follower| {
-                check_progress(step, follower, &disk(follower.node as usize - 1), found)
+                check_progress(step, follower, &disk(follower.node as usize - 1), found);
             });
         }
     }
