@@ -53,6 +53,8 @@ pub mod trace;
 pub mod transactions;
 pub mod verdict;
 pub mod witness;
+#[doc(hidden)]
+pub mod write_gaps;
 
 pub use history::{Event, History, Operation};
 pub use lines::ParseError;

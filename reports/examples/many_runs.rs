@@ -119,7 +119,7 @@ fn results(number: u64, commit: u64, started: UtcTime, random: &mut ChaCha8Rng) 
     let latency =
         |p50: f64| json!({"p50_ms": p50, "p99_ms": p50 * 5.0, "p999_ms": p50 * 12.0, "max_ms": p50 * 100.0});
     let operations = json!({"invoked": 60_000, "ok": 59_000, "fail": 600, "info": 400});
-    let mut recovery = outage;
+    let mut recovery = outage.clone();
     recovery["by_fault"] = by_fault;
     recovery["each"] = json!(each);
     json!({
@@ -128,7 +128,8 @@ fn results(number: u64, commit: u64, started: UtcTime, random: &mut ChaCha8Rng) 
         "command": format!("rafture run --system {system} --workload {workload} --faults {} --seed {number}", faults.join(",")),
         "labels": {"commit": format!("{:09x}", 0x4f2a_9c1d_u64 * (commit + 1) % 0xf_ffff_ffff), "campaign": "nightly"},
         "started_at": started.to_string(), "time_limit_s": 30.0, "seconds": 35.0, "throughput": around(4_000.0),
-        "checkers": {"linearizability": {"verdict": verdict}}, "faults": counts, "recovery": recovery,
+        "checkers": {"linearizability": {"verdict": verdict}, "recovery": {"verdict": "valid", "times": outage}},
+        "faults": counts, "recovery": recovery,
         "latency": {"read": latency(around(1.3)), "write": latency(around(1.6))},
         "operations": {"read": operations, "write": operations},
     })

@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn a_run_has_a_case_for_its_verdict_and_one_for_each_checker() {
         let xml = run(&sample::invalid_results());
-        assert!(xml.contains(r#"<testsuite name="register" tests="2""#), "{xml}");
+        assert!(xml.contains(r#"<testsuite name="register" tests="3""#), "{xml}");
         assert!(xml.contains(r#"<testcase name="verdict" classname="register" time="5.500">"#), "{xml}");
         assert!(xml.contains(r#"<testcase name="linearizability""#), "{xml}");
         assert!(xml.contains("stale read: client 4 read x = 3"), "{xml}");
@@ -177,7 +177,7 @@ mod tests {
         checker.details.insert("seconds".into(), 1.25.into());
         let xml = run(&results);
         let times: Vec<&str> = xml.split(r#"time=""#).skip(1).map(|rest| &rest[..5]).collect();
-        assert_eq!(times, ["5.500", "5.500", "4.250", "1.250"], "{xml}");
+        assert_eq!(times, ["5.500", "5.500", "4.250", "1.250", "0.000"], "{xml}");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The run store, and the reports of runs for people and for scripts.
 //!
-//! Of one run: `results` is its record, `fault` its faults and leaders, `measure` computes its figures, `store` manages its folder,
+//! Of one run: `results` is its record, `fault` its faults and leaders, `measure` and `recovery_time` compute its figures, `store` manages its folder,
 //! `node_log` reads the logs of its nodes, `violation` finds the time of its violation. These render it: `plot`, `page`, `terminal`,
 //! `text_drawing`, `figures`, `junit`. `write` writes all reports with one call.
 //!
@@ -18,6 +18,8 @@ mod messages;
 mod node_log;
 mod page;
 pub mod plot;
+#[doc(hidden)]
+pub mod recovery_time;
 pub mod results;
 pub mod store;
 pub mod terminal;

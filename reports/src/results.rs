@@ -3,6 +3,8 @@
 //! A plain record. [`crate::measure`] computes the figures. Scripts rely on the field names: add fields, but do not
 //! rename them. The name of a duration ends with its unit.
 
+mod json;
+
 use std::collections::BTreeMap;
 
 use rafture_checker::consistency::Consistency;
@@ -13,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 /// The content of `results.json`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 pub struct Results {
     /// The worst verdict of all checkers.
     pub verdict: Verdict,
@@ -27,7 +29,7 @@ pub struct Results {
     /// The system under test.
     pub system: String,
     /// What its program says about its version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub version: Option<String>,
     /// The workload of the clients.
     pub workload: String,
@@ -40,13 +42,13 @@ pub struct Results {
     /// The command that repeats the run.
     pub command: String,
     /// The node that answered the operation that no order explains, and what is known about it at that moment.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub answer: Option<String>,
     /// What the seed repeats: only the plan, or also the interleaving.
     #[serde(default)]
     pub note: String,
     /// Labels from the command line: `commit`, `campaign`, …
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default)]
     pub labels: BTreeMap<String, String>,
     /// UTC, as in RFC 3339.
     pub started_at: String,
@@ -105,7 +107,12 @@ pub const CRASH_POINTS: &str = "crash_points";
 pub const REMARKS: &str = "remarks";
 
 /// The detail of the checker `load` that says that the run did far less than it planned. It is a part of the verdict's sentence.
+#[doc(hidden)]
 pub const SHORTFALL: &str = "shortfall";
+
+/// The detail of each checker that says how much it has seen.
+#[doc(hidden)]
+pub const SEEN: &str = "seen";
 
 /// The verdict of one checker, and its details.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -212,6 +219,13 @@ impl Results {
         let asked = details("consistency").find_map(|name| name.parse().ok());
         let model = details("model").find_map(|name| name.parse().ok());
         asked.or(model.map(Consistency::strongest)).unwrap_or(Consistency::Linearizable)
+    }
+
+    /// Whether the machine was overloaded, so that recovery times and latencies are not those of the system.
+    pub(crate) fn is_overloaded(&self) -> bool {
+        let is_starved =
+            self.checkers.get("machine").and_then(|machine| machine.details.get("overloaded")?.as_bool());
+        is_starved.unwrap_or_else(|| self.lateness.is_some_and(Lateness::is_overload))
     }
 
     /// How far the run came, if it was stopped: `stopped after 8.0 s of 60.0 s`.

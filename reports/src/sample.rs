@@ -82,6 +82,12 @@ pub(crate) fn results() -> Results {
     // Some tests need the results thousands of times.
     static HISTORY: LazyLock<RunHistory> = LazyLock::new(|| RunHistory::of(&history()));
     let measures = measure(&HISTORY, &faults(), &leaders());
+    let time = json!({"id": 0, "cause": "kill", "recovery_ms": 251.0});
+    let times = json!({"count": 1, "max_ms": 251.0, "resolution_ms": 20.0, "each": [time]});
+    let checkers = json!({
+        "linearizability": {"verdict": "valid"},
+        "recovery": {"verdict": "valid", "seen": "1.0 s after the healing", "times": times},
+    });
     Results {
         verdict: Verdict::Valid,
         reasons: Vec::new(),
@@ -104,7 +110,7 @@ pub(crate) fn results() -> Results {
         time_limit_s: 4.0,
         seconds: 5.5,
         throughput: measures.throughput,
-        checkers: [("linearizability".to_owned(), checker(Verdict::Valid, Value::Null))].into(),
+        checkers: serde_json::from_value(checkers).expect("results of checkers"),
         faults: measures.faults,
         recovery: measures.recovery,
         latency: measures.latency,
@@ -126,14 +132,7 @@ pub(crate) fn invalid_results() -> Results {
     });
     let mut results = results();
     results.verdict = Verdict::Invalid;
-    results.checkers = [("linearizability".to_owned(), checker(Verdict::Invalid, failure))].into();
+    let details = Map::from_iter([("failure".to_owned(), failure)]);
+    results.checkers.insert("linearizability".into(), CheckerResult { verdict: Verdict::Invalid, details });
     results
-}
-
-fn checker(verdict: Verdict, failure: Value) -> CheckerResult {
-    let details = match failure {
-        Value::Null => Map::new(),
-        failure => Map::from_iter([("failure".to_owned(), failure)]),
-    };
-    CheckerResult { verdict, details }
 }

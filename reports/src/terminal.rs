@@ -1,11 +1,10 @@
 //! The summary at the end of a run, for the terminal. The verdict and the command that repeats the run come last.
 
-use std::fmt::Write;
-
 use rafture_checker::verdict::Verdict;
 
 use crate::figures;
 pub(crate) use crate::figures::Row;
+use crate::recovery_time::RecoveryTimes;
 use crate::results::Results;
 use crate::text_drawing::drawing;
 use crate::wording::{self, visible};
@@ -32,14 +31,18 @@ pub fn summary(results: &Results, screen: Screen) -> String {
     let heading = format!("{} · {} · {nodes} · {}", results.system, results.workload, results.network);
     line(&mut text, &paint(&visible(&heading), BOLD, color));
     line(&mut text, "");
-    for table in [figures::operations(results), figures::faults(results), figures::checkers(results)] {
-        if table.len() > 1 {
-            push_table(&mut text, &table, color);
-            line(&mut text, "");
-        }
+    let times = RecoveryTimes::or_outages(results);
+    if let Some(headline) = figures::recovery_headline(&times) {
+        line(&mut text, &format!("{headline}\n"));
     }
+    for table in figures::all(results, &times) {
+        push_table(&mut text, &table, color);
+        line(&mut text, "");
+    }
+    let resolution = figures::recovery_resolution(&times);
     let notes = wording::further_reasons(results)
         .into_iter()
+        .chain(resolution.as_deref())
         .chain(wording::self_checks(results))
         .chain([&*results.note]);
     for note in notes.filter(|note| !note.is_empty()) {
@@ -67,8 +70,11 @@ pub(crate) fn push_table(text: &mut String, table: &[Row], color: bool) {
         .collect();
     for (number, row) in table.iter().enumerate() {
         let mut cells = format!("  {:<width$}", row[0], width = widths[0]);
-        for (cell, width) in row.iter().zip(&widths).skip(1) {
-            write!(cells, "  {cell:>width$}").expect("writing to a string");
+        for ((cell, width), heading) in row.iter().zip(&widths).zip(&table[0]).skip(1) {
+            cells += &match figures::has_words(heading) {
+                true => format!("  {cell:<width$}"),
+                false => format!("  {cell:>width$}"),
+            };
         }
         let style = if number == 0 { DIM } else { PLAIN };
         line(text, &paint(cells.trim_end(), style, color));
@@ -110,22 +116,37 @@ mod tests {
         let expected = "\
 rafture · register · 5 nodes · netns: root
 
-  operation   ok  fail  info  latency p50      p99    p99.9      max
-  read       937     0     1      1.00 ms  1.00 ms  1.00 ms  1.00 ms
-  write      938     0     0      1.00 ms  1.00 ms  1.00 ms  1.00 ms
+Recovery time: 251 ms (1 gap in the writes).
 
-  fault  planned  applied  proven  outage p50     p99     max
-  kill         1        1       1      252 ms  252 ms  252 ms
+  recovery time after  count  longest
+  kill                     1   251 ms
 
-  checker          verdict
-  linearizability    valid
+  fault  planned  applied  proven  disturbed no client
+  kill         1        1       1                    0
 
+  operation   ok  fail  info  latency p50      p99  p99.9      max
+  read       937     0     1      1.00 ms  1.00 ms      –  1.00 ms
+  write      938     0     0      1.00 ms  1.00 ms      –  1.00 ms
+
+  checker          verdict  seen
+  linearizability    valid  –
+  recovery           valid  1.0 s after the healing
+
+note: recovery times have a resolution of 20 ms, and leave out the forced time without a majority
 note: the seed repeats the plan, not the interleaving
 valid: No violation in 1,875 successful operations. 1 fault took effect.
 repeat: rafture run --workload register --faults kill --seed 7
 ";
         let summary = summary(&sample::results(), Screen::PLAIN);
         assert_eq!(summary, expected);
+    }
+
+    #[test]
+    fn the_outages_of_an_older_run_are_not_called_recovery_times() {
+        let mut results = sample::results();
+        results.checkers.remove("recovery");
+        let summary = summary(&results, Screen::PLAIN);
+        assert!(summary.contains("Outage: 252 ms (1 fault)") && !summary.contains("ecovery"), "{summary}");
     }
 
     #[test]

@@ -187,9 +187,10 @@ mod tests {
             "A client is one connection",
             "no order explains this",
             "--seed 7",
+            "<h2>Recovery time",
             "The run on a time axis",
             "Latency and throughput over time",
-            "Faults and outages",
+            "All faults",
             "the pid is gone",
             "The slowest operations",
         ]

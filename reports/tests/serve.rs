@@ -462,7 +462,12 @@ fn trends_mark_a_slower_recovery_and_comparisons_give_ratios() {
     for number in 0..60u64 {
         let mut run = results(number % 50, "valid");
         let level = if number < 30 { 200.0 } else { 280.0 };
-        run["recovery"]["p50_ms"] = json!(level + (number % 7) as f64);
+        run["recovery"]["p50_ms"] = json!(3000.0);
+        // The first runs are from a release without recovery times.
+        if number >= 7 {
+            let times = json!({"count": 3, "p50_ms": level + (number % 7) as f64, "max_ms": 300.0});
+            run["checkers"]["recovery"] = json!({"verdict": "valid", "times": times});
+        }
         run["labels"]["commit"] = json!(format!("commit{number:02}"));
         run["started_at"] = json!(format!("2026-08-{:02}T{:02}:00:00Z", 1 + number / 24, number % 24));
         run["system"] = json!("trending");
@@ -471,8 +476,11 @@ fn trends_mark_a_slower_recovery_and_comparisons_give_ratios() {
     std::thread::sleep(std::time::Duration::from_millis(1_100));
     let page = served.get("/trends?system=trending").text();
     assert!(page.contains("Worse") && page.contains("commit30") && page.contains("commit29"), "{page}");
-    assert_eq!(page.matches("No significant change").count(), 3, "{page}");
-    let compare = served.get("/compare?a=trend/20260801T000000-0&b=trend/20260801T000000-30").text();
+    assert_eq!(page.matches("No significant change").count(), 5, "{page}");
+    assert!(page.contains("Median outage") && !page.contains("Better"), "{page}");
+    let mixed = served.get("/compare?a=trend/20260801T000000-0&b=trend/20260801T000000-30").text();
+    assert!(!mixed.contains("recovery time"), "{mixed}");
+    let compare = served.get("/compare?a=trend/20260801T000000-7&b=trend/20260801T000000-30").text();
     assert!(compare.contains("1.41×"), "{compare}");
     assert_eq!(served.get("/compare").status, 400);
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::{Canary, Entry};
+use rafture_reports::campaign::{Canary, StoredEntry};
 use rafture_reports::{RunFolder, Store};
 
 use super::night_folder::{self, Record, names, read_json, write};
@@ -62,10 +62,10 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
     changed.sort();
     let mut verdicts = Vec::new();
     for path in changed {
-        let night = night_folder::night(&path, &record(&path)?)?;
-        night_folder::write_summaries(&path, &night)?;
-        verdicts.push(night.verdict());
-        super::print_summary(&path, night);
+        let stored = night_folder::night(&path, &record(&path)?)?;
+        night_folder::write_summaries(&path, &stored)?;
+        verdicts.push(stored.night.verdict());
+        super::print_summary(&path, stored);
     }
     Ok(Verdict::worst(verdicts))
 }
@@ -175,7 +175,7 @@ fn merge_night(from: &Path, to: &Path) -> Result<(), Error> {
     };
     for name in names(&from.join("cells")).iter().filter(|name| name.ends_with(".json")) {
         let (source, target) = (from.join("cells").join(name), to.join("cells").join(name));
-        let entry: Entry = read_json(&source)?;
+        let entry: StoredEntry = read_json(&source)?;
         if !target.exists() {
             write(&target, &entry)?;
         }

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
-use rafture_reports::campaign::{Canary, Entry, Night, terminal};
+use rafture_reports::campaign::{Canary, Entry, StoredNight};
 use rafture_reports::{RunFolder, Store};
 use serde_json::json;
 use tokio::sync::watch;
@@ -127,28 +127,29 @@ pub fn campaign(
         stop: stop()?,
         began: Instant::now(),
     };
-    let night = progress.make_runs(shard)?;
-    let (verdict, folder) = (night.verdict(), &progress.folder.path);
+    let stored = progress.make_runs(shard)?;
+    let (verdict, folder) = (stored.night.verdict(), &progress.folder.path);
     hand_over(&store, folder);
     if arguments.json {
-        println!("{}", json!({ "verdict": verdict, "folder": folder, "night": night }));
+        println!("{}", json!({ "verdict": verdict, "folder": folder, "night": stored }));
     } else {
-        print_summary(folder, night);
+        print_summary(folder, stored);
     }
     Ok(verdict)
 }
 
 /// Prints the result of a night, with the commands that repeat its failures.
-fn print_summary(folder: &Path, mut night: Night) {
+fn print_summary(folder: &Path, mut stored: StoredNight) {
+    let night = &mut stored.night;
     let entries = night.entries.iter_mut().map(|entry| &mut entry.command);
     let canaries = night.canaries.iter_mut().map(|canary| &mut canary.command);
     entries.chain(canaries).for_each(|command| *command = as_started(command));
     println!("page: {}", folder.join("night.html").display());
-    print!("{}", terminal(&night));
+    print!("{}", stored.terminal());
 }
 
 impl Progress<'_> {
-    fn make_runs(&mut self, shard: Shard) -> Result<Night, Error> {
+    fn make_runs(&mut self, shard: Shard) -> Result<StoredNight, Error> {
         let cells = self.campaign.cells(self.folder.seed(self.campaign));
         let recovered = self.folder.recover_runs(&cells)?;
         let mut done = night_folder::entries(&self.folder.path)?;
@@ -300,7 +301,7 @@ impl Progress<'_> {
             if entry.verdict == Verdict::Valid {
                 let _ = std::fs::remove_file(&process.log);
             }
-            return self.folder.put(&entry).map(|()| entry);
+            return self.folder.put(&entry, None).map(|()| entry);
         }
         let (results, seconds) = process.run()?;
         match results {
@@ -318,7 +319,7 @@ impl Progress<'_> {
                     seed: Some(cell.seed),
                     ..Entry::broken(cell.index, title, &cell.system, message, command, seconds)
                 };
-                self.folder.put(&entry)?;
+                self.folder.put(&entry, None)?;
                 Ok(entry)
             }
         }
@@ -343,7 +344,7 @@ impl Progress<'_> {
     }
 
     /// Writes the summaries. The night can continue later only if it was interrupted.
-    fn finish(&mut self, stopped: Option<String>, share: usize) -> Result<Night, Error> {
+    fn finish(&mut self, stopped: Option<String>, share: usize) -> Result<StoredNight, Error> {
         let is_complete = night_folder::entries(&self.folder.path)?.len() >= share;
         self.folder.record.stopped = stopped.filter(|_| !is_complete);
         self.folder.record.ended = is_complete || !*self.stop.borrow();

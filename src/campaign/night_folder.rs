@@ -19,7 +19,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use nix::fcntl::{Flock, FlockArg};
 use rafture_nemesis::clean;
-use rafture_reports::campaign::{Canary, Entry, Night, PreviousNight};
+use rafture_reports::Results;
+use rafture_reports::campaign::{Canary, Entry, Night, StoredEntry, StoredNight};
 use rafture_reports::store::{RunFolder, UtcTime, check_name, replace};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -163,8 +164,11 @@ impl NightFolder {
     }
 
     /// Writes the result of a run.
-    pub(super) fn put(&self, entry: &Entry) -> Result<(), Error> {
-        write(&self.path.join(format!("cells/{}.json", entry.cell)), entry)
+    pub(super) fn put(&self, entry: &Entry, results: Option<&Results>) -> Result<(), Error> {
+        write(
+            &self.path.join(format!("cells/{}.json", entry.cell)),
+            &StoredEntry::new(entry.clone(), results),
+        )
     }
 
     /// The planted bugs that were looked for. None at first.
@@ -213,8 +217,9 @@ impl NightFolder {
 
     /// Writes down the result of a run.
     pub(super) fn finish(&self, cell: &Cell, folder: &RunFolder) -> Result<Entry, Error> {
-        let entry = Entry::of(cell.index, cell.title.clone(), &folder.results()?, &folder.faults()?);
-        self.put(&entry)?;
+        let results = folder.results()?;
+        let entry = Entry::of(cell.index, cell.title.clone(), &results, &folder.faults()?);
+        self.put(&entry, Some(&results))?;
         Ok(entry)
     }
 }
@@ -232,27 +237,28 @@ fn wait_for_end(controller: &str) -> Result<(), Error> {
     Ok(())
 }
 
-pub(super) fn night(path: &Path, record: &Record) -> Result<Night, Error> {
+pub(super) fn night(path: &Path, record: &Record) -> Result<StoredNight, Error> {
     let share = (0..record.cells).filter(|cell| record.shards.iter().any(|shard| shard.has(*cell))).count();
-    let entries = entries(path)?;
-    Ok(Night {
+    let (entries, before) = (stored_entries(path)?, previous_night(path, record));
+    let night = Night {
         name: record.name.clone(),
         night: record.night.clone(),
         cells: record.cells,
         share,
         canaries: read_json(&path.join("canaries.json")).unwrap_or_default(),
         stopped: record.stopped.clone().filter(|_| entries.len() < share),
-        before: previous_night(path, record),
-        entries,
-    })
+        before: before.as_ref().map(|before| before.night.as_previous()),
+        entries: entries.iter().map(|stored| stored.entry.clone()).collect(),
+    };
+    Ok(StoredNight::new(night, &entries, before.as_ref()))
 }
 
 /// The last earlier night that has a summary.
-fn previous_night(path: &Path, record: &Record) -> Option<PreviousNight> {
+fn previous_night(path: &Path, record: &Record) -> Option<StoredNight> {
     let nights = path.parent()?;
     let earlier = records(nights).into_iter().rev().filter(|other| other.started_at < record.started_at);
-    let summary = |other: Record| read_json::<Night>(&nights.join(other.night).join("summary.json")).ok();
-    earlier.filter_map(summary).map(|night| night.as_previous()).next()
+    let summary = |other: Record| read_json(&nights.join(other.night).join("summary.json")).ok();
+    earlier.filter_map(summary).next()
 }
 
 /// All nights of a campaign, in the order of their start. Users can choose any name, so names do not show the order.
@@ -263,27 +269,31 @@ fn records(nights: &Path) -> Vec<Record> {
     records
 }
 
-pub(super) fn write_summaries(path: &Path, night: &Night) -> Result<(), Error> {
+pub(super) fn write_summaries(path: &Path, stored: &StoredNight) -> Result<(), Error> {
     // The store is three folders above the folder of a night.
-    let page = rafture_reports::campaign::html(night, &|run| format!("../../../{run}/report.html"));
-    let summary = rafture_reports::campaign::markdown(night);
+    let page = stored.html(&|run| format!("../../../{run}/report.html"));
     for (file, text) in [
-        ("summary.md", summary),
-        ("junit.xml", rafture_reports::campaign::junit(night)),
+        ("summary.md", stored.markdown()),
+        ("junit.xml", rafture_reports::campaign::junit(&stored.night)),
         ("night.html", page),
     ] {
         let path = path.join(file);
         replace(&path, text.as_bytes()).map_err(|source| Error::UnwritableFile(path, source))?;
     }
-    write(&path.join("summary.json"), night)
+    write(&path.join("summary.json"), stored)
 }
 
 /// The results in the folder of a night, in the order of the matrix.
 pub(super) fn entries(path: &Path) -> Result<Vec<Entry>, Error> {
+    Ok(stored_entries(path)?.into_iter().map(|stored| stored.entry).collect())
+}
+
+fn stored_entries(path: &Path) -> Result<Vec<StoredEntry>, Error> {
     let cells = path.join("cells");
     let files = names(&cells).into_iter().filter(|name| name.ends_with(".json"));
-    let mut entries: Vec<Entry> = files.map(|name| read_json(&cells.join(name))).collect::<Result<_, _>>()?;
-    entries.sort_by_key(|entry| entry.cell);
+    let mut entries: Vec<StoredEntry> =
+        files.map(|name| read_json(&cells.join(name))).collect::<Result<_, _>>()?;
+    entries.sort_by_key(|stored| stored.entry.cell);
     Ok(entries)
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use futures_util::future::OptionFuture;
 use rafture_checker::consistency::Consistency;
 use rafture_checker::online::OnlineChecker;
 use rafture_checker::samples::Promise;
@@ -18,11 +19,11 @@ use rafture_nemesis::machine::Reserve;
 use rafture_nemesis::trigger::{RaftEvent, TriggerWatch};
 use rafture_reports::fault::parse_ledger;
 use rafture_reports::measure::RunHistory;
+use rafture_reports::recovery_time::AFTERMATH_NS;
 use rafture_workloads::history_writer::{HistoryWriter, OnlineChecks};
-use rafture_workloads::load::{self, Gaps, Load, Replicas};
+use rafture_workloads::load::{self, Gaps, Load, Probes, Replicas};
 use rafture_workloads::observer::{Observer, SAMPLES};
 use rafture_workloads::recorder::Recorder;
-use rafture_workloads::systems::System;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -39,6 +40,7 @@ use super::machine_monitor::MachineMonitor;
 use super::own_checks::{Ended, OwnChecks};
 use super::plan::has_inferred_leader;
 use super::progress::{self, Progress};
+use super::recovery::{self, Availability};
 use super::roll_call::{Absent, RollCall, return_time};
 use super::seen_leaders::SeenLeaders;
 use super::starvation::Machine;
@@ -46,10 +48,6 @@ use super::verdict::{Downtime, excusing_fault};
 use super::{maelstrom, observation};
 use crate::error::Error;
 
-/// The acknowledged probe writes, in the folder of a run.
-pub(super) const PROBES: &str = "probes.jsonl";
-/// Probe writes go on for this long after a fault. A cluster may notice its end late.
-const PROBING_NS: u64 = 3_000_000_000;
 /// How often the nodes are looked after when the faults are over.
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// How often the progress line asks for the leader.
@@ -84,6 +82,8 @@ pub(crate) struct Record {
     pub(super) crashes: Vec<String>,
     #[serde(default)]
     pub(super) downtime: Downtime,
+    #[serde(default)]
+    pub(super) availability: Availability,
     /// `None` if no fault waited for one.
     pub(super) crash_points: Option<Vec<CrashPoint>>,
     pub(super) clock: RunClock,
@@ -128,6 +128,7 @@ impl Record {
             own_checks: Vec::new(),
             crashes: Vec::new(),
             downtime: Downtime::default(),
+            availability: Availability::default(),
             crash_points: None,
             clock: RunClock::start(),
             wall_start: SystemTime::now(),
@@ -210,12 +211,12 @@ async fn execute_load(
     let (end, ended) = watch::channel(false);
     let (system, layout, activity) = (&*cluster.system, &cluster.layout, FaultActivity::default());
     let roll_call = RollCall::new(&plan.arguments, system, layout, workloads);
-    let may_probe = may_probe(plan, system);
-    let wants_probes = || {
-        let since_ns = clock.now().saturating_sub(PROBING_NS);
-        may_probe && activity.was_active_since(since_ns.min(recorder.latest_change_ns()))
-    };
-    let probes = load::probe(system, layout, workloads, &recorder, &wants_probes, ended.clone());
+    let probes = recovery::probes(&plan.arguments, system, workloads);
+    let probe_interval = probes.as_ref().map(Probes::interval);
+    let may_be_by_fault = |gap_ns: u64| activity.was_active_since(gap_ns.saturating_sub(AFTERMATH_NS));
+    let probes = OptionFuture::from(
+        probes.map(|probes| probes.run(layout, &recorder, &may_be_by_fault, ended.clone())),
+    );
     let clients = load::drive(&load, system, layout, workloads, &recorder, ended);
     let (healed_ns, stopped_ns) = (Cell::new(None), Cell::new(None));
     let (shortage, replicas, absent) = (RefCell::new(None), RefCell::new(None), RefCell::new(None));
@@ -251,6 +252,12 @@ async fn execute_load(
                 healed_ns.set(Some(now));
             }
         }
+        record.availability = Availability {
+            writes: recorder.write_gaps(),
+            quorum_loss: nodes.quorum_loss(clock),
+            probe_interval,
+            end_ns: clock.now(),
+        };
         // Without a receiver, the clients have ended already.
         let _ = end.send(true);
         (injected, nodes)
@@ -289,7 +296,7 @@ async fn execute_load(
         )
     };
     let load = async {
-        let (keys, probes, (injected, nodes)) = tokio::join!(clients, probes, nemesis);
+        let (keys, _, (injected, nodes)) = tokio::join!(clients, probes, nemesis);
         if let Some(healed_ns) = healed_ns.get().filter(|_| !*halted.borrow()) {
             let mut halted = halted.clone();
             let down = (0..nodes.len()).filter(|&node| nodes.state(node) == NodeState::Down);
@@ -324,9 +331,9 @@ async fn execute_load(
             }
         }
         stopped_ns.set(stop.borrow().then(|| clock.now()));
-        (injected, probes)
+        injected
     };
-    let (injected, probes) = tokio::select! {
+    let injected = tokio::select! {
         ended = load => ended,
         _ = background => unreachable!("the background tasks never end"),
     };
@@ -353,26 +360,12 @@ async fn execute_load(
     record.history = read_history(&path)?;
     record.online = written.map_err(|source| Error::UnwritableFile(path, source))?;
     observed.map_err(|source| Error::UnwritableFile(folder.join(SAMPLES), source))?;
-    if !probes.is_empty() {
-        let file = folder.join(PROBES);
-        std::fs::write(&file, probes).map_err(|source| Error::UnwritableFile(file, source))?;
-    }
     if !cluster.system.has_planted_bugs() || plan.arguments.hosts.is_some() {
         leaders.or_observed(observer.as_ref(), &cluster.layout).write(folder)?;
     }
     injected?;
     stopped?;
     disturbance.map_or(Ok(()), |disturbance| Err(InjectorError::Disturbed(disturbance).into()))
-}
-
-/// Whether a run may have writes that are not in its history. A check of the owner and the count of Maelstrom's messages would see them.
-/// Where each client is a process, or all share one emulated CPU, they would cost too much.
-fn may_probe(plan: &Plan, system: &dyn System) -> bool {
-    let arguments = &plan.arguments;
-    !(arguments.exact
-        || arguments.checks.is_some()
-        || maelstrom::is_program(arguments)
-        || system.needs_few_clients())
 }
 
 /// Asks each node for `time` at most. It does not wait for the nodes that are `down`, or that a fault allows to stay away.

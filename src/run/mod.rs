@@ -15,6 +15,7 @@
 //! | `cluster_admin` | what faults ask the system for: its leader, a change of members |
 //! | `progress`, `fault_activity` | the progress line, and whether faults are active |
 //! | `machine_monitor`, `lateness`, `starvation` | what the machine does to the run, and which slowness that explains |
+//! | `recovery` | probe writes, and what else recovery times are made of |
 //! | `roll_call` | whether each node is back in the end |
 //! | `observation` | the observer, which asks each node for its state |
 //! | `seen_leaders` | the leaders of a system without traces, for its reports |
@@ -43,6 +44,7 @@ mod plan;
 mod plan_file;
 pub(crate) mod process;
 mod progress;
+mod recovery;
 mod retention;
 mod roll_call;
 pub(crate) mod seen_leaders;
@@ -405,6 +407,15 @@ fn conclude(
     }
     if let Some((points, faults)) = record.crash_points.as_ref().zip(checkers.get_mut("faults")) {
         crash_points::add(points, faults);
+    }
+    // A fault of the clocks also changes the times in traces.
+    let has_true_times = !fault_kinds.iter().any(|kind| kind == verdict::CLOCK);
+    let statuses =
+        traces::statuses(folder.path(), has_true_times.then_some(&traces), record.clock.start_ns());
+    if let Some(times) =
+        record.availability.recovery_times(&record.machine, &statuses, &record.history, &faults)
+    {
+        times.add_to(&mut checkers);
     }
     let messages = maelstrom::messages(&plan.arguments, folder.path(), &record.history);
     checkers.extend(messages.map(|messages| ("messages".to_owned(), messages)));

@@ -12,7 +12,6 @@ use rafture_reports::store::{RunFolder, Store, StoreError};
 use rafture_workloads::observer::SAMPLES;
 
 use super::arguments::Keep;
-use super::execution::PROBES;
 use super::plan::Plan;
 
 /// The number of valid runs with the same name that keep their history under [`Keep::Recent`].
@@ -21,7 +20,7 @@ const RECENT_RUNS: usize = 3;
 /// What is large in the folder of a node: its data, and the messages of a program for Maelstrom.
 const NODE_DATA: [&str; 2] = ["data", "messages.jsonl"];
 /// What reports are made of.
-const RAW_DATA: [&str; 4] = ["history.jsonl", "nodes", SAMPLES, PROBES];
+const RAW_DATA: [&str; 3] = ["history.jsonl", "nodes", SAMPLES];
 const REPORTS: [&str; 4] = ["report.html", "plots", "summary.md", "junit.xml"];
 
 /// Deletes the files that `run` does not keep. Under [`Keep::Recent`], also those of earlier runs with the same name.

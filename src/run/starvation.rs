@@ -128,6 +128,13 @@ impl Machine {
         sum / readings.iter().map(Reading::length).sum::<f64>().max(1.0)
     }
 
+    /// The readings in which the machine or its disk stood still.
+    pub(super) fn stalls(&self) -> Vec<Range<u64>> {
+        let is_stall =
+            |reading: &&Reading| self.lacks(Want::Disk, reading) || self.lacks(Want::Time, reading);
+        self.readings.iter().filter(is_stall).map(|reading| reading.time.clone()).collect()
+    }
+
     pub(super) fn longest_sync(&self) -> Option<Duration> {
         self.syncs.iter().map(|sync| Duration::from_nanos(sync.end - sync.start)).max()
     }

@@ -17,6 +17,7 @@ use rafture_nemesis::process::{ASSERTIONS, DATA};
 use rafture_node::raft::NodeId;
 use rafture_node::storage;
 use rafture_reports::fault::LeaderChange;
+use rafture_reports::recovery_time::Statuses;
 
 use super::observation;
 
@@ -112,6 +113,20 @@ pub(super) fn last_apply(traces: &Traces) -> Option<u64> {
         applies.events().map(|event| event.time).max()
     };
     traces.values().filter_map(of_trace).max()
+}
+
+/// Role, term and commit index of each node over time: by the samples of a run, or else by its traces.
+pub(super) fn statuses(run: &Path, traces: Option<&Traces>, start_ns: u64) -> Statuses {
+    if let Some(mut answers) = observation::answers(run) {
+        return Statuses::polled(&mut answers);
+    }
+    let mut statuses = Statuses::default();
+    for (name, trace) in traces.into_iter().flatten() {
+        // The long events, `append` and `apply`, have no such key.
+        let short = TraceFile { file: trace.file.clone(), only: Some(br#""term""#), error: OnceLock::new() };
+        statuses.add_trace(node_of(name), &mut short.events(), start_ns);
+    }
+    statuses
 }
 
 /// The log that each of the `nodes` has left beside its trace; `None` if there is none, or it cannot be read.

@@ -15,6 +15,8 @@ journal = open("journal", "a+")  # noqa: SIM115
 journal.seek(0)
 data = dict(json.loads(line) for line in journal)
 adds = []
+ready_at = time.monotonic() + 0.7
+print(ready_at, flush=True)
 
 
 def administer(command):
@@ -36,6 +38,10 @@ def answer(method, path, body):
         return administer(path.split("/")[2])
     if address != first:
         return 421, f"ask {first}"
+    is_early = time.monotonic() < ready_at
+    if is_restarted and habit == "recovers" and method == "PUT" and is_early:
+        # Like a proposal that is lost: only a fresh request can see the recovery.
+        threading.Event().wait()
     with lock:
         if method == "GET":
             return (200, data[path]) if path in data else (404, "")

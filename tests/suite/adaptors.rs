@@ -588,7 +588,10 @@ fn shards_of_searches_make_one_night() {
         .split("href=\"")
         .filter_map(|rest| rest.split('"').next())
         .find(|link| link.contains("/findings/"));
-    assert!(link.is_some_and(|link| night.join(link).is_file()) && !page.contains("outage p50"), "{page}");
+    assert!(
+        link.is_some_and(|link| night.join(link).is_file()) && !page.contains("median recovery"),
+        "{page}"
+    );
     assert!(read("junit.xml").contains("<failure"));
 
     fs::write(folder.path().join("night.toml"), format!("{file}workload = 'set'\n")).expect("a file");

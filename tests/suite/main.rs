@@ -22,6 +22,7 @@ mod outcomes;
 mod own_model;
 mod own_system;
 mod record;
+mod recovery_times;
 mod releases;
 mod runs;
 mod samplers;

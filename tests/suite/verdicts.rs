@@ -33,14 +33,20 @@ fn run_case(name: &str) -> Option<Value> {
     run(&case, fs::read_to_string(case.join("case.txt")).expect("a case").lines().next().expect("arguments"))
 }
 
-/// A run of `tests/programs/primary.py` with one of its habits, more `tables` in its description, and one fault from second 3 to 3.5.
-fn run_primary(habit: &str, tables: &str, fault: &str) -> Option<Value> {
+/// A folder with `store.toml`, which describes `tests/programs/primary.py` with one of its habits and more `tables`.
+pub(crate) fn describe_primary(habit: &str, tables: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs/primary.py");
     let command = format!("['python3', '{}', '{{client}}', '{{members}}', '{habit}']", program.display());
     let description =
         format!("client = 'http'\n[node]\ncommand = {command}\nmember = '{{client}}'\n{REQUESTS}{tables}");
     fs::write(folder.path().join("store.toml"), description).expect("a file");
+    folder
+}
+
+/// A run of that program with one fault from second 3 to 3.5.
+fn run_primary(habit: &str, tables: &str, fault: &str) -> Option<Value> {
+    let folder = describe_primary(habit, tables);
     let schedule = format!("[[fault]]\nfault = '{fault}'\nat = '3s'\nfor = '500ms'\n[end]\nat = '5s'\n");
     fs::write(folder.path().join("faults.toml"), schedule).expect("a file");
     run(

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use rafture_checker::history::{Event, EventKind, Process};
+use rafture_checker::write_gaps::WriteGaps;
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -44,6 +45,8 @@ struct Inner {
     changes: u64,
     /// When the latest of them was acknowledged.
     latest_change_ns: u64,
+    /// Probe writes count here, too.
+    write_gaps: WriteGaps,
     /// The latest start of an operation that succeeded.
     latest_success_started_ns: Option<u64>,
     /// The number of the next new process.
@@ -122,6 +125,7 @@ impl Recorder {
                 inner.counts.ok += 1;
                 if !operation.is_read() {
                     (inner.changes, inner.latest_change_ns) = (inner.changes + 1, time_ns);
+                    inner.write_gaps.acknowledge(time_ns);
                 }
                 inner.latest_success_started_ns = inner.latest_success_started_ns.max(Some(started_ns));
             }
@@ -163,8 +167,22 @@ impl Recorder {
     }
 
     /// When the latest change was acknowledged; 0 before the first.
-    pub fn latest_change_ns(&self) -> u64 {
+    pub(crate) fn latest_change_ns(&self) -> u64 {
         self.lock().latest_change_ns
+    }
+
+    /// Records that a probe write was acknowledged, and returns the time of that. The history does not have it.
+    pub(crate) fn acknowledge_probe(&self) -> u64 {
+        let mut inner = self.lock();
+        let time_ns = self.now();
+        inner.write_gaps.acknowledge(time_ns);
+        time_ns
+    }
+
+    /// The times without an acknowledged write so far.
+    #[doc(hidden)]
+    pub fn write_gaps(&self) -> WriteGaps {
+        self.lock().write_gaps.clone()
     }
 
     /// What the clients have not done so far, although they were meant to.

@@ -59,6 +59,12 @@ pub(super) async fn add_again(
     join(injection, context).await
 }
 
+/// The target nodes that are not members again yet. A node is a member when only its last step is left.
+pub(super) fn not_added(injection: &Injection) -> Vec<usize> {
+    let added = (injection.steps as usize + 1) / JOINING.len();
+    injection.nodes.iter().copied().skip(added).collect()
+}
+
 /// Takes the steps of joining that are left.
 async fn join(injection: &mut Injection, context: &mut Context<'_>) -> Result<(), InjectionError> {
     for (number, &node) in injection.nodes.iter().enumerate() {

@@ -10,6 +10,7 @@ mod hangs;
 mod holds;
 pub(crate) mod links;
 mod members;
+mod obstacles;
 mod processes;
 
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::disk::{DiskProbe, Loss};
 use crate::error::ClusterError;
 use crate::fault::effect::{Effect, Injection};
 use context::{Context, Facts, InjectionError, Proof};
+pub(crate) use obstacles::note_obstacles;
 
 /// Injects a fault. If it waits for the cluster, it returns [`InjectionError::Unfinished`] to be called again soon, and other faults
 /// are injected meanwhile.

@@ -129,8 +129,12 @@ impl Cluster {
                 && let Some(process) = self.nodes[node].process.take()
             {
                 let (point, was_starting) = (self.settle_disk(node), self.starts.cancel(node));
+                let crashes_before = self.ends.times.len();
                 if point.is_none() || status.signal() != Some(libc::SIGKILL) {
                     self.ends.judge(node, &self.nodes[node].launch.spec, &process, status, was_starting);
+                }
+                if self.ends.times.len() == crashes_before {
+                    self.quorum.stop(&[node]);
                 }
                 self.ends.last_points[node] = point;
             }

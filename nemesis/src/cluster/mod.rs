@@ -7,12 +7,14 @@
 //! | `crash_points` | nodes that their disk ends in the middle of a call |
 //! | `starts` | how long nodes take until they answer |
 //! | `cpu_times` | how long nodes have run, and waited for a CPU |
+//! | `quorum_loss` | when the faults left no majority |
 //! | `resources` | processor time, memory and clocks of a running node |
 
 mod cpu_times;
 mod crash_points;
 mod ends;
 mod launch;
+mod quorum_loss;
 mod resources;
 mod starts;
 
@@ -24,6 +26,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use nix::sys::stat::fstat;
 
+use crate::clock::RunClock;
 use crate::disk::{Disks, whole_syncs};
 use crate::error::{ClusterError, failed};
 use crate::hosts::Hosts;
@@ -34,6 +37,9 @@ pub use ends::Crash;
 use ends::Ends;
 use launch::Launch;
 pub use launch::REPLACED;
+pub(crate) use quorum_loss::Obstacles;
+use quorum_loss::QuorumLog;
+pub use quorum_loss::QuorumLoss;
 pub use starts::{Restart, SLOW_START, Starts};
 
 /// How long a node may take to end after SIGTERM.
@@ -51,6 +57,7 @@ pub struct Cluster {
     ends: Ends,
     starts: Starts,
     cpu_times: CpuTimes,
+    pub(crate) quorum: QuorumLog,
     /// The file systems on the data folders, if they are mounted. After the nodes, which must be gone when it is dropped.
     pub disks: Option<Disks>,
     /// The program that nodes are upgraded to.
@@ -83,7 +90,7 @@ impl Cluster {
             was_started: false,
             crash_points: Vec::new(),
         };
-        let cpu_times = CpuTimes::new(specs.len());
+        let (cpu_times, quorum) = (CpuTimes::new(specs.len()), QuorumLog::new(specs.len()));
         let nodes = specs.into_iter().enumerate().map(node).collect();
         Ok(Cluster {
             nodes,
@@ -92,6 +99,7 @@ impl Cluster {
             ends,
             starts,
             cpu_times,
+            quorum,
             disks: None,
             upgrade: None,
         })
@@ -159,6 +167,7 @@ impl Cluster {
         let mut family = family.lock().expect("no thread panics while it holds the lock");
         let Node { launch, process, spawner, .. } = &mut self.nodes[node];
         self.starts.set_life(node, launch.disk_at_home());
+        self.quorum.release(&[node]);
         let started = launch.start("", &self.hosts, spawner.as_ref().unwrap_or(&self.spawner))?;
         self.cpu_times.follow(node, started.family().clone());
         *family = Some(process.insert(started).family().clone());
@@ -193,6 +202,12 @@ impl Cluster {
     /// How long its nodes have run, and waited for a CPU.
     pub fn cpu_times(&self) -> &CpuTimes {
         &self.cpu_times
+    }
+
+    /// When the faults have left no majority so far.
+    #[doc(hidden)]
+    pub fn quorum_loss(&self, clock: RunClock) -> QuorumLoss {
+        self.quorum.on_clock(clock)
     }
 
     /// Whether a node has not answered since its restart, and may still need time for it.
@@ -351,6 +366,12 @@ impl Cluster {
     fn signal(&mut self, nodes: &[usize], signal: Signal, task: &str) -> Result<Vec<u32>, ClusterError> {
         // First, so that all nodes get the signal at the same time.
         self.running(nodes).for_each(Process::refresh);
+        let alive: Vec<usize> = nodes.iter().copied().filter(|&node| self.process(node).is_some()).collect();
+        match signal {
+            Signal::SIGSTOP | Signal::SIGKILL => self.quorum.stop(&alive),
+            Signal::SIGCONT => self.quorum.release(&alive),
+            _ => {}
+        }
         self.each(nodes, task, |_, process| process.signal_known(signal).map(|()| process.id()))
     }
 }

@@ -117,6 +117,11 @@ impl DiskCondition {
             || self.corrupts_data()
     }
 
+    /// Whether a log cannot grow for as long as it lasts.
+    pub(crate) fn refuses_writes(self) -> bool {
+        self.full > Full::No || self.sync_errors.max(self.write_errors) == ALWAYS
+    }
+
     /// Whether reads return other data than was written.
     pub(crate) fn corrupts_data(self) -> bool {
         self.flips > 0 || self.lost_writes.max(self.misdirected_writes) > 0

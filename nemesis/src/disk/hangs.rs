@@ -62,6 +62,11 @@ impl Hangs {
         self.is_armed.store(true, Ordering::Relaxed);
     }
 
+    /// Whether a sync hangs because of this fault.
+    pub(crate) fn is_hanging(&self, id: u64) -> bool {
+        locked(&self.state).traps.get(&id).is_some_and(|trap| trap.hanging.is_some())
+    }
+
     /// The fault takes no further sync. Returns whether one still hangs.
     pub(crate) fn close(&self, id: u64) -> bool {
         locked(&self.state).traps.get_mut(&id).is_some_and(|trap| {

@@ -24,7 +24,7 @@ use crate::action::{self, links::prove_cuts};
 use crate::admin::ClusterAdmin;
 use crate::clock::RunClock;
 use crate::cluster::Cluster;
-use crate::fault::effect::{Injection, Progress};
+use crate::fault::effect::{Effect, Injection, Progress};
 use crate::fault::grudge::{Roles, choose, missing_role};
 use crate::fault::{FaultKind, NodeNumber, Strength, Target};
 use crate::ledger::{Ledger, LedgerLine, LedgerTrigger, State};
@@ -219,6 +219,7 @@ impl<'a> Injector<'a> {
                 let moved = action::apply(&fault.effect, &fault.injection, &mut self.context).await;
                 stepped = moved.and(stepped);
             }
+            action::note_obstacles(&mut self.context);
             if let Err(error) = stepped {
                 self.fail(&fault, State::Failed, error.to_string())?;
             }
@@ -336,6 +337,8 @@ impl<'a> Injector<'a> {
     async fn apply(&mut self, id: u64) -> Result<(), InjectorError> {
         let active = self.context.active[&id].clone();
         let Active { injection, effect, .. } = &active;
+        // The kernel cuts a link some milliseconds before its call returns.
+        action::note_obstacles(&mut self.context);
         let applied = action::apply(effect, injection, &mut self.context).await;
         let waiting = self.context.active.get_mut(&id).expect("it is active");
         if matches!(applied, Err(InjectionError::Unfinished)) {
@@ -357,8 +360,11 @@ impl<'a> Injector<'a> {
             Err(error) => return self.fail(&active, State::Failed, error.to_string()),
         };
         if effect.has_steps() {
-            waiting.next = Some(Instant::now() + FIRST_STEP_AFTER);
+            // A hanging sync can take the majority away at once, and only a step notices that.
+            let after = if matches!(effect, Effect::Hang(_)) { POLL_INTERVAL } else { FIRST_STEP_AFTER };
+            waiting.next = Some(Instant::now() + after);
         }
+        action::note_obstacles(&mut self.context);
         let line = self.line(&active, State::Applied);
         self.write(&LedgerLine { took_us: Some(active.begun.elapsed().as_micros() as u64), ..line })?;
         if let Some(Strength::Operations(count)) = injection.fault.strength {
@@ -426,6 +432,8 @@ impl<'a> Injector<'a> {
         let Some(mut active) = self.context.active.remove(&id) else {
             return Ok(());
         };
+        // Before the undo, which may wait until the nodes have recovered.
+        action::note_obstacles(&mut self.context);
         let undone = action::undo(&active.effect, &mut active.injection, &mut self.context).await;
         self.note_facts(&mut active)?;
         match undone {
@@ -444,6 +452,7 @@ impl<'a> Injector<'a> {
                 let after = if is_declined { RETRY_INTERVAL } else { POLL_INTERVAL };
                 (active.is_overdue, active.next) = (true, Some(Instant::now() + after));
                 self.context.active.insert(id, active);
+                action::note_obstacles(&mut self.context);
                 Ok(())
             }
             Err(error) => {

@@ -4,6 +4,7 @@
 //! for the terminal, `page` as HTML.
 
 mod page;
+mod stored;
 mod text;
 
 use std::collections::BTreeMap;
@@ -14,11 +15,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::FaultSpan;
 use crate::measure;
-use crate::results::{Lateness, OutageQuantiles, Results};
+use crate::results::{OutageQuantiles, Results};
 use crate::wording;
 
-pub(crate) use page::content;
 pub use page::html;
+pub use stored::{StoredEntry, StoredNight};
 pub use text::{junit, markdown, terminal};
 
 /// The record of one run of a night. It remains when the folder of the run is deleted.
@@ -155,7 +156,7 @@ impl Entry {
             driven_s: results.time_limit_s,
             throughput: results.throughput,
             recovery: results.recovery.all,
-            is_overloaded: results.lateness.is_some_and(Lateness::is_overload),
+            is_overloaded: results.is_overloaded(),
         }
     }
 
@@ -186,6 +187,10 @@ impl Entry {
             recovery: OutageQuantiles::default(),
             is_overloaded: false,
         }
+    }
+
+    fn counts_for_figures(&self) -> bool {
+        self.verdict == Verdict::Valid && !self.is_overloaded && self.driven_s > 0.0
     }
 
     /// Whether the run counts as a failure.
@@ -288,7 +293,7 @@ impl Night {
     pub(crate) fn figures(&self) -> BTreeMap<String, Figures> {
         let mut systems: BTreeMap<String, Vec<&Entry>> = BTreeMap::new();
         for entry in &self.entries {
-            if entry.verdict == Verdict::Valid && !entry.is_overloaded && entry.driven_s > 0.0 {
+            if entry.counts_for_figures() {
                 systems.entry(entry.system.clone()).or_default().push(entry);
             }
         }
@@ -391,8 +396,28 @@ mod tests {
         assert_eq!(gone, ["lost update", ""]);
         let text = markdown(&night);
         assert!(text.contains("| **new** |") && text.contains("| known |"), "{text}");
-        assert!(text.contains("outage p50 +100 %"), "{text}");
+        assert!(text.contains("outage +100 %"), "{text}");
         assert!(text.contains("no longer seen since 20261125T020000: lost update after"), "{text}");
+    }
+
+    #[test]
+    fn a_night_pools_its_recovery_times_and_compares_them_only_with_recovery_times() {
+        let results = sample::results();
+        let stored = |results: Option<&Results>, before: Option<&StoredNight>| {
+            let entries: Vec<Entry> = (0..10).map(|cell| entry(cell, Verdict::Valid, None)).collect();
+            let files: Vec<_> =
+                entries.iter().map(|entry| StoredEntry::new(entry.clone(), results)).collect();
+            let night = Night { before: before.map(|before| before.night.as_previous()), ..night(entries) };
+            let file = serde_json::to_string(&StoredNight::new(night, &files, before)).expect("plain data");
+            serde_json::from_str::<StoredNight>(&file).expect("a night")
+        };
+        let first = stored(Some(&results), Some(&stored(None, None)));
+        let text = first.markdown();
+        assert!(
+            text.contains("| rafture | 10 | 10 | 251 ms | 251 ms | 251 ms | 469 | ok/s +0 % |"),
+            "{text}"
+        );
+        assert!(stored(Some(&results), Some(&first)).terminal().contains("median recovery +0 %"));
     }
 
     #[test]

@@ -2,23 +2,28 @@
 
 use maud::{Markup, PreEscaped, html};
 
+use super::stored::NightTimes;
 use super::text::{canary_sentence, figures, overload_note, previous, sentence};
 use super::{Entry, Group, Night};
 use crate::page::Column::{Number, Text};
 use crate::page::{self, SCRIPT, STYLE, command, document, prose, table};
-use crate::wording::{capitalized, counted, duration, duration_or_dash, rate};
+use crate::wording::{capitalized, counted, duration, rate};
 
 /// At most this many runs of one cause are listed with it. The table of all runs has the others.
 const LISTED_MAX: usize = 12;
 
 /// The page. `link` returns the address of a run's report for the run's folder in the store.
 pub fn html(night: &Night, link: &dyn Fn(&str) -> String) -> String {
+    html_with(night, &NightTimes::default(), link)
+}
+
+pub(super) fn html_with(night: &Night, times: &NightTimes, link: &dyn Fn(&str) -> String) -> String {
     let title = format!("{} · {} · {}", night.verdict(), night.name, night.night);
-    document(&title, &[STYLE], &content(night, link), &html! {}, &[SCRIPT])
+    document(&title, &[STYLE], &content(night, times, link), &html! {}, &[SCRIPT])
 }
 
 /// The content of the page without its frame.
-pub(crate) fn content(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
+pub(super) fn content(night: &Night, times: &NightTimes, link: &dyn Fn(&str) -> String) -> Markup {
     let verdict = night.verdict();
     html! {
         header class=(verdict) {
@@ -30,12 +35,12 @@ pub(crate) fn content(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
         (failures(night, link))
         @if night.has_load() { section {
             h2 { "Recovery and throughput" }
-            @let figures = figures(night);
-            @if figures.len() > 1 { (page::figures("Medians over the valid runs of each system", &figures)) }
+            @let figures = figures(night, times);
+            @if figures.len() > 1 { (page::figures("Figures of the valid runs of each system", &figures)) }
             @else { p { "There are no figures: no run was valid on a machine that was not overloaded." } }
             @if let Some(note) = overload_note(night) { p.note { (prose(&note)) } }
         } }
-        (runs(night, link))
+        (runs(night, times, link))
     }
 }
 
@@ -87,13 +92,13 @@ fn name(entry: &Entry, link: &dyn Fn(&str) -> String) -> Markup {
     }
 }
 
-fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
+fn runs(night: &Night, times: &NightTimes, link: &dyn Fn(&str) -> String) -> Markup {
     let columns = [
         Text("run"),
         Text("verdict"),
         Number("duration"),
-        Number("outage p50"),
-        Number("p99"),
+        Number("median recovery"),
+        Number("longest"),
         Number("ok/s"),
     ];
     let has_load = night.has_load();
@@ -108,8 +113,7 @@ fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
                 }
                 td.number { (duration(entry.seconds * 1e3)) }
                 @if has_load {
-                    td.number { (duration_or_dash(entry.recovery.p50_ms)) }
-                    td.number { (duration_or_dash(entry.recovery.p99_ms)) }
+                    (page::recovery_cells(times.by_cell.get(&entry.cell).copied(), entry.recovery.max_ms))
                     td.number { (rate(Some(entry.throughput))) }
                 }
             }

@@ -4,7 +4,8 @@ use std::fmt::Write;
 
 use rafture_checker::verdict::Verdict;
 
-use super::{Canary, Entry, Figures, Group, Night};
+use super::stored::NightTimes;
+use super::{Canary, Entry, Group, Night};
 use crate::junit::{self, Case};
 use crate::page::markdown;
 use crate::terminal::Row;
@@ -19,6 +20,10 @@ const VERDICTS: [Verdict; 5] =
 
 /// The night as GitHub-flavoured Markdown.
 pub fn markdown(night: &Night) -> String {
+    markdown_with(night, &NightTimes::default())
+}
+
+pub(super) fn markdown_with(night: &Night, times: &NightTimes) -> String {
     let (name, verdict) = (cell(&night.name), night.verdict());
     let mut text = format!("## {name}, {}: **{verdict}**\n\n{}\n\n", cell(&night.night), sentence(night));
     for canary in &night.canaries {
@@ -48,7 +53,7 @@ pub fn markdown(night: &Night) -> String {
     for cause in night.gone() {
         let _ = writeln!(text, "- no longer seen since {}: {}", previous(night), cell(&cause.to_string()));
     }
-    let figures = figures(night);
+    let figures = figures(night, times);
     if figures.len() > 1 {
         let _ = write!(text, "\n### Recovery and throughput\n{}", markdown::table(&figures));
     }
@@ -74,33 +79,48 @@ fn details(text: &mut String, group: &Group<'_>) {
 }
 
 /// The figures of each system, and how they changed. The first row is the heading.
-pub(super) fn figures(night: &Night) -> Vec<Row> {
-    let change = format!("change since {}", previous(night));
-    let heading = ["system", "valid runs", "outage p50", "outage p99", "ok/s", &change].map(str::to_owned);
+pub(super) fn figures(night: &Night, times: &NightTimes) -> Vec<Row> {
+    let since = format!("change since {}", previous(night));
+    let heading = [
+        "system",
+        "valid runs",
+        "gaps",
+        "median recovery",
+        "p90",
+        "p99",
+        "longest",
+        "median outage",
+        "ok/s",
+        &since,
+    ];
     let rows = night.figures().into_iter().map(|(system, now)| {
         let before = night.before.as_ref().and_then(|before| before.figures.get(&system));
-        let outages = [now.recovery_p50_ms, now.recovery_p99_ms].map(wording::duration_or_dash);
-        let changes = changes(&now, before);
-        let [p50, p99] = outages;
-        vec![system, now.runs.to_string(), p50, p99, wording::rate(now.throughput), changes]
+        let measured = times.by_system.get(&system);
+        let (recovery, outage_ms) =
+            (measured.copied().unwrap_or_default(), now.recovery_p50_ms.filter(|_| measured.is_none()));
+        let changes = [
+            change(
+                "median recovery",
+                recovery.p50_ms,
+                times.before.get(&system).and_then(|before| before.p50_ms),
+            ),
+            change("median outage", outage_ms, before.and_then(|before| before.recovery_p50_ms)),
+            change("ok/s", now.throughput, before.and_then(|before| before.throughput)),
+        ];
+        let changes = changes.into_iter().flatten().reduce(|all, next| format!("{all}, {next}"));
+        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "–".into());
+        let mut row =
+            vec![system, now.runs.to_string(), or_dash(measured.map(|times| wording::grouped(times.count)))];
+        row.extend(recovery.named().map(|(_, figure)| recovery.text(figure)));
+        row.extend([wording::duration_or_dash(outage_ms), wording::rate(now.throughput), or_dash(changes)]);
+        row
     });
-    std::iter::once(heading.to_vec()).chain(rows).collect()
+    crate::figures::table(heading.map(str::to_owned).to_vec(), rows.collect())
 }
 
-fn changes(now: &Figures, before: Option<&Figures>) -> String {
-    let Some(before) = before else {
-        return "–".into();
-    };
-    let change = |name: &str, now: Option<f64>, before: Option<f64>| {
-        let (now, before) = now.zip(before).filter(|(_, before)| *before > 0.0)?;
-        Some(format!("{name} {:+.0} %", 100.0 * (now / before - 1.0)))
-    };
-    let changes = [
-        change("outage p50", now.recovery_p50_ms, before.recovery_p50_ms),
-        change("p99", now.recovery_p99_ms, before.recovery_p99_ms),
-        change("ok/s", now.throughput, before.throughput),
-    ];
-    changes.into_iter().flatten().collect::<Vec<String>>().join(", ")
+fn change(name: &str, now: Option<f64>, before: Option<f64>) -> Option<String> {
+    let (now, before) = now.zip(before).filter(|(_, before)| *before > 0.0)?;
+    Some(format!("{name} {:+.0} %", 100.0 * (now / before - 1.0)))
 }
 
 /// Why figures of some runs are missing, if so.
@@ -152,6 +172,10 @@ pub(super) fn sentence(night: &Night) -> String {
 
 /// The night for the terminal.
 pub fn terminal(night: &Night) -> String {
+    terminal_with(night, &NightTimes::default())
+}
+
+pub(super) fn terminal_with(night: &Night, times: &NightTimes) -> String {
     let (name, verdict) = (plain(&night.name), night.verdict());
     let mut text = format!("{name} {}: {verdict}\n  {}\n", plain(&night.night), sentence(night));
     for canary in &night.canaries {
@@ -168,7 +192,7 @@ pub fn terminal(night: &Night) -> String {
     for cause in night.gone() {
         let _ = writeln!(text, "\n  no longer seen since {}: {}", previous(night), plain(&cause.to_string()));
     }
-    let figures = figures(night);
+    let figures = figures(night, times);
     if figures.len() > 1 {
         text.push('\n');
         crate::terminal::push_table(&mut text, &figures, false);

@@ -13,7 +13,8 @@ use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, Value as SqlValue, V
 use rusqlite::{Transaction, params, params_from_iter};
 use serde_json::Value;
 
-use crate::results::{Lateness, Results};
+use crate::recovery_time::{FaultTime, RecoveryTimes};
+use crate::results::Results;
 use crate::store::{UtcTime, is_run};
 use crate::wording;
 
@@ -121,6 +122,7 @@ fn columns(results: &Results, run: &str) -> Columns {
     let slowest_ms = results.latency.values().map(|latency| latency.p99_ms).reduce(f64::max);
     let ok: u64 = results.operations.values().map(|count| count.ok).sum();
     let started_s = seconds_since_1970(&results.started_at).or_else(|| seconds_of_folder(run));
+    let times = RecoveryTimes::of(results).map(|times| times.summary);
     vec![
         ("system", results.system.clone().into()),
         ("workload", results.workload.clone().into()),
@@ -144,7 +146,11 @@ fn columns(results: &Results, run: &str) -> Columns {
         ("latency_p99_ms", slowest_ms.into()),
         ("commit_id", results.labels.get("commit").cloned().into()),
         ("campaign", results.labels.get("campaign").cloned().into()),
-        ("overloaded", results.lateness.is_some_and(Lateness::is_overload).into()),
+        ("overloaded", results.is_overloaded().into()),
+        ("recovery_time_count", times.map(|times| integer(times.count)).into()),
+        ("recovery_time_p50_ms", times.and_then(|times| times.p50_ms).into()),
+        ("recovery_time_max_ms", times.and_then(|times| times.max_ms).into()),
+        ("recovery_time_at_least_from_ms", times.and_then(|times| times.at_least_from_ms).into()),
     ]
 }
 
@@ -182,6 +188,12 @@ fn insert_details(transaction: &Transaction<'_>, path: &str, results: &Results) 
             [count.planned, count.applied, count.proven, outage.count].map(integer);
         let (p50, p99, max) = (outage.p50_ms, outage.p99_ms, outage.max_ms);
         faults.execute(params![path, kind, planned, applied, proven, measured, p50, p99, max])?;
+    }
+    let mut times =
+        transaction.prepare_cached("INSERT OR IGNORE INTO recovery_times VALUES (?1, ?2, ?3, ?4, ?5, ?6)")?;
+    for fault in RecoveryTimes::of(results).unwrap_or_default().counted() {
+        let FaultTime { id, cause, recovery_ms, forced_ms, at_least, .. } = fault;
+        times.execute(params![path, integer(*id), cause, recovery_ms, forced_ms, at_least])?;
     }
     let mut latency = transaction.prepare_cached("INSERT INTO latency VALUES (?1, ?2, ?3, ?4, ?5, ?6)")?;
     for (f, of_f) in &results.latency {

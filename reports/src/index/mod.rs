@@ -25,7 +25,7 @@ use facts::{Facts, fingerprint};
 const FILE: &str = "index.sqlite";
 
 /// Increase this whenever `schema.sql` or the meaning of a column changes.
-const VERSION: i64 = 2;
+const VERSION: i64 = 3;
 const SCHEMA: &str = include_str!("schema.sql");
 
 /// How long a writer waits for others. One row takes milliseconds.

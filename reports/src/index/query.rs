@@ -6,6 +6,7 @@ use rusqlite::types::{ToSql, Value as SqlValue};
 use rusqlite::{OptionalExtension, Params, params_from_iter};
 
 use super::{Index, IndexError, State};
+use crate::recovery_time::Summary;
 
 /// Defines a record that is read from a row of a query. Each field has the name of its column, which `schema.sql` describes.
 macro_rules! record {
@@ -67,13 +68,28 @@ record! {
         pub(crate) seconds: Option<f64>,
         pub(crate) throughput: Option<f64>,
         pub(crate) operations_ok: Option<i64>,
-        pub(crate) recovery_p50_ms: Option<f64>,
-        pub(crate) recovery_p99_ms: Option<f64>,
         pub(crate) recovery_max_ms: Option<f64>,
+        pub(crate) recovery_time_count: Option<u64>,
+        pub(crate) recovery_time_p50_ms: Option<f64>,
+        pub(crate) recovery_time_max_ms: Option<f64>,
+        pub(crate) recovery_time_at_least_from_ms: Option<f64>,
         pub(crate) latency_p99_ms: Option<f64>,
         pub(crate) commit_id: Option<String>,
         pub(crate) campaign: Option<String>,
         pub(crate) overloaded: bool,
+    }
+}
+
+impl Row {
+    /// `None` if the run has only outages.
+    pub(crate) fn recovery_times(&self) -> Option<Summary> {
+        Some(Summary {
+            count: self.recovery_time_count?,
+            p50_ms: self.recovery_time_p50_ms,
+            max_ms: self.recovery_time_max_ms,
+            at_least_from_ms: self.recovery_time_at_least_from_ms,
+            ..Summary::default()
+        })
     }
 }
 
@@ -101,7 +117,10 @@ record! {
         pub(crate) is_commit: bool,
         pub(crate) started_s: i64,
         pub(crate) recovery_p50_ms: Option<f64>,
-        pub(crate) recovery_p99_ms: Option<f64>,
+        pub(crate) recovery_max_ms: Option<f64>,
+        pub(crate) recovery_time_count: Option<u64>,
+        pub(crate) recovery_time_p50_ms: Option<f64>,
+        pub(crate) recovery_time_max_ms: Option<f64>,
         pub(crate) throughput: Option<f64>,
         /// The 99th percentile of the slowest kind of operation.
         pub(crate) latency_p99_ms: Option<f64>,
@@ -184,7 +203,8 @@ impl Index {
     pub(crate) fn samples(&self, setting: &Setting) -> Result<Vec<Sample>, IndexError> {
         let sql = format!(
             "SELECT path, coalesce(commit_id, substr(started_at, 1, 10)) AS [commit], commit_id IS NOT NULL AS is_commit, started_s,
-                    recovery_p50_ms, recovery_p99_ms, throughput, latency_p99_ms
+                    recovery_p50_ms, recovery_max_ms, recovery_time_count, recovery_time_p50_ms, recovery_time_max_ms,
+                    throughput, latency_p99_ms
              FROM runs WHERE {MEASURED} AND started_s IS NOT NULL
                AND system = ?1 AND workload = ?2 AND faults = ?3 AND nodes = ?4 AND recipe = ?5 ORDER BY started_s, path"
         );

@@ -29,7 +29,11 @@ CREATE TABLE runs (
   campaign TEXT,                    -- label `campaign`
   overloaded INTEGER NOT NULL DEFAULT 0,  -- 1 if the machine was overloaded, so that figures are not comparable
   results_mtime_ns INTEGER,         -- results.json at the time of this row
-  results_size INTEGER
+  results_size INTEGER,
+  recovery_time_count INTEGER,      -- number of recovery times; null if the run has only outages
+  recovery_time_p50_ms REAL,        -- null for fewer than three
+  recovery_time_max_ms REAL,
+  recovery_time_at_least_from_ms REAL  -- figures from this one on are lower bounds; null if the cluster always recovered
 ) STRICT, WITHOUT ROWID;
 
 CREATE INDEX runs_by_start ON runs (started_s DESC, path DESC);
@@ -53,6 +57,17 @@ CREATE TABLE faults (
 ) STRICT, WITHOUT ROWID;
 
 CREATE INDEX faults_by_kind ON faults (kind, path);
+
+-- One row for each recovery time of a run.
+CREATE TABLE recovery_times (
+  path TEXT NOT NULL REFERENCES runs ON DELETE CASCADE,
+  fault_id INTEGER NOT NULL,
+  cause TEXT NOT NULL,              -- a kind of fault, or a combination: kill + pause
+  recovery_ms REAL NOT NULL,
+  forced_ms REAL NOT NULL,
+  at_least INTEGER NOT NULL,        -- 1 if the cluster did not recover
+  PRIMARY KEY (path, fault_id)
+) STRICT, WITHOUT ROWID;
 
 -- One row for each kind of operation of a run, if it had a success.
 CREATE TABLE latency (

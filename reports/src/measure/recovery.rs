@@ -1,4 +1,5 @@
-//! Recovery: how long the clients had no success around each fault.
+//! Outages: how long the clients had no success around each fault. An outage includes the time that the fault itself forced, so
+//! reports show the recovery time instead. `results.json` has both.
 //!
 //! ```text
 //!              applied                    undone

@@ -1,6 +1,7 @@
 //! `summary.md`: the run on half a page, for the summary of a CI job.
 
 use crate::figures::{self, Row};
+use crate::recovery_time::RecoveryTimes;
 use crate::results::Results;
 use crate::wording::{self, without_colors};
 
@@ -27,18 +28,21 @@ pub(crate) fn summary_markdown(results: &Results) -> String {
         wording::rate(Some(results.throughput)),
         code(&results.command)
     );
-    for rows in [figures::operations(results), figures::faults(results), figures::checkers(results)] {
-        if rows.len() > 1 {
-            text += &table(&rows);
-        }
-    }
+    let times = RecoveryTimes::or_outages(results);
+    text.extend(figures::recovery_headline(&times).map(|headline| format!("\n{headline}\n")));
+    text.extend(figures::all(results, &times).map(|rows| table(&rows)));
+    text.extend(
+        figures::recovery_resolution(&times).map(|note| format!("\n{}.\n", wording::capitalized(&note))),
+    );
     text + &wording::self_checks(results).map(|sentence| format!("\n{sentence}\n")).unwrap_or_default()
 }
 
 /// An empty line and the table.
 pub(crate) fn table(rows: &[Row]) -> String {
     let line = |row: &Row| row.iter().map(|text| format!("| {} ", cell(text))).collect::<String>() + "|\n";
-    let rule = format!("|---{}|\n", "|--:".repeat(rows[0].len() - 1));
+    let alignments =
+        rows[0][1..].iter().map(|heading| if figures::has_words(heading) { "|---" } else { "|--:" });
+    let rule = format!("|---{}|\n", alignments.collect::<String>());
     format!("\n{}{rule}{}", line(&rows[0]), rows[1..].iter().map(line).collect::<String>())
 }
 
@@ -88,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_has_the_verdict_the_command_and_three_tables() {
+    fn a_summary_has_the_verdict_the_command_and_the_tables() {
         let expected = "\
 ## register: **valid**
 
@@ -100,18 +104,27 @@ rafture · register · 5 nodes · netns: root · seed 7 · 469 ok/s
 rafture run --workload register --faults kill --seed 7
 ```
 
+Recovery time: 251 ms (1 gap in the writes).
+
+| recovery time after | count | longest |
+|---|--:|--:|
+| kill | 1 | 251 ms |
+
+| fault | planned | applied | proven | disturbed no client |
+|---|--:|--:|--:|--:|
+| kill | 1 | 1 | 1 | 0 |
+
 | operation | ok | fail | info | latency p50 | p99 | p99.9 | max |
 |---|--:|--:|--:|--:|--:|--:|--:|
-| read | 937 | 0 | 1 | 1.00 ms | 1.00 ms | 1.00 ms | 1.00 ms |
-| write | 938 | 0 | 0 | 1.00 ms | 1.00 ms | 1.00 ms | 1.00 ms |
+| read | 937 | 0 | 1 | 1.00 ms | 1.00 ms | – | 1.00 ms |
+| write | 938 | 0 | 0 | 1.00 ms | 1.00 ms | – | 1.00 ms |
 
-| fault | planned | applied | proven | outage p50 | p99 | max |
-|---|--:|--:|--:|--:|--:|--:|
-| kill | 1 | 1 | 1 | 252 ms | 252 ms | 252 ms |
+| checker | verdict | seen |
+|---|--:|---|
+| linearizability | valid | – |
+| recovery | valid | 1.0 s after the healing |
 
-| checker | verdict |
-|---|--:|
-| linearizability | valid |
+Recovery times have a resolution of 20 ms, and leave out the forced time without a majority.
 ";
         assert_eq!(summary_markdown(&sample::results()), expected);
     }

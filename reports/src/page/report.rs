@@ -1,7 +1,7 @@
 //! `report.html`: one self-contained file that explains a run.
 //!
-//! The order is that of a reader's questions: the verdict and its reason, how to repeat the run, the violation, the run on a time
-//! axis, the faults and their outages, the figures. A table has the same data as each drawing. Without JavaScript, the page shows
+//! The order is that of a reader's questions: the verdict and its reason, how to repeat the run, the violation, the recovery
+//! times, the run on a time axis, the faults. A table has the same data as each drawing. Without JavaScript, the page shows
 //! the plots of the run's folder.
 //!
 //! Texts of other programs (names, values, errors, logs) are escaped twice: the templates prevent HTML elements, and the frame of
@@ -11,10 +11,12 @@ use maud::{Markup, PreEscaped, html};
 
 use super::document::{command, document, facts, json, prose};
 use super::series::Series;
-use super::{board, crash_points, evidence, messages, node_logs, overview, tables};
+use super::{board, crash_points, evidence, messages, node_logs, overview, recovery, tables};
+use crate::figures;
 use crate::messages::Messages;
 use crate::node_log::{NodeLog, TermChange};
 use crate::plot::Plot;
+use crate::recovery_time::RecoveryTimes;
 use crate::results::Results;
 use crate::violation::ViolationSpan;
 use crate::wording::{self, capitalized};
@@ -39,27 +41,29 @@ pub(crate) struct ReportPage<'a> {
 
 pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
     let results = page.run.results;
+    let times = &RecoveryTimes::or_outages(results);
     let title = format!("{} · {} · {}", results.verdict, results.name, results.run);
     // After a cluster did not start, there is nothing to draw or to measure.
     if page.run.history.is_empty() {
         let main = html! {
-            (verdict(results))
+            (verdict(results, times))
             (node_logs::section(page))
             (what_was_run(results))
             (evidence::section(results, None))
-            @if !page.run.faults.is_empty() { (tables::faults(page.run)) }
+            @if !page.run.faults.is_empty() { (tables::faults(page.run, times)) }
             (tables::checkers(results))
         };
         return document(&title, &[STYLE, board::STYLE, overview::STYLE], &main, &html! {}, &[SCRIPT]);
     }
     let main = html! {
-        (verdict(results))
+        (verdict(results, times))
         (evidence::section(results, page.violation))
         (messages::section(page.messages))
         (what_was_run(results))
+        (recovery::section(page.run, times))
         (overview::section(page))
         (node_logs::section(page))
-        (tables::faults(page.run))
+        (tables::faults(page.run, times))
         (crash_points::section(results))
         (tables::operations(results))
         (overview::slowest(page))
@@ -70,7 +74,7 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
     document(&title, &[STYLE, board::STYLE, overview::STYLE], &main, &data, &scripts)
 }
 
-fn verdict(results: &Results) -> Markup {
+fn verdict(results: &Results, times: &RecoveryTimes) -> Markup {
     let further = wording::further_reasons(results);
     html! {
         header class=(results.verdict) {
@@ -78,6 +82,7 @@ fn verdict(results: &Results) -> Markup {
             h1 { (capitalized(&results.verdict.to_string())) " " span { (wording::verdict_meaning(results.verdict)) } }
             p.why { (prose(&wording::ended(&wording::verdict_sentence(results)))) }
             @if !results.failures().is_empty() { (evidence::background(results.answer.as_deref(), results.consistency())) }
+            @if let Some(headline) = figures::recovery_headline(times).filter(|_| results.failures().is_empty()) { p { (headline) } }
             @if !further.is_empty() {
                 ul { @for reason in further { li { (prose(reason)) } } }
             }

@@ -4,58 +4,48 @@ use maud::{Markup, PreEscaped, html};
 use serde_json::Value;
 
 use super::Column::{Number, Text};
-use super::{outages, overview, prose, table};
+use super::{overview, prose, table};
 use crate::fault::FaultSpan;
 use crate::figures;
-use crate::results::{CRASH_POINTS, CheckerResult, FaultRecovery, Results};
+use crate::recovery_time::{Phases, RecoveryTimes, TIMES};
+use crate::results::{CRASH_POINTS, CheckerResult, Results, SEEN};
 use crate::wording::{duration, duration_or_dash, seconds, self_checks};
 use crate::write::RunView;
 
-pub(super) fn faults(run: &RunView<'_>) -> Markup {
-    let columns = [
-        Number("at"),
-        Text("fault"),
-        Text("took effect"),
-        Number("active for"),
-        Number("outage"),
-        Number("new leader after"),
-        Number("recovered after heal"),
-    ];
-    let recovery_of =
-        |fault: &FaultSpan| run.results.recovery.each.iter().find(|recovery| recovery.id == fault.id);
+pub(super) fn faults(run: &RunView<'_>, times: &RecoveryTimes) -> Markup {
+    let figures = match times.are_outages {
+        true => ["outage", "new leader after", "recovered after heal"],
+        false => ["recovery time", "forced", "caught up after"],
+    };
+    let columns = [Number("at"), Text("fault"), Text("took effect"), Number("active for")];
+    let columns = [&columns[..], &figures.map(Number)].concat();
     // A fault that never began has no time, so it comes last.
     let mut faults: Vec<&FaultSpan> = run.faults.iter().collect();
     faults.sort_by_key(|fault| began_ns(fault).unwrap_or(u64::MAX));
-    let rows = html! { @for fault in faults { (fault_row(fault, recovery_of(fault))) } };
+    let rows = html! { @for fault in faults { (fault_row(fault, run.results, times)) } };
     html! {
         section {
-            h2 { "Faults and outages" }
+            h2 { "Faults" }
             @if run.faults.is_empty() {
                 p { "No fault was injected." }
             } @else {
-                (overload(run.results))
-                (outages::figure(run))
-                (super::figures("Outages by kind of fault", &figures::faults(run.results)))
+                (super::figures("Faults by kind", &figures::faults(run.results, times)))
                 h3 { "All faults" }
                 (table("All faults", &columns, &rows))
-                p.note {
-                    b { "Outage: " } "the longest time without any successful operation that overlaps the fault. If faults overlap, they may share an outage. "
-                    b { "New leader after: " } "the time from the fault to the first election of a leader during the outage. "
-                    b { "Recovered after heal: " } "the time from the end of the fault to the first success of an operation that started after it."
+                @if times.are_outages {
+                    p.note {
+                        b { "New leader after: " } "the time from the fault to the first election of a leader during the outage. "
+                        b { "Recovered after heal: " } "the time from the end of the fault to the first success of an operation that started after it."
+                    }
+                } @else if times.each.iter().any(|time| time.phases.is_some() || time.catch_up_ms.is_some()) {
+                    p.note {
+                        b { "Detection: " } "until the next leader is a candidate or has a higher term. "
+                        b { "Election: " } "until that node leads. "
+                        b { "First commit: " } "until a write is acknowledged. "
+                        b { "Caught up after: " } "from the end of the fault until its nodes have all entries that the cluster had then. "
+                        @if let Some(ms) = times.status_resolution_ms { "These times come from the status of each node, which was read every " (duration(ms)) "." }
+                    }
                 }
-            }
-        }
-    }
-}
-
-/// On an overloaded machine, the figures are not those of the system.
-fn overload(results: &Results) -> Markup {
-    html! {
-        @if let Some(lateness) = results.lateness.filter(|lateness| lateness.is_overload()) {
-            p.warning role="note" {
-                "The machine was overloaded: a sleeping thread woke up at least " (duration(lateness.p99_ms))
-                " late in 1 % of cases, and up to " (duration(lateness.max_ms)) " late. "
-                "Outages and latencies may be longer than those of the system."
             }
         }
     }
@@ -65,7 +55,9 @@ fn began_ns(fault: &FaultSpan) -> Option<u64> {
     fault.applied_ns.or((fault.planned_ns > 0).then_some(fault.planned_ns))
 }
 
-fn fault_row(fault: &FaultSpan, recovery: Option<&FaultRecovery>) -> Markup {
+fn fault_row(fault: &FaultSpan, results: &Results, times: &RecoveryTimes) -> Markup {
+    let applied = |id| results.recovery.each.iter().find(|outage| outage.id == id);
+    let recovery = applied(fault.id);
     let until_ns = fault.undone_ns.or(recovery.map(|recovery| recovery.outage_ended_ns));
     let detail = if fault.detail.is_empty() { fault.nodes.join(" ") } else { fault.detail.clone() };
     let active = match (fault.applied_ns, fault.undone_ns) {
@@ -84,16 +76,37 @@ fn fault_row(fault: &FaultSpan, recovery: Option<&FaultRecovery>) -> Markup {
             td { (fault.label) small { (detail) } }
             td { (proof(fault)) }
             td.number { (active) }
-            @match recovery {
-                Some(recovery) => {
-                    td.number { @if !recovery.recovered { "at least " } (duration(recovery.outage_ms)) }
-                    td.number { (duration_or_dash(recovery.new_leader_ms)) }
-                    td.number { (duration_or_dash(recovery.after_heal_ms)) }
+            @match (recovery, times.each.iter().find(|time| time.id == fault.id)) {
+                (Some(outage), Some(time)) if times.are_outages => {
+                    td.number { (time.time()) }
+                    td.number { (duration_or_dash(outage.new_leader_ms)) }
+                    td.number { (duration_or_dash(outage.after_heal_ms)) }
                 }
-                None => { td.number { "–" } td.number { "–" } td.number { "–" } }
+                (_, Some(time)) => {
+                    td.number {
+                        @if let Some(cause) = &time.cause {
+                            (time.time())
+                            @if *cause != fault.kind { small { (cause) } }
+                        } @else if let Some(other) = time.counted_with.and_then(applied) {
+                            small { "see " (other.kind) " at " (seconds(other.applied_ns)) }
+                        } @else {
+                            small { "no client disturbed" }
+                        }
+                        @for (name, ms) in time.phases.into_iter().flat_map(Phases::named) { small { (name) " " (polled(ms, times)) } }
+                    }
+                    td.number { (duration_or_dash(Some(time.forced_ms).filter(|&ms| ms > 0.0))) }
+                    td.number { (time.catch_up_ms.map_or_else(|| "–".to_owned(), |ms| polled(ms, times))) }
+                }
+                (_, None) => { td.number { "–" } td.number { "–" } td.number { "–" } }
             }
         }
     }
+}
+
+/// A time that comes from statuses. Below the time between two of them, only that bound is known.
+fn polled(ms: f64, times: &RecoveryTimes) -> String {
+    let bound_ms = times.status_resolution_ms.filter(|&resolution_ms| ms < resolution_ms);
+    bound_ms.map_or_else(|| duration(ms), |bound_ms| format!("< {}", duration(bound_ms)))
 }
 
 fn proof(fault: &FaultSpan) -> Markup {
@@ -133,6 +146,7 @@ pub(super) fn checkers(results: &Results) -> Markup {
             tr {
                 th scope="row" { (name) }
                 td { span class=(format!("verdict {}", checker.verdict)) { (checker.verdict) } }
+                td { (checker.details.get(SEEN).and_then(Value::as_str).unwrap_or("–")) }
                 td { (details(checker)) }
             }
         }
@@ -140,17 +154,17 @@ pub(super) fn checkers(results: &Results) -> Markup {
     html! {
         section {
             h2 { "Checkers" }
-            (table("Verdicts of the checkers", &[Text("checker"), Text("verdict"), Text("details")], &rows))
+            (table("Verdicts of the checkers", &[Text("checker"), Text("verdict"), Text(SEEN), Text("details")], &rows))
         }
     }
 }
 
-/// All details, without crash points and a violation that the page already shows.
+/// All details, without those that the page shows elsewhere.
 fn details(checker: &CheckerResult) -> Markup {
     let is_explained = checker.failure().is_some();
     html! {
         @for (name, value) in &checker.details {
-            @if !value.is_null() && name != CRASH_POINTS && (name != "failure" || !is_explained) {
+            @if !value.is_null() && ![CRASH_POINTS, SEEN, TIMES].contains(&name.as_str()) && (name != "failure" || !is_explained) {
                 @match value {
                     Value::String(text) => span { (name) ": " (prose(text)) },
                     other => span.time { (name) ": " code { (other) } },
@@ -173,13 +187,10 @@ mod tests {
             |label: &str, planned_ns| FaultSpan { label: label.into(), planned_ns, ..FaultSpan::default() };
         let all = [fault("first", 1_000_000_000), fault("skipped", 0), fault("second", 2_000_000_000)];
         let (results, history) = (sample::results(), RunHistory::default());
-        let page = faults(&RunView {
-            results: &results,
-            history: &history,
-            checked: None,
-            faults: &all,
-            leaders: &[],
-        });
+        let page = faults(
+            &RunView { results: &results, history: &history, checked: None, faults: &all, leaders: &[] },
+            &RecoveryTimes::default(),
+        );
         let rows = page.0.split_once("All faults").expect("a table").1;
         let places = [">first<", ">second<", ">skipped<"].map(|label| rows.find(label).expect(label));
         assert!(places.is_sorted() && !rows.contains("0.00 s"), "{rows}");

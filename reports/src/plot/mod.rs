@@ -19,6 +19,7 @@ pub(crate) mod svg;
 mod violation;
 
 use crate::measure;
+use crate::recovery_time::RecoveryTimes;
 use crate::store::{RunFolder, StoreError};
 use crate::write::RunView;
 use bands::Bands;
@@ -76,10 +77,10 @@ pub(crate) fn draw(run: &RunView<'_>) -> Result<Vec<Plot>, RenderError> {
             over_time::throughput(&windows, &bands),
         ),
     ]);
-    let outages = &run.results.recovery.each;
-    if !outages.is_empty() {
-        let caption = "The outage around each fault: the longest time without a successful operation.";
-        scenes.push(("recovery", caption.to_owned(), recovery::scene(outages, &bands.kinds)));
+    let times = RecoveryTimes::or_outages(run.results);
+    if !times.each.is_empty() {
+        let caption = format!("The {} after each fault that disturbed the clients.", times.name());
+        scenes.push(("recovery", caption, recovery::scene(&times, &run.results.recovery.each)));
     }
     scenes.into_iter().map(Plot::of).collect()
 }

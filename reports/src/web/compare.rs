@@ -12,6 +12,7 @@ use super::run_page::missing;
 use super::{Parameters, Server, Shared, blocking};
 use crate::page::Column::{Number, Text};
 use crate::page::table;
+use crate::recovery_time::{RecoveryTimes, Summary};
 use crate::results::Results;
 use crate::store::RunFolder;
 use crate::wording;
@@ -94,16 +95,7 @@ fn facts((a_path, a): &(String, Results), (b_path, b): &(String, Results)) -> Ma
 
 fn figures(a: &Results, b: &Results) -> Markup {
     let both = |of: &dyn Fn(&Results) -> Option<f64>| [of(a), of(b)];
-    let mut durations = vec![
-        ("outage p50".to_owned(), both(&|run| run.recovery.all.p50_ms)),
-        ("outage p99".to_owned(), both(&|run| run.recovery.all.p99_ms)),
-        ("longest outage".to_owned(), both(&|run| run.recovery.all.max_ms)),
-    ];
-    let kinds: BTreeSet<&String> = a.recovery.by_fault.keys().chain(b.recovery.by_fault.keys()).collect();
-    for kind in kinds {
-        let outage = both(&|run| run.recovery.by_fault.get(kind)?.p50_ms);
-        durations.push((format!("outage p50, {kind}"), outage));
-    }
+    let mut durations = Vec::new();
     let operations: BTreeSet<&String> = a.latency.keys().chain(b.latency.keys()).collect();
     for f in operations {
         durations.extend([
@@ -115,15 +107,44 @@ fn figures(a: &Results, b: &Results) -> Markup {
     let columns = [Text("figure"), Number("first run"), Number("second run"), Number("ratio")];
     let per_second = |value| format!("{} ok/s", wording::rate(Some(value)));
     let rows = html! {
+        (recovery_rows(a, b))
         (row("throughput", both(&|run| Some(run.throughput)), false, per_second))
         @for (name, values) in durations { (row(&name, values, true, wording::duration)) }
     };
     html! { h2 { "Figures" } div.compare { (table("Figures", &columns, &rows)) } }
 }
 
+/// If one run has only outages, those of both are compared.
+fn recovery_rows(a: &Results, b: &Results) -> Markup {
+    let both = match [a, b].map(RecoveryTimes::of) {
+        [Some(a), Some(b)] => [a, b],
+        _ => [a, b].map(RecoveryTimes::outages),
+    };
+    let (name, by_cause) = (both[0].name(), both.each_ref().map(RecoveryTimes::by_cause));
+    let mut summaries = vec![(name.to_owned(), both.each_ref().map(|times| times.summary))];
+    for cause in by_cause.iter().flat_map(|causes| causes.keys()).collect::<BTreeSet<_>>() {
+        let faults = by_cause.each_ref().map(|causes| causes.get(cause).map_or(&[][..], Vec::as_slice));
+        summaries.push((format!("{name} after {cause}"), faults.map(Summary::of_faults)));
+    }
+    html! {
+        @for (name, [a, b]) in summaries {
+            @for ((figure, of_a), (_, of_b)) in a.named().into_iter().zip(b.named()) {
+                @if of_a.or(of_b).is_some() {
+                    @let name = format!("{name}, {figure} of {} and of {}", a.count, b.count);
+                    (written_row(&name, [of_a, of_b], true, [a.text(of_a), b.text(of_b)]))
+                }
+            }
+        }
+    }
+}
+
 /// One figure of both runs. `unit` formats a value with its unit.
 fn row(name: &str, [a, b]: [Option<f64>; 2], more_is_worse: bool, unit: fn(f64) -> String) -> Markup {
     let written = |value: Option<f64>| value.map_or_else(|| "–".to_owned(), unit);
+    written_row(name, [a, b], more_is_worse, [a, b].map(written))
+}
+
+fn written_row(name: &str, [a, b]: [Option<f64>; 2], more_is_worse: bool, texts: [String; 2]) -> Markup {
     let ratio = a.zip(b).filter(|(a, _)| *a > 0.0).map(|(a, b)| b / a);
     let class = match ratio {
         Some(ratio) if (ratio - 1.0).abs() < LARGE => "number",
@@ -133,7 +154,7 @@ fn row(name: &str, [a, b]: [Option<f64>; 2], more_is_worse: bool, unit: fn(f64) 
     };
     html! {
         tr {
-            td { (name) } td.number { (written(a)) } td.number { (written(b)) }
+            td { (name) } @for text in texts { td.number { (text) } }
             td class=(class) { (ratio.map_or_else(|| "–".to_owned(), |ratio| format!("{ratio:.2}×"))) }
         }
     }

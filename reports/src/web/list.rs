@@ -8,9 +8,9 @@ use super::frame::{self, encoded, parameter};
 use super::{Parameters, Server, Shared, blocking, live};
 use crate::index::{Filter, Listing, Row, State as RunState};
 use crate::page::Column::{Number, Text};
-use crate::page::table;
+use crate::page::{recovery_cells, table};
 use crate::store::disk_bytes;
-use crate::wording::{bytes, counted, duration_or_dash, grouped, rate};
+use crate::wording::{bytes, counted, grouped, rate};
 
 const PAGE: u64 = 100;
 
@@ -102,8 +102,8 @@ fn runs(server: &Server, rows: &[Row]) -> Markup {
         Text("run"),
         Text("system"),
         Text("faults"),
-        Number("outage p50"),
-        Number("outage p99"),
+        Number("median recovery"),
+        Number("longest"),
         Number("ok/s"),
         Number("size"),
         Text("commit"),
@@ -136,8 +136,7 @@ fn line(server: &Server, row: &Row) -> Markup {
                 small { (frame::spaced(row.workload.as_deref())) @if let Some(nodes) = row.nodes { " · " (counted(nodes.cast_unsigned(), "node")) } }
             }
             td.faults { (frame::spaced(row.faults.as_deref())) }
-            td.number { (duration_or_dash(row.recovery_p50_ms)) }
-            td.number { (duration_or_dash(row.recovery_p99_ms)) }
+            (recovery_cells(row.recovery_times(), row.recovery_max_ms))
             td.number { (rate(row.throughput)) @if row.overloaded { small { "machine overloaded" } } }
             td.number { (bytes(disk_bytes(&server.store.join(&row.path)))) }
             td { @if let Some(commit) = &row.commit_id { code title=(commit) { (frame::short(commit)) } } @else { "–" } }

@@ -8,7 +8,7 @@ use rafture_checker::sorting::SharedSort;
 
 use super::frame::{self, encoded};
 use super::{LISTED_MAX, Names, Server, Shared, blocking, is_folder_name, read_json};
-use crate::campaign::{self, Night};
+use crate::campaign::{Night, StoredNight};
 use crate::page::Column::{Number, Text};
 use crate::page::table;
 use crate::store::subfolders;
@@ -17,7 +17,7 @@ use crate::store::subfolders;
 struct Listed {
     name: String,
     night: String,
-    summary: Option<Night>,
+    summary: Option<StoredNight>,
 }
 
 pub(super) async fn page(State(server): Shared) -> Response {
@@ -49,7 +49,7 @@ pub(super) async fn night(State(server): Shared, extract::Path((name, night)): N
                 format!("There is no summary of the night {name}/{night}. An active night has none yet.");
             return Ok(frame::failure(StatusCode::NOT_FOUND, &why));
         };
-        let content = campaign::content(&summary, &|run| format!("{}report.html", frame::run_url(run)));
+        let content = summary.content(&|run| format!("{}report.html", frame::run_url(run)));
         Ok(frame::page(&format!("{name} {night}"), "", &content))
     })
     .await
@@ -61,7 +61,7 @@ fn row(listed: &Listed) -> Markup {
             td { a href=(format!("/night/{}/{}/", encoded(&listed.name), encoded(&listed.night))) { (listed.night) } }
             td { (listed.name) }
             @match &listed.summary {
-                Some(night) => (cells(night)),
+                Some(summary) => (cells(&summary.night)),
                 None => td colspan="5" { "active or not readable" },
             }
         }
@@ -95,7 +95,7 @@ fn nights(server: &Server) -> Vec<Listed> {
     nights.into_iter().map(listed).collect()
 }
 
-fn summary(server: &Server, name: &str, night: &str) -> Option<Night> {
+fn summary(server: &Server, name: &str, night: &str) -> Option<StoredNight> {
     let folder = server.folder(name, "nights").filter(|_| is_folder_name(night))?;
     read_json(&folder.join(night), "summary.json")
 }

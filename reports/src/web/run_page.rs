@@ -68,7 +68,7 @@ fn heading(row: &Row, is_running: bool) -> Markup {
             p.eyebrow { (row.name) " · " (row.run) }
             h1 { (wording::capitalized(verdict)) @if let Some(anomaly) = &row.anomaly { " " span { (anomaly) } } }
             p.why { (why) }
-            @if row.overloaded { p.note { "The machine was overloaded. Outages and latencies may be longer than those of the system." } }
+            @if row.overloaded { p.note { "The machine was overloaded. Recovery times and latencies may be longer than those of the system." } }
         }
     }
 }
@@ -86,6 +86,7 @@ fn links(row: &Row, is_running: bool, folder: &Path) -> Markup {
 
 fn facts(row: &Row) -> Markup {
     let number = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok());
+    let times = row.recovery_times();
     let facts = [
         ("system", row.system.clone()),
         ("workload", row.workload.clone()),
@@ -97,8 +98,8 @@ fn facts(row: &Row) -> Markup {
         ("whole run", row.seconds.map(|seconds| format!("{seconds:.1} s"))),
         ("successful operations", number(row.operations_ok).map(wording::grouped)),
         ("throughput", row.throughput.map(|_| format!("{} ok/s", rate(row.throughput)))),
-        ("outage p50", row.recovery_p50_ms.map(duration)),
-        ("outage p99", row.recovery_p99_ms.map(duration)),
+        ("recovery time", times.map(|times| format!("{times} ({})", wording::counted(times.count, "gap")))),
+        ("longest outage", row.recovery_max_ms.filter(|_| times.is_none()).map(duration)),
         ("latency p99", row.latency_p99_ms.map(duration)),
         ("commit", row.commit_id.clone()),
         ("campaign", row.campaign.clone()),

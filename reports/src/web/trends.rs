@@ -25,14 +25,14 @@ struct Figure {
 
 const FIGURES: [Figure; 4] = [
     Figure {
-        name: "Outage p50",
-        of: |run| run.recovery_p50_ms,
+        name: "Median recovery time",
+        of: |run| run.recovery_time_p50_ms,
         unit: wording::duration,
         more_is_worse: true,
     },
     Figure {
-        name: "Outage p99",
-        of: |run| run.recovery_p99_ms,
+        name: "Longest recovery time",
+        of: |run| run.recovery_time_max_ms,
         unit: wording::duration,
         more_is_worse: true,
     },
@@ -40,6 +40,22 @@ const FIGURES: [Figure; 4] = [
     Figure {
         name: "Latency p99",
         of: |run| run.latency_p99_ms,
+        unit: wording::duration,
+        more_is_worse: true,
+    },
+];
+
+/// For runs that have no recovery times. An outage is another measure, so it never shares a chart with them.
+const OUTAGES: [Figure; 2] = [
+    Figure {
+        name: "Median outage",
+        of: |run| run.recovery_p50_ms,
+        unit: wording::duration,
+        more_is_worse: true,
+    },
+    Figure {
+        name: "Longest outage",
+        of: |run| run.recovery_max_ms,
         unit: wording::duration,
         more_is_worse: true,
     },
@@ -78,6 +94,9 @@ pub(super) async fn page(State(server): Shared, Query(query): Parameters) -> Res
                         @if overloaded > 0 { " " (overloaded) " runs are missing because the machine was overloaded." }
                     }
                     @for figure in &FIGURES { (section(figure, &points)) }
+                    @if samples.iter().any(|run| run.recovery_time_count.is_none()) {
+                        @for figure in &OUTAGES { (section(figure, &points)) }
+                    }
                     (method())
                 },
             }

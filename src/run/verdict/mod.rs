@@ -28,7 +28,7 @@ use rafture_checker::statistics::{self, Counts};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::fault::{FaultSpan, LeaderChange};
 use rafture_reports::measure::{RunHistory, operation_counts};
-use rafture_reports::results::{CheckerResult, INTERRUPTION};
+use rafture_reports::results::{CheckerResult, INTERRUPTION, SEEN};
 use rafture_workloads::history_writer::OnlineChecks;
 use rafture_workloads::load::{Gaps, Replicas};
 use rafture_workloads::operation::{Completion, Unexpected};
@@ -119,13 +119,10 @@ impl Evidence<'_> {
 }
 
 /// The fault that changes clocks.
-const CLOCK: &str = "clock";
+pub(super) const CLOCK: &str = "clock";
 
 /// The detail of the checker `faults` that says what its power losses assumed.
 const ASSUMPTION: &str = "assumption";
-
-/// The detail of each checker that says how much it has seen.
-const SEEN: &str = "seen";
 
 /// The name of the checker of traces.
 pub(super) const INVARIANTS: &str = "raft-invariants";

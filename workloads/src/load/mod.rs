@@ -30,7 +30,7 @@ use crate::systems::{Boxed, Client, Layout, Route, System};
 use crate::workload::{Chooser, Generator, Workload};
 pub use last_operations::finish;
 use open_loop::Schedule;
-pub use probes::probe;
+pub use probes::Probes;
 pub use replicas::{Replicas, compare_replicas};
 
 /// The most operations that an open loop has open at once. Later ones wait, and their waiting counts as latency.

@@ -4,7 +4,6 @@
 //! recovery of the system. A probe is sent only if no write was acknowledged for one interval. Probes have keys of their own, and are
 //! not in the history.
 
-use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,65 +15,89 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use crate::operation::{Access, Completion, Operation, Step};
 use crate::recorder::Recorder;
 use crate::systems::{Attempt, Boxed, Client, Layout, Refusal, Route, System};
-use crate::workload::{self, Chooser, Generator, Workload};
+use crate::workload::{self, Chooser, Generator};
 
 /// The time between two probes.
 const INTERVAL: Duration = Duration::from_millis(20);
-/// A probe waits this long for its answer. So at most 50 are open.
+/// The same for a system that bears few connections, or whose clients are processes.
+const SPARING_INTERVAL: Duration = Duration::from_millis(200);
+/// A probe waits this long for its answer. So at most 50 are open, or 5 with the longer interval.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// So many operations of a workload are drawn to find a write.
 const DRAWS: usize = 100;
 
-/// Sends probe writes while `is_wanted` says so, until `stop` is true. Returns the text of `probes.jsonl`. It is empty if no probe was
-/// acknowledged, or if the workloads have no write that leaves their own keys alone.
-pub fn probe<'a>(
+/// The probe writes of one run.
+#[doc(hidden)]
+pub struct Probes<'a> {
     system: &'a dyn System,
-    layout: &'a Arc<Layout>,
-    workloads: &'a [Box<dyn Workload>],
-    recorder: &'a Recorder,
-    is_wanted: &'a (dyn Fn() -> bool + Sync),
-    mut stop: watch::Receiver<bool>,
-) -> Boxed<'a, String> {
-    // The future is boxed so that it is compiled in this crate.
-    Box::pin(async move {
-        let Some(mut writes) = workloads.iter().find_map(|one| Writes::of(one.name(), workloads.len()))
-        else {
-            return String::new();
-        };
-        let mut ticks = interval(INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut open, mut idle) = (FuturesUnordered::new(), Vec::new());
-        let mut open_at = vec![0_usize; layout.nodes.len()];
-        let (mut text, mut last) = (String::new(), 0);
-        loop {
-            tokio::select! {
-                Some(Ended { client, first, sent_ns, acknowledged_by }) = open.next() => {
-                    open_at[first] -= 1;
-                    idle.push(client);
-                    if let Some(node) = acknowledged_by {
-                        if text.is_empty() {
-                            text = format!("{{\"interval_ms\":{}}}\n", INTERVAL.as_millis());
+    writes: Writes,
+}
+
+impl<'a> Probes<'a> {
+    /// Probes with the writes of the first suitable workload among `names`, in a run with so many `workloads`. `None` if none has a
+    /// write that the system supports, and that leaves the keys of the run alone.
+    pub fn new(system: &'a dyn System, names: &[&str], workloads: usize) -> Option<Probes<'a>> {
+        names.iter().find_map(|name| {
+            let mut writes = Writes::of(name, workloads)?;
+            system.supports(&writes.next()?).then_some(Probes { system, writes })
+        })
+    }
+
+    /// The time between two probes.
+    pub fn interval(&self) -> Duration {
+        if self.system.needs_few_clients() { SPARING_INTERVAL } else { INTERVAL }
+    }
+
+    /// Sends probes until `stop` is true. `is_wanted` gets the start of the present gap, and says whether its end is of interest.
+    pub fn run(
+        mut self,
+        layout: &'a Arc<Layout>,
+        recorder: &'a Recorder,
+        is_wanted: &'a (dyn Fn(u64) -> bool + Sync),
+        mut stop: watch::Receiver<bool>,
+    ) -> Boxed<'a, ()> {
+        // The future is boxed so that it is compiled in this crate.
+        Box::pin(async move {
+            let mut ticks = interval(self.interval());
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let (mut open, mut idle) = (FuturesUnordered::new(), Vec::new());
+            let mut open_at = vec![0; layout.nodes.len()];
+            let (mut round, mut untried, mut acknowledged_ns) = (0, Vec::new().into_iter(), 0);
+            loop {
+                let is_due = tokio::select! {
+                    Some(Ended { client, first, round: sent_in, is_acknowledged }) = open.next() => {
+                        open_at[first] -= 1;
+                        idle.push(client);
+                        if is_acknowledged {
+                            acknowledged_ns = recorder.acknowledge_probe();
                         }
-                        let (time, name) = (recorder.now(), &layout.nodes[node].name);
-                        writeln!(text, r#"{{"sent":{sent_ns},"time":{time},"node":"{name}"}}"#).expect("memory can be written");
+                        // A node that is down refuses at once. It must not use up the round.
+                        !is_acknowledged && sent_in == round
                     }
-                }
-                _ = ticks.tick() => {
-                    let sent_ns = recorder.now();
-                    let is_silent = sent_ns >= recorder.latest_change_ns() + INTERVAL.as_nanos() as u64;
-                    if is_silent && is_wanted() && let Some(write) = writes.next() {
-                        // In turns, but not to a node that lets its probes wait, as a paused node does.
-                        let turns = (1..=open_at.len()).map(|turn| (last + turn) % open_at.len());
-                        last = turns.min_by_key(|&node| open_at[node]).unwrap_or(0);
-                        open_at[last] += 1;
-                        let client = idle.pop().unwrap_or_else(|| system.client(Arc::clone(layout), Route::Leader(last)));
-                        open.push(send(client, last, write, sent_ns));
+                    _ = ticks.tick() => {
+                        round += 1;
+                        untried = order_of_nodes(&open_at, round).into_iter();
+                        let changed_ns = recorder.latest_change_ns();
+                        let is_silent = recorder.now() >= changed_ns + self.interval().as_nanos() as u64;
+                        is_silent && is_wanted(changed_ns.max(acknowledged_ns))
                     }
+                    _ = stop.wait_for(|&stop| stop) => return,
+                };
+                if is_due && let Some((node, write)) = untried.next().zip(self.writes.next()) {
+                    open_at[node] += 1;
+                    let new_client = || self.system.client(Arc::clone(layout), Route::Leader(node));
+                    open.push(send(idle.pop().unwrap_or_else(new_client), node, write, round));
                 }
-                _ = stop.wait_for(|&stop| stop) => return text,
             }
-        }
-    })
+        })
+    }
+}
+
+/// The nodes take turns. But one that lets its probes wait, as a paused node does, comes last.
+fn order_of_nodes(open_at: &[usize], round: usize) -> Vec<usize> {
+    let mut nodes: Vec<usize> = (0..open_at.len()).collect();
+    nodes.sort_by_key(|&node| (open_at[node], (node + round) % open_at.len()));
+    nodes
 }
 
 /// A probe that is over.
@@ -82,20 +105,20 @@ struct Ended {
     client: Box<dyn Client>,
     /// The node to which it was sent first.
     first: usize,
-    sent_ns: u64,
-    acknowledged_by: Option<usize>,
+    /// The number of the interval in which it was sent.
+    round: usize,
+    is_acknowledged: bool,
 }
 
 /// Sends a write to the node `first`, and follows one redirect.
-async fn send(mut client: Box<dyn Client>, first: usize, write: Operation, sent_ns: u64) -> Ended {
-    let (deadline, mut node) = (Instant::now() + TIMEOUT, first);
-    let mut attempt = client.attempt_at(node, &write, deadline).await;
+async fn send(mut client: Box<dyn Client>, first: usize, write: Operation, round: usize) -> Ended {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut attempt = client.attempt_at(first, &write, deadline).await;
     if let Attempt::Refused(Refusal { leader: Some(leader), .. }) = attempt {
-        node = leader;
-        attempt = client.attempt_at(node, &write, deadline).await;
+        attempt = client.attempt_at(leader, &write, deadline).await;
     }
-    let acknowledged_by = matches!(attempt, Attempt::Completed(Completion::Ok(_))).then_some(node);
-    Ended { client, first, sent_ns, acknowledged_by }
+    let is_acknowledged = matches!(attempt, Attempt::Completed(Completion::Ok(_)));
+    Ended { client, first, round, is_acknowledged }
 }
 
 /// The unconditional writes of a workload. A server may know no other commands than those of its workload.

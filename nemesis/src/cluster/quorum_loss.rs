@@ -1,0 +1,127 @@
+//! When the faults left no majority running and connected. No consensus system can serve then, so that time is not its recovery time.
+//!
+//! The ledger cannot say this, because a fault may restart nodes or move a partition many times between two of its lines.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::{RunClock, monotonic_ns};
+use crate::topology::Link;
+
+/// What the faults of a run did to its majority. Times are nanoseconds since the start of the run.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct QuorumLoss {
+    /// The times without a majority, in order.
+    pub times: Vec<Range<u64>>,
+    /// The faults that took nodes or links away, by their numbers, and when each gave them back.
+    pub returns: BTreeMap<u64, u64>,
+}
+
+/// What the active faults take away, apart from processes.
+#[derive(Debug, Default)]
+pub(crate) struct Obstacles {
+    /// Nodes that cannot take part in a commit, even if they run.
+    pub(crate) disabled: BTreeSet<usize>,
+    pub(crate) cut: BTreeSet<Link>,
+    /// The faults that do this, and those that stop processes.
+    pub(crate) faults: BTreeSet<u64>,
+}
+
+/// Follows a cluster. Times are those of the monotonic clock, and `u64::MAX` is an end that has not come yet.
+#[derive(Debug, Default)]
+pub(crate) struct QuorumLog {
+    nodes: usize,
+    /// Killed or paused by a fault. A node that crashes by itself is not here: its downtime is the system's.
+    stopped: BTreeSet<usize>,
+    obstacles: Obstacles,
+    loss: QuorumLoss,
+}
+
+impl QuorumLog {
+    pub(super) fn new(nodes: usize) -> QuorumLog {
+        QuorumLog { nodes, ..QuorumLog::default() }
+    }
+
+    pub(super) fn stop(&mut self, nodes: &[usize]) {
+        self.stopped.extend(nodes);
+        self.record();
+    }
+
+    /// To be called before the nodes run again, so that all of their start counts as recovery.
+    pub(super) fn release(&mut self, nodes: &[usize]) {
+        self.stopped.retain(|node| !nodes.contains(node));
+        self.record();
+    }
+
+    pub(crate) fn set_obstacles(&mut self, obstacles: Obstacles) {
+        let now = monotonic_ns();
+        self.loss.returns.extend(self.obstacles.faults.iter().map(|&id| (id, now)));
+        self.loss.returns.extend(obstacles.faults.iter().map(|&id| (id, u64::MAX)));
+        self.obstacles = obstacles;
+        self.record();
+    }
+
+    pub(super) fn on_clock(&self, clock: RunClock) -> QuorumLoss {
+        let time = |monotonic: u64| monotonic.saturating_sub(clock.start_ns());
+        QuorumLoss {
+            times: self.loss.times.iter().map(|lost| time(lost.start)..time(lost.end)).collect(),
+            returns: self.loss.returns.iter().map(|(&id, &at)| (id, time(at))).collect(),
+        }
+    }
+
+    fn record(&mut self) {
+        let has_majority = self.has_majority();
+        match self.loss.times.last_mut().filter(|last| last.end == u64::MAX) {
+            Some(open) if has_majority => open.end = monotonic_ns(),
+            None if !has_majority => self.loss.times.push(monotonic_ns()..u64::MAX),
+            _ => {}
+        }
+    }
+
+    /// Whether some node could lead and serve. Its followers need not reach each other, and any of them may forward requests.
+    fn has_majority(&self) -> bool {
+        let Obstacles { disabled, cut, .. } = &self.obstacles;
+        let usable = (0..self.nodes).filter(|node| !self.stopped.contains(node) && !disabled.contains(node));
+        let are_connected = |from, to| {
+            let link = Link { from, to };
+            !cut.contains(&link) && !cut.contains(&link.reversed())
+        };
+        usable.clone().any(|leader| {
+            let mut group = usable.clone().filter(|&node| are_connected(leader, node));
+            group.clone().count() > self.nodes / 2
+                && group.any(|node| are_connected(node, Link::clients(self.nodes)))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn has_majority(nodes: usize, stopped: &[usize], cut: &[(usize, usize)]) -> bool {
+        let mut log = QuorumLog::new(nodes);
+        let cut = cut.iter().map(|&(from, to)| Link { from, to }).collect();
+        log.set_obstacles(Obstacles { cut, ..Obstacles::default() });
+        log.stop(stopped);
+        log.loss.times.is_empty()
+    }
+
+    #[test]
+    fn a_majority_needs_one_node_that_reaches_enough_others_in_both_directions() {
+        assert!(has_majority(3, &[0], &[]));
+        assert!(!has_majority(4, &[0, 1], &[]));
+        assert!(!has_majority(3, &[0], &[(1, 2)]));
+        let ring = [(0, 2), (0, 3), (1, 3), (1, 4), (2, 4)];
+        assert!(has_majority(5, &[], &ring));
+        assert!(!has_majority(5, &[0, 2], &ring));
+    }
+
+    #[test]
+    fn the_clients_must_reach_a_node_of_the_majority() {
+        assert!(has_majority(3, &[], &[(3, 0), (3, 1)]));
+        assert!(!has_majority(3, &[2], &[(3, 0), (3, 1)]));
+    }
+}

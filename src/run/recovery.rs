@@ -1,0 +1,65 @@
+//! What a run does to measure recovery times. [`rafture_reports::recovery_time`] computes them.
+
+use std::time::Duration;
+
+use rafture_checker::write_gaps::WriteGaps;
+use rafture_nemesis::cluster::QuorumLoss;
+use rafture_reports::FaultSpan;
+use rafture_reports::measure::RunHistory;
+use rafture_reports::recovery_time::{Observations, RecoveryTimes, Statuses};
+use rafture_workloads::load::Probes;
+use rafture_workloads::systems::System;
+use rafture_workloads::systems::described::is_description;
+use rafture_workloads::workload::Workload;
+use serde::{Deserialize, Serialize};
+
+use super::starvation::Machine;
+use super::{RunArguments, maelstrom};
+
+/// What is known at the moment when the load ends.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Availability {
+    pub(super) writes: WriteGaps,
+    pub(super) quorum_loss: QuorumLoss,
+    pub(super) probe_interval: Option<Duration>,
+    pub(super) end_ns: u64,
+}
+
+impl Availability {
+    /// `None` if no write was ever acknowledged.
+    pub(super) fn recovery_times(
+        &self,
+        machine: &Machine,
+        statuses: &Statuses,
+        history: &RunHistory,
+        faults: &[FaultSpan],
+    ) -> Option<RecoveryTimes> {
+        let observations = Observations {
+            history,
+            faults,
+            writes: &self.writes,
+            end_ns: self.end_ns,
+            forced: &self.quorum_loss.times,
+            returns: &self.quorum_loss.returns,
+            stalls: &machine.stalls(),
+            probe_interval: self.probe_interval,
+        };
+        observations.measure(statuses)
+    }
+}
+
+/// `None` if the run may have no writes outside of its history. A check of the owner and the count of Maelstrom's messages would see them.
+/// On one emulated CPU they would cost too much.
+pub(super) fn probes<'a>(
+    arguments: &RunArguments,
+    system: &'a dyn System,
+    workloads: &[Box<dyn Workload>],
+) -> Option<Probes<'a>> {
+    if arguments.exact || arguments.checks.is_some() || maelstrom::is_program(arguments) {
+        return None;
+    }
+    // A program of the user may know no other requests than those of its workload.
+    let fallback = (!is_description(&arguments.system)).then_some("register");
+    let names: Vec<&str> = workloads.iter().map(|workload| workload.name()).chain(fallback).collect();
+    Probes::new(system, &names, workloads.len())
+}
