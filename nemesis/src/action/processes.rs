@@ -21,6 +21,8 @@ const TWIN_TIMEOUT: Duration = Duration::from_millis(1500);
 const QUOTA_TIMEOUT: Duration = PERIOD.saturating_mul(10);
 /// How long a process that ran out of memory may take to end. It may write a long report first.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long it may still take after it has answered. Its other threads go on while the one that was refused memory waits for a CPU.
+const MEMORY_GRACE: Duration = Duration::from_secs(1);
 
 /// A step of a storm starts the nodes or kills them, by turns. Returns the time until the next step.
 pub(super) fn storm(injection: &Injection, context: &mut Context<'_>) -> Result<Duration, ClusterError> {
@@ -95,6 +97,7 @@ pub(super) async fn free_memory(context: &mut Context<'_>, nodes: &[usize]) -> R
             context.cluster.notice_crashes();
         }
     }
+    context.await_ends(nodes, MEMORY_GRACE).await;
     context.restart_ended()
 }
 

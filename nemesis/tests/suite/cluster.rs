@@ -18,6 +18,7 @@ use rafture_nemesis::schedule::{PlannedFault, Schedule};
 use tokio::sync::watch;
 
 use crate::fixed_leader::FixedLeader;
+use crate::scripted;
 
 fn cluster(folder: &Path, scripts: &[&str]) -> Cluster {
     let hosts = Hosts::open(NetworkChoice::Proxy, scripts.len()).expect("proxies need nothing");
@@ -161,6 +162,18 @@ fn dropping_a_cluster_kills_its_nodes() {
     let processes = cluster.pause(&[0]).expect("a pause");
     drop(cluster);
     assert_eq!(state(processes[0]), None);
+}
+
+/// The node always counts as answering. Its first process ends 0.3 s after the fault.
+#[test]
+fn a_node_that_answers_and_then_ends_just_after_a_lack_of_memory_has_not_crashed() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut cluster =
+        cluster(folder.path(), &["[ -e started ] && exec sleep 60; : >started; exec sleep 1.8"]);
+    cluster.start(0).expect("a start");
+    let schedule = "[[fault]]\nfault = 'memory@n1'\nat = '500ms'\nfor = '1s'\n[end]\nat = '3s'\n";
+    scripted::carry_out(&mut cluster, schedule, Duration::from_secs(3));
+    assert_eq!((cluster.crashes(), cluster.state(0)), (&[][..], NodeState::Up));
 }
 
 /// Carries out `schedule` on `nodes` idle processes; returns the ledger and how many of them run in the end.
