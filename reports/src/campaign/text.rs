@@ -197,6 +197,7 @@ pub(super) fn terminal_with(night: &Night, times: &NightTimes) -> String {
         text.push('\n');
         crate::terminal::push_table(&mut text, &figures, false);
     }
+    text.extend(overload_note(night).map(|note| format!("\n  {note}\n")));
     text
 }
 
