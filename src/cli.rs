@@ -31,23 +31,14 @@ use crate::run::{RunArguments, exact, flags};
 use crate::track_record::{self, RecordArguments};
 use crate::tune::{self, TuneArguments};
 
+mod help;
 #[cfg(test)]
 #[path = "../tests/releases/command_lines.rs"]
 mod releases;
 
-const EXIT_CODES: &str = "\
-Exit codes:
-    0  valid     every checker accepts the run, and the run was able to find bugs
-    1  invalid   a checker found a violation
-    2  unknown   the run was stopped early, or a checker ran out of time or memory; no other found a violation
-    3  vacuous   the run proves nothing: a kind of operation hardly ever succeeded, or a fault never took effect
-    4  harness   the suite itself failed: a node did not start, or a fault could not be injected
-  254            bad arguments or a bad input file
-  255            a bug in rafture";
-
 /// Chaos tests for consensus systems: inject faults, record operations, check the history
 #[derive(Debug, Parser)]
-#[command(name = "rafture", version, after_help = EXIT_CODES)]
+#[command(name = "rafture", version, after_help = help::EXIT_CODES)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -116,7 +107,7 @@ pub fn main() -> ExitCode {
 }
 
 fn parse(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Command, clap::Error> {
-    let matches = Cli::command().try_get_matches_from(line)?;
+    let matches = help::with_groups(Cli::command()).try_get_matches_from(line)?;
     let mut command = Cli::from_arg_matches(&matches)?.command;
     let run = match &mut command {
         Command::Run(run) => &mut **run,
