@@ -50,12 +50,13 @@ fn anchors(page: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_readme_links_every_page() {
-    let lists = ["README.md", "docs/findings/README.md"].map(|page| links(&root().join(page)));
+fn the_index_links_every_page() {
+    let lists =
+        ["README.md", "docs/README.md", "docs/findings/README.md"].map(|page| links(&root().join(page)));
     let linked: Vec<PathBuf> = lists.into_iter().flatten().map(|(file, _)| file).collect();
     let mut missing = pages_below_the_readme();
     missing.retain(|page| !linked.contains(page));
-    assert!(missing.is_empty(), "the README does not link {missing:?}");
+    assert!(missing.is_empty(), "the index does not link {missing:?}");
 }
 
 #[test]

@@ -33,4 +33,5 @@ mod systems;
 mod traces;
 mod tune;
 mod tune_own;
+mod tutorial;
 mod verdicts;

@@ -1,0 +1,54 @@
+//! The commands of the tutorial work as they stand there. One that must fail ends with a comment such as `# exit code 1`.
+
+use std::path::Path;
+
+use crate::command::{end, rafture, skip};
+use crate::own_system::has_python;
+
+/// Runs the commands of a chapter in a new folder. Returns their output, or `None` if this machine lacks what they need.
+fn follow(chapter: &str) -> Option<String> {
+    let (root, folder) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().expect("a folder"));
+    std::os::unix::fs::symlink(root.join("examples"), folder.path().join("examples")).expect("a link");
+    let page = std::fs::read_to_string(root.join("docs/tutorial").join(chapter)).expect("a chapter");
+    let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let mut output = String::new();
+    for line in blocks.flat_map(str::lines) {
+        let (command, code) = line.split_once("# exit code ").unwrap_or((line, "0"));
+        let ended = end(rafture(command.strip_prefix("rafture ").expect(line)).current_dir(&folder));
+        if ended.code == 4 && ended.err.contains("cannot run here") {
+            skip(ended.err.trim_end());
+            return None;
+        }
+        assert_eq!(ended.code.to_string(), code, "{line}\n{}{}", ended.err, ended.out);
+        output += &ended.out;
+    }
+    Some(output)
+}
+
+#[track_caller]
+fn assert_shows(chapter: &str, text: &str) {
+    let Some(output) = follow(chapter) else { return };
+    assert!(output.contains(text), "{output}");
+}
+
+#[test]
+fn a_bug_is_found_and_shrunk() {
+    assert_shows("1-find-a-bug.md", "shrunk.toml");
+}
+
+#[test]
+fn a_server_is_described_and_tested() {
+    if has_python() {
+        assert_shows("2-your-own-server.md", "Recovery time: ");
+    }
+}
+
+#[test]
+fn a_night_finds_its_canary() {
+    assert_shows("3-a-night-in-ci.md", "`read-local` was found");
+}
+
+#[test]
+fn a_timeout_is_recommended() {
+    assert_shows("4-election-timeout.md", "recommended: election timeout");
+}
