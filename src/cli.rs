@@ -7,8 +7,10 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, Signal};
 use rafture_checker::verdict::Verdict;
 
-use crate::bug_benchmark::{self, DefectsArguments};
-use crate::campaign::{self, CampaignArguments};
+use crate::batch::campaign::{self, CampaignArguments};
+use crate::batch::defects::{self, DefectsArguments};
+use crate::batch::hunt::{self, HuntArguments};
+use crate::batch::record::{self, RecordArguments};
 use crate::commands::bench::{self, BenchArguments};
 use crate::commands::check::{self, CheckArguments};
 use crate::commands::history::{self, HistoryArguments};
@@ -23,12 +25,10 @@ use crate::commands::shell::{self, CompletionsArguments, ManArguments};
 use crate::commands::shrink::{self, ShrinkArguments};
 use crate::commands::sim::{self, SimArguments};
 use crate::error::Error;
-use crate::hunt::{self, HuntArguments};
 use crate::interrupt;
 use crate::maelstrom_node::{self, MaelstromNodeArguments};
 use crate::node::{self, NodeArguments};
 use crate::run::{RunArguments, exact, flags};
-use crate::track_record::{self, RecordArguments};
 use crate::tune::{self, TuneArguments};
 
 mod help;
@@ -142,7 +142,7 @@ fn execute(command: Command) -> Result<Verdict, Error> {
         Command::Shrink(arguments) => shrink::shrink(&arguments, shrink::watch_interrupt),
         Command::Replay(arguments) => replay::replay(&arguments),
         Command::Hunt(arguments) => hunt::hunt(&arguments),
-        Command::Record(arguments) => track_record::record(&arguments),
+        Command::Record(arguments) => record::record(&arguments),
         Command::Check(arguments) => check::check(&arguments),
         Command::History(arguments) => history::history(&arguments),
         Command::Report(arguments) => report::report(&arguments),
@@ -153,7 +153,7 @@ fn execute(command: Command) -> Result<Verdict, Error> {
             Ok(Verdict::Valid)
         }
         Command::Defects(arguments) => {
-            bug_benchmark::defects(&arguments, || interrupt::watch("the runs so far are counted"))
+            defects::defects(&arguments, || interrupt::watch("the runs so far are counted"))
         }
         Command::Doctor(arguments) => machine::doctor(&arguments),
         Command::Clean(arguments) => machine::clean(&arguments),

@@ -5,24 +5,19 @@
 //! - [`cli`]: the subcommands and their exit codes;
 //! - [`run`]: one test, from the plan to the verdict; start here to embed a run in your own tests;
 //! - `adaptor`: any library in the simulator;
-//! - `campaign`: many runs from one file;
-//! - `hunt`: a guided search for a run that fails;
-//! - `bug_benchmark` and `track_record`: how soon planted bugs are found, and known bugs of real systems;
+//! - `batch`: the commands that make many runs: `campaign`, `hunt`, `record` and `defects measure`;
 //! - [`tune`]: the measurement of election timeouts;
 //! - `commands`: the other subcommands, one file each;
 //! - [`error`]: why a command failed.
 
 mod adaptor;
-mod bug_benchmark;
-#[doc(hidden)]
-pub mod campaign;
+mod batch;
 pub mod cli;
 mod command_line;
 mod commands;
 pub mod error;
 mod git;
 mod history_reader;
-mod hunt;
 mod interrupt;
 mod line_program;
 mod maelstrom_node;
@@ -32,10 +27,11 @@ pub mod node;
 mod old_names;
 pub mod run;
 mod screen;
-mod track_record;
 pub mod tune;
 mod workers;
 
+#[doc(hidden)]
+pub use batch::campaign;
 #[doc(hidden)]
 pub use old_names::*;
 pub use rafture_nemesis::duration;

@@ -13,7 +13,7 @@ use tokio::sync::watch::Receiver;
 
 use crate::commands::check::budget::{Abandoned, Budget};
 use crate::error::Error;
-use crate::{bug_benchmark, commands, history_reader};
+use crate::{batch, commands, history_reader};
 
 /// A module with a subcommand and the type of its arguments.
 macro_rules! subcommand {
@@ -31,7 +31,7 @@ macro_rules! subcommand {
 
 subcommand!(commands::bench => bench(BenchArguments as &BenchArguments));
 subcommand!(commands::check => check(CheckArguments as &CheckArguments));
-subcommand!(bug_benchmark => defects(DefectsArguments as &DefectsArguments, stop));
+subcommand!(batch::defects => defects(DefectsArguments as &DefectsArguments, stop));
 subcommand!(commands::history => history(HistoryArguments as &HistoryArguments));
 subcommand!(commands::report => report(ReportArguments as &ReportArguments));
 subcommand!(commands::serve => serve(ServeArguments as ServeArguments));

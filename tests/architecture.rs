@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
 const PARTS: [(&str, &[&str]); 12] = [
-    ("trace", &[]),
-    ("duration", &[]),
+    ("node/trace", &[]),
+    ("nemesis/duration", &[]),
     ("node/decision", &[]),
     ("node", &["decision", "trace"]),
     ("checker", &["trace"]),
@@ -16,8 +16,8 @@ const PARTS: [(&str, &[&str]); 12] = [
     ("reports", &["checker"]),
     ("simulator/adaptor", &[]),
     ("simulator", &["adaptor", "checker"]),
-    ("sim", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
-    ("exact", &[]),
+    ("simulator/builtin", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
+    ("nemesis/exact", &[]),
 ];
 
 /// The source folders whose top-level modules must not import each other in a circle.
@@ -166,7 +166,7 @@ fn pure_parts_do_no_io() {
         "node/src/testing/self_checks",
         "checker/src",
         "simulator/src",
-        "sim/src",
+        "simulator/builtin/src",
     ];
     for folder in pure {
         for path in sources(&root().join(folder)) {
@@ -175,7 +175,8 @@ fn pure_parts_do_no_io() {
             let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
             for line in lines {
                 // A simulated disk returns the same errors as a real disk.
-                let is_allowed = |word: &str| word == "std::io" && path.ends_with("sim/src/disk.rs");
+                let is_allowed =
+                    |word: &str| word == "std::io" && path.ends_with("simulator/builtin/src/disk.rs");
                 let found = forbidden.iter().find(|word| line.contains(**word) && !is_allowed(word));
                 assert_eq!(found, None, "{}: {line}", path.display());
             }

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::PermissionsExt;
 
 use super::*;
-use crate::campaign::campaign_file;
+use crate::batch::campaign::campaign_file;
 use crate::run::Plan;
 
 /// Each flag with a value that is not its default, as in a campaign file, and then the keys that it needs. `DIR` is a folder.

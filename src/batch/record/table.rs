@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn the_page_and_the_readme_count_as_the_program_does() {
         let (page, systems) =
-            (include_str!("../../docs/track-record.md"), bugs::systems(&[]).expect("the files"));
+            (include_str!("../../../docs/track-record.md"), bugs::systems(&[]).expect("the files"));
         let outcome = |row: Row<'_>| {
             let cells = page.split_once(&format!("\n{} | ", first_cells(row))).expect(&row.bug.id).1;
             [
@@ -278,7 +278,7 @@ mod tests {
             assert!(page.contains(&text), "{text}");
         }
 
-        let readme = Vec::from_iter(include_str!("../../README.md").split_whitespace()).join(" ");
+        let readme = Vec::from_iter(include_str!("../../../README.md").split_whitespace()).join(" ");
         let found = |aim| {
             fixed.iter().filter(|(row, outcome)| *outcome == Outcome::Found && row.aim() == aim).count()
         };

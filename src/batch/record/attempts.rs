@@ -7,8 +7,8 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use super::bugs::Row;
-use crate::campaign::merge::ATTEMPTS;
-use crate::campaign::night_folder::{read_json, write};
+use crate::batch::campaign::merge::ATTEMPTS;
+use crate::batch::campaign::night_folder::{read_json, write};
 use crate::error::Error;
 
 /// The name of the benchmark in the store.

@@ -19,10 +19,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::outside;
+use crate::batch::hunt::Search;
 use crate::commands::sim;
 use crate::duration::Span;
 use crate::error::Error;
-use crate::hunt::Search;
 use crate::run::RunArguments;
 
 /// The searches of one bug begin so many seeds apart.

@@ -336,7 +336,7 @@ pub(super) fn labels(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::campaign_file;
+    use crate::batch::campaign::campaign_file;
 
     #[test]
     fn an_interrupted_night_continues_whatever_the_other_nights_are_called() {

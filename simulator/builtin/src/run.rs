@@ -178,7 +178,8 @@ pub fn run(plan: &Plan, traced: bool) -> Outcome {
 
 /// Calls `simulate`. If a node panics, returns its place and message. A panic of the simulation itself goes on.
 pub(crate) fn catch_panic<T>(simulate: impl FnOnce() -> T) -> Result<T, String> {
-    rafture_adaptor::catch(|file| !file.is_empty() && !file.contains("sim/src/"), simulate)
+    let is_of_a_node = |file: &str| !file.is_empty() && !file.starts_with(file!().trim_end_matches("run.rs"));
+    rafture_adaptor::catch(is_of_a_node, simulate)
 }
 
 /// Lets the clients carry out the last operations of the workload.

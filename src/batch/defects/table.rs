@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn the_page_counts_bugs_and_searches_as_the_program_does() {
-        let tables = include_str!("../../docs/planted-bugs-results.md").strip_prefix(INTRODUCTION);
+        let tables = include_str!("../../../docs/planted-bugs-results.md").strip_prefix(INTRODUCTION);
         let tables: Vec<&str> = tables.expect("the introduction").split("\n## ").skip(1).collect();
         assert!(!tables.is_empty());
         for table in tables {

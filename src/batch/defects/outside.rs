@@ -11,8 +11,8 @@ use crate::error::Error;
 use crate::run::RunArguments;
 use crate::run::flags::{self, Flag};
 
-const FULL: &str = include_str!("../../examples/rafture.toml");
-const BARE: &str = include_str!("../../examples/rafture-bare.toml");
+const FULL: &str = include_str!("../../../examples/rafture.toml");
+const BARE: &str = include_str!("../../../examples/rafture-bare.toml");
 /// The word of the command behind which a planted bug is switched on.
 const SUBCOMMAND: &str = "\"node\",";
 

@@ -27,7 +27,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::Store;
 use rafture_reports::store::replace;
 
-use crate::campaign::night_folder::Shard;
+use crate::batch::campaign::night_folder::Shard;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn the_page_in_the_manual_has_this_introduction_and_these_parts() {
-        let manual = include_str!("../../docs/track-record.md");
+        let manual = include_str!("../../../docs/track-record.md");
         assert_eq!(page(&[None, None], manual), manual);
     }
 }

@@ -264,7 +264,7 @@ mod tests {
     #[test]
     fn all_files_are_shipped_and_name_what_exists() {
         let (systems, root) = (systems(&[]).expect("all are right"), Path::new(env!("CARGO_MANIFEST_DIR")));
-        let files = std::fs::read_dir(root.join("src/track_record/bugs")).expect("a folder");
+        let files = std::fs::read_dir(root.join("src/batch/record/bugs")).expect("a folder");
         assert_eq!(files.count(), systems.len());
         for Row { system, bug } in rows(&systems) {
             for file in system.adaptor().iter().chain(&bug.case) {
