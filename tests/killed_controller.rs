@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use command::{end, rafture, skip};
+use command::{at_once, end, rafture, skip};
 use machine::Machine;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
@@ -101,7 +101,7 @@ fn children_of(controller: u32) -> Vec<String> {
 }
 
 fn kill_at(store: &Path, moment: Duration, network: &str, faults: &str) {
-    let arguments = "run --nodes 3 --time-limit 60s --interval 100ms --seed 9 --store";
+    let arguments = "run --nodes 3 --time-limit 60s --interval 100ms --rate 500 --seed 9 --store";
     let mut command = rafture(arguments);
     command
         .arg(store)
@@ -137,13 +137,17 @@ fn a_killed_controller_leaves_nothing_behind() {
     let possible = possible_faults(store.path());
     let before = Machine::now();
     let kills = std::env::var("KILLS").map_or(KILLS, |kills| kills.parse().expect("a number"));
-    for kill in 0..kills {
-        // Times during the start, elections and faults. The golden ratio spreads them evenly.
-        let share = (seed as f64 * 0.1 + kill as f64 * 0.618_034).fract();
-        let network = if kill % 4 == 3 { "proxy" } else { "auto" };
-        let faults = if network == "auto" { possible } else { PLAIN };
-        kill_at(store.path(), Duration::from_millis((share * 3000.0) as u64), network, faults);
-    }
+    // Two series, each with a store of its own, take half the time.
+    at_once(&[0..kills / 2, kills / 2..kills], |series| {
+        let store = tempfile::tempdir().expect("a folder");
+        for kill in series.clone() {
+            // Times during the start, elections and faults. The golden ratio spreads them evenly.
+            let share = (seed as f64 * 0.1 + kill as f64 * 0.618_034).fract();
+            let network = if kill % 4 == 3 { "proxy" } else { "auto" };
+            let faults = if network == "auto" { possible } else { PLAIN };
+            kill_at(store.path(), Duration::from_millis((share * 3000.0) as u64), network, faults);
+        }
+    });
     before.check_unchanged();
 }
 
@@ -200,4 +204,17 @@ fn an_interrupted_run_heals_all_faults() {
     assert!(!states.iter().any(is_active), "{states:?}");
     before.check_unchanged();
     assert_eq!(children_of(controller.as_raw().cast_unsigned()), [""; 0]);
+}
+
+/// The run with all faults may be invalid, so it cannot show a false positive. This one can.
+#[test]
+#[ignore = "second tier: a long search"]
+fn a_run_with_all_faults_that_keep_synced_data_is_valid() {
+    let store = tempfile::tempdir().expect("a folder");
+    let lossy = ["bit-flip", "lost-write", "misdirected-write", "rollback", "amnesia"];
+    let faults =
+        Vec::from_iter(possible_faults(store.path()).split(',').filter(|fault| !lossy.contains(fault)));
+    let arguments = "--nodes 5 --time-limit 40s --interval 1s --seed 14 --faults";
+    let (code, results) = command::run(store.path(), &format!("{arguments} {}", faults.join(",")));
+    assert_eq!(code, 0, "{}", results["reasons"]);
 }

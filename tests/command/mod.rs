@@ -1,14 +1,18 @@
 //! Runs the `rafture` binary as a user does.
 
+mod slots;
+
 use std::path::Path;
 use std::process::{Command, Output};
 use std::thread;
 
 use serde_json::Value;
 pub(crate) use skipped_tests::skip;
+pub(crate) use slots::{Load, reserve};
 
 /// `rafture` with these arguments, separated by spaces.
 pub(crate) fn rafture(arguments: &str) -> Command {
+    reserve(Load::Light);
     let mut command = Command::new(env!("CARGO_BIN_EXE_rafture"));
     command.args(arguments.split_whitespace());
     command
@@ -22,6 +26,7 @@ pub(crate) struct Ended {
 }
 
 pub(crate) fn end(command: &mut Command) -> Ended {
+    reserve(Load::of(command));
     let Output { status, stdout, stderr } = command.output().expect("the binary runs");
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
     Ended { code: status.code().unwrap_or(-1), out: text(stdout), err: text(stderr) }
@@ -58,8 +63,9 @@ fn results(ended: &Ended) -> (i32, Value) {
     (ended.code, results.unwrap_or_else(|error| panic!("{error}: {}{}", ended.out, ended.err)))
 }
 
-/// Runs the task for all items at the same time, because a run mostly waits.
+/// Runs the task for all items at the same time, as far as there are free slots.
 pub(crate) fn at_once<T: Sync>(items: &[T], task: impl Fn(&T) + Sync) {
+    slots::release();
     // The list of skipped tests has the names of their threads.
     let named = || thread::Builder::new().name(thread::current().name().unwrap_or_default().into());
     // The scope panics if a task does.

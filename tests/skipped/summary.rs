@@ -12,6 +12,9 @@ fn main() {
     if std::env::args().any(|argument| argument == "--list") {
         return;
     }
+    if !std::env::args().any(|argument| argument.ends_with("-ignored")) {
+        println!("\nthe ignored tests are the second tier: cargo test --workspace -- --ignored");
+    }
     let path = skipped_tests::list();
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return println!("\nno test was skipped"),

@@ -62,6 +62,7 @@ pub(crate) fn lab_with(folder: &Path, changes: &[(&str, &str)]) -> &'static str 
 pub(crate) const VOTES_TWICE: (&str, &str) = (" and self.vote in (None, candidate)", "");
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_finding_is_small_repeats_has_a_page_and_can_be_accepted() {
     if !has("python3", "--version") {
         return;
@@ -95,6 +96,7 @@ fn a_finding_is_small_repeats_has_a_page_and_can_be_accepted() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_frequent_bug_does_not_hide_a_rare_one() {
     if !has("python3", "--version") {
         return;
@@ -215,12 +217,14 @@ const APPLIES_NOTHING: (&str, &str) =
     ("while self.applied < self.commit:", "while self.applied < self.commit and self.me != 3:");
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn the_next_index_of_figure_2_is_legal() {
     let lowers = ("self.matched[peer] + 1, min(before, message[\"index\"] + 1)", "1, before - 1");
     assert_is_only_warned("progress/next-behind-match", &[lowers]);
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn indexes_that_decrease_as_in_the_specification_are_legal() {
     let commit = ("max(self.commit, min(message[\"commit\"], index))", "min(message[\"commit\"], index)");
     let matched = ("max(self.matched[peer], message[\"index\"])", "message[\"index\"]");
@@ -228,28 +232,33 @@ fn indexes_that_decrease_as_in_the_specification_are_legal() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_leader_without_an_empty_entry_is_legal() {
     assert_is_only_warned("catch-up/leader-behind", &[NO_EMPTY_ENTRY]);
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_leader_in_place_of_the_vote_is_legal() {
     let follows = "            self.role = \"follower\"\n";
     assert_is_only_warned("vote/append", &[(follows, &format!("{follows}            self.vote = leader\n"))]);
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn an_old_entry_that_all_voters_have_is_legal_to_commit() {
     let all = format!("copies > len(self.peers) or {OWN_TERM}");
     assert_is_only_warned("own-term", &[NO_EMPTY_ENTRY, (OWN_TERM, &all)]);
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_witness_is_legal() {
     assert_is_only_warned("catch-up/behind", &[NEVER_CAMPAIGNS, APPLIES_NOTHING]);
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_witness_that_counts_its_entries_as_applied_is_legal() {
     let skips = (
         "if command := self.log[self.applied][1]:",
@@ -259,6 +268,7 @@ fn a_witness_that_counts_its_entries_as_applied_is_legal() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_witness_that_says_so_is_legal_also_in_a_strict_search() {
     if !has("python3", "--version") {
         return;
@@ -271,6 +281,7 @@ fn a_witness_that_says_so_is_legal_also_in_a_strict_search() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn the_bugs_beside_the_legal_variants_are_errors() {
     if !has("python3", "--version") {
         return;
@@ -295,6 +306,7 @@ fn the_bugs_beside_the_legal_variants_are_errors() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn the_doctor_shows_the_first_step_that_differs() {
     if !has("python3", "--version") {
         return;
@@ -307,6 +319,7 @@ fn the_doctor_shows_the_first_step_that_differs() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn an_adaptor_that_breaks_the_protocol_is_named_and_not_accused() {
     let folder = tempfile::tempdir().expect("a folder");
     let described = |more: &str| {
@@ -368,6 +381,7 @@ fn wrong_flags_and_files_are_refused_with_a_hint() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_search_ends_at_ctrl_c_and_leaves_nothing() {
     if !has("python3", "--version") {
         return;
@@ -388,6 +402,7 @@ fn a_search_ends_at_ctrl_c_and_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_search_that_is_killed_leaves_the_case_of_its_finding() {
     if !has("python3", "--version") {
         return;
@@ -422,6 +437,7 @@ fn a_search_that_is_killed_leaves_the_case_of_its_finding() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn each_beginning_works() {
     for (language, program, version) in
         [("python", "python3", "--version"), ("go", "go", "version"), ("rust", "cargo", "--version")]
@@ -448,6 +464,7 @@ fn each_beginning_works() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn the_lab_passes_the_scenarios_that_it_has_the_features_for() {
     if !has("python3", "--version") {
         return;
@@ -490,16 +507,19 @@ fn assert_has_known_findings(name: &str) {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn raft_rs_has_its_known_findings() {
     assert_has_known_findings("raft-rs");
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn omnipaxos_has_its_known_findings() {
     assert_has_known_findings("omnipaxos");
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_majority_need_not_serve_after_a_late_change_has_made_it_a_minority() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut replay = with(folder.path(), "sim", shipped("omnipaxos/run"));
@@ -508,16 +528,19 @@ fn a_majority_need_not_serve_after_a_late_change_has_made_it_a_minority() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn openraft_has_its_known_findings() {
     assert_has_known_findings("openraft");
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn openraft_0_10_has_its_known_findings() {
     assert_has_known_findings("openraft-0.10");
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn openraft_runs_with_the_features_that_are_chosen_at_its_build() {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, features) in [
@@ -530,16 +553,19 @@ fn openraft_runs_with_the_features_that_are_chosen_at_its_build() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn async_raft_has_its_known_findings() {
     assert_has_known_findings("async-raft");
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn noraft_has_its_known_findings() {
     assert_has_known_findings("noraft");
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn pysyncobj_has_its_known_findings() {
     if has("python3", "--version") {
         assert_has_known_findings("pysyncobj");
@@ -547,6 +573,7 @@ fn pysyncobj_has_its_known_findings() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_published_bug_is_found_and_its_case_passes_with_the_fix() {
     if !has("python3", "--version") {
         return;
@@ -565,6 +592,7 @@ fn a_published_bug_is_found_and_its_case_passes_with_the_fix() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn shards_of_searches_make_one_night() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = "name = 'sim'\n[matrix]\ndefect = ['ok-regrant', 'mem-vote']\n[run]\nadaptor = 'rafture'\nseeds = 200\nset = ['self-checks=false']\n";
@@ -599,6 +627,7 @@ fn shards_of_searches_make_one_night() {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_warning_fails_a_night_only_on_request() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = "name = 'sim'\n[run]\nadaptor = 'rafture'\ndefect = 'match-regress'\nseeds = 100\nset = ['self-checks=false']\n";

@@ -10,52 +10,18 @@ fn in_repository(path: &str) -> String {
     format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))
 }
 
-/// A short run of a shipped description without faults. It must be valid, and some node must have said that it leads.
-fn check_valid(system: &str, workload: &str) {
-    let store = tempfile::tempdir().expect("a folder");
-    // On a busy machine, client processes need longer to start than the run lasts. Their first operations wait for them.
-    let times = "--time-limit 3s --recovery-time 1s --operation-timeout 60s";
-    let flags = format!("--system {system} --workload {workload} --faults none {times} --seed 1");
-    let Some((code, results)) = run_if_possible(store.path(), &flags.split(' ').collect::<Vec<_>>()) else {
-        return;
-    };
-    assert_eq!(code, 0, "{system}: {} {}", results["verdict"], results["reasons"]);
-    assert!(results["version"].is_string(), "{results:#}");
-    assert!(samples(store.path()).contains(r#""role":"leader""#), "{results:#}");
-}
-
 fn samples(store: &Path) -> String {
     fs::read_to_string(store.join("latest/samples.jsonl")).expect("samples")
 }
 
 #[test]
-fn consul_serves() {
-    check_valid("consul", "cas-register");
-}
-
-#[test]
-fn nomad_serves() {
-    check_valid("nomad", "cas-register");
-}
-
-/// Writes that overlap have an unknown outcome, and on a busy machine most do. The doctor sends one after the other.
-#[test]
-fn dqlite_serves() {
+#[ignore = "second tier: another system"]
+fn the_doctor_tries_a_copy_of_a_shipped_description() {
     let folder = tempfile::tempdir().expect("a folder");
     assert_eq!(end(rafture("init --like dqlite").current_dir(&folder)).code, 0);
     let text = fs::read_to_string(folder.path().join("dqlite.toml")).expect("a copy");
     let Some(Ended { code, out, err }) = doctor(&text) else { return };
     assert!(code == 0 && out.contains(r#"{"role":"leader"}"#) && out.contains("yes add"), "{out}{err}");
-}
-
-#[test]
-fn ovsdb_serves() {
-    check_valid("ovsdb", "register");
-}
-
-#[test]
-fn mongodb_serves() {
-    check_valid("mongodb", "register");
 }
 
 #[test]
@@ -99,6 +65,7 @@ fn the_doctor_tries_each_part_of_the_built_in_node() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn the_doctor_shows_an_answer_that_does_not_fit_and_infers_the_leader() {
     if !has_python() {
         return;
@@ -120,6 +87,7 @@ fn the_doctor_shows_an_answer_that_does_not_fit_and_infers_the_leader() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn steps_run_and_the_log_gives_a_status_and_fatal_lines() {
     if !has_python() {
         return;

@@ -94,6 +94,7 @@ fn the_examples_for_contributors_are_in_the_code() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn histories_as_in_the_document_are_valid() {
     let page = include_str!("../../docs/history-format.md");
     let example = |language: &str| {

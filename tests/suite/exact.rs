@@ -13,6 +13,7 @@ const RUN: &str = "--exact --nodes 3 --defect read-any --faults partition@follow
 const SEEDS: u64 = 4;
 
 #[test]
+#[ignore = "second tier: a VM"]
 fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
     let store = tempfile::tempdir().expect("a folder");
     // The runs find the kernel in this folder. It may have to be downloaded, which can fail although the check passes.
@@ -53,6 +54,7 @@ fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
 
 /// The store is gone before the replay, and the run keeps only its results: the file alone must be enough.
 #[test]
+#[ignore = "second tier: a VM"]
 fn a_packed_run_repeats_in_another_folder() {
     let (store, other) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
     if let Err(error) = machine::check(store.path()) {

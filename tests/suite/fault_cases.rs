@@ -65,6 +65,7 @@ fn case(name: &str) -> PathBuf {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_clock_jumps_for_the_program_behind_a_start_script_or_an_adaptor() {
     for (name, nodes) in [("clock-wrapper", 1), ("clock-maelstrom", 3)] {
         let Some(run) = Run::of_case(name) else { return };
@@ -80,6 +81,7 @@ fn a_clock_jumps_for_the_program_behind_a_start_script_or_an_adaptor() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn the_proof_of_a_fault_names_the_process_that_serves() {
     for fault in ["clock:wall-jump=500ms", "memory"] {
         let flags =
@@ -92,6 +94,7 @@ fn the_proof_of_a_fault_names_the_process_that_serves() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn no_role_is_invented_for_a_system_that_reports_none() {
     let Some(named) = Run::of_case("leader-unknown") else { return };
     assert_eq!(named.results(3)["verdict"], "vacuous");
@@ -120,12 +123,14 @@ fn no_role_is_invented_for_a_system_that_reports_none() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_power_loss_keeps_what_syncfs_has_saved() {
     let Some(run) = Run::of_case("disk-syncfs") else { return };
     assert!(run.results(0)["faults"]["power-loss"]["proven"].as_u64() > Some(0));
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_verdict_that_needs_more_than_ext4_takes_says_so() {
     let Some(run) = Run::of_store("no-data-sync", "--faults power-loss --time-limit 3s") else { return };
     assert_eq!(run.results(0)["checkers"]["faults"].get("assumption"), None);
@@ -136,12 +141,14 @@ fn a_verdict_that_needs_more_than_ext4_takes_says_so() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn faults_leave_a_node_that_restarts_slowly_time_to_serve() {
     let Some(run) = Run::of_store("slow-restart", "--faults kill --time-limit 8s") else { return };
     assert!(run.results(0)["checkers"]["liveness"]["longest_restart_s"].as_f64() > Some(3.5));
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_crash_at_a_restart_is_quoted_and_drawn() {
     let Some(run) = Run::of_store("no-restart", "--faults kill --time-limit 1s --serve-within 1s") else {
         return;
@@ -154,6 +161,7 @@ fn a_crash_at_a_restart_is_quoted_and_drawn() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_program_among_the_checks_that_is_not_run_is_named() {
     let checks = tempfile::tempdir().expect("a folder");
     for name in ["finally_right", "first_fill", "parallel_driver_write", "helper_library"] {

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
+use rafture_workloads::systems::find_program;
 use serde_json::Value;
 
-use crate::command::{at_once, end, rafture, run_if_possible, skip};
+use crate::command::{end, rafture, run_if_possible, skip};
 
 /// Makes a short run with one fault, which must be valid. Returns its store, or `None` if it is not possible on this machine.
 fn run_valid(system: &str, fault: &str, more: &[&str]) -> Option<tempfile::TempDir> {
@@ -56,21 +56,37 @@ fn check_ledger(ledger: &str) {
     assert!(proofs.clone().count() > 0 && proofs.clone().all(has_evidence), "{ledger}");
 }
 
-fn run_both(fault: &str) {
-    at_once(&["rafture", "etcd"], |system| drop(run_valid(system, fault, &[])));
+/// A run with built-in nodes must be valid. etcd can crash.
+fn run_risky(system: &str, fault: &str, built_in_flags: &[&str]) {
+    match system {
+        "etcd" => run_fragile_etcd(fault, &[]),
+        _ => run_valid(system, fault, built_in_flags),
+    };
 }
 
-/// The run with built-in nodes must be valid. etcd can crash.
-fn run_both_with_fragile_etcd(fault: &str, more: &[&str]) {
-    at_once(&["rafture", "etcd"], |&system| match system {
-        "etcd" => drop(run_fragile_etcd(fault, &[])),
-        _ => drop(run_valid(system, fault, more)),
-    });
+/// Makes two tests of each function that takes the name of a system.
+macro_rules! for_both_systems {
+    ($($name:ident,)*) => {$(
+        mod $name {
+            #[test]
+            fn built_in() {
+                super::$name("rafture");
+            }
+
+            #[test]
+            #[ignore = "second tier: another system"]
+            fn etcd() {
+                super::$name("etcd");
+            }
+        }
+    )*};
 }
+pub(crate) use for_both_systems;
 
 macro_rules! faults {
     ($($name:ident: $fault:literal,)*) => {
-        $(#[test] fn $name() { run_both($fault); })*
+        $(fn $name(system: &str) { run_valid(system, $fault, &[]); })*
+        for_both_systems! { $($name,)* }
     };
 }
 
@@ -114,37 +130,44 @@ faults! {
     transfer: "transfer",
 }
 
+for_both_systems! {
+    swap_addresses,
+    corrupt,
+    followers_lose_synced_data,
+    followers_read_wrong_data,
+    a_partition_moves_to_each_new_leader,
+    results_and_report_list_the_crash_points,
+    programs_are_upgraded_during_a_run,
+}
+
 /// etcd 3.4.23 accepts messages that are meant for another member, and sometimes crashes (etcd issue 17081).
-#[test]
-fn swap_addresses() {
-    run_both_with_fragile_etcd("swap-addresses", &[]);
+fn swap_addresses(system: &str) {
+    run_risky(system, "swap-addresses", &[]);
 }
 
 /// Built-in nodes detect corrupted messages with checksums. Nodes of etcd do not, and can crash.
-#[test]
-fn corrupt() {
-    run_both_with_fragile_etcd("corrupt:to@follower", &[]);
+fn corrupt(system: &str) {
+    run_risky(system, "corrupt:to@follower", &[]);
 }
 
 /// A follower loses synced data that the leader still has. The leader must stay, also on a slow machine, because a new one may lack
 /// the data as well. A node of etcd can crash when its leader refers to lost entries.
-#[test]
-fn followers_lose_synced_data() {
+fn followers_lose_synced_data(system: &str) {
     for fault in ["rollback@follower", "amnesia@follower"] {
-        run_both_with_fragile_etcd(fault, &["--election-timeout", "1s..2s"]);
+        run_risky(system, fault, &["--election-timeout", "1s..2s"]);
     }
 }
 
 /// A follower reads other data than it has written. It can detect that and end, or continue with the data that it has. Nodes of
 /// etcd can crash as above.
-#[test]
-fn followers_read_wrong_data() {
+fn followers_read_wrong_data(system: &str) {
     for fault in ["bit-flip@follower", "lost-write@follower", "misdirected-write@follower"] {
-        run_both_with_fragile_etcd(fault, &[]);
+        run_risky(system, fault, &[]);
     }
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn bits_flip_only_in_chosen_files() {
     if let Some(store) = run_fragile_etcd("bit-flip@follower", &["--files", "*.wal"]) {
         let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
@@ -157,51 +180,44 @@ fn bits_flip_only_in_chosen_files() {
 }
 
 /// In two seconds several leaders are elected, and each one is cut off.
-#[test]
-fn a_partition_moves_to_each_new_leader() {
-    at_once(&["rafture", "etcd"], |system| {
-        let Some(store) = run_valid(system, "partition:moving=2s", &[]) else {
-            return;
-        };
-        let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
-        let lines: Vec<Value> =
-            ledger.lines().map(|line| serde_json::from_str(line).expect("a line of the ledger")).collect();
-        let moves = |line: &Value| {
-            let is_same = |other: &Value| other["id"] == line["id"] && other["nodes"] == line["nodes"];
-            line["state"] == "undone"
-                && !lines.iter().any(|other| other["state"] == "applied" && is_same(other))
-        };
-        // It may end at its first node again. Then there were more elections than the first one and one for each partition.
-        let (log, elected) = match *system {
-            "etcd" => ("stderr.log", "became leader"),
-            _ => ("trace.jsonl", r#""role":"leader""#),
-        };
-        let read = |node| fs::read_to_string(store.path().join(format!("latest/nodes/n{node}/{log}")));
-        let elections: usize = (1..=3).map(|node| read(node).expect("a log").matches(elected).count()).sum();
-        let partitions = lines.iter().filter(|line| line["state"] == "applied").count();
-        assert!(
-            lines.iter().any(moves) || elections > 1 + partitions,
-            "{system}: {elections} elections: {ledger}"
-        );
-    });
+fn a_partition_moves_to_each_new_leader(system: &str) {
+    let Some(store) = run_valid(system, "partition:moving=2s", &[]) else {
+        return;
+    };
+    let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
+    let lines: Vec<Value> =
+        ledger.lines().map(|line| serde_json::from_str(line).expect("a line of the ledger")).collect();
+    let moves = |line: &Value| {
+        let is_same = |other: &Value| other["id"] == line["id"] && other["nodes"] == line["nodes"];
+        line["state"] == "undone" && !lines.iter().any(|other| other["state"] == "applied" && is_same(other))
+    };
+    // It may end at its first node again. Then there were more elections than the first one and one for each partition.
+    let (log, elected) = match system {
+        "etcd" => ("stderr.log", "became leader"),
+        _ => ("trace.jsonl", r#""role":"leader""#),
+    };
+    let read = |node| fs::read_to_string(store.path().join(format!("latest/nodes/n{node}/{log}")));
+    let elections: usize = (1..=3).map(|node| read(node).expect("a log").matches(elected).count()).sum();
+    let partitions = lines.iter().filter(|line| line["state"] == "applied").count();
+    assert!(
+        lines.iter().any(moves) || elections > 1 + partitions,
+        "{system}: {elections} elections: {ledger}"
+    );
 }
 
-#[test]
-fn results_and_report_list_the_crash_points() {
-    at_once(&["rafture", "etcd"], |system| {
-        let Some(store) = run_valid(system, "crash-point=2s@follower", &[]) else {
-            return;
-        };
-        let read = |name: &str| fs::read_to_string(store.path().join("latest").join(name)).expect(name);
-        let results: Value = serde_json::from_str(&read("results.json")).expect("results");
-        let points = results["checkers"]["faults"]["crash_points"].as_array().expect("a list");
-        let hits = points.iter().flat_map(|point| [&point["hit_before"], &point["hit_after"]]);
-        let hits: u64 = hits.filter_map(Value::as_u64).sum();
-        assert_eq!(hits, read("faults.jsonl").matches(" just ").count() as u64, "{points:#?}");
-        let report = read("report.html");
-        let table = report.split_once("<h2>Crash points</h2>").expect("a section").1;
-        assert!(points.iter().all(|point| table.contains(point["operation"].as_str().expect("a name"))));
-    });
+fn results_and_report_list_the_crash_points(system: &str) {
+    let Some(store) = run_valid(system, "crash-point=2s@follower", &[]) else {
+        return;
+    };
+    let read = |name: &str| fs::read_to_string(store.path().join("latest").join(name)).expect(name);
+    let results: Value = serde_json::from_str(&read("results.json")).expect("results");
+    let points = results["checkers"]["faults"]["crash_points"].as_array().expect("a list");
+    let hits = points.iter().flat_map(|point| [&point["hit_before"], &point["hit_after"]]);
+    let hits: u64 = hits.filter_map(Value::as_u64).sum();
+    assert_eq!(hits, read("faults.jsonl").matches(" just ").count() as u64, "{points:#?}");
+    let report = read("report.html");
+    let table = report.split_once("<h2>Crash points</h2>").expect("a section").1;
+    assert!(points.iter().all(|point| table.contains(point["operation"].as_str().expect("a name"))));
 }
 
 /// Makes a run of three built-in nodes with this schedule, which must be valid. Returns its ledger, or `None` if it is not possible here.
@@ -283,23 +299,14 @@ fn other_build(program: &Path, folder: &Path) -> PathBuf {
     other
 }
 
-#[test]
-fn programs_are_upgraded_during_a_run() {
+fn programs_are_upgraded_during_a_run(system: &str) {
     let folder = tempfile::tempdir().expect("a folder");
-    let upgrade = |system: &str, program: &Path| {
-        let other = other_build(program, folder.path());
-        let ledger = run_valid(system, "upgrade", &["--upgrade-to", other.to_str().expect("a path")])
-            .map(|store| fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger"));
-        assert!(
-            ledger.as_ref().is_none_or(|ledger| ledger.contains("runs ") && ledger.contains("other-build"))
-        );
-        fs::remove_file(other).expect("it was there");
-    };
-    upgrade("rafture", Path::new(env!("CARGO_BIN_EXE_rafture")));
-    let found = Command::new("which").arg("etcd").output().expect("which");
-    match String::from_utf8_lossy(&found.stdout).trim() {
-        "" => skip("there is no etcd"),
-        path => upgrade("etcd", Path::new(path)),
+    let program = if system == "rafture" { env!("CARGO_BIN_EXE_rafture") } else { system };
+    let Some(program) = find_program(Path::new(program)) else { return skip("there is no etcd") };
+    let other = other_build(&program, folder.path());
+    if let Some(store) = run_valid(system, "upgrade", &["--upgrade-to", other.to_str().expect("a path")]) {
+        let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
+        assert!(ledger.contains("runs ") && ledger.contains("other-build"), "{ledger}");
     }
 }
 

@@ -127,6 +127,7 @@ fn a_line_that_is_no_machine_is_refused_with_its_number() {
 
 /// In a user namespace, OpenSSH would take the user for root, and look for the keys of root.
 #[test]
+#[ignore = "second tier: another system"]
 fn ssh_runs_as_the_user_who_started_the_run() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o777)).expect("a mode");
@@ -146,6 +147,7 @@ fn ssh_runs_as_the_user_who_started_the_run() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn nodes_run_on_other_machines_and_nothing_is_left_there() {
     let folder = tempfile::tempdir().expect("a folder");
     let Some((mut cluster, _)) = machines(folder.path()) else { return };

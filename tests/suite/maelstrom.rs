@@ -37,6 +37,7 @@ fn check(cases: &[(&str, &str, i32, &str)]) {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn the_last_node_is_n0_and_has_the_neighbours_of_the_topology() {
     let flags = "--workload broadcast --nodes 3 --topology line --faults pause=300ms@n0 --interval 1s";
     let Some((code, results, log)) = run("n0-hub/hub.py", flags) else { return };
@@ -48,6 +49,7 @@ fn the_last_node_is_n0_and_has_the_neighbours_of_the_topology() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn what_maelstrom_does_not_promise_is_not_given() {
     check(&[
         ("one-hop/onehop.py", "--workload broadcast --nodes 3", 1, "did not reach all replicas"),
@@ -57,6 +59,7 @@ fn what_maelstrom_does_not_promise_is_not_given() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_program_that_breaks_the_protocol_is_told_how() {
     check(&[
         (
@@ -72,6 +75,7 @@ fn a_program_that_breaks_the_protocol_is_told_how() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_log_is_read_to_its_end_and_its_offsets_are_committed() {
     check(&[
         (NODE, "--workload kafka --nodes 2 --concurrency 2n", 0, ""),
@@ -86,6 +90,7 @@ fn a_log_is_read_to_its_end_and_its_offsets_are_committed() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn every_node_is_asked_and_may_have_to_answer_itself() {
     let refuses = format!("{NODE} refuses");
     check(&[
@@ -103,6 +108,7 @@ fn every_node_is_asked_and_may_have_to_answer_itself() {
 
 /// The first node passes each request on to `n0`, and so needs two messages between nodes.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn latency_delays_the_messages_between_nodes() {
     let Some((code, results, _)) = run(NODE, "--workload log --nodes 2 --latency 100") else { return };
     assert_eq!(code, 0, "{results:#}");
@@ -121,6 +127,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn client_processes_are_few_and_are_kept() {
     let folder = tempfile::tempdir().expect("a folder");
     let description = folder.path().join("slow.toml");

@@ -223,6 +223,7 @@ fn a_file_is_never_called_an_unknown_system() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn descriptions_of_unusual_servers_do_what_the_manual_says() {
     if !has_python() {
         return;

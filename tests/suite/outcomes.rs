@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::command::{at_once, run_if_possible};
+use crate::command::{Load, at_once, reserve, run_if_possible};
 use crate::own_system::has_python;
 
 /// The clients are patient, because the machine may be slow.
@@ -63,6 +63,7 @@ impl Run {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_write_with_an_unknown_answer_is_sent_once() {
     let cases = [
         ("resp-timeout", ("count % 20", "count % 5")),
@@ -80,6 +81,7 @@ fn a_write_with_an_unknown_answer_is_sent_once() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_swap_that_answers_false_has_failed() {
     // Half of the swaps fail although the value is the old one.
     let unwilling = ("== asked[\"old\"]", "== asked[\"old\"] and asked[\"new\"] // 1000 % 2 == 0");
@@ -89,6 +91,7 @@ fn a_swap_that_answers_false_has_failed() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn answers_that_do_not_fit_are_quoted_until_the_description_explains_them() {
     let quoted = ("self.answer(200, value)", "self.answer(200, b'\"%s\"' % value)");
     let no_key = ("self.answer(404)", "self.answer(200, b'error: no such key')");
@@ -115,6 +118,7 @@ fn answers_that_do_not_fit_are_quoted_until_the_description_explains_them() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_server_that_ends_at_its_start_is_quoted_from_both_logs() {
     let ends = ("values = {}", "print('no such table', flush=True); sys.exit('giving up')");
     let Some(run) = Run::changed("http-303", &[ends], "") else { return };
@@ -123,6 +127,7 @@ fn a_server_that_ends_at_its_start_is_quoted_from_both_logs() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn the_report_of_a_described_system_has_its_leader() {
     let system = format!("{}/examples/http-store/store.toml", env!("CARGO_MANIFEST_DIR"));
     let Some(run) = has_python().then(|| Run::of(&system, "--nodes 2 --rate 20")).flatten() else { return };
@@ -136,24 +141,21 @@ fn the_report_of_a_described_system_has_its_leader() {
 
 /// The check limits the size of messages, so NATS rejects all later ones.
 #[test]
+#[ignore = "second tier: another system"]
 fn a_message_that_nats_rejects_is_not_lost() {
     let checks = case("nats-seq-0/checks");
-    // On a slow machine, the check may not set its limit while the clients of a short run send.
-    for limit in ["3s", "10s", "40s"] {
-        let flags =
-            format!("--nodes 3 --workload set --rate 40 --time-limit {limit} --checks {}", checks.display());
-        let Some(run) = has_python().then(|| Run::of("nats", &flags)).flatten() else { return };
-        let reasons = run.results["reasons"].to_string();
-        let is_check_late = run.code == 4 && reasons.contains("it never came to an end");
-        assert!([0, 3].contains(&run.code) || is_check_late, "{}: {reasons}", run.code);
-        if !is_check_late && run.count("add", "fail") > 0 {
-            return;
-        }
-    }
-    panic!("NATS never rejected a message");
+    // The check must set its limit while the clients still send.
+    reserve(Load::Heavy);
+    let flags = format!("--nodes 3 --workload set --rate 40 --time-limit 10s --checks {}", checks.display());
+    let Some(run) = has_python().then(|| Run::of("nats", &flags)).flatten() else { return };
+    // If the limit comes before the first message, no operation can succeed.
+    let expected = if run.count("add", "ok") == 0 { 3 } else { 0 };
+    run.ends(expected, "");
+    assert!(run.count("add", "fail") > 0, "NATS rejected no message");
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn single_statements_of_postgres_are_serializable() {
     let Some(run) = Run::of("postgres", "--nodes 1 --workload rw-register --concurrency 10") else { return };
     run.ends(0, "");

@@ -61,6 +61,7 @@ fn assert_is_versioned_store(model: &Path) {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn the_versioned_store_in_python() {
     if has("python3", "--version") {
         assert_is_versioned_store(&example("versioned_store.py"));
@@ -68,6 +69,7 @@ fn the_versioned_store_in_python() {
 }
 
 #[test]
+#[ignore = "second tier: needs Go"]
 fn the_versioned_store_in_go() {
     let folder = tempfile::tempdir().expect("a folder");
     let model = folder.path().join("model");
@@ -90,6 +92,7 @@ const STALE: &str = r#"{"process":0,"type":"invoke","f":"write","value":1}
 "#;
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn the_register_in_python_has_the_counterexample_of_the_built_in_one() {
     if !has("python3", "--version") {
         return;

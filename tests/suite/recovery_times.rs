@@ -53,6 +53,7 @@ fn assert_near(results: &Value, measured_ms: f64, known_ms: f64) {
 
 /// The server loses all writes in the first 0.7 s after its start, so the clients wait for their timeouts.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_recovery_of_known_length_is_measured_while_all_clients_wait() {
     let Some((results, ready_ms)) = restart_server("recovers", "--concurrency 2 --operation-timeout 3s")
     else {
@@ -66,6 +67,7 @@ fn a_recovery_of_known_length_is_measured_while_all_clients_wait() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_server_that_never_recovers_has_a_lower_bound() {
     let Some((results, _)) = restart_server("locks", "--rate 50 --serve-within 1s") else { return };
     let kill = &results["recovery"]["each"][0];

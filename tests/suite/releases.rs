@@ -432,6 +432,7 @@ fn run_http_store(stored: &Stored, flags: &str) -> Option<Ended> {
 
 /// The descriptions are those of `examples/http-store` and of `rafture init`.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_description_still_describes_its_system() {
     let copies =
         ["consul", "nomad", "dqlite", "ovsdb", "mongodb", "rafture"].map(|name| format!("like/{name}.toml"));
@@ -448,6 +449,7 @@ fn a_description_still_describes_its_system() {
 
 /// 3367b60 made this run, and d5153fe refused it.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn keys_and_flags_without_effect_get_a_warning_each() {
     let stored = Stored::by(SECOND);
     let text = format!("exec = ['no-such-client']\n{}", stored.read("store.toml"));
@@ -463,6 +465,7 @@ fn keys_and_flags_without_effect_get_a_warning_each() {
 
 /// The adaptor is that of `init --adaptor python`, with its own copy of the protocol. Its nodes vote twice in a term.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn an_old_adaptor_is_understood_and_its_case_still_fails() {
     if !has_python() {
         return;

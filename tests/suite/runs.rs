@@ -16,7 +16,7 @@ use rafture_reports::Index;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use crate::command::{end, rafture, run, run_if_possible, skip};
+use crate::command::{Load, end, rafture, reserve, run, run_if_possible, skip};
 
 /// Checks that a finished run has all its files.
 fn check_files(run: &Path) {
@@ -116,6 +116,7 @@ fn a_run_with_bad_links_is_valid() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn etcd_with_bad_links_is_valid() {
     let store = tempfile::tempdir().expect("a folder");
     let arguments =
@@ -133,6 +134,7 @@ fn run_with(store: &Path, arguments: &str) -> Option<(i32, Value)> {
 /// Again and again, more operations must start than clients are free.
 #[test]
 fn an_overloaded_open_loop_records_a_valid_history() {
+    reserve(Load::Heavy);
     let store = tempfile::tempdir().expect("a folder");
     let arguments = "--nodes 3 --time-limit 5s --interval 1500ms --recovery-time 1s --faults pause@all --rate 6000 --operation-timeout 1s --seed 34";
     let (code, results) = run(store.path(), arguments);
@@ -163,6 +165,7 @@ fn a_run_with_wrong_clocks_is_valid() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn etcd_with_wrong_clocks_is_valid() {
     let store = tempfile::tempdir().expect("a folder");
     if let Some(results) = run_with(store.path(), &format!("--system etcd {CLOCKS} 31")) {
@@ -190,6 +193,7 @@ fn a_run_with_bad_disks_is_valid() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn etcd_with_power_losses_is_valid() {
     let store = tempfile::tempdir().expect("a folder");
     let arguments =
@@ -281,7 +285,7 @@ fn network_namespaces_work_without_root() {
         std::os::unix::fs::chown(path, Some(65534), Some(65534)).expect("root can change the owner");
     }
     let mut command = std::process::Command::new(&binary);
-    let arguments = "run --json --network netns --nodes 3 --time-limit 3s --interval 1s --recovery-time 1s --faults partition --seed 5";
+    let arguments = "run --json --network netns --nodes 3 --time-limit 3s --interval 1s --recovery-time 1s --faults partition --rate 200 --seed 5";
     let ended = end(command.args(arguments.split(' ')).current_dir(&folder).uid(65534).gid(65534));
     let results: Value =
         serde_json::from_str(&ended.out).unwrap_or_else(|error| panic!("{error}: {}", ended.err));
@@ -289,6 +293,7 @@ fn network_namespaces_work_without_root() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn etcd_is_valid_under_all_faults() {
     let store = tempfile::tempdir().expect("a folder");
     let arguments = "--system etcd --nodes 3 --time-limit 8s --interval 2s --faults kill,pause,partition --workload cas-register --seed 6";
@@ -307,6 +312,7 @@ fn etcd_is_valid_under_all_faults() {
 /// A serializable read can return an old value at any time, and a very old value during a partition. Which read becomes the
 /// counterexample, and so the name of the anomaly, differs from run to run.
 #[test]
+#[ignore = "second tier: another system"]
 fn serializable_reads_of_etcd_are_not_linearizable() {
     let store = tempfile::tempdir().expect("a folder");
     let arguments = "--system etcd --nodes 5 --time-limit 6s --interval 1s --faults partition@leader,partition:halves --option read=serializable --seed 7";
@@ -345,8 +351,8 @@ fn a_planted_bug_is_found_and_explained() {
     let history = fs::read_to_string(store.path().join("latest/history.jsonl")).expect("a history");
     let last: Value = serde_json::from_str(history.lines().last().expect("events")).expect("an event");
     let ended = last["time"].as_u64().expect("a time") as f64 / 1e9;
-    // It takes less than a second. The rest is for an overloaded machine.
-    assert!(found <= ended && ended < found + 5.0, "found at {found} s, ended at {ended} s");
+    // It takes less than a second. The rest is for the wait for a CPU, beside other tests.
+    assert!(found <= ended && ended < found + 2.0, "found at {found} s, ended at {ended} s");
     let failure = &linearizability["failure"];
     let operations = failure["operations"].as_array().expect("evidence");
     assert!((1..=10).contains(&operations.len()), "{failure:#}");
@@ -383,7 +389,7 @@ fn an_outage_of_known_length_is_measured_to_ten_milliseconds() {
 
 /// Starts a run, and waits until `is_reached` returns a value.
 fn start_until<T>(store: &Path, arguments: &str, is_reached: impl Fn() -> Option<T>) -> (Child, T) {
-    let mut command = rafture("run --json --store");
+    let mut command = rafture("run --json --rate 100 --store");
     command.arg(store).args(arguments.split_whitespace()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("a run");
     let deadline = Instant::now() + Duration::from_secs(20);
@@ -469,7 +475,7 @@ fn a_full_disk_is_not_a_bug_of_the_system() {
     let store = disk.0.path().join("runs");
     let history = store.join("latest/history.jsonl");
     let has_begun = || history.metadata().ok().filter(|history| history.len() > 0).map(drop);
-    let arguments = "--nodes 3 --faults none --rate 100 --time-limit 60s";
+    let arguments = "--nodes 3 --faults none --time-limit 60s";
     let (child, ()) = start_until(&store, arguments, has_begun);
     let free = statvfs(disk.0.path()).expect("a disk");
     let filling = free.blocks_available() * free.fragment_size() - (40 << 20);
@@ -545,6 +551,7 @@ fn a_cluster_without_a_leader_is_a_harness_failure() {
     let store = tempfile::tempdir().expect("a folder");
     // With these timeouts, no node starts an election in time.
     let arguments = "--nodes 1 --faults none --time-limit 1s --election-timeout 100h..200h --heartbeat 1s --network proxy";
+    reserve(Load::Light);
     let started = Instant::now();
     let (code, results) = run(store.path(), arguments);
     assert_eq!(code, 4);
@@ -554,6 +561,7 @@ fn a_cluster_without_a_leader_is_a_harness_failure() {
 
 /// Most attempts to acquire a lease find it held. At a low rate, its holders still get their turn.
 #[test]
+#[ignore = "second tier: another system"]
 fn leases_are_tested_at_any_rate() {
     crate::command::at_once(&[10, 2000], |rate| {
         let store = tempfile::tempdir().expect("a folder");

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::command::{self, end, rafture, run_if_possible};
+use crate::faults::for_both_systems;
 
 /// Makes a run with this schedule, or returns `None` if that is not possible on this machine.
 fn run(store: &Path, schedule: &Path, arguments: &str) -> Option<(i32, Value)> {
@@ -62,8 +63,8 @@ fn a_new_leader_triggers_a_fault_and_the_recorded_schedule_repeats_the_run() {
     assert_eq!(planned[1]["nodes"][0], trigger["node"], "{planned:#?}");
     let time = |value: &Value| value["time"].as_u64().expect("a time") as f64 / 1e6;
     let late_ms = time(&planned[1]) - time(trigger);
-    // It takes one or two. The rest is for an overloaded machine.
-    assert!((0.0..500.0).contains(&late_ms), "{late_ms} ms after its trigger");
+    // It takes one or two. The rest is for the wait for a CPU, beside other tests.
+    assert!((0.0..100.0).contains(&late_ms), "{late_ms} ms after its trigger");
 
     // The command in the plan works in a shell.
     let first = plan(&store);
@@ -81,6 +82,7 @@ fn a_new_leader_triggers_a_fault_and_the_recorded_schedule_repeats_the_run() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn a_line_in_the_log_of_etcd_triggers_a_fault() {
     let folder = tempfile::tempdir().expect("a folder");
     let text = r#"
@@ -109,9 +111,12 @@ fn a_line_in_the_log_of_etcd_triggers_a_fault() {
     assert!(trigger["text"].as_str().is_some_and(|text| text.contains("became leader")), "{trigger}");
 }
 
+for_both_systems! {
+    a_leader_that_clients_cannot_reach_in_time_is_still_the_target,
+}
+
 /// The leader answers clients late, and also the controller if that asks in the same way. It must find the leader all the same.
-#[test]
-fn a_leader_that_clients_cannot_reach_in_time_is_still_the_target() {
+fn a_leader_that_clients_cannot_reach_in_time_is_still_the_target(system: &str) {
     let folder = tempfile::tempdir().expect("a folder");
     let text = r#"
         [[fault]]
@@ -126,16 +131,14 @@ fn a_leader_that_clients_cannot_reach_in_time_is_still_the_target() {
         at = "4s"
     "#;
     let schedule = write_schedule(folder.path(), text);
-    for words in ["--seed 3", "--seed 4 --system etcd"] {
-        let Some((code, results)) = run(folder.path(), &schedule, words) else {
-            return;
-        };
-        assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{results:#}");
-        let planned = planned(folder.path());
-        assert_eq!(planned.len(), 2, "{planned:#?}");
-        assert_eq!(planned[0]["nodes"], planned[1]["nodes"], "{planned:#?}");
-        assert_eq!((&planned[0]["color"], &planned[1]["color"]), (&"#332288".into(), &"#ddcc77".into()));
-    }
+    let Some((code, results)) = run(folder.path(), &schedule, &format!("--seed 3 --system {system}")) else {
+        return;
+    };
+    assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{results:#}");
+    let planned = planned(folder.path());
+    assert_eq!(planned.len(), 2, "{planned:#?}");
+    assert_eq!(planned[0]["nodes"], planned[1]["nodes"], "{planned:#?}");
+    assert_eq!((&planned[0]["color"], &planned[1]["color"]), (&"#332288".into(), &"#ddcc77".into()));
 }
 
 /// A check of our own fails exactly if the run had a partition. A planted bug would not do: it shows by chance, or without any fault.

@@ -104,6 +104,7 @@ fn documented_script() -> String {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn an_array_job_of_slurm_divides_a_campaign() {
     let has = |program: &str| Command::new(program).arg("-V").output().is_ok();
     if !has("slurmctld") || !has("slurmd") || !nix::unistd::geteuid().is_root() {

@@ -32,11 +32,13 @@ fn assert_shows(chapter: &str, text: &str) {
 }
 
 #[test]
+#[ignore = "second tier: a long search"]
 fn a_bug_is_found_and_shrunk() {
     assert_shows("1-find-a-bug.md", "shrunk.toml");
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_server_is_described_and_tested() {
     if has_python() {
         assert_shows("2-your-own-server.md", "Recovery time: ");

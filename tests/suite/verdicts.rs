@@ -65,6 +65,7 @@ fn assert_too_slow(results: &Value, reason: &str) {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_node_that_never_comes_back_is_named() {
     let Some(results) = run_case("node-never-back") else { return };
     assert_too_slow(&results, "n3 did not come back");
@@ -73,6 +74,7 @@ fn a_node_that_never_comes_back_is_named() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn without_a_status_only_a_new_refusal_shows_that_a_node_is_gone() {
     let Some(locked) = run_primary("locks", "", "kill@n3") else { return };
     assert_too_slow(&locked, "n3 did not come back");
@@ -84,6 +86,7 @@ fn without_a_status_only_a_new_refusal_shows_that_a_node_is_gone() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn an_observer_that_is_blind_for_most_of_the_run_has_checked_nothing() {
     let Some(results) = run_case("status-dies") else { return };
     assert_eq!(results["verdict"], "vacuous", "{results:#}");
@@ -92,6 +95,7 @@ fn an_observer_that_is_blind_for_most_of_the_run_has_checked_nothing() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_member_gets_several_attempts_to_join() {
     let Some(results) = run_primary("adds-late", &format!("{STATUS}{COMMANDS}"), "membership@n3") else {
         return;
@@ -100,6 +104,7 @@ fn a_member_gets_several_attempts_to_join() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_cluster_that_never_takes_a_member_back_has_failed() {
     let Some(results) = run_primary("none", &format!("{STATUS}{COMMANDS}"), "membership@n3") else { return };
     assert_too_slow(&results, "n3 could not join the cluster again");

@@ -458,6 +458,7 @@ fn a_process_is_made_to_read_its_clocks() {
 
 /// Programs in Go do not use the C library. Their threads are often in a signal handler, or have a small stack.
 #[test]
+#[ignore = "second tier: another system"]
 fn the_clocks_of_a_running_etcd_are_changed() {
     if is_skipped() {
         return;
