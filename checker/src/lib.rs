@@ -20,8 +20,8 @@
 //! - [`liveness`]: whether clients were served while a majority of the nodes was healthy;
 //! - [`outages`]: which outages of a run are violations;
 //! - [`assertions`]: what programs assert about themselves;
-//! - [`trace`] and [`invariants`]: what nodes report about their inner state, and whether it follows the rules of Raft;
-//! - [`samples`]: the same from outside, for nodes that are asked for their status;
+//! - [`trace`]: what nodes report about their inner state;
+//! - [`raft`]: the rules of Raft, and whether traces and samples of the status follow them;
 //! - [`situations`]: which kinds of states a cluster reached;
 //! - `old_names`: deprecated aliases, which the modules above re-export.
 
@@ -33,7 +33,6 @@ mod describe;
 pub mod failure;
 pub mod history;
 mod integrity;
-pub mod invariants;
 pub mod linearizability;
 mod lines;
 mod lists;
@@ -44,7 +43,7 @@ mod old_names;
 pub mod online;
 pub mod outages;
 pub mod question;
-pub mod samples;
+pub mod raft;
 mod sessions;
 pub mod situations;
 pub mod sorting;
@@ -59,4 +58,6 @@ pub mod write_gaps;
 pub use history::{Event, History, Operation};
 pub use lines::ParseError;
 pub use models::ModelKind;
+// The paths that these two modules had in the releases.
+pub use raft::{samples, traces as invariants};
 pub use verdict::Verdict;

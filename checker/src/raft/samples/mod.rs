@@ -1,15 +1,15 @@
 //! Samples: what the nodes of any system answer when they are asked for their status, and whether that follows the rules of Raft.
 //!
 //! [`check`] judges all answers of a run by the [`Promises`] of the system. `safety` has the checks that need no time limit, and its
-//! [`Monitor`] also follows a run while it lasts. `timing` and `reigns` have those that depend on the faults and on time. `events` says
+//! [`Monitor`] also follows a run while it lasts. `timing` and `stability` have those that depend on the faults and on time. `events` says
 //! what happened between two samples, and `coverage` how much of the run each check has seen.
 
 mod coverage;
 mod events;
 mod majority;
 mod promises;
-mod reigns;
 mod safety;
+mod stability;
 #[cfg(test)]
 mod tests;
 mod timing;
@@ -25,13 +25,13 @@ use crate::trace::Role;
 use coverage::Coverage;
 pub use events::{events, situations};
 pub use promises::{Promise, Promises};
-use reigns::Reigns;
 pub use safety::Monitor;
+use stability::Stability;
 use timing::Timing;
 
 /// One bug can cause thousands of violations. This many of each promise are reported.
 const VIOLATIONS_MAX: usize = 3;
-/// So many transfers must fail in a healthy cluster, and more than succeed.
+/// At least this many transfers must fail in a healthy cluster, and more than succeed.
 const FAILED_TRANSFERS_MIN: usize = 3;
 /// A check that has seen less than this share of a run was blind.
 const SEEN_MIN: f64 = 0.5;
@@ -107,11 +107,11 @@ impl Sample {
 pub struct Answer {
     /// When the answer had arrived.
     pub time: u64,
-    /// When the question was sent. The sample is from between these two times.
+    /// When the request was sent. The sample is from between these two times.
     pub asked: u64,
     /// The name of the node.
     pub node: String,
-    /// The number of the process that answered. It grows with each start of the node.
+    /// The incarnation of the node. It grows with each start of the node.
     pub life: u64,
     /// The number of its disk. It grows when the node is replaced by an empty one.
     pub disk: u64,
@@ -179,7 +179,7 @@ pub struct Disturbance {
     pub harm: Harm,
 }
 
-/// A request to move the leadership.
+/// A request for a leadership transfer.
 #[derive(Debug, Clone)]
 pub struct Transfer {
     /// From the request until it was done or given up.
@@ -198,7 +198,7 @@ pub struct Circumstances {
     pub promises: Promises,
     /// The faults, and the times in which a node had crashed.
     pub disturbances: Vec<Disturbance>,
-    /// The requests to move the leadership.
+    /// The requests for a leadership transfer.
     pub transfers: Vec<Transfer>,
     /// Whether a fault destroyed synced data.
     pub has_data_loss: bool,
@@ -213,6 +213,15 @@ pub struct Circumstances {
 impl Circumstances {
     fn during(&self, time: &Range<u64>) -> impl Iterator<Item = &Disturbance> {
         self.disturbances.iter().filter(|one| one.time.start <= time.end && time.start <= one.time.end)
+    }
+
+    /// The faults that affect one node at any moment of `time`.
+    fn faults_of(&self, node: &str, time: &Range<u64>) -> impl Iterator<Item = &Disturbance> {
+        self.during(time).filter(move |one| one.nodes.iter().any(|name| name == node))
+    }
+
+    fn is_healthy(&self, node: &str, time: &Range<u64>) -> bool {
+        self.faults_of(node, time).next().is_none()
     }
 }
 
@@ -246,7 +255,7 @@ pub fn check(answers: &mut dyn Iterator<Item = Answer>, circumstances: &Circumst
         monitor.expect_data_loss();
     }
     let is_timed = !circumstances.catch_up.is_zero();
-    let (mut timing, mut reigns) = (Timing::new(circumstances), Reigns::new(circumstances));
+    let (mut timing, mut stability) = (Timing::new(circumstances), Stability::new(circumstances));
     let mut samples: BTreeMap<String, u64> = nodes.iter().map(|node| (node.clone(), 0)).collect();
     let (mut parts, mut coverage) = (BTreeSet::new(), Coverage::default());
     for answer in answers {
@@ -256,11 +265,11 @@ pub fn check(answers: &mut dyn Iterator<Item = Answer>, circumstances: &Circumst
         monitor.add(&answer);
         if is_timed {
             timing.add(&answer, &mut monitor.violations);
-            reigns.add(&answer);
+            stability.add(&answer);
         }
     }
     if is_timed {
-        reigns.check(&mut monitor.violations);
+        stability.check(&mut monitor.violations);
         check_transfers(circumstances, &mut monitor.violations);
     }
     let has_parts = |promise: Promise| {
@@ -287,21 +296,21 @@ pub fn check(answers: &mut dyn Iterator<Item = Answer>, circumstances: &Circumst
         blind,
         seen_shares,
         compared_states: monitor.compared_states,
-        deposed_leaders: reigns.deposed.len(),
+        deposed_leaders: stability.deposed.len(),
         violations: monitor.violations.0,
     }
 }
 
 fn check_transfers(circumstances: &Circumstances, violations: &mut Violations) {
-    let is_calm = |transfer: &&Transfer| circumstances.during(&transfer.time).next().is_none();
+    let is_undisturbed = |transfer: &&Transfer| circumstances.during(&transfer.time).next().is_none();
     let (done, failed): (Vec<&Transfer>, Vec<&Transfer>) =
-        circumstances.transfers.iter().filter(is_calm).partition(|transfer| transfer.is_done);
+        circumstances.transfers.iter().filter(is_undisturbed).partition(|transfer| transfer.is_done);
     if circumstances.promises.has(Promise::Transfer)
         && failed.len() >= FAILED_TRANSFERS_MIN.max(done.len() + 1)
     {
         let (count, all) = (failed.len(), failed.len() + done.len());
         let sentence =
-            format!("{count} of {all} transfers of the leadership failed although all nodes were healthy");
+            format!("{count} of {all} leadership transfers failed although all nodes were healthy");
         let times_ns = vec![failed[0].time.start];
         violations.0.push(Violation { invariant: Promise::Transfer, nodes: Vec::new(), times_ns, sentence });
     }

@@ -1,13 +1,13 @@
 //! Traces that somebody recorded without a run: reads them strictly, checks them, and says what they were good for.
 //!
-//! Nothing is known about faults here, so `progress` and `final-logs` are not checked.
+//! Nothing is known about faults here, so `catch-up` and `final-logs` are not checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use super::{Circumstances, Invariant, examine};
+use super::{Circumstances, Invariant, TRACES, examine};
 use crate::lines::ParseError;
 use crate::trace::{TraceBody, TraceEvent, VOTE_NAMES, parse_line};
 use crate::verdict::Verdict;
@@ -17,14 +17,14 @@ const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 /// Indexes are signed in many programs. The limit also keeps sums from overflowing.
 const INDEX_MAX: u64 = i64::MAX as u64;
 
-/// The invariants that traces alone can show, and what each needs.
-const NEEDS: [(Invariant, &str); 6] = [
-    (Invariant::ElectionSafety, "`role` of two nodes, and a leader"),
-    (Invariant::DurableState, "`save` or `start`, twice on one node"),
-    (Invariant::LogMatching, "the same entry with a `chain` on two nodes"),
-    (Invariant::LeaderCompleteness, "`role`, `commit` and `append`, and a second leader"),
-    (Invariant::StateMachineSafety, "`apply` of the same index on two nodes"),
-    (Invariant::CommittedImmutable, "`append` after `apply`"),
+/// The invariants that traces alone can show.
+const WITHOUT_RUN: [Invariant; 6] = [
+    Invariant::ElectionSafety,
+    Invariant::DurableState,
+    Invariant::LogMatching,
+    Invariant::LeaderCompleteness,
+    Invariant::StateMachineSafety,
+    Invariant::CommittedImmutable,
 ];
 
 /// Traces say nothing about consensus unless one of these has compared two nodes.
@@ -182,7 +182,8 @@ pub fn check(traces: BTreeMap<String, RecordedTrace>) -> Findings {
     let is_tested = |invariant: Invariant| {
         count(invariant) > 0 || violations.iter().any(|violation| violation.invariant == invariant)
     };
-    let (tested, untested): (Vec<_>, _) = NEEDS.into_iter().partition(|&(invariant, _)| is_tested(invariant));
+    let needs = WITHOUT_RUN.map(|invariant| (invariant, TRACES.0[invariant as usize].2));
+    let (tested, untested): (Vec<_>, _) = needs.into_iter().partition(|&(invariant, _)| is_tested(invariant));
     let verdict = if !violations.is_empty() {
         Verdict::Invalid
     } else if BETWEEN_NODES.into_iter().any(is_tested) {

@@ -1,6 +1,6 @@
-//! Leaders that lose their term although they and a majority were well.
+//! Leader stability: finds leaders that lose their term although they and a majority were healthy.
 //!
-//! With pre-votes, a node that is cut off, comes back or was removed cannot cause that (dissertation, 9.6 and 4.2.3). A busy machine can,
+//! With pre-votes, a node that is partitioned, comes back or was removed cannot cause that (dissertation, 9.6 and 4.2.3). A busy machine can,
 //! in a way that samples do not always show. So it must happen twice in one run.
 
 use std::collections::BTreeMap;
@@ -8,23 +8,23 @@ use std::collections::BTreeMap;
 use super::{Answer, Circumstances, Promise, Violations};
 use crate::trace::Role;
 
-/// So many leaders must be deposed.
+/// It is a violation if at least this many leaders are deposed.
 const DEPOSED_MIN: usize = 2;
 /// The target of a transfer may get the leader's message this much later, and then begins a term without a pre-vote.
 const TRANSFER_NS: u64 = 3_000_000_000;
 
 /// Follows the answers of all nodes.
-pub(super) struct Reigns<'c> {
+pub(super) struct Stability<'c> {
     circumstances: &'c Circumstances,
     nodes: BTreeMap<String, Node>,
-    current: Option<Reign>,
+    current: Option<Leadership>,
     /// The highest term that had a leader.
     term: u64,
     /// Each leader that was deposed, with its term and the time.
     pub(super) deposed: Vec<(String, u64, u64)>,
 }
 
-struct Reign {
+struct Leadership {
     leader: String,
     /// The first and the last answer in which it led.
     since: u64,
@@ -40,9 +40,9 @@ struct Node {
     in_step: u64,
 }
 
-impl<'c> Reigns<'c> {
-    pub(super) fn new(circumstances: &'c Circumstances) -> Reigns<'c> {
-        Reigns { circumstances, nodes: BTreeMap::new(), current: None, term: 0, deposed: Vec::new() }
+impl<'c> Stability<'c> {
+    pub(super) fn new(circumstances: &'c Circumstances) -> Stability<'c> {
+        Stability { circumstances, nodes: BTreeMap::new(), current: None, term: 0, deposed: Vec::new() }
     }
 
     pub(super) fn add(&mut self, now: &Answer) {
@@ -58,35 +58,36 @@ impl<'c> Reigns<'c> {
         if term == self.term && matches!(role, Role::Leader | Role::Follower) {
             node.in_step = now.time;
         }
-        if let Some(reign) = self.current.take_if(|reign| reign.leader == now.node && term > self.term)
-            && self.was_well(&reign, now.time, election)
+        if let Some(current) = self.current.take_if(|current| current.leader == now.node && term > self.term)
+            && self.was_healthy(&current, now.time, election)
         {
-            self.deposed.push((reign.leader, self.term, now.time));
+            self.deposed.push((current.leader, self.term, now.time));
         }
         if role == Role::Leader && term > self.term {
             self.term = term;
-            self.current = Some(Reign { leader: now.node.clone(), since: now.time, until: now.time });
+            self.current = Some(Leadership { leader: now.node.clone(), since: now.time, until: now.time });
         }
-        if let Some(reign) =
-            self.current.as_mut().filter(|reign| reign.leader == now.node && role == Role::Leader)
-        {
-            reign.until = now.time;
+        let leads = role == Role::Leader;
+        if let Some(current) = self.current.as_mut().filter(|current| leads && current.leader == now.node) {
+            current.until = now.time;
         }
     }
 
     /// Whether the leader and a majority worked together until the leader was found in a later term, at `end`.
-    fn was_well(&self, reign: &Reign, end: u64, election: u64) -> bool {
+    fn was_healthy(&self, current: &Leadership, end: u64, election: u64) -> bool {
         let (circumstances, time) = (self.circumstances, end.saturating_sub(election)..end);
-        let whole = reign.since.saturating_sub(TRANSFER_NS)..end;
-        let is_moved = circumstances.transfers.iter().any(|transfer| whole.contains(&transfer.time.start));
-        let is_well = |name: &String| {
-            let is_harmed = circumstances.during(&time).any(|one| one.nodes.contains(name));
+        let whole = current.since.saturating_sub(TRANSFER_NS)..end;
+        let is_transferred =
+            circumstances.transfers.iter().any(|transfer| whole.contains(&transfer.time.start));
+        let is_healthy = |name: &String| {
             let node = self.nodes.get(name).filter(|node| node.slow_until < time.start);
-            !is_harmed && node.is_some_and(|node| node.in_step + election / 2 >= reign.until)
+            let kept_following = node.is_some_and(|node| node.in_step + election / 2 >= current.until);
+            kept_following && circumstances.is_healthy(name, &time)
         };
-        let well = circumstances.nodes.iter().filter(|name| is_well(name)).count();
-        let was_leading = reign.since < reign.until && reign.until + election / 2 >= end;
-        was_leading && !is_moved && is_well(&reign.leader) && well > circumstances.nodes.len() / 2
+        let healthy = circumstances.nodes.iter().filter(|name| is_healthy(name)).count();
+        let has_majority = healthy > circumstances.nodes.len() / 2;
+        let was_leading = current.since < current.until && current.until + election / 2 >= end;
+        was_leading && !is_transferred && is_healthy(&current.leader) && has_majority
     }
 
     pub(super) fn check(&self, violations: &mut Violations) {

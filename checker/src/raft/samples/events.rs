@@ -6,7 +6,7 @@ use super::{Answer, Sample};
 use crate::situations::{Membership, NodeState, Situations, Writing};
 use crate::trace::{Role, TraceBody};
 
-/// A node counts as down if it has not answered for so long.
+/// A node counts as down if it has not answered for this long.
 const SILENT_NS: u64 = 1_000_000_000;
 
 /// The events between two samples of one process, in the form of a trace. Without `before`, the process is a new one.

@@ -354,3 +354,23 @@ fn a_node_need_not_catch_up_while_the_others_are_still_starting() {
     };
     assert_eq!((behind(false), behind(true)), (vec![], vec!["catch-up"]));
 }
+
+#[test]
+fn a_promise_has_the_name_of_its_rule_and_its_id_but_not_both_at_once() {
+    let read = |table: Value| serde_json::from_value::<Promises>(table).map_err(|error| error.to_string());
+    let expected = Ok(Promises::default().without(&[Promise::OneLeader]).with(&[Promise::Transfer]));
+    assert_eq!(read(json!({ "election-safety": false, "leadership-transfer": true })), expected);
+    assert_eq!(read(json!({ "one-leader": false, "transfer": true })), expected);
+    let twice = read(json!({ "one-leader": false, "election-safety": true }));
+    assert!(twice.is_err_and(|error| error.contains("two names of one rule")));
+    // This rule has two checks.
+    let ambiguous = read(json!({ "persistent-state": false }));
+    assert!(ambiguous.is_err_and(|error| error.contains("`election-safety`, `term`, `vote`")));
+}
+
+#[test]
+fn the_catalogue_has_exactly_the_promises_that_are_checks() {
+    let checks = Promise::ALL.iter().filter(|(promise, _)| *promise <= Promise::Transfer);
+    let listed = crate::raft::rules::SAMPLES.0.iter().map(|(_, id, _)| id);
+    assert_eq!(Vec::from_iter(checks.map(|(_, id)| id)), Vec::from_iter(listed));
+}

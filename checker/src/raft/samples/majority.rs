@@ -8,9 +8,9 @@ use std::ops::RangeInclusive;
 
 use super::Answer;
 
-/// So many steps of the number are remembered. An answer that is older than all of them says nothing.
+/// This many steps of the number are remembered. An answer that is older than all of them says nothing.
 const STEPS_MAX: usize = 4096;
-/// So many different gaps of each node are remembered.
+/// This many different gaps of each node are remembered.
 const GAPS_MAX: usize = 32;
 
 /// An answer that showed a number for the first time.

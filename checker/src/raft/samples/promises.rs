@@ -1,8 +1,12 @@
-//! What a system promises about its status. Each promise is one check.
+//! The guarantees that a system declares in `[promises]`.
+//!
+//! Most of them turn on the check of one rule in the catalogue. The last three only describe the system.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
+
+use crate::raft::rules::SAMPLES;
 
 /// A promise. Raft itself makes those up to [`Promise::Calm`], so they hold unless a system turns them off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -11,11 +15,11 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub enum Promise {
     /// A term has at most one leader.
     OneLeader,
-    /// The term of a running node never falls, and a majority never forgets a term that had a leader.
+    /// The term of a running node never decreases, and a majority never forgets a term that had a leader.
     Term,
     /// A running node keeps its vote until its term has a leader, and a leader keeps its own also in a restart.
     Vote,
-    /// The commit index and the applied index of a running node never fall.
+    /// The commit index and the applied index of a running node never decrease.
     Commit,
     /// A committed entry is in the log of a majority, and of every later leader.
     Durable,
@@ -31,7 +35,7 @@ pub enum Promise {
     PreVote,
     /// A leader that hears no majority steps down (dissertation, 6.2).
     CheckQuorum,
-    /// A healthy cluster moves the leadership when it is asked to (dissertation, 3.10).
+    /// A healthy cluster transfers its leadership when it is asked to (dissertation, 3.10).
     Transfer,
     /// A node starts at once, and a healthy majority serves after a few election timeouts.
     QuickRecovery,
@@ -46,7 +50,7 @@ pub enum Promise {
 pub struct Promises(BTreeSet<Promise>);
 
 impl Promise {
-    /// All promises, each with its name in a file.
+    /// All promises, each with its id.
     pub const ALL: &[(Promise, &str)] = &[
         (Promise::OneLeader, "one-leader"),
         (Promise::Term, "term"),
@@ -65,25 +69,20 @@ impl Promise {
         (Promise::AtomicStatus, "atomic-status"),
     ];
 
-    /// Its name in a file.
+    /// Its id, as in JSON.
     pub fn name(self) -> &'static str {
         Promise::ALL[self as usize].1
     }
 
+    /// Its name for people, from the catalogue of rules. A file may have this name or the id.
+    #[doc(hidden)]
+    pub fn title(self) -> &'static str {
+        SAMPLES.title(self.name())
+    }
+
     /// The parts of a sample that its check needs: one name of each group. It is empty if the promise needs no samples.
     pub fn needs(self) -> &'static [&'static [&'static str]] {
-        const INDEX: &[&str] = &["applied", "commit"];
-        match self {
-            Promise::OneLeader | Promise::Calm | Promise::PreVote => &[&["term"], &["role"]],
-            Promise::Term => &[&["term"]],
-            Promise::Vote => &[&["term"], &["vote"]],
-            Promise::Commit | Promise::CatchUp => &[INDEX],
-            Promise::Durable => &[INDEX, &["last"]],
-            Promise::State => &[&["applied", "hash-at"], &["hash"]],
-            Promise::Members => &[INDEX, &["members"]],
-            Promise::CheckQuorum | Promise::Transfer => &[&["role"]],
-            Promise::QuickRecovery | Promise::HarshFaults | Promise::AtomicStatus => &[],
-        }
+        SAMPLES.find(self.name()).map_or(&[], |(_, needs)| needs)
     }
 }
 
@@ -125,11 +124,30 @@ impl Default for Promises {
     }
 }
 
+/// A key of the table, with its spelling. It is a type of its own, so that an error has the line of the key.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key(Promise, String);
+
+impl<'de> Deserialize<'de> for Key {
+    fn deserialize<D: Deserializer<'de>>(key: D) -> Result<Key, D::Error> {
+        let (name, all) = (String::deserialize(key)?, Promises::all().0);
+        let Some(&promise) = all.iter().find(|one| name == one.title() || name == one.name()) else {
+            let titles = Vec::from_iter(all.iter().map(|one| one.title())).join("`, `");
+            return Err(de::Error::custom(format!("unknown variant `{name}`, expected one of `{titles}`")));
+        };
+        Ok(Key(promise, name))
+    }
+}
+
 impl<'de> Deserialize<'de> for Promises {
     fn deserialize<D: Deserializer<'de>>(table: D) -> Result<Promises, D::Error> {
-        let set = |all: Promises, (promise, is_made)| {
-            if is_made { all.with(&[promise]) } else { all.without(&[promise]) }
-        };
-        Ok(BTreeMap::<Promise, bool>::deserialize(table)?.into_iter().fold(Promises::default(), set))
+        let (mut all, mut spellings) = (Promises::default(), BTreeMap::new());
+        for (Key(promise, name), is_made) in BTreeMap::<Key, bool>::deserialize(table)? {
+            if let Some(other) = spellings.insert(promise, name.clone()) {
+                return Err(de::Error::custom(format!("`{other}` and `{name}` are two names of one rule")));
+            }
+            all = if is_made { all.with(&[promise]) } else { all.without(&[promise]) };
+        }
+        Ok(all)
     }
 }

@@ -22,6 +22,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::rules::TRACES;
 pub use crate::old_names::invariants::*;
 use crate::sorting::SharedSort;
 use crate::trace::{Role, Trace, TraceBody};
@@ -84,19 +85,15 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// Its name, as in messages.
+    /// Its id, which programs may compare.
     pub const fn name(self) -> &'static str {
-        match self {
-            Invariant::ElectionSafety => "election-safety",
-            Invariant::DurableState => "durable-state",
-            Invariant::LogMatching => "log-matching",
-            Invariant::LeaderCompleteness => "leader-completeness",
-            Invariant::StateMachineSafety => "state-machine-safety",
-            Invariant::CommittedImmutable => "committed-immutable",
-            Invariant::CorrectSteps => "self-check",
-            Invariant::Progress => "progress",
-            Invariant::FinalLogs => "final-logs",
-        }
+        TRACES.0[self as usize].1
+    }
+
+    /// Its name for people, from the catalogue of rules.
+    #[doc(hidden)]
+    pub fn title(self) -> &'static str {
+        TRACES.title(self.name())
     }
 
     /// Its position in this list, from 1. Prefer [`Invariant::name`].

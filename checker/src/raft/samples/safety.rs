@@ -11,7 +11,7 @@ use super::majority::{Majority, Reached};
 use super::{Answer, Promise, Promises, Sample, Violation, Violations};
 use crate::trace::Role;
 
-/// The hashes of so many states are remembered.
+/// The hashes of this many states are remembered.
 const STATES_MAX: usize = 50_000;
 
 /// Checks the answers of all nodes in the order in which they arrive, so that a violation is found at once.
@@ -138,7 +138,7 @@ impl Monitor {
         ] {
             if let Some((old, new)) = old.zip(new).filter(|(old, new)| new < old) {
                 let sentence =
-                    format!("the {what} of `{}` fell from {old} to {new} without a restart", now.node);
+                    format!("the {what} of `{}` decreased from {old} to {new} without a restart", now.node);
                 self.report(promise, now, (&before.node, before.time), sentence);
             }
         }

@@ -1,6 +1,6 @@
-//! The checks with a time limit: healthy nodes catch up and agree, and nodes that are cut off behave.
+//! The checks with a time limit: healthy nodes catch up and agree, and partitioned nodes step down and keep their term.
 //!
-//! Time counts only while all nodes answer at once, and again and again. So a machine that stands still accuses nobody.
+//! Time counts only while the nodes answer quickly and regularly. So a stalled machine gives no false positive.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,8 +15,8 @@ const ANSWER_NS_MAX: u64 = 250_000_000;
 const GAP_NS_MAX: u64 = 1_500_000_000;
 /// A leader notices within two election timeouts that it hears no majority. The rest is for a busy machine.
 const STEP_DOWN_ELECTIONS: u64 = 4;
-/// Just before a cut, a node may have won a pre-vote, and the leader may have asked it to take over.
-const TERMS_IN_CUT_MAX: usize = 2;
+/// Just before a partition, a node may have won a pre-vote, and the leader may have asked it to take over.
+const PARTITIONED_TERMS_MAX: usize = 2;
 
 /// Follows the answers of all nodes.
 pub(super) struct Timing<'c> {
@@ -37,14 +37,17 @@ struct Node {
     healthy: Vec<Range<u64>>,
     last: Option<Answer>,
     stuck: Streak,
-    astray: Streak,
+    other_leader: Streak,
     other_members: Streak,
     /// The progress of the leader when the two began to name different members.
     differs_at: Option<u64>,
-    cut_off_leader: Streak,
-    /// The start of the cut that it is in, and how many terms it has begun since.
-    terms_in_cut: (u64, usize),
+    partitioned_leader: Streak,
+    /// The start of the partition that it is in, and how many terms it has begun since.
+    partitioned_terms: (u64, usize),
 }
+
+/// A violated rule, the time since when it is violated, and the sentence for the report.
+type Overdue = (Promise, u64, String);
 
 /// For how long something has been true of a node.
 #[derive(Default)]
@@ -55,7 +58,7 @@ struct Streak {
 
 impl Streak {
     /// Adds the time `credit` before an answer. Returns the start of the streak if it has become longer than `limit` just now.
-    fn passes(&mut self, holds: bool, now: &Answer, credit: u64, limit: u64) -> Option<u64> {
+    fn exceeds(&mut self, holds: bool, now: &Answer, credit: u64, limit: u64) -> Option<u64> {
         if !holds {
             *self = Streak { since: now.time, lasted: 0 };
             return None;
@@ -91,15 +94,15 @@ impl<'c> Timing<'c> {
     }
 
     pub(super) fn add(&mut self, now: &Answer, violations: &mut Violations) {
+        // While its answer is checked, `self.nodes` has only the other nodes.
         let Some((name, mut node)) = self.nodes.remove_entry(now.node.as_str()) else { return };
         let before = node.last.replace(now.clone()).filter(|before| before.life == now.life);
-        let credit = before.as_ref().map_or(0, |before| {
-            let gap = now.time.saturating_sub(before.time);
-            if gap <= GAP_NS_MAX && now.time.saturating_sub(now.asked) <= ANSWER_NS_MAX { gap } else { 0 }
-        });
-        let time = now.asked..now.time;
-        let is_harmed = self.circumstances.during(&time).any(|one| one.nodes.contains(&now.node));
-        if !is_harmed && now.time.saturating_sub(now.asked) > ANSWER_NS_MAX {
+        let is_quick = now.time.saturating_sub(now.asked) <= ANSWER_NS_MAX;
+        // The time since the last answer counts towards a limit only if the node has certainly run in it.
+        let gap = before.as_ref().map_or(0, |before| now.time.saturating_sub(before.time));
+        let credit = if is_quick && gap <= GAP_NS_MAX { gap } else { 0 };
+        let is_healthy = self.circumstances.is_healthy(name, &(now.asked..now.time));
+        if is_healthy && !is_quick {
             self.slow_until = now.time;
         }
         if now.sample.role == Some(Role::Leader)
@@ -108,8 +111,8 @@ impl<'c> Timing<'c> {
             self.leader = Some(now.clone());
         }
         let mut found = self.check_healthy(&mut node, before.as_ref(), now, credit);
-        found.extend(self.check_cut_off(&mut node, before.as_ref(), now, credit));
-        found.extend(self.check_election(now, is_harmed));
+        found.extend(self.check_partitioned(&mut node, before.as_ref(), now, credit));
+        found.extend(self.check_election(now, is_healthy));
         for (promise, since, sentence) in found {
             if self.circumstances.promises.has(promise) {
                 violations.add(promise, &[(name, now.time), (name, since)], sentence);
@@ -125,7 +128,7 @@ impl<'c> Timing<'c> {
         before: Option<&Answer>,
         now: &Answer,
         credit: u64,
-    ) -> Vec<(Promise, u64, String)> {
+    ) -> Vec<Overdue> {
         let (name, own, limit) = (&now.node, &now.sample, self.circumstances.catch_up.as_nanos() as u64);
         let window = node.healthy.get(node.healthy.partition_point(|window| window.end <= now.time));
         let before = before.filter(|before| window.is_some_and(|window| window.start <= before.asked));
@@ -142,17 +145,17 @@ impl<'c> Timing<'c> {
         let mut found = Vec::new();
 
         let (highest, progress) = (self.highest, own.progress().unwrap_or(u64::MAX));
-        let stands = before.is_some_and(|before| before.sample.progress() == own.progress());
-        if let Some(since) = node.stuck.passes(is_healthy && stands && progress < highest, now, credit, limit)
-        {
+        let is_unchanged = before.is_some_and(|before| before.sample.progress() == own.progress());
+        let is_stuck = is_healthy && is_unchanged && progress < highest;
+        if let Some(since) = node.stuck.exceeds(is_stuck, now, credit, limit) {
             let sentence = format!("`{name}` stays at entry {progress} of {highest}, {lasting}");
             found.push((Promise::CatchUp, since, sentence));
         }
 
         // An earlier leader says nothing about today's cluster.
         let leader = self.leader.as_ref().filter(|leader| is_healthy && leader.time + GAP_NS_MAX > now.time);
-        let astray = leader.and_then(|leader| astray(own, leader));
-        if let Some((since, how)) = node.astray.passes(astray.is_some(), now, credit, limit).zip(astray) {
+        let how = leader.and_then(|leader| disagreement(own, leader));
+        if let Some((since, how)) = node.other_leader.exceeds(how.is_some(), now, credit, limit).zip(how) {
             found.push((Promise::CatchUp, since, format!("`{name}` {how}, {lasting}")));
         }
 
@@ -162,60 +165,63 @@ impl<'c> Timing<'c> {
         let change = lists.as_ref().map(|(leader, ..)| leader.sample.progress().unwrap_or(0));
         node.differs_at = change.map(|change| node.differs_at.unwrap_or(change));
         let lists = lists.filter(|_| node.differs_at.is_some_and(|change| change <= progress));
-        if let Some((since, (leader, own, theirs))) =
-            node.other_members.passes(lists.is_some(), now, credit, limit).zip(lists)
-        {
-            let sentence = format!(
-                "`{name}` names the members {own}, and its leader `{}` {theirs}, {lasting}",
-                leader.node
-            );
+        let since = node.other_members.exceeds(lists.is_some(), now, credit, limit);
+        if let Some((since, (Answer { node: leader, .. }, own, theirs))) = since.zip(lists) {
+            let sentence =
+                format!("`{name}` names the members {own}, and its leader `{leader}` {theirs}, {lasting}");
             found.push((Promise::Members, since, sentence));
         }
         found
     }
 
     /// With pre-votes, a healthy majority elects a leader whatever the other nodes do.
-    fn check_election(&mut self, now: &Answer, is_harmed: bool) -> Option<(Promise, u64, String)> {
-        let (circumstances, time) = (self.circumstances, now.time.saturating_sub(ANSWER_NS_MAX)..now.time);
-        let harms = |name: &str| -> Vec<&Harm> {
-            let own = circumstances.during(&time).filter(|one| one.nodes.iter().any(|node| node == name));
-            own.map(|one| &one.harm).collect()
-        };
-        // A node that runs and does not say that it is no leader may be one.
-        let denies = |answer: &Answer| {
-            time.contains(&answer.asked) && answer.sample.role.is_some_and(|role| role != Role::Leader)
-        };
-        let is_excluded = |(name, node): (&&str, &Node)| {
-            node.last.as_ref().is_some_and(denies) || harms(name).contains(&&Harm::Stop)
-        };
-        let mut holds = denies(now) && self.slow_until < time.start && !circumstances.has_data_loss;
-        holds = holds && self.nodes.iter().all(is_excluded);
-        let healthy =
-            || usize::from(!is_harmed) + self.nodes.keys().filter(|name| harms(name).is_empty()).count();
-        // The majority must be the same all the time.
-        let is_changing = || circumstances.during(&time).any(|one| time.contains(&one.time.start));
-        holds = holds && healthy() > circumstances.nodes.len() / 2 && !is_changing();
-        let Streak { since, lasted } = self.leaderless;
-        let (credit, limit) =
-            (now.time.saturating_sub(since + lasted), circumstances.catch_up.as_nanos() as u64);
-        let since = self.leaderless.passes(holds, now, credit, limit)?;
-        let sentence = format!(
-            "no node was the leader for {:.1} s, although a majority was healthy",
-            limit as f64 / 1e9
-        );
+    fn check_election(&mut self, now: &Answer, is_healthy: bool) -> Option<Overdue> {
+        let recently = now.time.saturating_sub(ANSWER_NS_MAX)..now.time;
+        let is_due = self.has_no_leader(now, &recently) && self.can_elect(is_healthy, &recently);
+        // All nodes share this streak, so each answer adds only the time that no other has added.
+        let credit = now.time.saturating_sub(self.leaderless.since + self.leaderless.lasted);
+        let limit = self.circumstances.catch_up;
+        let since = self.leaderless.exceeds(is_due, now, credit, limit.as_nanos() as u64)?;
+        let seconds = limit.as_secs_f64();
+        let sentence = format!("no node was the leader for {seconds:.1} s, although a majority was healthy");
         Some((Promise::PreVote, since, sentence))
     }
 
-    fn check_cut_off(
+    /// Whether each node is stopped, or has reported another role in `time`. A silent node may be the leader.
+    fn has_no_leader(&self, now: &Answer, time: &Range<u64>) -> bool {
+        let has_other_role = |answer: &Answer| {
+            time.contains(&answer.asked) && answer.sample.role.is_some_and(|role| role != Role::Leader)
+        };
+        let is_stopped = |name| self.circumstances.faults_of(name, time).any(|one| one.harm == Harm::Stop);
+        let mut unknown =
+            self.nodes.iter().filter(|(_, node)| !node.last.as_ref().is_some_and(has_other_role));
+        has_other_role(now) && unknown.all(|(name, _)| is_stopped(name))
+    }
+
+    /// Whether an election must succeed in `time`. `is_healthy` is about the node that has just answered.
+    fn can_elect(&self, is_healthy: bool, time: &Range<u64>) -> bool {
+        let circumstances = self.circumstances;
+        let healthy_others = self.nodes.keys().filter(|name| circumstances.is_healthy(name, time)).count();
+        // A majority is healthy,
+        usize::from(is_healthy) + healthy_others > circumstances.nodes.len() / 2
+            // and no new fault changes which majority that is,
+            && !circumstances.during(time).any(|one| time.contains(&one.time.start))
+            // and the machine is not overloaded,
+            && self.slow_until < time.start
+            // and the disks have all that Raft relies on.
+            && !circumstances.has_data_loss
+    }
+
+    fn check_partitioned(
         &self,
         node: &mut Node,
         before: Option<&Answer>,
         now: &Answer,
         credit: u64,
-    ) -> Vec<(Promise, u64, String)> {
+    ) -> Vec<Overdue> {
         let (name, Sample { term, role, .. }) = (&now.node, &now.sample);
         let time = before.map_or(now.asked, |before| before.asked)..now.time;
-        let own = || self.circumstances.during(&time).filter(|one| one.nodes.contains(name));
+        let own = || self.circumstances.faults_of(name, &time);
         let covers = |certain: &Range<u64>| certain.start <= time.start && time.end <= certain.end;
         let cut = own().find(|one| matches!(&one.harm, Harm::Cut(certain) if covers(certain)));
         // A node that is paused or slow, too, cannot be blamed for its timers.
@@ -225,7 +231,9 @@ impl<'c> Timing<'c> {
         let limit =
             self.circumstances.election_timeout.map(|one| STEP_DOWN_ELECTIONS * one.as_nanos() as u64);
         let leads = cut.is_some() && *role == Some(Role::Leader);
-        if let Some(since) = limit.and_then(|limit| node.cut_off_leader.passes(leads, now, credit, limit)) {
+        if let Some(since) =
+            limit.and_then(|limit| node.partitioned_leader.exceeds(leads, now, credit, limit))
+        {
             let seconds = (now.time - since) as f64 / 1e9;
             let sentence =
                 format!("`{name}` is still the leader after {seconds:.1} s in which it heard no majority");
@@ -233,7 +241,7 @@ impl<'c> Timing<'c> {
         }
 
         if let Some((cut, before)) = cut {
-            let (start, count) = &mut node.terms_in_cut;
+            let (start, count) = &mut node.partitioned_terms;
             if *start != cut.time.start {
                 (*start, *count) = (cut.time.start, 0);
             }
@@ -241,8 +249,9 @@ impl<'c> Timing<'c> {
             let has_risen =
                 *role == Some(Role::Candidate) && before.sample.term.is_some_and(|old| Some(old) < *term);
             *count += usize::from(has_risen);
-            if has_risen && *count == TERMS_IN_CUT_MAX + 1 {
-                let sentence = format!("`{name}` began {count} terms while it was cut off from the majority");
+            if has_risen && *count == PARTITIONED_TERMS_MAX + 1 {
+                let sentence =
+                    format!("`{name}` began {count} terms while it was partitioned from the majority");
                 found.push((Promise::PreVote, cut.time.start, sentence));
             }
         }
@@ -251,7 +260,7 @@ impl<'c> Timing<'c> {
 }
 
 /// How a node does not follow the leader, if so.
-fn astray(own: &Sample, leader: &Answer) -> Option<String> {
+fn disagreement(own: &Sample, leader: &Answer) -> Option<String> {
     let (term, current, name) = (own.term?, leader.sample.term?, &leader.node);
     if term < current {
         return Some(format!("stays in term {term} while `{name}` is the leader of term {current}"));
