@@ -162,9 +162,11 @@ pub(crate) enum Action {
     /// Heals only a bare majority, and checks that it serves.
     HealMajority,
     /// Checks that a healed cluster keeps its leader.
-    CheckCalm,
+    #[serde(rename = "check-calm")]
+    CheckStability,
     /// Checks that a healed cluster transfers its leadership.
-    CheckHandover,
+    #[serde(rename = "check-handover")]
+    CheckTransfer,
 }
 
 impl Action {
@@ -174,7 +176,7 @@ impl Action {
             Action::Retry { .. } => Switch::Retry,
             Action::Read { .. } => Switch::Read,
             Action::Snapshot { .. } => Switch::Snapshot,
-            Action::Transfer { .. } | Action::CheckHandover => Switch::Transfer,
+            Action::Transfer { .. } | Action::CheckTransfer => Switch::Transfer,
             Action::Change { .. } => Switch::Change,
             Action::Kill { .. } => Switch::Kill,
             Action::Pause { .. } => Switch::Pause,
@@ -189,7 +191,7 @@ impl Action {
             | Action::Propose { .. }
             | Action::Call { .. }
             | Action::Heal
-            | Action::CheckCalm => return None,
+            | Action::CheckStability => return None,
         })
     }
 
@@ -204,7 +206,7 @@ impl Action {
     /// The number of its faults and requests.
     fn size(&self) -> usize {
         match self {
-            Action::Wait | Action::Heal | Action::CheckCalm => 0,
+            Action::Wait | Action::Heal | Action::CheckStability => 0,
             Action::Propose { count, .. } => *count as usize,
             _ => 1,
         }
@@ -214,21 +216,13 @@ impl Action {
         match *self {
             Action::Delay { up_to, lasts, .. } | Action::Duplicate { up_to, lasts, .. } => up_to.max(lasts),
             Action::Clock { jump, .. } => jump,
-            _ => self.clone().lasts_mut().map_or(0, |lasts| *lasts),
-        }
-    }
-
-    pub(crate) fn lasts_mut(&mut self) -> Option<&mut Micros> {
-        match self {
             Action::Kill { lasts, .. }
             | Action::Pause { lasts, .. }
             | Action::SlowDisk { lasts, .. }
             | Action::Partition { lasts, .. }
             | Action::Loss { lasts, .. }
-            | Action::Hold { lasts, .. }
-            | Action::Delay { lasts, .. }
-            | Action::Duplicate { lasts, .. } => Some(lasts),
-            _ => None,
+            | Action::Hold { lasts, .. } => lasts,
+            _ => 0,
         }
     }
 }
@@ -303,14 +297,9 @@ impl Case {
         self.settings = usual.into_iter().chain(std::mem::take(&mut self.settings)).collect();
         self.warnings.take_if(|_| subject.is_strict);
         self.without.iter().try_for_each(|name| subject.check_name(name))?;
-        let (switches, calls) = (subject.switches(&self.settings, &[]), subject.calls(&self.settings));
-        for Step { action, .. } in &self.steps {
-            let is_on = |name: &str| Switch::named(name).is_some_and(|switch| switches.has(switch));
-            if let Some(name) =
-                action.name().filter(|&name| !is_on(name) && calls.iter().all(|call| call != name))
-            {
-                return Err(format!("the case needs `{name}`, which is off for this adaptor"));
-            }
+        let needed: Vec<&str> = self.steps.iter().filter_map(|step| step.action.name()).collect();
+        if let Some(name) = subject.first_off(&self.settings, &needed) {
+            return Err(format!("the case needs `{name}`, which is off for this adaptor"));
         }
         let times = self.steps.iter().map(|step| step.after.max(step.action.longest_time()));
         let is_in_range = (1..=VOTERS_MAX).contains(&self.nodes)

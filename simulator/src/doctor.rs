@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use rafture_adaptor::host::Nodes;
-use rafture_adaptor::{Network, Status};
+use rafture_adaptor::{Network, Role, Status};
+use rafture_checker::raft::rules::STEPS;
 
 use crate::case::{Action, Case, Step, duration};
 use crate::checks::leads;
@@ -14,32 +15,24 @@ use crate::record::{Event, EventKind};
 use crate::subject::Settings;
 use crate::switch::{Group, Switch, Switches};
 use crate::target::{Aim, Links, Target, Way};
-use crate::{Subject, Trouble};
+use crate::{ProtocolError, Subject};
 
-/// So many random cases are run twice.
+/// This many random cases are run twice.
 const REPEATS: usize = 12;
 
-/// A part of a status: its name, whether a status has it, and what it adds.
+/// A part of a status: its name, whether a status has it, and what it adds besides the checks in the catalogue.
 type Part = (&'static str, fn(&Status) -> bool, &'static str);
 
 const PARTS: [Part; 9] = [
-    (
-        "role",
-        |status| status.role.is_some(),
-        "faults aimed at leaders, the scenarios, and the checks one-leader, quorum and calm",
-    ),
-    ("term", |status| status.term.is_some(), "the checks one-leader and term"),
-    ("vote", |status| status.vote.is_some(), "the check vote, and quorum for elections"),
-    ("commit", |status| status.commit.is_some(), "the checks commit, quorum and own-term"),
-    ("applied", |status| status.applied.is_some(), "the comparison of states at equal indexes"),
-    ("last", |status| status.last.is_some(), "the checks durable and quorum"),
-    (
-        "terms",
-        |status| !status.terms.is_empty(),
-        "the checks log and own-term, and logs in the picture (Raft only)",
-    ),
-    ("followers", |status| !status.followers.is_empty(), "the check progress"),
-    ("voters", |status| !status.voters.is_empty(), "the check members, and the feature change"),
+    ("role", |status| status.role.is_some(), "; it also adds faults at leaders, and the scenarios"),
+    ("term", |status| status.term.is_some(), ""),
+    ("vote", |status| status.vote.is_some(), ""),
+    ("commit", |status| status.commit.is_some(), ""),
+    ("applied", |status| status.applied.is_some(), ""),
+    ("last", |status| status.last.is_some(), ""),
+    ("terms", |status| !status.terms.is_empty(), "; it also adds logs to the picture (Raft only)"),
+    ("followers", |status| !status.followers.is_empty(), ""),
+    ("voters", |status| !status.voters.is_empty(), "; it also allows the feature change"),
 ];
 
 /// What one trial has shown.
@@ -85,7 +78,7 @@ pub fn examine(
     twin: &mut dyn Nodes,
     subject: &Subject,
     tell: &mut dyn FnMut(Trial),
-) -> Result<(), Trouble> {
+) -> Result<(), ProtocolError> {
     let mut doctor =
         Doctor { nodes, subject, tell, kinds: Vec::new(), settings: None, warned: BTreeSet::new() };
     doctor.describe();
@@ -135,11 +128,8 @@ impl Doctor<'_> {
     }
 
     fn show_status(&mut self, outcome: &Outcome) {
-        let leader = outcome
-            .events
-            .iter()
-            .find(|event| event.state.as_ref().is_some_and(|state| leads(&state.status)));
-        if let Some(Event { node: Some(node), time, .. }) = leader {
+        let is_of_leader = |event: &&Event| event.state.as_ref().is_some_and(|state| leads(&state.status));
+        if let Some(Event { node: Some(node), time, .. }) = outcome.events.iter().find(is_of_leader) {
             self.tell("elects", TrialResult::Works, format!("n{} leads after {}", node + 1, duration(*time)));
         }
         let (present, absent): (Vec<_>, Vec<_>) =
@@ -149,14 +139,13 @@ impl Doctor<'_> {
             self.tell("status", TrialResult::Works, names.join(", "));
         }
         for (name, _, gain) in absent {
-            self.tell("status", TrialResult::Absent, format!("`{name}` would add {gain}"));
+            let checks = STEPS.0.iter().filter(|(.., needs)| needs.contains(name));
+            let checks = Vec::from_iter(checks.map(|(_, id, _)| STEPS.title(id))).join(", ");
+            self.tell("status", TrialResult::Absent, format!("`{name}` would add checks of {checks}{gain}"));
         }
         if outcome.kinds == ["message"] {
-            self.tell(
-                "messages",
-                TrialResult::Absent,
-                "a `kind` would add faults for single kinds, and better signatures".into(),
-            );
+            let text = "a `kind` would add faults for single kinds, and better signatures";
+            self.tell("messages", TrialResult::Absent, text.into());
         }
     }
 
@@ -166,7 +155,7 @@ impl Doctor<'_> {
         part: &str,
         actions: Vec<Action>,
         judge: impl Fn(&[Event]) -> Result<String, String>,
-    ) -> Result<Option<Outcome>, Trouble> {
+    ) -> Result<Option<Outcome>, ProtocolError> {
         let mut case = Case::plain(self.subject, self.subject.description.nodes[0], 1);
         case.settings = self.settings.take().unwrap_or(case.settings);
         let after = |place| if place == 0 { 0 } else { self.subject.timeout() };
@@ -181,13 +170,8 @@ impl Doctor<'_> {
         let judged = match &outcome.violation {
             Some(violation) => {
                 let last = outcome.events.iter().skip(outcome.events.len().saturating_sub(8));
-                let lines = last.map(|event| format!("\n{event}"));
-                Err(format!(
-                    "{}: {}; the last events:{}",
-                    violation.signature(),
-                    violation.sentence(),
-                    lines.collect::<String>()
-                ))
+                let lines: String = last.map(|event| format!("\n{event}")).collect();
+                Err(format!("{}: {}; the last events:{lines}", violation.signature(), violation.sentence()))
             }
             None if outcome.acknowledged == 0 => {
                 Err("no request was done (hint: do not turn off `serves`)".into())
@@ -205,7 +189,7 @@ impl Doctor<'_> {
         Ok(works.then_some(outcome))
     }
 
-    fn try_features(&mut self) -> Result<(), Trouble> {
+    fn try_features(&mut self) -> Result<(), ProtocolError> {
         let (leader, follower, all) =
             (|| Target::of(Aim::Leader), || Target::of(Aim::Follower(0)), || Target::of(Aim::All));
         let require = |holds: bool, works: &str, fails: &str| {
@@ -226,26 +210,18 @@ impl Doctor<'_> {
                 Action::Heal,
             ];
             self.try_part("snapshot", actions, |events| {
-                let is_restored = events
-                    .iter()
-                    .flat_map(|event| &event.outputs)
-                    .any(|output| output.starts_with("restores"));
-                Ok(format!(
-                    "a node that was cut off catches up {} a snapshot",
-                    if is_restored { "with" } else { "without" }
-                ))
+                let mut outputs = events.iter().flat_map(|event| &event.outputs);
+                let how =
+                    if outputs.any(|output| output.starts_with("restores")) { "with" } else { "without" };
+                Ok(format!("a node that was partitioned catches up {how} a snapshot"))
             })?;
         }
         if self.has(Switch::Transfer.name()) {
-            self.try_part(
-                "transfer",
-                vec![Action::Transfer { at: leader(), to: follower() }, Action::Heal],
-                |events| {
-                    let has_left =
-                        statuses(events).any(|status| status.role == Some(rafture_adaptor::Role::Candidate));
-                    require(has_left, "the target begins an election", "no node became a candidate")
-                },
-            )?;
+            let actions = vec![Action::Transfer { at: leader(), to: follower() }, Action::Heal];
+            self.try_part("transfer", actions, |events| {
+                let has_candidate = statuses(events).any(|status| status.role == Some(Role::Candidate));
+                require(has_candidate, "the target begins an election", "no node became a candidate")
+            })?;
         }
         if self.has(Switch::Change.name()) {
             let count = self.subject.description.nodes[0];
@@ -272,46 +248,38 @@ impl Doctor<'_> {
                 Ok("the cluster serves after this call".into())
             })?;
         }
-        let absent = Switches::of(Group::Feature) - self.subject.switches(&Settings::new(), &[]);
+        let declared = self.subject.switches(&Settings::new(), &[]);
+        let absent = Switches::of(Group::Feature).filter(|feature| !declared.has(feature));
         if absent != Switches::default() {
             self.tell("features", TrialResult::Absent, format!("not declared: {}", absent.names()));
         }
         Ok(())
     }
 
-    fn try_repeats(&mut self, twin: &mut dyn Nodes) -> Result<(), Trouble> {
+    fn try_repeats(&mut self, twin: &mut dyn Nodes) -> Result<(), ProtocolError> {
         let (mut random, mut steps) = (Random::new(1, 0), 0);
         let mut generator =
             Generator { subject: self.subject, random: &mut random, kinds: &self.kinds, avoided: &[] };
         let cases: Vec<Case> = (0..REPEATS).map(|_| generator.new_case()).collect();
         for case in cases {
-            let (one, other) = (
-                play(self.nodes, self.subject, &case, true)?.events,
-                play(twin, self.subject, &case, true)?.events,
-            );
-            if let Some(place) =
-                (0..one.len().max(other.len())).find(|&place| one.get(place) != other.get(place))
-            {
+            let one = play(self.nodes, self.subject, &case, true)?.events;
+            let other = play(twin, self.subject, &case, true)?.events;
+            let difference =
+                (0..one.len().max(other.len())).find(|&place| one.get(place) != other.get(place));
+            if let Some(place) = difference {
                 let [one, other] = [one, other]
                     .map(|events| events.get(place).map_or("the run has ended".to_owned(), Event::to_string));
                 let hint = "hint: look for a clock, a thread, random numbers, the order of a hash map, or something left from the last run";
-                self.tell(
-                    "repeats",
-                    TrialResult::Fails,
-                    format!(
-                        "two runs of one case first differ at step {} ({hint})\n{one}\n{other}",
-                        place + 1
-                    ),
-                );
+                let step = place + 1;
+                let text =
+                    format!("two runs of one case first differ at step {step} ({hint})\n{one}\n{other}");
+                self.tell("repeats", TrialResult::Fails, text);
                 return Ok(());
             }
             steps += one.len();
         }
-        self.tell(
-            "repeats",
-            TrialResult::Works,
-            format!("{REPEATS} runs with faults are the same twice, in all {steps} steps"),
-        );
+        let text = format!("{REPEATS} runs with faults are the same twice, in all {steps} steps");
+        self.tell("repeats", TrialResult::Works, text);
         Ok(())
     }
 }

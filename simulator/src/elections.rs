@@ -4,13 +4,13 @@
 
 use rafture_adaptor::host::Nodes;
 use rafture_adaptor::{Answer, Micros, Role};
+use rafture_checker::raft::rules::STEPS;
 
-use crate::Trouble;
+use crate::ProtocolError;
 use crate::case::Case;
 use crate::node_set::{NodeSet, id};
 use crate::play::Outcome;
 use crate::subject::Subject;
-use crate::switch::{Group, Switches};
 use crate::world::{Effect, Impairment, NEVER, World};
 
 /// A cluster gets this many election timeouts for a write.
@@ -78,7 +78,7 @@ impl Cluster<'_> {
     ///
     /// # Errors
     /// If the adaptor does not follow the protocol.
-    pub fn heartbeat(&mut self, seed: u32) -> Result<Option<Micros>, Trouble> {
+    pub fn heartbeat(&mut self, seed: u32) -> Result<Option<Micros>, ProtocolError> {
         self.trial(seed, |world, leader| {
             let (follower, time) = ((leader + 1) % world.case.nodes, QUIET_TIMEOUTS * world.timeout);
             world.nodes[follower].inputs.clear();
@@ -91,7 +91,7 @@ impl Cluster<'_> {
     ///
     /// # Errors
     /// If the adaptor does not follow the protocol.
-    pub fn fail(&mut self, failure: Failure, seed: u32) -> Result<Option<Outage>, Trouble> {
+    pub fn fail(&mut self, failure: Failure, seed: u32) -> Result<Option<Outage>, ProtocolError> {
         self.trial(seed, |world, leader| {
             let (began, term) = (world.now, world.status(leader).term);
             let others = world.cluster - NodeSet::only(leader);
@@ -137,7 +137,7 @@ impl Cluster<'_> {
     ///
     /// # Errors
     /// If the adaptor does not follow the protocol.
-    pub fn stall(&mut self, stall: Stall, lasts: Micros, seed: u32) -> Result<Option<bool>, Trouble> {
+    pub fn stall(&mut self, stall: Stall, lasts: Micros, seed: u32) -> Result<Option<bool>, ProtocolError> {
         self.trial(seed, |world, leader| {
             // A much longer stall does nothing more, and would take long to simulate.
             let (lasts, term) = (lasts.min(TIMEOUTS_MAX * world.timeout), world.status(leader).term);
@@ -163,12 +163,11 @@ impl Cluster<'_> {
         &mut self,
         seed: u32,
         act: impl FnOnce(&mut World<'_>, usize) -> T,
-    ) -> Result<Option<T>, Trouble> {
+    ) -> Result<Option<T>, ProtocolError> {
         let mut case = Case::plain(self.subject, self.nodes, seed);
         // The world draws each time between a quarter of its longest value and all of it.
         [case.latency, case.sync] = [self.latency, self.sync].map(|mean| (mean * 8 / 5).max(2));
-        let checks = Switches::of(Group::Check).iter().chain(Switches::of(Group::Promise).iter());
-        case.without.extend(checks.map(|check| check.name().to_owned()));
+        case.without.extend(STEPS.0.iter().map(|&(_, check, _)| check.to_owned()));
         let mut world = World::new(self.adaptor, self.subject, &case, false);
         let all = world.cluster;
         let leader = write(&mut world, all, &mut |_| {});
@@ -178,9 +177,10 @@ impl Cluster<'_> {
         let result = leader.filter(is_stable).map(|leader| act(&mut world, leader));
         match Outcome::of(world)?.violation {
             None => Ok(result),
-            Some(failure) => {
-                Err(Trouble::new(format!("{} (hint: `rafture sim --adaptor` shows why)", failure.sentence())))
-            }
+            Some(failure) => Err(ProtocolError::new(format!(
+                "{} (hint: `rafture sim --adaptor` shows why)",
+                failure.sentence()
+            ))),
         }
     }
 }

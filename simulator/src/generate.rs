@@ -13,10 +13,43 @@ use crate::target::{Aim, Links, Target, Way};
 
 /// The fewest and the most steps of a new case.
 const STEPS: (u64, u64) = (6, 100);
+/// The most commands that one step proposes.
+const COMMANDS_MAX: u64 = 15;
+/// In one case, a kind of step is at most this many times as likely as another.
+const WEIGHT_MAX: u64 = 7;
 
-/// What a case must not have.
+/// How many of a hundred draws have each property.
+mod percent {
+    /// Cases that first wait for a leader. The others disturb the first election.
+    pub(super) const BEGINS_WITH_LEADER: u64 = 85;
+    /// Cases with partitions, and cases with kills. Most known failures need a partition (Alquraan and others, OSDI 2018).
+    pub(super) const HAS_COMMON_FAULT: u64 = 55;
+    /// Cases that test a bare majority. This check and the next ones need much virtual time, so most cases skip them.
+    pub(super) const CHECKS_MAJORITY: u64 = 20;
+    /// Cases that test leader stability, and cases that test a leadership transfer.
+    pub(super) const CHECKS_LEADER: u64 = 5;
+    /// Steps without a delay.
+    pub(super) const AT_ONCE: u64 = 20;
+    /// The same after an event. The state that it has caused may last only for one message.
+    pub(super) const AT_ONCE_AFTER_EVENT: u64 = 70;
+    /// Steps after an event that aim at the node of that event.
+    pub(super) const AT_CAUSE: u64 = 60;
+    /// Message faults that hit all links.
+    pub(super) const ALL_LINKS: u64 = 25;
+    /// Other link faults that hit all links of their target.
+    pub(super) const ALL_PEERS: u64 = 70;
+    pub(super) const SINGLE_COMMAND: u64 = 70;
+    pub(super) const READ_AT_ALL: u64 = 30;
+    pub(super) const AS_LEARNER: u64 = 30;
+    pub(super) const POWER_LOSS: u64 = 50;
+    /// Kills after which the messages and the election that were going on still reach the node.
+    pub(super) const QUICK_RESTART: u64 = 30;
+    pub(super) const KILL_IN_STEP: u64 = 25;
+}
+
+/// Something without which a finding does not show. A case avoids the finding by leaving it out.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Ingredient {
+pub(crate) enum Need {
     /// A fault, a feature or a call.
     Named(String),
     /// Another value of this setting than its first.
@@ -28,7 +61,7 @@ pub(crate) struct Generator<'a> {
     pub(crate) random: &'a mut Random,
     /// The kinds of messages that runs have sent.
     pub(crate) kinds: &'a [String],
-    pub(crate) avoided: &'a [Ingredient],
+    pub(crate) avoided: &'a [Need],
 }
 
 #[derive(Clone)]
@@ -38,8 +71,8 @@ enum Choice {
     Call(String),
 }
 
-/// The habits of one case.
-struct Style {
+/// The swarm configuration of one case: its kinds of steps, and their timing.
+struct Swarm {
     switches: Switches,
     /// Each as often as it is likely.
     choices: Vec<Choice>,
@@ -53,7 +86,7 @@ struct Style {
     aiming: u64,
     /// The percentage of faults after which the next leader is tried at once.
     probing: u64,
-    /// The percentage of transfers and changes of the members that meet a new partition.
+    /// The percentage of leadership transfers and membership changes that meet a new partition.
     disturbing: u64,
 }
 
@@ -62,7 +95,7 @@ impl Generator<'_> {
         let (subject, nodes) = (self.subject, *self.random.pick(&self.subject.description.nodes));
         let mut case = Case::plain(subject, nodes, self.random.next() as u32);
         for (name, values) in &subject.description.settings {
-            if !self.avoided.contains(&Ingredient::Setting(name.clone())) {
+            if !self.avoided.contains(&Need::Setting(name.clone())) {
                 case.settings.insert(name.clone(), self.random.pick(values).clone());
             }
         }
@@ -70,55 +103,46 @@ impl Generator<'_> {
         case.sync = self.random.magnitude(subject.latency() / 64, subject.latency());
         let count = self.random.magnitude(STEPS.0, STEPS.1);
         self.add_steps(&mut case, count);
-        if self.random.percent(85) {
+        if self.random.percent(percent::BEGINS_WITH_LEADER) {
             case.steps[0].until = Some(Until::Leader);
         }
         case
     }
 
-    /// The same run before the action of this step, and other steps from then on.
-    pub(crate) fn varied(&mut self, earlier: &Case, step: usize) -> Case {
-        let mut case = Case { steps: earlier.steps[..step].to_vec(), ..earlier.clone() };
-        let count = self.random.magnitude(STEPS.0 / 2, STEPS.1 / 3);
-        self.add_steps(&mut case, count);
-        (case.steps[step].until, case.steps[step].after) =
-            (earlier.steps[step].until.clone(), earlier.steps[step].after);
-        case
-    }
-
     fn add_steps(&mut self, case: &mut Case, count: u64) {
-        let style = self.style(case);
+        let swarm = self.swarm(case);
         for _ in 0..count {
-            let until = self.random.percent(style.awaiting).then(|| self.until(&style));
-            let at_once = self.random.percent(if until.is_some() { 70 } else { 20 });
-            let after = if at_once { 0 } else { self.random.magnitude(style.latency / 2, style.gap) };
-            let action = self.action(&style, until.is_some());
+            let until = self.random.percent(swarm.awaiting).then(|| self.until(&swarm));
+            let chance = if until.is_some() { percent::AT_ONCE_AFTER_EVENT } else { percent::AT_ONCE };
+            let at_once = self.random.percent(chance);
+            let after = if at_once { 0 } else { self.random.magnitude(swarm.latency / 2, swarm.gap) };
+            let action = self.action(&swarm, until.is_some());
             let is_fault = action
                 .switch()
                 .is_some_and(|switch| switch.group() == Group::Fault || switch == Switch::Transfer);
             let mut step = Step { until, after, action, seed: self.random.next() as u32 };
-            let disturbance = self.disturbance(&step.action, &style);
+            let disturbance = self.disturbance(&step.action, &swarm);
             let is_disturbed = disturbance.is_some();
             if let Some(action) = disturbance {
                 let (until, seed) = (step.until.take(), self.random.next() as u32);
                 case.steps.push(Step { until, after, action, seed });
-                step.after = self.random.below(style.latency);
+                step.after = self.random.below(swarm.latency);
             }
             case.steps.push(step);
-            if is_fault && (is_disturbed || self.random.percent(style.probing)) {
-                self.add_probe(case, &style);
+            if is_fault && (is_disturbed || self.random.percent(swarm.probing)) {
+                self.add_probe(case, &swarm);
             }
         }
-        let has = |switches: &[Switch]| switches.iter().all(|&switch| style.switches.has(switch));
+        let has = |switches: &[Switch]| switches.iter().all(|&switch| swarm.switches.has(switch));
         let ending = [
-            (Action::HealMajority, has(&[Switch::Majority, Switch::Partition]), 20),
+            (Action::HealMajority, has(&[Switch::Majority, Switch::Partition]), percent::CHECKS_MAJORITY),
             (Action::Heal, true, 100),
-            (Action::CheckCalm, has(&[Switch::Calm]), 5),
-            (Action::CheckHandover, has(&[Switch::Handover, Switch::Transfer]), 5),
+            (Action::CheckStability, has(&[Switch::Stability]), percent::CHECKS_LEADER),
+            (Action::CheckTransfer, has(&[Switch::TransferWorks, Switch::Transfer]), percent::CHECKS_LEADER),
         ];
         for (action, is_on, percent) in ending {
             if is_on && self.random.percent(percent) {
-                let after = self.random.magnitude(style.latency, style.gap);
+                let after = self.random.magnitude(swarm.latency, swarm.gap);
                 case.steps.push(Step { until: None, after, action, seed: self.random.next() as u32 });
             }
         }
@@ -126,52 +150,52 @@ impl Generator<'_> {
 
     /// A partition that begins just before a request of the operator, at one of the nodes that the request is about.
     /// Such a request takes only a few messages, so a fault at a random time rarely meets it.
-    fn disturbance(&mut self, request: &Action, style: &Style) -> Option<Action> {
+    fn disturbance(&mut self, request: &Action, swarm: &Swarm) -> Option<Action> {
         let nodes = match request {
             Action::Transfer { at, to } => [at, to],
             Action::Change { at, .. } => [at, at],
             _ => return None,
         };
-        (style.switches.has(Switch::Partition) && self.random.percent(style.disturbing)).then(|| {
+        (swarm.switches.has(Switch::Partition) && self.random.percent(swarm.disturbing)).then(|| {
             let (of, way) = (*self.random.pick(&nodes), *self.random.pick(&[Way::Both, Way::Out, Way::In]));
             let links = Links { of: of.clone(), with: Target::of(Aim::All), way, kind: None };
-            Action::Partition { links, lasts: self.random.magnitude(style.lasts.0, style.lasts.1) }
+            Action::Partition { links, lasts: self.random.magnitude(swarm.lasts.0, swarm.lasts.1) }
         })
     }
 
     /// A new leader gets a write at once. When that is done, the old leader gets a read. Random times would rarely be so close.
-    fn add_probe(&mut self, case: &mut Case, style: &Style) {
+    fn add_probe(&mut self, case: &mut Case, swarm: &Swarm) {
         let write = (Until::Leader, Action::Propose { at: Target::of(Aim::Leader), count: 1 });
         let read =
             (Until::Answer, Action::Read { at: Target::of(*self.random.pick(&[Aim::OldLeader, Aim::All])) });
-        for (until, action) in [write].into_iter().chain(style.switches.has(Switch::Read).then_some(read)) {
+        for (until, action) in [write].into_iter().chain(swarm.switches.has(Switch::Read).then_some(read)) {
             case.steps.push(Step { until: Some(until), after: 0, action, seed: self.random.next() as u32 });
         }
     }
 
-    fn style(&mut self, case: &Case) -> Style {
+    fn swarm(&mut self, case: &Case) -> Swarm {
         let is_avoided = |name: &str| {
-            self.avoided.iter().any(|avoided| matches!(avoided, Ingredient::Named(own) if own == name))
+            self.avoided.iter().any(|avoided| matches!(avoided, Need::Named(own) if own == name))
         };
-        let switches = self.subject.switches(&case.settings, &[]);
-        let switches: Switches = switches.iter().filter(|switch| !is_avoided(switch.name())).collect();
+        let switches = self.subject.switches(&case.settings, &[]).filter(|switch| !is_avoided(switch.name()));
         let requests = [Switch::Read, Switch::Snapshot, Switch::Transfer, Switch::Change, Switch::Retry];
         let faults = Switches::of(Group::Fault).iter().filter(|&fault| fault != Switch::PowerLoss);
         let possible = faults.chain(requests).filter(|&switch| switches.has(switch)).map(Choice::Switch);
         let calls =
             self.subject.calls(&case.settings).into_iter().filter(|call| !is_avoided(call)).map(Choice::Call);
+        // The percentage of the other kinds of steps that this case has.
         let (share, mut choices) = (*self.random.pick(&[20, 35, 60]), Vec::new());
         for choice in possible.chain(calls).collect::<Vec<_>>() {
-            // Most known failures of distributed systems need a partition (Alquraan and others, OSDI 2018).
             let is_common = matches!(choice, Choice::Switch(Switch::Partition | Switch::Kill));
-            if self.random.percent(if is_common { 55 } else { share }) {
-                choices.extend(std::iter::repeat_n(choice, self.random.magnitude(1, 7) as usize));
+            if self.random.percent(if is_common { percent::HAS_COMMON_FAULT } else { share }) {
+                choices.extend(std::iter::repeat_n(choice, self.random.magnitude(1, WEIGHT_MAX) as usize));
             }
         }
+        // From a ninth to a half of the steps are proposals.
         let proposals = self.random.between(choices.len() as u64 / 8 + 1, choices.len() as u64);
         choices.extend(std::iter::repeat_n(Choice::Propose, proposals as usize));
         let timeout = self.subject.timeout();
-        Style {
+        Swarm {
             switches,
             choices,
             nodes: case.nodes as u64,
@@ -189,125 +213,118 @@ impl Generator<'_> {
         }
     }
 
-    fn until(&mut self, style: &Style) -> Until {
-        match self.random.below(14) {
-            0 => Until::Candidate,
-            9 => Until::Truncate,
-            8 => Until::Answer,
-            1 => Until::Commit,
-            2 => Until::Write,
-            3 if style.switches.has(Switch::Change) && self.random.percent(50) => Until::Members,
-            3 if style.switches.has(Switch::Snapshot) => Until::Restore,
-            4 | 5 if !self.kinds.is_empty() => Until::Sent(self.random.pick(self.kinds).clone()),
-            6 | 7 if !self.kinds.is_empty() => Until::Received(self.random.pick(self.kinds).clone()),
-            _ => Until::Leader,
-        }
+    /// A new leader is the most likely event. It also replaces the events that this case cannot have.
+    fn until(&mut self, swarm: &Swarm) -> Until {
+        let restore = if swarm.switches.has(Switch::Snapshot) { Until::Restore } else { Until::Leader };
+        let members = if swarm.switches.has(Switch::Change) { Until::Members } else { restore.clone() };
+        let kind = (!self.kinds.is_empty()).then(|| self.random.pick(self.kinds));
+        self.random.weighted([
+            (8, Until::Leader),
+            (4, kind.cloned().map_or(Until::Leader, Until::Sent)),
+            (4, kind.cloned().map_or(Until::Leader, Until::Received)),
+            (2, Until::Candidate),
+            (2, Until::Commit),
+            (2, Until::Write),
+            (2, Until::Answer),
+            (2, Until::Truncate),
+            (1, members),
+            (1, restore),
+        ])
     }
 
     /// One node. After an event it is mostly the node of that event.
-    fn aim(&mut self, style: &Style, has_cause: bool) -> Aim {
-        match self.random.below(10) {
-            _ if has_cause && self.random.percent(60) => Aim::Cause,
-            0..4 => Aim::Leader,
-            4 => Aim::OldLeader,
-            5..8 => self.follower(style),
-            _ => Aim::Node(self.random.below(style.nodes) as usize),
+    fn aim(&mut self, swarm: &Swarm, has_cause: bool) -> Aim {
+        if has_cause && self.random.percent(percent::AT_CAUSE) {
+            return Aim::Cause;
         }
+        let (follower, any) = (self.follower(swarm), Aim::Node(self.random.below(swarm.nodes) as usize));
+        self.random.weighted([(4, Aim::Leader), (3, follower), (2, any), (1, Aim::OldLeader)])
     }
 
-    fn follower(&mut self, style: &Style) -> Aim {
-        Aim::Follower(self.random.below(style.nodes) as usize)
+    fn follower(&mut self, swarm: &Swarm) -> Aim {
+        Aim::Follower(self.random.below(swarm.nodes) as usize)
     }
 
-    fn target(&mut self, style: &Style, has_cause: bool) -> Target {
-        match self.random.below(12) {
-            0 => Target::of(Aim::All),
-            1..4 => Target(vec![self.aim(style, has_cause), self.aim(style, false)]),
-            _ => Target::of(self.aim(style, has_cause)),
-        }
+    /// One node, two nodes, or all.
+    fn target(&mut self, swarm: &Swarm, has_cause: bool) -> Target {
+        let (one, other) = (self.aim(swarm, has_cause), self.aim(swarm, false));
+        Target(self.random.weighted([(8, &[one][..]), (3, &[one, other]), (1, &[Aim::All])]).to_vec())
     }
 
-    /// Requests mostly go to the leader.
-    fn server(&mut self, style: &Style, has_cause: bool) -> Target {
-        match self.random.below(10) {
-            0..6 => Target::of(Aim::Leader),
-            6 | 7 => Target::of(Aim::OldLeader),
-            _ => Target::of(self.aim(style, has_cause)),
-        }
+    /// Requests mostly go to the leader. An old leader is where stale reads and lost writes show.
+    fn server(&mut self, swarm: &Swarm, has_cause: bool) -> Target {
+        let any = self.aim(swarm, has_cause);
+        Target::of(self.random.weighted([(3, Aim::Leader), (1, Aim::OldLeader), (1, any)]))
     }
 
-    fn links(&mut self, style: &Style, has_cause: bool, may_aim: bool) -> Links {
+    fn links(&mut self, swarm: &Swarm, has_cause: bool, may_aim: bool) -> Links {
         let kind =
-            (may_aim && self.random.percent(style.aiming)).then(|| self.random.pick(self.kinds).clone());
-        let (of, all) = (self.target(style, has_cause), Target::of(Aim::All));
-        if of == all || may_aim && self.random.percent(25) {
+            (may_aim && self.random.percent(swarm.aiming)).then(|| self.random.pick(self.kinds).clone());
+        let (of, all) = (self.target(swarm, has_cause), Target::of(Aim::All));
+        if of == all || may_aim && self.random.percent(percent::ALL_LINKS) {
             return Links { of: all, with: Target::default(), way: Way::Any, kind };
         }
-        let with = if self.random.percent(70) { all } else { self.target(style, false) };
+        let with = if self.random.percent(percent::ALL_PEERS) { all } else { self.target(swarm, false) };
         Links { of, with, way: *self.random.pick(&[Way::Both, Way::Both, Way::Out, Way::In]), kind }
     }
 
-    fn action(&mut self, style: &Style, has_cause: bool) -> Action {
+    fn action(&mut self, swarm: &Swarm, has_cause: bool) -> Action {
         let timeout = self.subject.timeout();
-        let lasts = self.random.magnitude(style.lasts.0, style.lasts.1);
-        let up_to = self.random.magnitude(2 * style.latency, 3 * timeout);
-        let switch = match self.random.pick(&style.choices).clone() {
+        let lasts = self.random.magnitude(swarm.lasts.0, swarm.lasts.1);
+        let up_to = self.random.magnitude(2 * swarm.latency, 3 * timeout);
+        let switch = match self.random.pick(&swarm.choices).clone() {
             Choice::Propose => {
-                let count = if self.random.percent(70) { 1 } else { self.random.magnitude(2, 15) as u32 };
-                return Action::Propose { at: self.server(style, has_cause), count };
+                let is_single = self.random.percent(percent::SINGLE_COMMAND);
+                let count = if is_single { 1 } else { self.random.magnitude(2, COMMANDS_MAX) as u32 };
+                return Action::Propose { at: self.server(swarm, has_cause), count };
             }
             Choice::Call(name) => {
-                let [at, peer] = [has_cause, false].map(|has_cause| Target::of(self.aim(style, has_cause)));
+                let [at, peer] = [has_cause, false].map(|has_cause| Target::of(self.aim(swarm, has_cause)));
                 return Action::Call { name, at, peer };
             }
             Choice::Switch(switch) => switch,
         };
         match switch {
-            Switch::Read if self.random.percent(30) => Action::Read { at: Target::of(Aim::All) },
-            Switch::Read => Action::Read { at: self.server(style, has_cause) },
-            Switch::Retry => Action::Retry { at: self.server(style, has_cause) },
-            Switch::Snapshot => Action::Snapshot { at: self.target(style, has_cause) },
+            Switch::Read if self.random.percent(percent::READ_AT_ALL) => {
+                Action::Read { at: Target::of(Aim::All) }
+            }
+            Switch::Read => Action::Read { at: self.server(swarm, has_cause) },
+            Switch::Retry => Action::Retry { at: self.server(swarm, has_cause) },
+            Switch::Snapshot => Action::Snapshot { at: self.target(swarm, has_cause) },
             Switch::Transfer => {
-                Action::Transfer { at: self.server(style, has_cause), to: Target::of(self.follower(style)) }
+                Action::Transfer { at: self.server(swarm, has_cause), to: Target::of(self.follower(swarm)) }
             }
             Switch::Change => {
                 let (add, removes) =
                     *self.random.pick(&[(1, false), (1, false), (0, true), (0, true), (1, true), (2, true)]);
-                let remove = if removes { self.target(style, false) } else { Target::default() };
-                Action::Change {
-                    at: self.server(style, has_cause),
-                    add,
-                    learners: self.random.percent(30),
-                    remove,
-                }
+                let remove = if removes { self.target(swarm, false) } else { Target::default() };
+                let learners = self.random.percent(percent::AS_LEARNER);
+                Action::Change { at: self.server(swarm, has_cause), add, learners, remove }
             }
             Switch::Kill => {
-                let power_loss = style.switches.has(Switch::PowerLoss) && self.random.percent(50);
-                // A quick restart keeps the messages and the election that were going on.
-                let lasts = if self.random.percent(30) { self.random.below(style.latency) } else { lasts };
-                Action::Kill {
-                    at: self.target(style, has_cause),
-                    lasts,
-                    power_loss,
-                    in_step: self.random.percent(25),
-                }
+                let power_loss =
+                    swarm.switches.has(Switch::PowerLoss) && self.random.percent(percent::POWER_LOSS);
+                let is_quick = self.random.percent(percent::QUICK_RESTART);
+                let lasts = if is_quick { self.random.below(swarm.latency) } else { lasts };
+                let in_step = self.random.percent(percent::KILL_IN_STEP);
+                Action::Kill { at: self.target(swarm, has_cause), lasts, power_loss, in_step }
             }
-            Switch::Pause => Action::Pause { at: self.target(style, has_cause), lasts },
-            Switch::SlowDisk => Action::SlowDisk { at: self.target(style, has_cause), lasts },
+            Switch::Pause => Action::Pause { at: self.target(swarm, has_cause), lasts },
+            Switch::SlowDisk => Action::SlowDisk { at: self.target(swarm, has_cause), lasts },
             Switch::Clock => Action::Clock {
-                at: self.target(style, has_cause),
+                at: self.target(swarm, has_cause),
                 jump: self.random.between(timeout / 4, timeout * 5 / 4),
             },
-            Switch::Partition => Action::Partition { links: self.links(style, has_cause, false), lasts },
+            Switch::Partition => Action::Partition { links: self.links(swarm, has_cause, false), lasts },
             Switch::Loss => Action::Loss {
-                links: self.links(style, has_cause, true),
+                links: self.links(swarm, has_cause, true),
                 percent: *self.random.pick(&[10, 40, 100]),
                 lasts,
             },
-            Switch::Hold => Action::Hold { links: self.links(style, has_cause, true), lasts },
-            Switch::Delay => Action::Delay { links: self.links(style, has_cause, true), up_to, lasts },
+            Switch::Hold => Action::Hold { links: self.links(swarm, has_cause, true), lasts },
+            Switch::Delay => Action::Delay { links: self.links(swarm, has_cause, true), up_to, lasts },
             Switch::Duplicate => {
-                Action::Duplicate { links: self.links(style, has_cause, true), up_to, lasts }
+                Action::Duplicate { links: self.links(swarm, has_cause, true), up_to, lasts }
             }
             other => unreachable!("`{}` is no choice", other.name()),
         }

@@ -6,7 +6,7 @@ use rafture_adaptor::Value;
 use serde::Deserialize;
 
 use crate::case::Case;
-use crate::switch::{Group, Switch};
+use crate::switch::Switch;
 use crate::violation::Violation;
 
 /// The findings that a file accepts.
@@ -82,8 +82,7 @@ impl Known {
                 _ => entry(plain, &[]),
             };
             let check = entry.signature.split('/').next().and_then(Switch::named);
-            let is_check = check.is_some_and(|check| matches!(check.group(), Group::Check | Group::Promise));
-            if !is_check || entry.signature.contains(char::is_whitespace) {
+            if check.and_then(Switch::rule).is_none() || entry.signature.contains(char::is_whitespace) {
                 let shown: String = entry.signature.chars().take(60).flat_map(char::escape_debug).collect();
                 return Err(format!(
                     "{number}:1: `{shown}` is no signature (hint: one on each line, such as `own-term` or \

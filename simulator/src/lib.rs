@@ -9,10 +9,10 @@
 //! |---|---|
 //! | `subject`, `switch` | the library, and what is on in a run |
 //! | `case`, `target` | all that decides one run |
-//! | `world` | virtual time, network and disks |
+//! | `queue`, `world` | virtual time, network and disks |
 //! | `checks`, `recovery`, `violation` | the rules of safety and of liveness, and how one is broken |
 //! | `play`, `members` | one run |
-//! | `generate`, `search`, `shrink`, `known` | which run comes next, how its case is made smaller, and what is accepted |
+//! | `generate`, `search`, `shrink`, `known` | which run comes next, how its case is shrunk, and what is accepted |
 //! | `testing` | all that in the tests of a library |
 //! | `record`, `story`, `diagram`, `page` | a run for people |
 //! | `remote` | an adaptor that is another program |
@@ -31,6 +31,7 @@ mod members;
 mod node_set;
 mod page;
 mod play;
+mod queue;
 mod random;
 mod record;
 mod recovery;
@@ -53,6 +54,8 @@ pub use diagram::diagram;
 pub use known::{Known, signatures};
 pub use page::page;
 pub use play::{Outcome, play};
+#[doc(hidden)]
+pub use queue::Queue;
 pub use record::Event;
 pub use remote::{Exchange, Remote};
 pub use search::{Finding, Search, Totals};
@@ -61,26 +64,29 @@ pub use subject::Subject;
 pub use testing::{Test, replay, test};
 pub use violation::Violation;
 
+// The name that this type had in the releases.
+pub use ProtocolError as Trouble;
+
 /// An adaptor does not follow the protocol. That says nothing about its library.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct Trouble {
+pub struct ProtocolError {
     /// What is wrong, in one line.
     pub message: String,
     /// The run in which it happened.
     pub case: Option<Box<Case>>,
 }
 
-impl Trouble {
-    fn new(message: String) -> Trouble {
-        Trouble { message: message.replace(char::is_control, " "), case: None }
+impl ProtocolError {
+    fn new(message: String) -> ProtocolError {
+        ProtocolError { message: message.replace(char::is_control, " "), case: None }
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for ProtocolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for Trouble {}
+impl std::error::Error for ProtocolError {}

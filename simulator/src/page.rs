@@ -34,7 +34,7 @@ pub fn page(
                     p.note { (subject.name()) " in simulation, with " (case.cluster(subject)) }
                     h1 { (violation.signature()) }
                     p.why { (violation.sentence()) "." }
-                    p { b { "The rule: " } (violation.rule()) }
+                    p { b { "The rule " (violation.broken_rule().entry().name) ": " } (violation.rule()) }
                     @if let Some(reason) = violation.stricter_than_safety() {
                         p { b { "Here, this rule is stricter than safety: " } (reason) "." }
                     }

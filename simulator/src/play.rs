@@ -1,19 +1,16 @@
 //! One run: carries out the steps of a case.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
-
 use rafture_adaptor::host::Nodes;
 use rafture_adaptor::{Input, Micros};
 
 use crate::case::{Action, Case, Step, Until, duration};
-use crate::checks::committed;
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::record::{Event, EventKind};
 use crate::subject::Subject;
 use crate::target::{Cast, Links, Target, Way};
 use crate::violation::Violation;
 use crate::world::{Effect, End, Impairment, World};
-use crate::{Trouble, members, recovery};
+use crate::{ProtocolError, members, recovery};
 
 /// The result of a run.
 #[derive(Debug, Clone, Default)]
@@ -41,16 +38,14 @@ pub struct Outcome {
     pub(crate) ended_in: (usize, bool),
     /// The same for each warning.
     pub(crate) warned_in: Vec<(usize, bool)>,
-    /// The kind of state that the cluster was in before each action.
-    pub(crate) situations: Vec<u64>,
     pub(crate) kinds: Vec<&'static str>,
 }
 
 impl Outcome {
-    pub(crate) fn of(world: World<'_>) -> Result<Outcome, Trouble> {
+    pub(crate) fn of(world: World<'_>) -> Result<Outcome, ProtocolError> {
         let violation = match world.end {
-            Some(End::Trouble(trouble)) => {
-                return Err(Trouble { case: Some(Box::new(world.case.clone())), ..trouble });
+            Some(End::Error(error)) => {
+                return Err(ProtocolError { case: Some(Box::new(world.case.clone())), ..error });
             }
             Some(End::Violation(violation)) => Some(violation),
             None => None,
@@ -86,9 +81,9 @@ pub fn play(
     subject: &Subject,
     case: &Case,
     is_recorded: bool,
-) -> Result<Outcome, Trouble> {
+) -> Result<Outcome, ProtocolError> {
     let mut world = World::new(nodes, subject, case, is_recorded);
-    let (mut ended_in, mut warned_in, mut situations) = ((0, false), Vec::new(), Vec::new());
+    let (mut ended_in, mut warned_in) = ((0, false), Vec::new());
     for (number, Step { until, after, action, seed }) in case.steps.iter().enumerate() {
         if let Some(until) = until {
             let is_slow = matches!(until, Until::Leader | Until::Candidate);
@@ -98,7 +93,6 @@ pub fn play(
         warned_in.resize(world.warnings.len(), (number, false));
         ended_in = (number, world.end.is_none());
         if world.end.is_none() {
-            situations.push(situation(&world));
             world.reseed(*seed);
             members::stop_removed(&mut world, false);
             act(&mut world, action);
@@ -108,26 +102,7 @@ pub fn play(
             break;
         }
     }
-    Ok(Outcome { ended_in, warned_in, situations, ..Outcome::of(world)? })
-}
-
-/// A kind of state: how each node stands beside the others, whatever its number.
-fn situation(world: &World<'_>) -> u64 {
-    let statuses = || world.cluster.iter().map(|node| world.status(node));
-    let (term, last_term) =
-        (statuses().map(|status| status.term).max(), statuses().map(|status| status.terms.last()).max());
-    let commit = world.checks.logs.committed();
-    let of_node = |node: usize| {
-        let (status, mut hasher) = (world.status(node), DefaultHasher::new());
-        (world.nodes[node].is_up, world.nodes[node].disk.is_idle(), status.role.map(|role| role as u8))
-            .hash(&mut hasher);
-        (Some(status.term) == term, Some(status.terms.last()) == last_term, status.last.cmp(&Some(commit)))
-            .hash(&mut hasher);
-        (committed(status) == commit, status.old_voters.is_empty(), status.voters.contains(&id(node)))
-            .hash(&mut hasher);
-        hasher.finish()
-    };
-    world.cluster.iter().map(of_node).fold(0, u64::wrapping_add)
+    Ok(Outcome { ended_in, warned_in, ..Outcome::of(world)? })
 }
 
 fn act(world: &mut World<'_>, action: &Action) {
@@ -232,8 +207,8 @@ fn act(world: &mut World<'_>, action: &Action) {
         }
         Action::Heal => recovery::heal(world),
         Action::HealMajority => recovery::heal_majority(world),
-        Action::CheckCalm => recovery::check_calm(world),
-        Action::CheckHandover => recovery::check_handover(world),
+        Action::CheckStability => recovery::check_stability(world),
+        Action::CheckTransfer => recovery::check_transfer(world),
     }
 }
 

@@ -43,6 +43,16 @@ impl Random {
         &values[self.below(values.len() as u64) as usize]
     }
 
+    /// One of the values. Each is as likely as its share of the sum of the weights.
+    pub(crate) fn weighted<T, const N: usize>(&mut self, values: [(u64, T); N]) -> T {
+        let mut left = self.below(values.iter().map(|(weight, _)| weight).sum());
+        for (weight, value) in values {
+            let Some(rest) = left.checked_sub(weight) else { return value };
+            left = rest;
+        }
+        unreachable!("the number is less than the sum of the weights")
+    }
+
     pub(crate) fn shuffle<T>(&mut self, values: &mut [T]) {
         for last in 1..values.len() {
             values.swap(last, self.between(0, last as u64) as usize);

@@ -2,7 +2,7 @@
 //!
 //! Each limit is so long that no correct library misses it by bad luck. A healthy cluster ends each check much sooner, so that costs nothing.
 
-use rafture_adaptor::{Answer, Input, Micros};
+use rafture_adaptor::{Answer, Input, Micros, Status};
 
 use crate::case::duration;
 use crate::checks::committed;
@@ -15,11 +15,11 @@ use crate::world::{Effect, Impairment, NEVER, World};
 
 /// The limit of each check, in election timeouts. Each entry of the longest log adds one.
 const LIMIT: u64 = 60;
-/// A cluster is calm if it keeps its leader for this many election timeouts.
-const CALM: u64 = 3;
-/// Conditions are looked at so many times in an election timeout.
+/// A leader is stable if it leads for this many election timeouts.
+const STABLE: u64 = 3;
+/// Conditions are looked at this many times in an election timeout.
 const LOOKS: u64 = 20;
-/// A transfer is tried so many times.
+/// A transfer is tried this many times.
 const TRANSFERS: usize = 5;
 
 /// Ends all faults. The members must catch up without load, and then carry out a write and a read.
@@ -44,7 +44,7 @@ pub(crate) fn heal(world: &mut World<'_>) {
     }
 }
 
-/// Keeps a bare majority healthy, and cuts the other nodes off. If the library promises to cope with it, they keep some of their links.
+/// Keeps a bare majority healthy, and partitions the other nodes. If the library promises to cope with it, they keep some of their links.
 pub(crate) fn heal_majority(world: &mut World<'_>) {
     let (mut core, mut order) = (world.cluster, Vec::from_iter(world.cluster.iter()));
     world.random.shuffle(&mut order);
@@ -79,32 +79,21 @@ pub(crate) fn heal_majority(world: &mut World<'_>) {
 
 /// The nodes in `others` reach no quorum. They must not disturb it, now or when they return.
 fn check_isolated(world: &mut World<'_>, others: NodeSet, are_isolated: bool) {
-    let Some(leader) = await_calm(
-        world,
-        if are_isolated { world.cluster - others } else { world.cluster },
-        Switch::Majority,
-    ) else {
-        return;
-    };
-
+    let reachable = if are_isolated { world.cluster - others } else { world.cluster };
+    let Some(leader) = stable_leader(world, reachable, Switch::Majority) else { return };
     // The only voter of its own configuration is a quorum.
-    let outcasts = others
-        .iter()
-        .filter(|&node| are_isolated && world.checks.quorums.voters(world.status(node)).0.len() > 1);
-    let outcasts: NodeSet = outcasts.collect();
+    let needs_others = |node: usize| world.checks.quorums.voters(world.status(node)).0.len() > 1;
+    let isolated: NodeSet = others.iter().filter(|&node| are_isolated && needs_others(node)).collect();
     if world.switches.has(Switch::PreVote)
-        && let Some(node) = new_term(world, outcasts)
+        && let Some(node) = new_term(world, isolated)
     {
-        world.report(Violation::new(
-            Switch::PreVote,
-            "",
-            node,
-            format!("{node} raised its term, although it reaches no other node"),
-        ));
+        let sentence = format!("{node} raised its term, although it reaches no other node");
+        world.report(Violation::new(Switch::PreVote, "", node, sentence));
     }
-    if let Some(node) = (world.leaders() & outcasts).iter().next().map(NodeSet::only) {
-        let sentence =
-            format!("{node} still leads, although it has reached no other node for {CALM} election timeouts");
+    if let Some(node) = (world.leaders() & isolated).iter().next().map(NodeSet::only) {
+        let sentence = format!(
+            "{node} still leads, although it has reached no other node for {STABLE} election timeouts"
+        );
         world.report(Violation::new(Switch::CheckQuorum, "leads", node, sentence));
     }
     if is_guarded(world) && world.leaders().has(leader) {
@@ -117,7 +106,7 @@ fn check_isolated(world: &mut World<'_>, others: NodeSet, are_isolated: bool) {
 fn new_term(world: &mut World<'_>, nodes: NodeSet) -> Option<NodeSet> {
     let highest = world.cluster.iter().map(|node| world.status(node).term).max().flatten();
     let risen = |world: &World<'_>| nodes.iter().find(|&node| world.status(node).term > highest);
-    world.wait_for(CALM * world.timeout, |world| risen(world).is_some());
+    world.wait_for(STABLE * world.timeout, |world| risen(world).is_some());
     risen(world).map(NodeSet::only)
 }
 
@@ -126,7 +115,7 @@ fn is_guarded(world: &World<'_>) -> bool {
     world.switches.has(Switch::PreVote) && world.switches.has(Switch::CheckQuorum)
 }
 
-/// A node that has a later term from earlier faults may depose the leader. So may a change of the members that was still waiting.
+/// A node that has a later term from earlier faults may depose the leader. So may a membership change that was still waiting.
 fn check_undisturbed(world: &mut World<'_>, leader: usize) {
     let voters = |world: &World<'_>| world.checks.quorums.voters(world.status(leader));
     let before = voters(world);
@@ -142,10 +131,10 @@ fn check_undisturbed(world: &mut World<'_>, leader: usize) {
 }
 
 /// A healed cluster keeps its leader. If the library promises it, it also does so when one follower loses its link to the leader.
-pub(crate) fn check_calm(world: &mut World<'_>) {
+pub(crate) fn check_stability(world: &mut World<'_>) {
     world.end_faults(NEVER);
-    let leader =
-        world.switches.has(Switch::Calm).then(|| await_calm(world, world.cluster, Switch::Calm)).flatten();
+    let is_on = world.switches.has(Switch::Stability);
+    let leader = if is_on { stable_leader(world, world.cluster, Switch::Stability) } else { None };
     let Some(leader) = leader.filter(|_| is_guarded(world) && world.switches.has(Switch::Partition)) else {
         return;
     };
@@ -168,27 +157,27 @@ fn is_quorum(world: &World<'_>, nodes: NodeSet) -> bool {
 }
 
 /// Waits until one of the `nodes` has led for a while, and returns it.
-fn await_calm(world: &mut World<'_>, nodes: NodeSet, check: Switch) -> Option<usize> {
+fn stable_leader(world: &mut World<'_>, nodes: NodeSet, check: Switch) -> Option<usize> {
     world.wait(world.latest_arrival().saturating_sub(world.now));
     world.status(nodes.iter().next()?).role?;
-    let (mut reign, timeout) = (None, world.timeout);
-    let is_calm = demand(world, "after the last fault", |world| {
+    let (mut current, timeout) = (None, world.timeout);
+    let is_stable = demand(world, "after the last fault", |world| {
         let Some(leader) = world.leader_among(nodes) else {
             return Some(Flaw::of_all(check, "no-leader", nodes, "no node leads"));
         };
         let now = (leader, world.status(leader).term);
-        let since = reign.filter(|&(known, _)| known == now).map_or(world.now, |(_, since)| since);
-        reign = Some((now, since));
-        (world.now - since < CALM * timeout)
+        let since = current.filter(|&(known, _)| known == now).map_or(world.now, |(_, since)| since);
+        current = Some((now, since));
+        (world.now - since < STABLE * timeout)
             .then(|| Flaw::of_all(check, "elections", nodes, "the leader still changes again and again"))
     });
-    world.leader_among(nodes).filter(|_| is_calm)
+    world.leader_among(nodes).filter(|_| is_stable)
 }
 
-pub(crate) fn check_handover(world: &mut World<'_>) {
+pub(crate) fn check_transfer(world: &mut World<'_>) {
     world.end_faults(NEVER);
     for _ in 0..TRANSFERS {
-        let Some(leader) = await_calm(world, world.cluster, Switch::Calm) else { return };
+        let Some(leader) = stable_leader(world, world.cluster, Switch::Stability) else { return };
         let voters = world.checks.quorums.voters(world.status(leader)).0;
         let others =
             Vec::from_iter(((voters & world.cluster) - NodeSet::only(leader) - witnesses(world)).iter());
@@ -196,21 +185,17 @@ pub(crate) fn check_handover(world: &mut World<'_>) {
             return;
         }
         let next = *world.random.pick(&others);
-        world.record(None, EventKind::Action, || {
-            format!("ask n{} to transfer the leadership to n{}", id(leader), id(next))
-        });
-        world.request(leader, Input::Transfer { to: id(next) }, || {
-            format!("is asked to transfer to n{}", id(next))
-        });
+        let (from, to) = (id(leader), id(next));
+        world.record(None, EventKind::Action, || format!("ask n{from} to transfer the leadership to n{to}"));
+        world.request(leader, Input::Transfer { to }, || format!("is asked to transfer to n{to}"));
         // After a longer time, the node may have won a usual election.
-        if world.wait_for(world.timeout / 3 + 8 * (world.case.latency + world.case.sync), |world| {
-            world.leaders().has(next)
-        }) {
+        let time_max = world.timeout / 3 + 8 * (world.case.latency + world.case.sync);
+        if world.wait_for(time_max, |world| world.leaders().has(next)) {
             return;
         }
     }
     let sentence = format!("a healthy cluster did not transfer its leadership in {TRANSFERS} attempts");
-    world.report(Violation::new(Switch::Handover, "", world.cluster, sentence));
+    world.report(Violation::new(Switch::TransferWorks, "", world.cluster, sentence));
 }
 
 /// What is still wrong with a cluster.
@@ -350,39 +335,28 @@ fn lag(world: &World<'_>, check: Switch) -> Option<Flaw> {
         && committed(led) < index
         && led.terms.last().is_some_and(|&term| Some(term) < led.term);
     let flaw = Flaw::new(check, "leader-behind", node, format!("leads, but {predicate}"));
-    Some(Flaw { variant: awaits_entry.then_some(Variant::NoEmptyEntry), ..flaw })
+    Some(Flaw { variant: awaits_entry.then_some(Variant::WithoutNoOp), ..flaw })
 }
 
 fn disagreement(world: &World<'_>) -> Option<Flaw> {
     let leader = world.leader_among(world.cluster)?;
-    let led = world.status(leader);
+    let (led, name) = (world.status(leader), NodeSet::only(leader));
+    let groups = |of: &Status| [&of.voters, &of.old_voters, &of.learners].map(|ids| NodeSet::of_ids(ids));
     members_of(world).iter().find_map(|node| {
         let status = world.status(node);
-        let groups = |status: &rafture_adaptor::Status| {
-            [&status.voters, &status.old_voters, &status.learners].map(|ids| NodeSet::of_ids(ids))
-        };
         if groups(status) != groups(led) {
             let (own, other) = (groups(status)[0], groups(led)[0]);
             let predicate = format!(
-                "names other members than its leader n{}: the voters are {own}, and there {other}",
-                id(leader)
+                "names other members than its leader {name}: the voters are {own}, and there {other}"
             );
             let is_forgotten =
                 world.checks.has_forgotten(node, other) || world.checks.has_forgotten(leader, own);
-            return Some(Flaw::new(
-                Switch::Members,
-                if is_forgotten { "forgotten" } else { "differ" },
-                node,
-                predicate,
-            ));
+            let detail = if is_forgotten { "forgotten" } else { "differ" };
+            return Some(Flaw::new(Switch::Members, detail, node, predicate));
         }
         let named = status.leader.filter(|&named| named != id(leader))?;
-        Some(Flaw::new(
-            Switch::Members,
-            "leader",
-            node,
-            format!("takes n{named} for the leader, but n{} leads", id(leader)),
-        ))
+        let predicate = format!("takes n{named} for the leader, but {name} leads");
+        Some(Flaw::new(Switch::Members, "leader", node, predicate))
     })
 }
 

@@ -3,27 +3,21 @@
 //! A shallow bug would end most runs and hide the deep ones. So runs go on after a known violation that has harmed no client yet. For
 //! each other known violation, many runs lack something that all its cases have.
 //!
+//! Each case is new. Coverage-guided mutation of earlier cases found no more bugs here.
+//!
 //! A warning ends no run of a search. It is kept apart from a violation with the same signature, so it cannot hide that violation.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use rafture_adaptor::Value;
 
 use crate::case::Case;
-use crate::generate::{Generator, Ingredient};
+use crate::generate::{Generator, Need};
 use crate::known::{Known, need};
 use crate::play::Outcome;
 use crate::random::Random;
 use crate::subject::{Settings, Subject};
 use crate::violation::Violation;
-
-/// So many of a hundred runs vary an earlier one.
-const VARIED: u64 = 30;
-/// The situations of a search that are kept with their cases.
-const SITUATIONS_MAX: usize = 20_000;
-/// No case grows beyond this by variations.
-const VARIED_STEPS_MAX: usize = 120;
 
 /// A violation, and the smallest known case that ends with it.
 #[derive(Debug, Clone)]
@@ -35,10 +29,10 @@ pub struct Finding {
     pub case: Case,
     /// The number of runs with this signature.
     pub runs: u64,
-    /// So many of a thousand runs avoid it. That grows when it ends a run, and fades otherwise.
+    /// This many of a thousand runs avoid it. That grows when it ends a run, and fades otherwise.
     avoidance: u64,
     /// What all its cases have in common.
-    needs: Vec<Ingredient>,
+    needs: Vec<Need>,
     /// The settings that all its runs had, other than first values.
     settings: Settings,
 }
@@ -65,11 +59,6 @@ pub struct Search {
     warnings: BTreeMap<String, Finding>,
     totals: Totals,
     kinds: Vec<String>,
-    /// How often each situation was reached or varied.
-    visits: BTreeMap<u64, u64>,
-    /// Each situation with the first case and step that has reached it.
-    places: Vec<(u64, Arc<Case>, usize)>,
-    is_guided: bool,
     /// A case that shows a violation without any before it. So far that violation is known only after others.
     again: Option<Case>,
 }
@@ -122,10 +111,10 @@ impl Finding {
         (self.case.passes.len(), self.violation.variant.is_some(), self.case.size(), self.case.nodes)
     }
 
-    fn ingredients(&self, subject: &Subject) -> Vec<Ingredient> {
+    fn needs_of_case(&self, subject: &Subject) -> Vec<Need> {
         let names = self.case.steps.iter().filter_map(|step| step.action.name());
-        let settings = self.case.unusual_settings(subject).map(|(name, _)| Ingredient::Setting(name.clone()));
-        names.map(|name| Ingredient::Named(name.to_owned())).chain(settings).collect()
+        let settings = self.case.unusual_settings(subject).map(|(name, _)| Need::Setting(name.clone()));
+        names.map(|name| Need::Named(name.to_owned())).chain(settings).collect()
     }
 }
 
@@ -140,17 +129,14 @@ impl Search {
             warnings: BTreeMap::new(),
             totals: Totals::default(),
             kinds: Vec::new(),
-            visits: BTreeMap::new(),
-            places: Vec::new(),
-            is_guided: true,
             again: None,
         }
     }
 
-    /// The same search with new cases only, and no variations of earlier ones.
+    /// The same search, unchanged: no search is coverage-guided. This method stays for programs that call it.
     #[must_use]
     pub fn unguided(self) -> Search {
-        Search { is_guided: false, ..self }
+        self
     }
 
     /// The same search, but for each signature it goes on looking for a case that is not accepted.
@@ -173,23 +159,14 @@ impl Search {
         for finding in self.findings.values_mut() {
             finding.avoidance -= finding.avoidance.div_ceil(200);
             if self.random.below(1000) < finding.avoidance {
-                let ingredients = &finding.needs;
-                if !ingredients.is_empty() && !ingredients.iter().any(|one| avoided.contains(one)) {
-                    avoided.push(self.random.pick(ingredients).clone());
+                let needs = &finding.needs;
+                if !needs.is_empty() && !needs.iter().any(|one| avoided.contains(one)) {
+                    avoided.push(self.random.pick(needs).clone());
                 }
             }
         }
-        let place = (self.random.percent(VARIED) && self.is_guided).then(|| self.rare_place()).flatten();
-        let mut generator = Generator {
-            subject: &self.subject,
-            random: &mut self.random,
-            kinds: &self.kinds,
-            avoided: &avoided,
-        };
-        let mut case = match place {
-            Some((earlier, step)) => generator.varied(&earlier, step),
-            None => generator.new_case(),
-        };
+        let Search { subject, random, kinds, .. } = self;
+        let mut case = Generator { subject, random, kinds, avoided: &avoided }.new_case();
         // An accepted finding says nothing about a case that lacks its needs, so that case must end with the violation.
         let passable = self.findings.iter().filter(|(signature, finding)| {
             finding.violation.check.is_passable()
@@ -197,14 +174,6 @@ impl Search {
         });
         case.passes = passable.map(|(signature, _)| signature.clone()).collect();
         case
-    }
-
-    /// Of a few situations, the one that was visited least.
-    fn rare_place(&mut self) -> Option<(Arc<Case>, usize)> {
-        let some = (0..self.places.len().min(8)).map(|_| self.random.pick(&self.places));
-        let (situation, case, step) = some.min_by_key(|(situation, ..)| self.visits[situation])?;
-        *self.visits.entry(*situation).or_default() += 1;
-        Some((Arc::clone(case), *step))
     }
 
     /// Notes the outcome of a run. Returns its finding if the signature is new, or if all its cases so far were accepted and this one
@@ -232,10 +201,6 @@ impl Search {
         if first.is_some_and(Finding::may_be_consequence) {
             self.again = Some(Case { passes: Vec::new(), ..case.clone() });
         }
-        if outcome.violation.is_none() {
-            self.add_situations(case, &outcome.situations);
-            return None;
-        }
         self.note(Finding::of(case, outcome)?)
     }
 
@@ -252,7 +217,7 @@ impl Search {
         if is_news {
             let settings = found.case.unusual_settings(&self.subject);
             let settings = settings.map(|(name, value)| (name.clone(), value.clone())).collect();
-            let found = Finding { settings, needs: found.ingredients(&self.subject), ..found.clone() };
+            let found = Finding { settings, needs: found.needs_of_case(&self.subject), ..found.clone() };
             self.kept_with(&found).insert(signature.to_owned(), found.clone());
             return Some(found);
         }
@@ -263,28 +228,16 @@ impl Search {
         None
     }
 
-    fn add_situations(&mut self, case: Case, situations: &[u64]) {
-        let case = Arc::new(case);
-        for (step, &situation) in situations.iter().enumerate().take(VARIED_STEPS_MAX) {
-            if let Some(visits) = self.visits.get_mut(&situation) {
-                *visits += 1;
-            } else if self.places.len() < SITUATIONS_MAX {
-                self.visits.insert(situation, 1);
-                self.places.push((situation, Arc::clone(&case), step));
-            }
-        }
-    }
-
     /// Keeps this case for its signature, unless a smaller one is known. An accepted case never replaces one that is not accepted.
     pub fn improve(&mut self, found: Finding) {
-        let (ingredients, is_accepted) = (found.ingredients(&self.subject), self.accepts(&found));
+        let (needs, is_accepted) = (found.needs_of_case(&self.subject), self.accepts(&found));
         let all = if found.is_warning() { &mut self.warnings } else { &mut self.findings };
         let Some(kept) = all.get_mut(found.violation.signature()) else { return };
         let was_accepted = self.known.accepts(found.violation.signature(), self.subject.name(), &kept.case);
         // With nothing in common, several faults lead to it. Then those of the last case are avoided.
-        kept.needs.retain(|need| ingredients.contains(need));
+        kept.needs.retain(|need| needs.contains(need));
         if kept.needs.is_empty() {
-            kept.needs = ingredients;
+            kept.needs = needs;
         }
         kept.share_settings(&found.case);
         if (is_accepted, found.weight()) <= (was_accepted, kept.weight()) {

@@ -1,15 +1,15 @@
-//! Makes the case of a finding smaller, as long as it ends with the same signature.
+//! Shrinks the case of a finding, as long as it ends with the same signature.
 
 use rafture_adaptor::host::Nodes;
 
-use crate::Trouble;
+use crate::ProtocolError;
 use crate::case::{Action, Case, Step};
 use crate::play::play;
 use crate::search::Finding;
 use crate::subject::Subject;
 use crate::target::Target;
 
-/// A step that cannot be removed is tried with so many other seeds around it. Often it was only needed for the timing.
+/// A step that cannot be removed is tried with this many other seeds around it. Often it was only needed for the timing.
 const RESEEDS: u32 = 6;
 
 struct Shrinker<'a> {
@@ -28,7 +28,7 @@ pub fn shrink(
     subject: &Subject,
     finding: Finding,
     has_time: &mut dyn FnMut() -> bool,
-) -> Result<Finding, Trouble> {
+) -> Result<Finding, ProtocolError> {
     let mut shrinker = Shrinker { nodes, subject, best: finding, has_time };
     for reseeds in [0, RESEEDS] {
         loop {
@@ -47,7 +47,7 @@ pub fn shrink(
 
 impl Shrinker<'_> {
     /// Takes the changed case if it fails in the same way.
-    fn try_change(&mut self, change: impl FnOnce(&mut Case)) -> Result<bool, Trouble> {
+    fn try_change(&mut self, change: impl FnOnce(&mut Case)) -> Result<bool, ProtocolError> {
         let mut case = self.best.case.clone();
         change(&mut case);
         // Other settings may exclude a step.
@@ -67,7 +67,7 @@ impl Shrinker<'_> {
         first: usize,
         reseeds: u32,
         change: impl Fn(&mut Case),
-    ) -> Result<bool, Trouble> {
+    ) -> Result<bool, ProtocolError> {
         for attempt in 0..=reseeds {
             let reseeded = |case: &mut Case| {
                 change(case);
@@ -85,7 +85,7 @@ impl Shrinker<'_> {
     }
 
     /// Most steps of a long case are of kinds that it does not need at all.
-    fn remove_kinds(&mut self) -> Result<(), Trouble> {
+    fn remove_kinds(&mut self) -> Result<(), ProtocolError> {
         let names = self.best.case.steps.iter().filter_map(|step| step.action.name().map(str::to_owned));
         for name in names.collect::<std::collections::BTreeSet<_>>() {
             self.try_change(|case| {
@@ -99,7 +99,7 @@ impl Shrinker<'_> {
     }
 
     /// Removes parts of the steps, from halves to single ones. The last step stays, because the violation happens in it.
-    fn remove_steps(&mut self, reseeds: u32) -> Result<(), Trouble> {
+    fn remove_steps(&mut self, reseeds: u32) -> Result<(), ProtocolError> {
         let mut size = self.best.case.steps.len() / 2;
         while size > 0 {
             let mut end = self.best.case.steps.len().saturating_sub(1);
@@ -126,7 +126,7 @@ impl Shrinker<'_> {
         Ok(())
     }
 
-    fn simplify_cluster(&mut self, reseeds: u32) -> Result<(), Trouble> {
+    fn simplify_cluster(&mut self, reseeds: u32) -> Result<(), ProtocolError> {
         for (name, value) in self.subject.usual_settings() {
             if self.best.case.settings.get(&name) != Some(&value) {
                 self.try_with_seeds(0, reseeds / 2, |case| {
@@ -141,7 +141,7 @@ impl Shrinker<'_> {
         Ok(())
     }
 
-    fn simplify_steps(&mut self) -> Result<(), Trouble> {
+    fn simplify_steps(&mut self) -> Result<(), ProtocolError> {
         let changes: [fn(&mut Step); 5] = [
             |step| {
                 if let Action::Propose { count, .. } = &mut step.action {

@@ -77,8 +77,9 @@ pub(crate) fn story(events: &[Event], violation: &Violation) -> Story {
 
 /// Whether the violation is something that has not happened in time.
 pub(crate) fn is_stuck(violation: &Violation) -> bool {
-    use Switch::{Calm, CatchUp, Handover, Majority, Members, Replies, Rest, Serves};
-    matches!(violation.check, CatchUp | Serves | Majority | Members | Calm | Rest | Handover | Replies)
+    use Switch::{CatchUp, Majority, Members, Quiescence, Replies, Serves, Stability, TransferWorks};
+    let timed = [CatchUp, Serves, Majority, Members, Stability, Quiescence, TransferWorks, Replies];
+    timed.contains(&violation.check)
 }
 
 /// The last messages that a node got without any effect, just before the timer or write at `place`. Some libraries handle their messages

@@ -6,8 +6,9 @@ use std::mem::discriminant;
 use rafture_adaptor::host::{Nodes, Stop};
 use rafture_adaptor::protocol::VERSION;
 use rafture_adaptor::{Description, Micros, Network, Value};
+use rafture_checker::raft::rules::STEPS;
 
-use crate::Trouble;
+use crate::ProtocolError;
 use crate::switch::{Group, Switch, Switches};
 
 /// The most voters at the start.
@@ -33,56 +34,48 @@ impl Subject {
     ///
     /// # Errors
     /// If it gives none, or one that cannot be used.
-    pub fn of(nodes: &mut dyn Nodes) -> Result<Subject, Trouble> {
+    pub fn of(nodes: &mut dyn Nodes) -> Result<Subject, ProtocolError> {
         let mut description =
-            nodes.describe().map_err(|(Stop::Failed(text) | Stop::Broken(text))| Trouble::new(text))?;
+            nodes.describe().map_err(|(Stop::Failed(text) | Stop::Broken(text))| ProtocolError::new(text))?;
         if description.nodes.is_empty() {
             description.nodes = vec![3, 5, 3, 4];
         }
+        let Description { promises, without, exceptions, calls, .. } = &mut description;
+        let excepted = exceptions.iter_mut().flat_map(|exception| &mut exception.without);
+        for name in promises.iter_mut().chain(without).chain(excepted) {
+            *name = id_of(name, calls);
+        }
         let subject = Subject { description, turned_off: Vec::new(), is_strict: false };
-        subject
-            .check()
-            .map_err(|problem| Trouble::new(format!("the description of the adaptor {problem}")))?;
+        let invalid = |problem| ProtocolError::new(format!("the description of the adaptor {problem}"));
+        subject.check().map_err(invalid)?;
         Ok(subject)
     }
 
     fn check(&self) -> Result<(), String> {
         let Description { protocol, election_timeout, drift, nodes, settings, .. } = &self.description;
         let Description { features, promises, without, exceptions, calls, .. } = &self.description;
-        let require = |holds: bool, problem: String| if holds { Ok(()) } else { Err(problem) };
-        require(
-            *protocol == VERSION,
-            format!("has protocol {protocol} (hint: this rafture speaks {VERSION})"),
-        )?;
-        let hint = "hint: microseconds, from 10 ms to 10 minutes";
-        require(
-            ELECTION_TIMEOUTS.contains(election_timeout),
-            format!("has the election_timeout {election_timeout} ({hint})"),
-        )?;
-        require(
-            (1..=election_timeout / 4).contains(&self.latency()),
-            format!(
-                "has the latency {} (hint: microseconds, up to a quarter of the election timeout)",
-                self.latency()
-            ),
-        )?;
-        require(
-            (0.0..=DRIFT_MAX).contains(drift),
-            format!("has the drift {drift} (hint: 0 to {DRIFT_MAX})"),
-        )?;
-        require(
-            nodes.iter().all(|count| (1..=VOTERS_MAX).contains(count)),
-            format!("has the nodes {nodes:?} (hint: sizes of clusters, from 1 to {VOTERS_MAX})"),
-        )?;
-        for (names, group, what) in
-            [(features, Group::Feature, "feature"), (promises, Group::Promise, "promise")]
-        {
-            for name in names {
-                let is_known = Switch::named(name).is_some_and(|switch| switch.group() == group);
-                require(
-                    is_known,
-                    format!("has the unknown {what} `{name}` (hint: {})", Switches::of(group).names()),
-                )?;
+        if *protocol != VERSION {
+            return Err(format!("has protocol {protocol} (hint: this rafture speaks {VERSION})"));
+        }
+        if !ELECTION_TIMEOUTS.contains(election_timeout) {
+            let hint = "hint: microseconds, from 10 ms to 10 minutes";
+            return Err(format!("has the election_timeout {election_timeout} ({hint})"));
+        }
+        if !(1..=election_timeout / 4).contains(&self.latency()) {
+            let hint = "hint: microseconds, up to a quarter of the election timeout";
+            return Err(format!("has the latency {} ({hint})", self.latency()));
+        }
+        if !(0.0..=DRIFT_MAX).contains(drift) {
+            return Err(format!("has the drift {drift} (hint: 0 to {DRIFT_MAX})"));
+        }
+        if !nodes.iter().all(|count| (1..=VOTERS_MAX).contains(count)) {
+            return Err(format!("has the nodes {nodes:?} (hint: sizes of clusters, from 1 to {VOTERS_MAX})"));
+        }
+        let declared = [(features, Group::Feature, "feature"), (promises, Group::Promise, "promise")];
+        for (names, group, what) in declared {
+            let known = Switches::of(group);
+            if let Some(name) = names.iter().find(|name| !known.has_named(name)) {
+                return Err(format!("has the unknown {what} `{name}` (hint: {})", known.names()));
             }
         }
         if let Some(call) = calls.iter().find(|call| Switch::named(call).is_some()) {
@@ -94,8 +87,9 @@ impl Subject {
             return Err(format!("has no value for the setting `{name}`"));
         }
         for (name, value) in exceptions.iter().flat_map(|exception| &exception.when) {
-            let is_possible = settings.get(name).is_some_and(|values| values.contains(value));
-            require(is_possible, format!("has an exception for `{name}` = {value}, but no such setting"))?;
+            if !settings.get(name).is_some_and(|values| values.contains(value)) {
+                return Err(format!("has an exception for `{name}` = {value}, but no such setting"));
+            }
         }
         let mut names = without.iter().chain(exceptions.iter().flat_map(|exception| &exception.without));
         names.try_for_each(|name| self.check_name(name)).map_err(|problem| format!("has an {problem}"))
@@ -122,13 +116,14 @@ impl Subject {
         Subject { is_strict: true, ..self }
     }
 
-    /// Turns a fault, a feature, a call, a check or a promise off.
+    /// Turns a fault, a feature, a call, a check or a promise off. A check may be given by the name of its rule.
     ///
     /// # Errors
     /// If nothing has this name.
     pub fn turn_off(&mut self, name: &str) -> Result<(), String> {
-        self.check_name(name)?;
-        self.turned_off.push(name.to_owned());
+        let id = id_of(name, &self.description.calls);
+        self.check_name(&id)?;
+        self.turned_off.push(id);
         Ok(())
     }
 
@@ -137,10 +132,8 @@ impl Subject {
     /// # Errors
     /// If one of the names is no fault of this library.
     pub fn keep_faults(&mut self, names: &[&str]) -> Result<(), String> {
-        let faults = self.switches(&Settings::new(), &[]) & Switches::of(Group::Fault);
-        if let Some(name) =
-            names.iter().find(|name| !Switch::named(name).is_some_and(|fault| faults.has(fault)))
-        {
+        let faults = self.switches(&Settings::new(), &[]).filter(|switch| switch.group() == Group::Fault);
+        if let Some(name) = names.iter().find(|name| !faults.has_named(name)) {
             return Err(format!("`{name}` is no fault for this adaptor (hint: {})", faults.names()));
         }
         let is_kept = |fault: Switch| {
@@ -202,20 +195,19 @@ impl Subject {
     /// Settings with which these faults, features or calls are on: the usual ones, or else those with one other value.
     pub(crate) fn settings_with(&self, names: &[&str]) -> Option<Settings> {
         let usual = self.usual_settings();
-        let values = self
-            .description
-            .settings
-            .iter()
-            .flat_map(|(name, values)| values.iter().map(move |value| (name.clone(), value.clone())));
-        let others = values.map(|other| usual.clone().into_iter().chain([other]).collect());
-        let is_on = |settings: &Settings, name: &str| match Switch::named(name) {
-            Some(switch) => self.switches(settings, &[]).has(switch),
-            None => self.calls(settings).iter().any(|call| call == name),
-        };
-        [usual.clone()]
-            .into_iter()
-            .chain(others)
-            .find(|settings| names.iter().all(|name| is_on(settings, name)))
+        let mut candidates = vec![usual.clone()];
+        for (name, values) in &self.description.settings {
+            let with =
+                |value: &Value| usual.clone().into_iter().chain([(name.clone(), value.clone())]).collect();
+            candidates.extend(values.iter().map(with));
+        }
+        candidates.into_iter().find(|settings| self.first_off(settings, names).is_none())
+    }
+
+    /// The first of these faults, features or calls that is off with these settings.
+    pub(crate) fn first_off<'a>(&self, settings: &Settings, names: &[&'a str]) -> Option<&'a str> {
+        let (switches, calls) = (self.switches(settings, &[]), self.calls(settings));
+        names.iter().copied().find(|name| !switches.has_named(name) && calls.iter().all(|call| call != name))
     }
 
     /// All names that do not apply to a run with these settings.
@@ -237,7 +229,9 @@ impl Subject {
             features.iter().chain(promises).filter_map(|name| Switch::named(name)).collect();
         let off = self.names_off(settings, without).filter_map(|name| Switch::named(name));
         let impossible = (*network == Network::Connections).then_some(Switch::Duplicate);
-        (Switches::of(Group::Fault) | Switches::of(Group::Check) | declared) - off.chain(impossible).collect()
+        let off: Switches = off.chain(impossible).collect();
+        let is_default = |switch: Switch| matches!(switch.group(), Group::Fault | Group::Check);
+        Switches::ALL.filter(|switch| (is_default(switch) || declared.has(switch)) && !off.has(switch))
     }
 
     /// The calls of a run with these settings.
@@ -245,4 +239,11 @@ impl Subject {
         let is_on = |call: &&String| self.names_off(settings, &[]).all(|name| name != *call);
         self.description.calls.iter().filter(is_on).cloned().collect()
     }
+}
+
+/// Replaces the name of a rule with the id of its check, because cases store ids.
+/// An adaptor may have a call with the same name, and then the name means that call.
+fn id_of(name: &str, calls: &[String]) -> String {
+    let is_call = calls.iter().any(|call| call == name);
+    STEPS.id_of(name).filter(|_| !is_call).unwrap_or(name).to_owned()
 }

@@ -1,6 +1,8 @@
 //! Everything that has a name and can be on or off in a run: faults, features, checks and promises.
+//!
+//! The name of a check is its id in the catalogue of rules, which says what the check demands.
 
-use std::ops::{BitAnd, BitOr, Sub};
+use rafture_checker::raft::rules::{Rule, STEPS};
 
 /// What a switch is. Faults and checks are on unless they are turned off. Features and promises must be declared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,49 +14,28 @@ pub(crate) enum Group {
 }
 
 macro_rules! switches {
-    ($($group:ident: $($switch:ident $name:literal $($rule:literal)?),+;)+) => {
+    ($($group:ident: $($switch:ident $name:literal),+;)+) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub(crate) enum Switch {
             $($($switch,)+)+
         }
 
-        /// Each switch with its name, its group, and the rule that it checks.
-        const TABLE: &[(Switch, &str, Group, &str)] = &[$($((Switch::$switch, $name, Group::$group, concat!($($rule)?)),)+)+];
+        /// Each switch with its name and its group.
+        const TABLE: &[(Switch, &str, Group)] = &[$($((Switch::$switch, $name, Group::$group),)+)+];
     };
 }
 
 switches! {
-    Fault: Kill "kill", PowerLoss "power-loss", Pause "pause", SlowDisk "slow-disk", Clock "clock", Partition "partition", Loss "loss",
-        Hold "hold", Delay "delay", Duplicate "duplicate";
-    Feature: Read "read", Snapshot "snapshot", Transfer "transfer", Change "change", JointChange "joint-change", Learners "learners",
-        Rejoin "rejoin", Retry "retry";
-    Check:
-        Failure "failure" "The library never panics, and no call fails that must not fail.",
-        OneLeader "one-leader" "A term has at most one leader.",
-        Term "term" "The term of a node never falls, and a term that has elected a leader is on disk.",
-        Vote "vote" "A node keeps its vote for the whole term.",
-        Commit "commit" "The commit index and the applied index of a running node never fall.",
-        Durable "durable" "A committed entry stays in the logs of a majority, and in the log of every later leader.",
-        Log "log" "Logs agree on committed entries, and on all entries before one that they have in common.",
-        State "state" "All nodes apply the same commands in the same order.",
-        Quorum "quorum" "A leader counts only votes and entries that a quorum has on disk.",
-        OwnTerm "own-term" "A leader commits by counting only entries of its own term (Raft paper, 5.4.2).",
-        Progress "progress" "What a leader knows of a follower is true, and never goes back.",
-        Answer "answer" "An answer belongs to its request: an acknowledged command is in the list, and a refused one is not.",
-        Once "once" "A command is applied at most once.",
-        FreshRead "fresh-read" "A read sees all that was acknowledged before it began.",
-        CatchUp "catch-up" "After the faults, all members reach the same state without any new request.",
-        Serves "serves" "After the faults, the cluster carries out requests again.",
-        Majority "majority" "A healthy majority carries out requests without the other nodes.",
-        Members "members" "After the faults, all members name the same members and the same leader.",
-        Calm "calm" "A healthy cluster keeps its leader.",
-        Rest "rest" "Nodes without faults and requests come to rest.";
-    Promise:
-        PreVote "pre-vote" "A node that reaches no quorum does not raise its term.",
-        CheckQuorum "check-quorum" "A leader that reaches no quorum steps down, and a node that hears a leader elects no other.",
-        Handover "handover" "A healthy cluster transfers its leadership when it is asked to.",
-        Replies "replies" "A node that keeps running answers every request in the end.",
-        LabLimits "lab-limits" "The cluster sends no more messages than MIT's labs allow.";
+    Fault: Kill "kill", PowerLoss "power-loss", Pause "pause", SlowDisk "slow-disk", Clock "clock",
+        Partition "partition", Loss "loss", Hold "hold", Delay "delay", Duplicate "duplicate";
+    Feature: Read "read", Snapshot "snapshot", Transfer "transfer", Change "change",
+        JointChange "joint-change", Learners "learners", Rejoin "rejoin", Retry "retry";
+    Check: Failure "failure", ElectionSafety "one-leader", Term "term", Vote "vote", Commit "commit",
+        Completeness "durable", Log "log", State "state", Quorum "quorum", OwnTerm "own-term",
+        Progress "progress", Answer "answer", Once "once", FreshRead "fresh-read", CatchUp "catch-up",
+        Serves "serves", Majority "majority", Members "members", Stability "calm", Quiescence "rest";
+    Promise: PreVote "pre-vote", CheckQuorum "check-quorum", TransferWorks "handover", Replies "replies",
+        LabLimits "lab-limits";
 }
 
 impl Switch {
@@ -66,9 +47,9 @@ impl Switch {
         TABLE[self as usize].2
     }
 
-    /// The rule of a check or a promise, as one sentence.
-    pub(crate) fn rule(self) -> &'static str {
-        TABLE[self as usize].3
+    /// The rule of a check or a promise.
+    pub(crate) fn rule(self) -> Option<Rule> {
+        STEPS.find(self.name()).map(|(rule, _)| rule)
     }
 
     pub(crate) fn named(name: &str) -> Option<Switch> {
@@ -87,6 +68,8 @@ impl Switch {
 pub(crate) struct Switches(u64);
 
 impl Switches {
+    pub(crate) const ALL: Switches = Switches((1 << TABLE.len()) - 1);
+
     pub(crate) fn of(group: Group) -> Switches {
         TABLE.iter().filter(|row| row.2 == group).map(|row| row.0).collect()
     }
@@ -95,13 +78,21 @@ impl Switches {
         self.0 >> switch as u8 & 1 == 1
     }
 
+    pub(crate) fn has_named(self, name: &str) -> bool {
+        Switch::named(name).is_some_and(|switch| self.has(switch))
+    }
+
     pub(crate) fn iter(self) -> impl Iterator<Item = Switch> {
         TABLE.iter().map(|row| row.0).filter(move |&switch| self.has(switch))
     }
 
-    /// Their names, with commas.
+    pub(crate) fn filter(self, is_kept: impl Fn(Switch) -> bool) -> Switches {
+        self.iter().filter(|&switch| is_kept(switch)).collect()
+    }
+
+    /// Their names for people, with commas.
     pub(crate) fn names(self) -> String {
-        self.iter().map(Switch::name).collect::<Vec<_>>().join(", ")
+        self.iter().map(|switch| STEPS.title(switch.name())).collect::<Vec<_>>().join(", ")
     }
 }
 
@@ -111,26 +102,13 @@ impl FromIterator<Switch> for Switches {
     }
 }
 
-impl BitOr for Switches {
-    type Output = Switches;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    fn bitor(self, other: Switches) -> Switches {
-        Switches(self.0 | other.0)
-    }
-}
-
-impl BitAnd for Switches {
-    type Output = Switches;
-
-    fn bitand(self, other: Switches) -> Switches {
-        Switches(self.0 & other.0)
-    }
-}
-
-impl Sub for Switches {
-    type Output = Switches;
-
-    fn sub(self, other: Switches) -> Switches {
-        Switches(self.0 & !other.0)
+    #[test]
+    fn the_catalogue_has_exactly_the_checks_and_promises() {
+        let checks = TABLE.iter().filter(|row| matches!(row.2, Group::Check | Group::Promise));
+        assert_eq!(Vec::from_iter(checks.map(|row| row.1)), Vec::from_iter(STEPS.0.iter().map(|row| row.1)));
     }
 }

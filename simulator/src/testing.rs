@@ -4,9 +4,9 @@ use rafture_adaptor::Adaptor;
 use rafture_adaptor::host::{Host, Nodes};
 
 use crate::search::{Finding, Search, Totals};
-use crate::{Case, Known, Subject, Trouble, play, shrink};
+use crate::{Case, Known, ProtocolError, Subject, play, shrink};
 
-/// The most runs that make a case smaller. A known finding gets a tenth of them.
+/// The most runs that shrink a case. A known finding gets a tenth of them.
 const SHRINK_RUNS: u32 = 3000;
 
 /// A search with more choices than [`test()`] has.
@@ -110,7 +110,7 @@ fn explain(
     nodes: &mut dyn Nodes,
     subject: &Subject,
     Finding { violation, case, .. }: &Finding,
-) -> Result<String, Trouble> {
+) -> Result<String, ProtocolError> {
     let schedule = play(nodes, subject, case, true)?.schedule().join("\n  ");
     let cluster = case.cluster(subject);
     Ok(format!(

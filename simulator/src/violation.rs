@@ -3,6 +3,7 @@
 use std::fmt;
 
 use rafture_adaptor::Micros;
+use rafture_checker::raft::rules::Rule;
 
 use crate::node_set::NodeSet;
 use crate::switch::Switch;
@@ -17,7 +18,7 @@ pub(crate) enum Variant {
     FallingIndex,
     SafeOldEntry,
     SpentVote,
-    NoEmptyEntry,
+    WithoutNoOp,
     Witness,
 }
 
@@ -79,7 +80,7 @@ impl Violation {
             Variant::SpentVote => {
                 "the term has its leader, and a follower may store that leader in place of its vote, as KRaft does"
             }
-            Variant::NoEmptyEntry => {
+            Variant::WithoutNoOp => {
                 "a leader without a no-op entry commits earlier entries only with the next command (Raft paper, 8)"
             }
             Variant::Witness => {
@@ -93,7 +94,7 @@ impl Violation {
         (&self.signature, self.variant) == (&other.signature, other.variant)
     }
 
-    /// The name of the check.
+    /// The id of the check, as in signatures.
     pub fn check(&self) -> &'static str {
         self.check.name()
     }
@@ -110,7 +111,13 @@ impl Violation {
 
     /// What should have held.
     pub fn rule(&self) -> &'static str {
-        self.check.rule()
+        self.broken_rule().entry().statement
+    }
+
+    /// The rule in the catalogue.
+    #[doc(hidden)]
+    pub fn broken_rule(&self) -> Rule {
+        self.check.rule().expect("only a check can fail")
     }
 }
 

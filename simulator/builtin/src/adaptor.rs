@@ -211,7 +211,7 @@ impl Adaptor for BuiltIn {
                 "retry",
             ])
             .calls(&["set-wall-clock", "flip-bit"])
-            .promises(&["pre-vote", "check-quorum", "handover", "replies", "lab-limits"])
+            .promises(&["pre-vote", "check-quorum", "leadership-transfer", "replies", "lab-limits"])
             .setting(SELF_CHECKS, [true])
             .setting("lease", [false, true])
             .setting("sessions", [false, true])

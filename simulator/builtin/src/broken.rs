@@ -1,6 +1,7 @@
 //! What a simulated cluster has done wrong: an invariant of Raft, which the checker names, or a check of the simulator itself.
 
-use rafture_checker::invariants::Invariant;
+use rafture_checker::raft::rules::Rule;
+use rafture_checker::raft::traces::Invariant;
 use rafture_simulator::Violation;
 
 /// A check that has failed.
@@ -43,14 +44,14 @@ impl Broken {
 
     /// The check of this list that is nearest to a check for any library.
     pub(crate) fn general(violation: &Violation) -> Broken {
-        let name = match violation.check() {
-            "one-leader" => Invariant::ElectionSafety.name(),
-            "term" | "vote" => Invariant::DurableState.name(),
-            "log" => Invariant::LogMatching.name(),
-            "durable" => Invariant::LeaderCompleteness.name(),
-            "state" | "answer" | "once" => Invariant::StateMachineSafety.name(),
-            "fresh-read" => FRESH_READS,
-            "rest" => RECOVERY,
+        let name = match violation.broken_rule() {
+            Rule::ElectionSafety => Invariant::ElectionSafety.name(),
+            Rule::PersistentState => Invariant::DurableState.name(),
+            Rule::LogMatching => Invariant::LogMatching.name(),
+            Rule::LeaderCompleteness => Invariant::LeaderCompleteness.name(),
+            Rule::StateMachineSafety | Rule::Answer | Rule::Once => Invariant::StateMachineSafety.name(),
+            Rule::FreshRead => FRESH_READS,
+            Rule::Quiescence => RECOVERY,
             _ => SELF_CHECK,
         };
         Broken::new(name, violation.sentence().to_owned())

@@ -8,7 +8,7 @@ use rafture_nemesis::grudge::{Roles, choose, describe, grudge, largest_whole};
 use rafture_nemesis::hosts::Link;
 use rafture_nemesis::schedule::PlannedFault;
 use rafture_node::raft::{Change, NodeId};
-use rafture_node::replica::{Replica, Request};
+use rafture_node::replica::Request;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -171,10 +171,7 @@ impl World {
 
     /// Those of the `nodes` that are members, or all if none is.
     fn members_among(&self, nodes: Vec<usize>) -> Vec<usize> {
-        let Some(raft) = self.leader().and_then(|leader| self.nodes[leader].replica()).map(Replica::raft)
-        else {
-            return nodes;
-        };
+        let Some((_, raft)) = self.leading() else { return nodes };
         let members = raft.configuration().members();
         let (members, others): (Vec<usize>, Vec<usize>) =
             nodes.into_iter().partition(|&node| members.contains(&self.nodes[node].id));
@@ -286,10 +283,8 @@ impl World {
 
     /// Adds or removes a random node, or both in one change.
     fn change_members(&mut self, random: &mut ChaCha8Rng) {
-        let Some(leader) = self.leader() else {
-            return;
-        };
-        let configuration = self.nodes[leader].replica().expect("it leads").raft().configuration().clone();
+        let Some((_, raft)) = self.leading() else { return };
+        let configuration = raft.configuration();
         let members = configuration.members();
         let others = (1..=self.nodes.len() as u32).map(NodeId).filter(|id| !members.contains(id));
         let others: Vec<NodeId> = others.collect();
@@ -311,10 +306,8 @@ impl World {
     /// removal. Otherwise one of them could win an election with its vote.
     fn may_lose_disk(&self, node: usize) -> bool {
         let (own, configurations) = (&self.nodes[node], &self.records.configurations);
-        let leader = self.leader().and_then(|leader| self.nodes[leader].replica()).map(Replica::raft);
-        let Some((leader, (&index, (latest, entry)))) = leader.zip(configurations.last_key_value()) else {
-            return false;
-        };
+        let Some((_, leader)) = self.leading() else { return false };
+        let Some((&index, (latest, entry))) = configurations.last_key_value() else { return false };
         let first = (1..=self.plan.options.nodes as u32).map(NodeId);
         let members: BTreeSet<NodeId> =
             configurations.values().flat_map(|(known, _)| known.members()).chain(first).collect();

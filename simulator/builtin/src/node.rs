@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rafture_checker::invariants::FinalLog;
+use rafture_checker::raft::traces::FinalLog;
 use rafture_checker::situations::{Membership, NodeState, Writing};
 use rafture_checker::trace;
 use rafture_nemesis::disk::Full;
@@ -228,9 +228,9 @@ impl Node {
         }
         storage.disk().inner().full = self.full();
         self.synced = Synced::of(&opened);
-        let founders = 1..=plan.options.nodes as u32;
-        let configuration = match founders.contains(&self.id.0) && !self.was_wiped {
-            true => Configuration::of(founders.map(|id| (NodeId(id), address(NodeId(id)))).collect()),
+        let initial = 1..=plan.options.nodes as u32;
+        let configuration = match initial.contains(&self.id.0) && !self.was_wiped {
+            true => Configuration::of(initial.map(|id| (NodeId(id), address(NodeId(id)))).collect()),
             false => Configuration::default(),
         };
         let seed = plan

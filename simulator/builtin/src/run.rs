@@ -1,6 +1,9 @@
-//! One simulated run from its plan to its result, and how a failing plan is made smaller.
+//! One simulated run from its plan to its result, and how a failing plan is shrunk.
+//!
+//! The checker has the rules of safety. The checks here drive the healed cluster, or read what only this node shows.
 
 use std::collections::BTreeMap;
+use std::mem::discriminant;
 use std::time::Duration;
 
 use rafture_checker::check::{self, Limits, Question};
@@ -23,9 +26,9 @@ use crate::disk::Crash;
 use crate::fault::LONGEST_SYNC_US;
 use crate::node::address;
 use crate::plan::Plan;
-use crate::world::World;
+use crate::world::{MS, World};
 
-/// Attempts to transfer the leadership or to change the members. Messages may be lost even in a healthy cluster.
+/// Attempts of a leadership transfer or a membership change. Messages may be lost even in a healthy cluster.
 const ATTEMPTS: u32 = 4;
 /// A leader must answer an administrator within this many of the longest election timeouts.
 const ANSWER_TIMEOUTS: u32 = 30;
@@ -43,9 +46,10 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(20);
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A healthy majority must serve clients within this many of the longest election timeouts.
 const SERVE_WITHIN_TIMEOUTS: u32 = 20;
-
+/// How often the end of a run looks at the cluster, in nanoseconds.
+const POLL_NS: u64 = 50 * MS;
 /// A leadership can end for a reason that is older than this many of the longest election timeouts.
-const CALM_TIMEOUTS: u32 = 4;
+const SETTLE_TIMEOUTS: u32 = 4;
 
 /// The result of a run.
 #[derive(Debug, Clone)]
@@ -123,11 +127,7 @@ impl Finding {
     fn is_like(&self, other: &Finding) -> bool {
         match (self, other) {
             (Finding::Invariant(one), Finding::Invariant(other)) => one.number == other.number,
-            (Finding::Crash(_), Finding::Crash(_))
-            | (Finding::History(_), Finding::History(_))
-            | (Finding::Stall(_), Finding::Stall(_))
-            | (Finding::Vacuous(_), Finding::Vacuous(_)) => true,
-            _ => false,
+            _ => discriminant(self) == discriminant(other),
         }
     }
 }
@@ -186,20 +186,16 @@ pub(crate) fn catch_panic<T>(simulate: impl FnOnce() -> T) -> Result<T, String> 
 fn finish(world: &mut World) {
     world.begin_last_operations();
     world.run_until(world.now + nanoseconds(world.workload.quiet_time()));
-    let end = world.now + nanoseconds(FINISH_TIMEOUT);
-    while world.broken.is_none() && !world.has_ended() && world.now < end {
-        world.run_until(world.now + 50_000_000);
-    }
+    world.wait_for(nanoseconds(FINISH_TIMEOUT), POLL_NS, World::has_ended);
 }
 
-/// Cuts a follower off, so that it misses the last operations.
+/// Partitions a follower, so that it misses the last operations.
 fn leave_behind(world: &mut World) -> Option<usize> {
-    let leader = world.leader()?;
+    let (leader, raft) = world.leading()?;
     let nodes = world.plan.options.nodes;
     let behind = (leader + 1) % nodes;
     let links = (0..world.nodes.len()).filter(|&node| node != behind);
     let links = links.flat_map(|node| [Link { from: node, to: behind }, Link { from: behind, to: node }]);
-    let raft = world.nodes[leader].replica()?.raft();
     // After the last change, fewer voters may be left than at the start.
     let is_possible = raft.configuration().is_quorum(|voter| voter.0 as usize != behind + 1);
     is_possible.then(|| {
@@ -208,7 +204,7 @@ fn leave_behind(world: &mut World) -> Option<usize> {
     })
 }
 
-/// All nodes make a snapshot. Then the node that was cut off returns, and nobody writes any more. It may crash while it catches up.
+/// All nodes make a snapshot. Then the node that was partitioned returns, and nobody writes any more. It may crash while it catches up.
 fn catch_up(world: &mut World, behind: usize) {
     world.is_closed = true;
     for node in 0..world.nodes.len() {
@@ -229,8 +225,8 @@ fn catch_up(world: &mut World, behind: usize) {
 
 /// A healthy cluster adds a member and removes it again. In half of the runs, the new member is down at first.
 fn check_changes(world: &mut World) {
-    let Some(leader) = world.leader().filter(|_| world.broken.is_none()) else { return };
-    let members = world.nodes[leader].replica().expect("it leads").raft().configuration().members();
+    let Some((_, raft)) = world.leading().filter(|_| world.broken.is_none()) else { return };
+    let members = raft.configuration().members();
     let Some(new) = world.nodes.iter().position(|node| !members.contains(&node.id)) else { return };
     let id = world.nodes[new].id;
     let add = Change { voters: [(id, address(id))].into(), ..Change::default() };
@@ -252,18 +248,14 @@ fn check_changes(world: &mut World) {
 fn is_made(world: &mut World, change: &Change) -> bool {
     let timeout = nanoseconds(world.plan.options.election_timeout.1);
     if let Some(leader) = world.leader().filter(|_| world.broken.is_none()) {
-        let (request, end) = (
-            world.submit(leader, Request::Change(change.clone())),
-            world.now + u64::from(ANSWER_TIMEOUTS) * timeout,
-        );
-        while !world.replies.contains_key(&request) && world.broken.is_none() && world.now < end {
-            world.run_until(world.now + timeout / 10);
-        }
+        let request = world.submit(leader, Request::Change(change.clone()));
+        let is_answered = |world: &World| world.replies.contains_key(&request);
+        world.wait_for(u64::from(ANSWER_TIMEOUTS) * timeout, timeout / 10, is_answered);
         if world.replies.get(&request) == Some(&Reply::Simple("OK")) {
             return true;
         }
     }
-    world.run_until(world.now + u64::from(CALM_TIMEOUTS) * timeout);
+    world.run_until(world.now + u64::from(SETTLE_TIMEOUTS) * timeout);
     false
 }
 
@@ -271,10 +263,8 @@ fn is_made(world: &mut World, change: &Change) -> bool {
 fn check_transfer(world: &mut World) {
     let options = world.plan.options.clone();
     for _ in 0..ATTEMPTS {
-        let Some(leader) = world.leader().filter(|_| world.broken.is_none() && options.nodes > 1) else {
-            return;
-        };
-        let raft = world.nodes[leader].replica().expect("it leads").raft();
+        let is_possible = world.broken.is_none() && options.nodes > 1;
+        let Some((leader, raft)) = world.leading().filter(|_| is_possible) else { return };
         let Some(&target) = raft.configuration().voters.iter().find(|&&voter| voter != raft.id()) else {
             return;
         };
@@ -283,7 +273,7 @@ fn check_transfer(world: &mut World) {
         if world.leader() == Some(target.0 as usize - 1) {
             return;
         }
-        world.run_until(world.now + nanoseconds(CALM_TIMEOUTS * options.election_timeout.1));
+        world.run_until(world.now + nanoseconds(SETTLE_TIMEOUTS * options.election_timeout.1));
     }
     let sentence = format!("a healthy cluster did not transfer its leadership in {ATTEMPTS} attempts");
     world.fail_check(RECOVERY, sentence);
@@ -291,8 +281,8 @@ fn check_transfer(world: &mut World) {
 
 /// After a power loss of all nodes, a quorum still has all committed entries.
 fn check_final_logs(world: &mut World) {
-    let Some(leader) = world.leader().filter(|_| world.broken.is_none()) else { return };
-    let voters = world.nodes[leader].replica().expect("it leads").raft().configuration().voters.clone();
+    let Some((_, raft)) = world.leading().filter(|_| world.broken.is_none()) else { return };
+    let voters = raft.configuration().voters.clone();
     (0..world.nodes.len()).for_each(|node| world.crash(node, Crash::Torn, 0));
     (0..world.nodes.len()).for_each(|node| world.start(node));
     let log = |id: NodeId| (id.to_string(), Some(world.nodes[id.0 as usize - 1].synced.final_log()));
@@ -342,16 +332,13 @@ fn follow_schedule(world: &mut World, schedule: &Schedule) {
 /// Without new requests, all members reach the same entry and the same state.
 fn check_convergence(world: &mut World) {
     world.is_closed = true;
-    let end = world.now + nanoseconds(CONVERGENCE_TIMEOUT);
-    let mut difference = Ok(());
-    while world.broken.is_none() && world.now < end {
-        world.run_until(world.now + 50_000_000);
-        difference = compare_members(world);
-        if difference.is_ok() {
-            return;
-        }
+    if world.broken.is_some() {
+        return;
     }
-    if let Err(difference) = difference {
+    // Requests that are on their way must arrive first.
+    world.run_until(world.now + POLL_NS);
+    world.wait_for(nanoseconds(CONVERGENCE_TIMEOUT), POLL_NS, |world| compare_members(world).is_ok());
+    if let Err(difference) = compare_members(world) {
         let sentence = format!("{CONVERGENCE_TIMEOUT:?} after the last fault, {difference}");
         world.fail_check(RECOVERY, sentence);
     }
@@ -455,12 +442,12 @@ fn check_leaderships(world: &World) -> Option<Finding> {
     if world.plan.weak_disk_us > 0 || world.plan.schedule.faults.iter().any(changes_leader) {
         return None;
     }
-    let calm_ns = nanoseconds(CALM_TIMEOUTS * options.election_timeout.1);
+    let settle_ns = nanoseconds(SETTLE_TIMEOUTS * options.election_timeout.1);
     let is_needless = |&&(node, to_ns): &&(NodeId, u64)| {
-        let calm = to_ns.saturating_sub(calm_ns)..to_ns;
+        let before = to_ns.saturating_sub(settle_ns)..to_ns;
         let is_healthy = |name: &String| {
             let mut spans =
-                world.affected.iter().filter(|span| span.from_ns < calm.end && span.to_ns > calm.start);
+                world.affected.iter().filter(|span| span.from_ns < before.end && span.to_ns > before.start);
             !spans.any(|span| span.nodes.contains(name))
         };
         let healthy = (1..=options.nodes).map(|number| format!("n{number}")).filter(is_healthy).count();
@@ -470,12 +457,11 @@ fn check_leaderships(world: &World) -> Option<Finding> {
     let ended = world.records.ended.iter().filter(|(_, to_ns)| *to_ns < nanoseconds(world.plan.faults_end()));
     let needless: Vec<_> = ended.filter(is_needless).collect();
     let [&(first, to_ns), _, ..] = needless[..] else { return None };
-    Some(Finding::Stall(format!(
-        "{} leaders lost their leadership without need, the first one ({}) at {:.3} s",
-        needless.len(),
-        first,
-        to_ns as f64 / 1e9
-    )))
+    let (count, seconds) = (needless.len(), to_ns as f64 / 1e9);
+    let sentence = format!(
+        "{count} leaders lost their leadership without need, the first one ({first}) at {seconds:.3} s"
+    );
+    Some(Finding::Stall(sentence))
 }
 
 /// The plan with the smallest schedule that still fails like `finding`. It takes at most `runs_max` runs.

@@ -62,7 +62,7 @@ impl Logs {
             "{leader} became the leader of term {term} without entry {index}, which {other} had committed in term {}",
             entry.node_term
         );
-        Some(Violation::new(Switch::Durable, "", leader | other, sentence))
+        Some(Violation::new(Switch::Completeness, "", leader | other, sentence))
     }
 
     /// The leader of a term appends its first entry at one place, so all logs must change to that term there.
@@ -114,8 +114,10 @@ impl Logs {
 fn check_kept(step: &Transition<'_>) -> Option<Violation> {
     let (kept, last) = (committed(step.before).min(step.before.last?), step.after.last?);
     (last < kept).then(|| {
-        let sentence =
-            format!("{} had committed entry {kept}, and then cut its log after entry {last}", step.name());
+        let sentence = format!(
+            "{} had committed entry {kept}, and then truncated its log after entry {last}",
+            step.name()
+        );
         Violation::new(Switch::Log, "cut", step.name(), sentence).after(step.input)
     })
 }

@@ -93,13 +93,13 @@ fn term_at(last: Option<u64>, terms: &[u64], index: u64) -> Option<u64> {
 }
 
 impl Checks {
-    pub(crate) fn new(founders: NodeSet, switches: Switches, changes_members: bool) -> Checks {
+    pub(crate) fn new(initial: NodeSet, switches: Switches, changes_members: bool) -> Checks {
         Checks {
             statuses: Default::default(),
             lists: Lists::default(),
             logs: Logs::default(),
-            quorums: Quorums::new(founders),
-            samples: Samples::new(founders.len(), switches, changes_members),
+            quorums: Quorums::new(initial),
+            samples: Samples::new(initial.len(), switches, changes_members),
             settled_voters: Default::default(),
             active: NodeSet::NONE,
             witnesses: NodeSet::NONE,
@@ -108,7 +108,7 @@ impl Checks {
 
     /// A node crashes. Its last status counts now: later, it may be older than what the node has sent in an interrupted step.
     pub(crate) fn crash(&mut self, node: usize) {
-        self.samples.end_life(node, &self.statuses[node]);
+        self.samples.end_incarnation(node, &self.statuses[node]);
     }
 
     /// A node is about to start.

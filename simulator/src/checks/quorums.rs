@@ -12,8 +12,10 @@ use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::switch::Switch;
 use crate::violation::{Variant, Violation};
 
+#[derive(Default)]
 pub(crate) struct Quorums {
-    founders: NodeSet,
+    /// The initial members.
+    initial: NodeSet,
     /// For each node and each of its steps with unfinished writes: what it had before that step.
     before_writes: [VecDeque<Stored<Vec<u64>>>; NODES_MAX],
     /// The nodes that have voted for each candidate of each term.
@@ -39,6 +41,9 @@ struct Stored<Terms> {
     last: Option<u64>,
     terms: Terms,
 }
+
+/// Returns what is on the disk of a node.
+type Disks<'a> = dyn Fn(usize) -> Stored<&'a [u64]> + 'a;
 
 impl Stored<Vec<u64>> {
     fn of(status: &Status) -> Self {
@@ -67,13 +72,8 @@ impl Stored<&[u64]> {
 }
 
 impl Quorums {
-    pub(super) fn new(founders: NodeSet) -> Quorums {
-        Quorums {
-            founders,
-            before_writes: Default::default(),
-            votes: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-        }
+    pub(super) fn new(initial: NodeSet) -> Quorums {
+        Quorums { initial, ..Quorums::default() }
     }
 
     /// Notes the writes of a step of a running node, whose status went from `before` to `after`.
@@ -104,10 +104,10 @@ impl Quorums {
         !self.before_writes[node].is_empty()
     }
 
-    /// The voters of a node, and those before a joint change.
+    /// The voters of a node, and those of the old configuration during joint consensus.
     pub(crate) fn voters(&self, status: &Status) -> (NodeSet, NodeSet) {
         let voters = NodeSet::of_ids(&status.voters);
-        (if voters.is_empty() { self.founders } else { voters }, NodeSet::of_ids(&status.old_voters))
+        (if voters.is_empty() { self.initial } else { voters }, NodeSet::of_ids(&status.old_voters))
     }
 
     pub(super) fn step(
@@ -127,20 +127,7 @@ impl Quorums {
         if step.becomes_leader() {
             self.note_leader(node, after);
         }
-        let disk = |other: usize| {
-            let status = if other == node { after } else { &statuses[other] };
-            match self.before_writes[other].front() {
-                Some(&Stored { term, vote, last, ref terms }) => {
-                    Stored { term, vote, last, terms: &terms[..] }
-                }
-                None => Stored {
-                    term: status.term,
-                    vote: status.vote,
-                    last: status.last,
-                    terms: &status.terms[..],
-                },
-            }
-        };
+        let disk = |other: usize| self.disk(other, if other == node { after } else { &statuses[other] });
         if step.becomes_leader() {
             found.extend(self.check_votes(step, &disk));
         } else if let Some(commit) = after.commit.filter(|&commit| commit > committed) {
@@ -152,6 +139,14 @@ impl Quorums {
             others.for_each(|follower| {
                 check_progress(step, follower, &disk(follower.node as usize - 1), found);
             });
+        }
+    }
+
+    /// What the disk of a node has: its status before its oldest unfinished write, or else its present `status`.
+    fn disk<'a>(&'a self, node: usize, status: &'a Status) -> Stored<&'a [u64]> {
+        match self.before_writes[node].front() {
+            Some(&Stored { term, vote, last, ref terms }) => Stored { term, vote, last, terms },
+            None => Stored { term: status.term, vote: status.vote, last: status.last, terms: &status.terms },
         }
     }
 
@@ -184,11 +179,7 @@ impl Quorums {
         new | old
     }
 
-    fn check_votes<'a>(
-        &self,
-        step: &Transition<'_>,
-        disk: &dyn Fn(usize) -> Stored<&'a [u64]>,
-    ) -> Option<Violation> {
+    fn check_votes(&self, step: &Transition<'_>, disk: &Disks<'_>) -> Option<Violation> {
         let (term, vote) = (step.after.term?, step.after.vote.filter(|&vote| vote == id(step.node))?);
         let is_stored = |&voter: &usize| {
             let disk = disk(voter);
@@ -203,35 +194,20 @@ impl Quorums {
         })
     }
 
-    fn check_commit<'a>(
-        &self,
-        step: &Transition<'_>,
-        commit: u64,
-        disk: &dyn Fn(usize) -> Stored<&'a [u64]>,
-    ) -> Option<Violation> {
+    fn check_commit(&self, step: &Transition<'_>, commit: u64, disk: &Disks<'_>) -> Option<Violation> {
         step.after.last?;
         let holders = holders(step, commit, disk);
         (!self.is_quorum(step, holders)).then(|| {
             let (leader, voters) = (step.name(), self.all_voters(step));
-            let sentence = format!(
-                "{leader} committed entry {commit}, but of the voters {voters} only {} had it on disk",
-                holders & voters
-            );
-            Violation::new(
-                Switch::Quorum,
-                "entries",
-                voters | leader,
-                sentence.replace("only no node", "none"),
-            )
+            let stored = holders & voters;
+            let who = if stored.is_empty() { "none".to_owned() } else { format!("only {stored}") };
+            let sentence =
+                format!("{leader} committed entry {commit}, but of the voters {voters} {who} had it on disk");
+            Violation::new(Switch::Quorum, "entries", voters | leader, sentence)
         })
     }
 
-    fn check_own_term<'a>(
-        &self,
-        step: &Transition<'_>,
-        commit: u64,
-        disk: &dyn Fn(usize) -> Stored<&'a [u64]>,
-    ) -> Option<Violation> {
+    fn check_own_term(&self, step: &Transition<'_>, commit: u64, disk: &Disks<'_>) -> Option<Violation> {
         let Status { term, last, ref terms, .. } = *step.after;
         let entry_term = term_at(last, terms, commit).filter(|&entry_term| Some(entry_term) != term)?;
         let sentence = format!(
@@ -249,7 +225,7 @@ impl Quorums {
 }
 
 /// The nodes whose disks have the entry that the leader of this step has at `index`.
-fn holders<'a>(step: &Transition<'_>, index: u64, disk: &dyn Fn(usize) -> Stored<&'a [u64]>) -> NodeSet {
+fn holders(step: &Transition<'_>, index: u64, disk: &Disks<'_>) -> NodeSet {
     (0..NODES_MAX).filter(|&node| disk(node).has_entry(step.after, index)).collect()
 }
 
@@ -266,7 +242,7 @@ fn check_progress(step: &Transition<'_>, now: &Progress, disk: &Stored<&[u64]>, 
     };
     if matched < matched_before {
         let sentence = format!(
-            "the match index that {leader} has for {follower} fell from {matched_before} to {matched}"
+            "the match index that {leader} has for {follower} decreased from {matched_before} to {matched}"
         );
         report("match-falls", Some(Variant::FallingIndex), sentence);
     } else if let Some(next) = passed(now).filter(|_| earlier.as_ref().and_then(passed).is_none()) {

@@ -20,19 +20,19 @@ pub(super) const SCENARIOS: [Scenario; 8] = [
     Scenario {
         name: "leader-failure",
         source: "MIT 2B LeaderFailure",
-        summary: "commands are committed after one leader is cut off, but not after the second",
+        summary: "commands are committed after one leader is partitioned, but not after the second",
         script: Script(3, &[CUT], leader_failure),
     },
     Scenario {
         name: "fail-agree",
         source: "MIT 2B FailAgree",
-        summary: "a follower that was cut off catches up after it is connected again",
+        summary: "a follower that was partitioned catches up after it is connected again",
         script: Script(3, &[CUT], fail_agree),
     },
     Scenario {
         name: "fail-no-agree",
         source: "MIT 2B FailNoAgree",
-        summary: "nothing is committed while three of five nodes are cut off",
+        summary: "nothing is committed while three of five nodes are partitioned",
         script: Script(5, &[CUT], fail_no_agree),
     },
     Scenario {
@@ -44,7 +44,7 @@ pub(super) const SCENARIOS: [Scenario; 8] = [
     Scenario {
         name: "rejoin",
         source: "MIT 2B Rejoin",
-        summary: "a leader that was cut off comes back with uncommitted entries, and removes them",
+        summary: "a leader that was partitioned comes back with uncommitted entries, and removes them",
         script: Script(3, &[CUT], rejoin),
     },
     Scenario {

@@ -14,13 +14,13 @@ pub(super) const SCENARIOS: [Scenario; 3] = [
     Scenario {
         name: "re-election",
         source: "MIT 2A ReElection",
-        summary: "leaders are cut off and come back; without a quorum there is no leader",
+        summary: "leaders are partitioned and come back; without a quorum there is no leader",
         script: Script(3, &[CUT], again),
     },
     Scenario {
         name: "many-elections",
         source: "MIT 2A ManyElections",
-        summary: "three of seven nodes are cut off, nine times; the other four always have a leader",
+        summary: "three of seven nodes are partitioned, nine times; the other four always have a leader",
         script: Script(7, &[CUT], many),
     },
 ];

@@ -87,7 +87,7 @@ impl<'a> Lab<'a> {
     // ---- network and processes ----
 
     pub(super) fn disconnect(&mut self, node: usize) {
-        self.note(&format!("n{} is cut off", node + 1));
+        self.note(&format!("n{} is partitioned", node + 1));
         self.cut(self.disconnected | NodeSet::only(node), self.side);
     }
 

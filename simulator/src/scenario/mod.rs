@@ -22,7 +22,7 @@ use rafture_adaptor::host::Nodes;
 
 use crate::switch::Switch;
 use crate::world::World;
-use crate::{Case, Outcome, Subject, Trouble};
+use crate::{Case, Outcome, ProtocolError, Subject};
 use lab::Lab;
 
 /// A scenario.
@@ -78,7 +78,7 @@ pub fn run(
     subject: &Subject,
     seed: u64,
     is_recorded: bool,
-) -> Result<Ending, Trouble> {
+) -> Result<Ending, ProtocolError> {
     let Script(count, needs, script) = scenario.script;
     let mut case = Case::plain(subject, count, (seed ^ seed >> 32) as u32);
     let names =

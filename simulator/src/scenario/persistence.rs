@@ -13,13 +13,13 @@ pub(super) const SCENARIOS: [Scenario; 7] = [
     Scenario {
         name: "persist-2",
         source: "MIT 2C Persist2",
-        summary: "in five rounds, some nodes are cut off and restarted",
+        summary: "in five rounds, some nodes are partitioned and restarted",
         script: Script(5, &[KILL, CUT], persist_2),
     },
     Scenario {
         name: "persist-3",
         source: "MIT 2C Persist3",
-        summary: "leader and follower crash while the third node is cut off; then the leader restarts",
+        summary: "leader and follower crash while the third node is partitioned; then the leader restarts",
         script: Script(3, &[KILL, CUT], persist_3),
     },
     Scenario {
@@ -37,7 +37,7 @@ pub(super) const SCENARIOS: [Scenario; 7] = [
     Scenario {
         name: "figure-8-unreliable",
         source: "MIT 2C Figure8Unreliable",
-        summary: "like figure-8, but leaders are cut off, and the network loses and reorders messages",
+        summary: "like figure-8, but leaders are partitioned, and the network loses and reorders messages",
         script: Script(5, &[CUT, LOSS, Need::Datagrams], |lab| figure_8(lab, true)),
     },
     Scenario {

@@ -21,13 +21,13 @@ pub(super) const SCENARIOS: [Scenario; 4] = [
     Scenario {
         name: "snapshot-rpc",
         source: "MIT 3B SnapshotRPC",
-        summary: "the majority removes old entries; the node that was cut off needs a snapshot",
+        summary: "the majority removes old entries; the node that was partitioned needs a snapshot",
         script: Script(3, &[SNAPSHOT, CUT], snapshot_rpc),
     },
     Scenario {
         name: "submit-in-minority",
         source: "MIT 4A",
-        summary: "a leader that is cut off acknowledges none of its hundred pending commands",
+        summary: "a leader that is partitioned acknowledges none of its hundred pending commands",
         script: Script(3, &[CUT], submit_in_minority),
     },
 ];

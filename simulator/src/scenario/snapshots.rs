@@ -13,7 +13,7 @@ pub(super) const SCENARIOS: [Scenario; 6] = [
     Scenario {
         name: "snapshot-install",
         source: "MIT 2D SnapshotInstall",
-        summary: "a node that was cut off for a long time catches up with a snapshot",
+        summary: "a node that was partitioned for a long time catches up with a snapshot",
         script: Script(3, &[SNAPSHOT, CUT], |lab| install(lab, Harm::Disconnect, false)),
     },
     Scenario {

@@ -7,16 +7,14 @@ mod network;
 mod node;
 mod steps;
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::BinaryHeap;
-
 use rafture_adaptor::host::{Nodes, Opaque, Stop};
 use rafture_adaptor::{Input, Micros, Start, Status};
 
-use crate::Trouble;
+use crate::ProtocolError;
 use crate::case::{Action, Case, Until};
 use crate::checks::{Checks, leads};
 use crate::node_set::{NODES_MAX, NodeSet};
+use crate::queue::Queue;
 use crate::random::Random;
 use crate::record::{Event, EventKind};
 use crate::subject::Subject;
@@ -29,10 +27,10 @@ pub(crate) use node::Node;
 
 /// A time that no run reaches.
 pub(crate) const NEVER: Micros = 1 << 60;
-/// With more steps of each node in one election timeout, the nodes are flooded.
-const FLOOD_STEPS: u64 = 1000;
-/// A flood that lasts so many times longer without a fault is a violation.
-const FLOODS_MAX: u32 = 20;
+/// With more steps of each node in one election timeout, there is a message storm.
+const STORM_STEPS: u64 = 1000;
+/// A storm that lasts this many times longer without a fault is a violation.
+const STORMS_MAX: u32 = 20;
 
 /// Everything that is simulated. Times are microseconds since the start.
 pub(crate) struct World<'a> {
@@ -67,21 +65,20 @@ pub(crate) struct World<'a> {
     pub(crate) listed: NodeSet,
     network: Network,
     start: Start,
-    queue: BinaryHeap<Reverse<Queued>>,
-    queued: u64,
+    queue: Queue<Happening>,
     awaited: Option<&'a Until>,
     /// The node of the last awaited event.
     cause: usize,
     /// The last two nodes that have led, the latest first.
     leaders: [usize; 2],
-    flood: Flood,
+    storm: Storm,
     /// Room for the violations of one step.
     found: Vec<Violation>,
 }
 
 pub(crate) enum End {
     Violation(Violation),
-    Trouble(Trouble),
+    Error(ProtocolError),
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -91,17 +88,10 @@ pub(crate) struct Counts {
 }
 
 #[derive(Default)]
-struct Flood {
+struct Storm {
     steps: u64,
     until: Micros,
     times: u32,
-}
-
-/// Of two events at the same time, the one that was queued first happens first.
-struct Queued {
-    at: Micros,
-    number: u64,
-    happening: Happening,
 }
 
 /// What happens later. Ticks and the ends of writes are not queued: each node has the time of its next one.
@@ -125,26 +115,6 @@ enum Happening {
     Expiry,
 }
 
-impl PartialEq for Queued {
-    fn eq(&self, other: &Queued) -> bool {
-        self.number == other.number
-    }
-}
-
-impl Eq for Queued {}
-
-impl PartialOrd for Queued {
-    fn partial_cmp(&self, other: &Queued) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Queued {
-    fn cmp(&self, other: &Queued) -> Ordering {
-        (self.at, self.number).cmp(&(other.at, other.number))
-    }
-}
-
 impl<'a> World<'a> {
     /// A cluster whose nodes have just started.
     pub(crate) fn new(
@@ -153,12 +123,12 @@ impl<'a> World<'a> {
         case: &'a Case,
         is_recorded: bool,
     ) -> World<'a> {
-        let (founders, switches) =
+        let (initial, switches) =
             (NodeSet::first(case.nodes), subject.switches(&case.settings, &case.without));
         let changes_members = case.steps.iter().any(|step| matches!(step.action, Action::Change { .. }));
         let mut random = Random::new(case.seed.into(), u64::MAX);
         let mut start = Start::default();
-        (start.voters, start.settings, start.verbose) = (founders.ids(), case.settings.clone(), is_recorded);
+        (start.voters, start.settings, start.verbose) = (initial.ids(), case.settings.clone(), is_recorded);
         let drift = if switches.has(Switch::Clock) { subject.description.drift } else { 0.0 };
         let node = |_| Node::new(drift, subject.timeout(), &mut random);
         let mut world = World {
@@ -169,31 +139,30 @@ impl<'a> World<'a> {
             now: 0,
             nodes: (0..if changes_members { case.nodes + 2 } else { case.nodes }).map(node).collect(),
             random,
-            cluster: founders,
-            checks: Checks::new(founders, switches, changes_members),
+            cluster: initial,
+            checks: Checks::new(initial, switches, changes_members),
             end: None,
             passed: Vec::new(),
             warnings: Vec::new(),
             counts: Counts::default(),
             events: is_recorded.then(Vec::new),
             kinds: Vec::new(),
-            configurations: vec![founders],
-            core: founders,
-            listed: founders,
+            configurations: vec![initial],
+            core: initial,
+            listed: initial,
             network: Network::new(subject.description.network),
             start,
-            queue: BinaryHeap::new(),
-            queued: 0,
+            queue: Queue::EMPTY,
             awaited: None,
             cause: 0,
             leaders: [0, 0],
-            flood: Flood::default(),
+            storm: Storm::default(),
             found: Vec::new(),
         };
         world.reseed(case.seed);
         let reset = world.adaptor.reset();
         world.accept(0, "reset", reset);
-        founders.iter().for_each(|node| world.start(node));
+        initial.iter().for_each(|node| world.start(node));
         world
     }
 
@@ -205,13 +174,13 @@ impl<'a> World<'a> {
 
     /// Lets this time pass, or less if the run ends.
     pub(crate) fn wait(&mut self, time: Micros) {
-        self.run(self.now + time, false);
+        self.wait_for(time, |_| false);
     }
 
     /// Waits for an event, but not longer than `time`.
     pub(crate) fn wait_until(&mut self, until: &'a Until, time: Micros) {
         self.awaited = Some(until);
-        self.run(self.now + time, true);
+        self.wait_for(time, |world| world.awaited.is_none());
         self.awaited = None;
     }
 
@@ -227,23 +196,14 @@ impl<'a> World<'a> {
         self.end.is_none()
     }
 
-    fn run(&mut self, end: Micros, awaits: bool) {
-        self.wait_for(end - self.now, |world| awaits && world.awaited.is_none());
-    }
-
     /// Lets the next event happen, if it is due before `end`.
     fn advance(&mut self, end: Micros) -> bool {
-        let queued = self.queue.peek().map_or(NEVER, |next| next.0.at);
         let (local, node) =
             self.nodes.iter().map(Node::next_event).zip(0..).min().expect("a cluster has nodes");
-        if queued.min(local) >= end {
-            return false;
-        }
-        self.now = self.now.max(queued.min(local));
-        if local < queued {
-            self.run_local(node);
-        } else if let Some(Reverse(next)) = self.queue.pop() {
-            match next.happening {
+        // At equal times, a queued event comes before a local one.
+        if let Some((at, happening)) = self.queue.pop_before(end.min(local + 1)) {
+            self.now = self.now.max(at);
+            match happening {
                 Happening::Arrival(envelope) => self.arrive(envelope),
                 Happening::Input { node, life, input } if self.nodes[node].life == life => {
                     self.give(node, input);
@@ -253,20 +213,20 @@ impl<'a> World<'a> {
                 Happening::Reconnect => self.reconnect(),
                 Happening::Expiry => self.end_faults(self.now),
             }
+        } else if local < end {
+            self.now = self.now.max(local);
+            self.run_local(node);
+        } else {
+            return false;
         }
-        self.watch_flood();
+        self.watch_storm();
         true
-    }
-
-    fn schedule(&mut self, at: Micros, happening: Happening) {
-        self.queued += 1;
-        self.queue.push(Reverse(Queued { at, number: self.queued, happening }));
     }
 
     /// The end of a fault that begins now.
     pub(crate) fn expiry(&mut self, lasts: Micros) -> Micros {
         let at = (self.now + lasts).min(NEVER);
-        self.schedule(at, Happening::Expiry);
+        self.queue.push(at, Happening::Expiry);
         at
     }
 
@@ -286,35 +246,34 @@ impl<'a> World<'a> {
                 self.start(node);
             }
         }
-        self.end_impairments(time);
+        self.repair(|fault| fault.until <= time);
     }
 
-    /// A flood under faults may be what the faults demand, so it only ends them. It must end after that.
-    fn watch_flood(&mut self) {
-        if self.now >= self.flood.until {
-            self.flood = Flood { steps: self.counts.steps, until: self.now + self.timeout, times: 0 };
-        } else if self.counts.steps - self.flood.steps > FLOOD_STEPS * self.nodes.len() as u64 {
-            self.flood = Flood {
-                steps: self.counts.steps,
-                until: self.now + self.timeout,
-                times: self.flood.times + 1,
-            };
-            self.remark(|| "the nodes are flooded, so all faults end".into());
+    /// Faults may rightly cause a message storm, so a storm first ends them. It is a violation only if it goes on after that.
+    fn watch_storm(&mut self) {
+        let next = Storm { steps: self.counts.steps, until: self.now + self.timeout, times: 0 };
+        if self.now >= self.storm.until {
+            self.storm = next;
+        } else if self.counts.steps - self.storm.steps > STORM_STEPS * self.nodes.len() as u64 {
+            self.storm = Storm { times: self.storm.times + 1, ..next };
+            self.remark(|| "there is a message storm, so all faults end".into());
             self.end_faults(NEVER);
-            if self.flood.times > FLOODS_MAX {
-                let node =
-                    (0..self.nodes.len()).max_by_key(|&node| self.nodes[node].inputs.total()).unwrap_or(0);
-                let (name, input) = (NodeSet::only(node), self.nodes[node].inputs.most_frequent());
-                let sentence = format!(
-                    "without faults, {name} gets thousands of inputs in an election timeout, mostly `{input}`"
-                );
-                self.report(Violation::new(Switch::Rest, input, name, sentence));
-                // With the check off, the run would not end.
-                self.end.get_or_insert(End::Trouble(Trouble::new(format!(
-                    "{name} never rests: it gets `{input}` without end"
-                ))));
+            if self.storm.times > STORMS_MAX {
+                self.report_storm();
             }
         }
+    }
+
+    fn report_storm(&mut self) {
+        let node = (0..self.nodes.len()).max_by_key(|&node| self.nodes[node].inputs.total()).unwrap_or(0);
+        let (name, input) = (NodeSet::only(node), self.nodes[node].inputs.most_frequent());
+        let sentence = format!(
+            "without faults, {name} gets thousands of inputs in an election timeout, mostly `{input}`"
+        );
+        self.report(Violation::new(Switch::Quiescence, input, name, sentence));
+        // With the check off, the run would not end.
+        let endless = ProtocolError::new(format!("{name} is never quiescent: it gets `{input}` without end"));
+        self.end.get_or_insert(End::Error(endless));
     }
 
     /// Ends the run with a violation, unless its check is off, the case passes it, or it is only a warning.
@@ -345,7 +304,7 @@ impl<'a> World<'a> {
         match result {
             Ok(()) => return true,
             Err(Stop::Failed(error)) => self.report(Violation::failure(node, &error).after(input)),
-            Err(Stop::Broken(text)) => drop(self.end.get_or_insert(End::Trouble(Trouble::new(text)))),
+            Err(Stop::Broken(text)) => drop(self.end.get_or_insert(End::Error(ProtocolError::new(text)))),
         }
         false
     }

@@ -13,6 +13,7 @@ use super::{Happening, World};
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::record::EventKind;
 
+#[derive(Default)]
 pub(super) struct Network {
     has_connections: bool,
     impairments: Vec<Impairment>,
@@ -91,13 +92,7 @@ impl Impairment {
 
 impl Network {
     pub(super) fn new(kind: adaptor::Network) -> Network {
-        Network {
-            has_connections: kind == adaptor::Network::Connections,
-            impairments: Vec::new(),
-            links: Default::default(),
-            latest_connection: 0,
-            latest_arrival: 0,
-        }
+        Network { has_connections: kind == adaptor::Network::Connections, ..Network::default() }
     }
 
     fn holds(&self, envelope: &Envelope) -> bool {
@@ -137,10 +132,6 @@ impl World<'_> {
         self.plan_reconnect(0);
     }
 
-    pub(super) fn end_impairments(&mut self, time: Micros) {
-        self.repair(|fault| fault.until <= time);
-    }
-
     /// The time after which no message is late any more.
     pub(crate) fn latest_arrival(&self) -> Micros {
         self.network.latest_arrival
@@ -170,10 +161,10 @@ impl World<'_> {
         } else if let Some(later) = again {
             let mut copy = envelope.clone();
             copy.sent.wants_receipt = false;
-            self.schedule(at + later, Happening::Arrival(copy));
+            self.queue.push(at + later, Happening::Arrival(copy));
         }
         self.network.latest_arrival = self.network.latest_arrival.max(at + again.unwrap_or(0));
-        self.schedule(at, Happening::Arrival(envelope));
+        self.queue.push(at, Happening::Arrival(envelope));
     }
 
     pub(super) fn arrive(&mut self, envelope: Envelope) {
@@ -220,7 +211,7 @@ impl World<'_> {
         if envelope.sent.wants_receipt {
             let (node, input) = (envelope.from, Input::Receipt { peer: envelope.sent.to, delivered });
             let at = self.now + self.nodes[node].random.between(1, self.case.latency);
-            self.schedule(at, Happening::Input { node, life: envelope.sender_life, input });
+            self.queue.push(at, Happening::Input { node, life: envelope.sender_life, input });
         }
     }
 
@@ -231,7 +222,7 @@ impl World<'_> {
         link.latest_arrival = 0;
         std::mem::take(&mut link.held).into_iter().for_each(|envelope| self.lose(envelope));
         let later = self.nodes[node].random.magnitude(self.case.latency, self.timeout);
-        self.schedule(self.now + later, Happening::Break { node, peer, connection });
+        self.queue.push(self.now + later, Happening::Break { node, peer, connection });
         self.plan_reconnect(node);
     }
 
@@ -254,7 +245,7 @@ impl World<'_> {
     pub(super) fn plan_reconnect(&mut self, node: usize) {
         if self.network.has_connections {
             let later = self.nodes[node].random.magnitude(self.case.latency, self.timeout / 4);
-            self.schedule(self.now + later, Happening::Reconnect);
+            self.queue.push(self.now + later, Happening::Reconnect);
         }
     }
 

@@ -15,6 +15,7 @@ const RATE_ONE: u64 = 1 << 10;
 const CLOCK_MAX: Micros = 1 << 52;
 
 /// A node, whether it runs or not.
+#[derive(Default)]
 pub(crate) struct Node {
     pub(crate) is_up: bool,
     /// How often it was started.
@@ -66,21 +67,11 @@ impl Node {
     pub(super) fn new(drift: f64, timeout: Micros, random: &mut Random) -> Node {
         let drift = (drift * RATE_ONE as f64) as u64;
         Node {
-            is_up: false,
-            life: 0,
-            joins: Vec::new(),
-            down_until: 0,
-            crash_in_step: None,
-            paused_until: None,
-            inputs: Tally::default(),
-            disk: Disk::default(),
-            random: Random::default(),
-            report: Report::default(),
-            backlog: Vec::new(),
             tick_at: NEVER,
             clock_start: random.between(timeout, 100 * timeout),
             // The extremes show the most.
             clock_rate: *random.pick(&[RATE_ONE - drift, RATE_ONE, RATE_ONE + drift]),
+            ..Node::default()
         }
     }
 

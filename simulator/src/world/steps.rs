@@ -5,7 +5,7 @@ use rafture_adaptor::{Answer, Input, NodeId, Status};
 
 use super::network::Envelope;
 use super::node::Waiting;
-use super::{Flood, NEVER, World};
+use super::{NEVER, Storm, World};
 use crate::case::Until;
 use crate::checks::{Transition, Wrote, committed, is_same};
 use crate::node_set::{NODES_MAX, NodeSet, id};
@@ -67,8 +67,8 @@ impl World<'_> {
 
     /// Gives a request of a client or an operator to a node.
     pub(crate) fn request(&mut self, node: usize, input: Input<Opaque>, title: impl FnOnce() -> String) {
-        // Work that was asked for is no flood.
-        self.flood = Flood::default();
+        // Work that was asked for is no storm.
+        self.storm = Storm::default();
         if self.is_ready(node) {
             self.record(Some(node), EventKind::Request, title);
             self.step(node, input.name(), input);

@@ -6,8 +6,7 @@
 //!
 //! The model takes all logs as equal, and the old leader as silent.
 
-use std::collections::BTreeMap;
-
+use rafture_simulator::Queue;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -52,9 +51,8 @@ struct Election<'a> {
     conditions: &'a Conditions,
     random: ChaCha8Rng,
     nodes: Vec<Node>,
-    /// By time and number, each with its node.
-    events: BTreeMap<(u64, u64), (usize, Event)>,
-    numbers: u64,
+    /// Each with its node.
+    events: Queue<(usize, Event)>,
     detected: Option<u64>,
 }
 
@@ -65,8 +63,7 @@ pub(super) fn fail(setup: &Setup, conditions: &Conditions, seed: u64) -> (Trial,
         conditions,
         random: ChaCha8Rng::seed_from_u64(seed),
         nodes: vec![Node::default(); setup.nodes() - setup.down],
-        events: BTreeMap::new(),
-        numbers: 0,
+        events: Queue::EMPTY,
         detected: None,
     };
     let failed = HEALTHY_TIMEOUTS * setup.longest_timeout();
@@ -95,7 +92,7 @@ impl Election<'_> {
 
     /// Returns the node that wins before `end`.
     fn run(&mut self, end: u64) -> Option<usize> {
-        while let Some(((at, _), (node, event))) = self.events.pop_first().filter(|((at, _), _)| *at < end) {
+        while let Some((at, (node, event))) = self.events.pop_before(end) {
             if matches!(event, Event::Timer) && at != self.nodes[node].timer {
                 continue;
             }
@@ -204,17 +201,12 @@ impl Election<'_> {
     fn set_timer(&mut self, node: usize, now: u64) {
         let timeout = self.setup.timeouts_ns[node].0;
         self.nodes[node].timer = now + timeout + self.random.random_range(0..timeout);
-        self.schedule(self.nodes[node].timer, node, Event::Timer);
+        self.events.push(self.nodes[node].timer, (node, Event::Timer));
     }
 
     fn send(&mut self, from: usize, to: usize, event: Event) {
         let at = self.nodes[from].busy + self.delay(from, to);
-        self.schedule(at, to, event);
-    }
-
-    fn schedule(&mut self, at: u64, node: usize, event: Event) {
-        self.numbers += 1;
-        self.events.insert((at, self.numbers), (node, event));
+        self.events.push(at, (to, event));
     }
 
     fn sync(&mut self, node: usize, count: u32) {

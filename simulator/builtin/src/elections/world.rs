@@ -1,11 +1,9 @@
 //! Raft cores with links and disks on virtual time. It has only what elections need, so that hundreds of thousands can be simulated. `crate::world`
 //! also has clients, state machines and storage.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-
 use bytes::Bytes;
 use rafture_node::raft::{Input, Message, NodeId, Output, Raft, RequestId, Role, Term, Time, WriteId};
+use rafture_simulator::Queue;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -27,8 +25,7 @@ pub(super) struct World<'a> {
     pub(super) seen: Observations,
     links: Vec<LinkState>,
     random: ChaCha8Rng,
-    events: BinaryHeap<Reverse<Event>>,
-    sequence: u32,
+    events: Queue<Event>,
     /// Messages in flight; free slots are reused.
     slots: Vec<Option<Message>>,
     free: Vec<u32>,
@@ -73,15 +70,8 @@ pub(super) struct Observations {
     pub(super) leader: Option<usize>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Event {
-    at: u64,
-    sequence: u32,
-    kind: EventKind,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum EventKind {
+#[derive(Debug, Clone, Copy)]
+enum Event {
     Arrive(u32),
     Tick(u16),
     Written(u16, WriteId),
@@ -112,8 +102,7 @@ impl<'a> World<'a> {
             nodes,
             seen: Observations::default(),
             random: ChaCha8Rng::seed_from_u64(0),
-            events: BinaryHeap::new(),
-            sequence: 0,
+            events: Queue::EMPTY,
             slots: Vec::new(),
             free: Vec::new(),
             cut: None,
@@ -126,10 +115,10 @@ impl<'a> World<'a> {
         self.random = ChaCha8Rng::seed_from_u64(seed);
         self.nodes.clone_from_slice(nodes);
         self.links.iter_mut().for_each(LinkState::clear);
-        self.events.clear();
+        self.events.retain(|_| false);
         self.slots.clear();
         self.free.clear();
-        (self.now, self.sequence, self.cut, self.slow) = (self.start, 0, None, None);
+        (self.now, self.cut, self.slow) = (self.start, None, None);
         self.silent_until.fill(0);
         self.seen = Observations::default();
         for node in 0..self.nodes.len() {
@@ -153,15 +142,9 @@ impl<'a> World<'a> {
             if !goes_on(&self.seen) {
                 return;
             }
-            match self.events.peek() {
-                Some(Reverse(next)) if next.at < end => {}
-                _ => break,
-            }
-            let Some(Reverse(event)) = self.events.pop() else {
-                break;
-            };
-            self.now = event.at;
-            self.process(event.kind);
+            let Some((at, event)) = self.events.pop_before(end) else { break };
+            self.now = at;
+            self.process(event);
         }
         self.now = self.now.max(end);
     }
@@ -181,7 +164,7 @@ impl<'a> World<'a> {
     pub(super) fn stall(&mut self, node: usize, until: u64) {
         self.nodes[node].stalled_until = until;
         self.nodes[node].tick_at = until;
-        self.schedule(until, EventKind::Tick(node as u16));
+        self.events.push(until, Event::Tick(node as u16));
     }
 
     /// The last `count` live nodes do not receive the latest entries, and all nodes receive the heartbeat that is due now. Then the leader is
@@ -196,37 +179,32 @@ impl<'a> World<'a> {
         self.cut = Some(0);
     }
 
-    fn schedule(&mut self, at: u64, kind: EventKind) {
-        self.sequence += 1;
-        self.events.push(Reverse(Event { at, sequence: self.sequence, kind }));
-    }
-
-    fn process(&mut self, kind: EventKind) {
-        if let Some(node) = self.node_of(kind)
+    fn process(&mut self, event: Event) {
+        if let Some(node) = self.node_of(event)
             && self.nodes[node].stalled_until > self.now
         {
             let until = self.nodes[node].stalled_until;
-            return self.schedule(until, kind);
+            return self.events.push(until, event);
         }
-        match kind {
-            EventKind::Arrive(slot) => {
+        match event {
+            Event::Arrive(slot) => {
                 let message = self.slots[slot as usize].take().expect("the message is in flight");
                 self.free.push(slot);
                 let node = index(message.to);
                 self.step(node, Input::Receive(message));
             }
-            EventKind::Tick(node) => self.tick(usize::from(node)),
-            EventKind::Written(node, id) => self.written(usize::from(node), id),
-            EventKind::Retry(link) => self.retry(link as usize),
+            Event::Tick(node) => self.tick(usize::from(node)),
+            Event::Written(node, id) => self.written(usize::from(node), id),
+            Event::Retry(link) => self.retry(link as usize),
         }
     }
 
     /// The node that processes the event.
-    fn node_of(&self, kind: EventKind) -> Option<usize> {
-        match kind {
-            EventKind::Arrive(slot) => self.slots[slot as usize].as_ref().map(|message| index(message.to)),
-            EventKind::Tick(node) | EventKind::Written(node, _) => Some(usize::from(node)),
-            EventKind::Retry(_) => None,
+    fn node_of(&self, event: Event) -> Option<usize> {
+        match event {
+            Event::Arrive(slot) => self.slots[slot as usize].as_ref().map(|message| index(message.to)),
+            Event::Tick(node) | Event::Written(node, _) => Some(usize::from(node)),
+            Event::Retry(_) => None,
         }
     }
 
@@ -257,7 +235,7 @@ impl<'a> World<'a> {
         let at = self.true_time(node, self.nodes[node].raft.deadline()).max(self.now);
         if self.nodes[node].is_up && at < self.nodes[node].tick_at {
             self.nodes[node].tick_at = at;
-            self.schedule(at, EventKind::Tick(node as u16));
+            self.events.push(at, Event::Tick(node as u16));
         }
     }
 
@@ -296,7 +274,7 @@ impl<'a> World<'a> {
     fn begin_write(&mut self, node: usize, id: WriteId) {
         self.nodes[node].writing = Some(id);
         let at = self.now + self.conditions.sync_ns(self.setup, &mut self.random);
-        self.schedule(at, EventKind::Written(node as u16, id));
+        self.events.push(at, Event::Written(node as u16, id));
     }
 
     fn written(&mut self, node: usize, id: WriteId) {
@@ -322,8 +300,8 @@ impl<'a> World<'a> {
         let leaves = self.now.max(self.silent_until[from]);
         let how = (leaves, round_trip, self.setup.retransmits);
         match self.links[link].send(slot, spec, how, &mut self.random) {
-            Fate::Arrives(at) => self.schedule(at, EventKind::Arrive(slot)),
-            Fate::Waits(again) => self.schedule(again, EventKind::Retry(link as u32)),
+            Fate::Arrives(at) => self.events.push(at, Event::Arrive(slot)),
+            Fate::Waits(again) => self.events.push(again, Event::Retry(link as u32)),
             Fate::Gone => return self.free.push(slot),
         }
         self.slots[slot as usize] = Some(message);
@@ -333,9 +311,9 @@ impl<'a> World<'a> {
         let spec = self.spec(link);
         match self.links[link].retry(spec, self.now, &mut self.random) {
             Some(Ok((held, at))) => {
-                held.into_iter().for_each(|slot| self.schedule(at, EventKind::Arrive(slot)));
+                held.into_iter().for_each(|slot| self.events.push(at, Event::Arrive(slot)));
             }
-            Some(Err(again)) => self.schedule(again, EventKind::Retry(link as u32)),
+            Some(Err(again)) => self.events.push(again, Event::Retry(link as u32)),
             // It was sent again earlier, after an acknowledgement had shown that it was missing.
             None => {}
         }

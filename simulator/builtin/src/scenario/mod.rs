@@ -89,7 +89,7 @@ fn run_general(scenario: &general::Scenario, seed: u64, rules: Rules, traced: bo
     let (outcome, expected) = match ending {
         Ok(Ending::Played(outcome, expected)) => (*outcome, expected),
         Ok(Ending::Skipped(lack)) => unreachable!("the built-in node has {lack}"),
-        Err(trouble) => (Default::default(), Some(trouble.message)),
+        Err(error) => (Default::default(), Some(error.message)),
     };
     let broken = outcome.violation.map(|violation| Finding::Invariant(Broken::general(&violation)));
     Outcome {

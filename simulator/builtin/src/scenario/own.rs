@@ -9,7 +9,7 @@ use crate::client;
 use crate::disk::Crash;
 use crate::network::Impairment;
 use crate::plan::{NetworkQuality, Plan, PlanOptions};
-use crate::world::World;
+use crate::world::{MS, World};
 
 pub(super) const SCENARIOS: [Scenario; 3] = [
     Scenario {
@@ -32,8 +32,6 @@ pub(super) const SCENARIOS: [Scenario; 3] = [
     },
 ];
 
-/// Nanoseconds of a millisecond.
-const MS: u64 = 1_000_000;
 /// Small, so that scenarios reach every limit.
 const LIMITS: Limits = Limits {
     message_bytes_max: 1 << 10,
@@ -58,14 +56,8 @@ pub(super) fn cluster(nodes: usize, seed: u64, rules: Rules, traced: bool) -> Wo
 
 /// Waits until `find` finds something, for 5 s at most.
 fn wait_for<T>(world: &mut World, what: &str, find: impl Fn(&World) -> Option<T>) -> Result<T, String> {
-    let end = world.now + 5000 * MS;
-    while world.broken.is_none() && world.now < end {
-        if let Some(found) = find(world) {
-            return Ok(found);
-        }
-        world.run_until(world.now + MS);
-    }
-    Err(format!("not within 5 s: {what}"))
+    world.wait_for(5000 * MS, MS, |world| find(world).is_some());
+    find(world).filter(|_| world.broken.is_none()).ok_or_else(|| format!("not within 5 s: {what}"))
 }
 
 /// Lets the leader set a key, and returns the leader.

@@ -43,7 +43,7 @@ impl World {
         };
         let at = self.now + own + self.random.random_range(mean / 4..mean * 7 / 4);
         let attempt = self.clients[client].attempt;
-        self.schedule(at, SimEvent::Continue { client, attempt });
+        self.queue.push(at, SimEvent::Continue { client, attempt });
     }
 
     /// Makes clients busy, because a fault was injected. Its effects may last only a moment, and a client must see them. The
@@ -85,7 +85,7 @@ impl World {
                 self.record(client, &operation, None);
                 // The timeout is for the whole operation, however many attempts it takes.
                 let at = self.now + OPERATION_TIMEOUT;
-                self.schedule(at, SimEvent::Timeout { client, attempt: attempt + 1 });
+                self.queue.push(at, SimEvent::Timeout { client, attempt: attempt + 1 });
             }
         }
         self.attempt(client);
@@ -100,15 +100,15 @@ impl World {
         own.attempt += 1;
         let (node, attempt, request) = (own.node, own.attempt, Box::new(open.request.clone()));
         if matches!(own.kind, ClientKind::Session(_)) {
-            self.schedule(at + OPERATION_TIMEOUT, SimEvent::Timeout { client, attempt });
+            self.queue.push(at + OPERATION_TIMEOUT, SimEvent::Timeout { client, attempt });
         }
         let requester = Requester::Client { client, attempt };
-        self.schedule(at, SimEvent::Request { node, requester, request });
+        self.queue.push(at, SimEvent::Request { node, requester, request });
     }
 
     pub(super) fn reply(&mut self, client: usize, attempt: u64, reply: Reply) {
         let at = self.now + self.random.random_range(50_000..400_000);
-        self.schedule(at, SimEvent::Reply { client, attempt, reply });
+        self.queue.push(at, SimEvent::Reply { client, attempt, reply });
     }
 
     pub(super) fn replied(&mut self, client: usize, attempt: u64, reply: &Reply) {
@@ -160,11 +160,8 @@ impl World {
                     // No attempt has the number 0, so the client ignores the replies.
                     let (node, requester) =
                         (self.clients[client].node, Requester::Client { client, attempt: 0 });
-                    for request in requests {
-                        self.schedule(
-                            self.now,
-                            SimEvent::Request { node, requester, request: Box::new(request) },
-                        );
+                    for request in requests.into_iter().map(Box::new) {
+                        self.queue.push(self.now, SimEvent::Request { node, requester, request });
                     }
                 }
             }
@@ -198,7 +195,7 @@ impl World {
         own.node = leader.unwrap_or((own.node + 1) % nodes);
         own.attempt += 1;
         let attempt = own.attempt;
-        self.schedule(self.now + RETRY_INTERVAL, SimEvent::Continue { client, attempt });
+        self.queue.push(self.now + RETRY_INTERVAL, SimEvent::Continue { client, attempt });
     }
 
     pub(super) fn time_out(&mut self, client: usize, attempt: u64) {

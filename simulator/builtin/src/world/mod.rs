@@ -7,8 +7,7 @@ mod clients;
 mod nodes;
 mod records;
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rafture_checker::history::Event;
 use rafture_checker::liveness::AffectedSpan;
@@ -16,6 +15,7 @@ use rafture_checker::situations::Situations;
 use rafture_node::raft::{Message, NodeId};
 use rafture_node::replica::Request;
 use rafture_node::resp::Reply;
+use rafture_simulator::Queue;
 use rafture_workloads::operation::Operation;
 use rafture_workloads::workload::{self, Workload};
 use rand::{RngExt, SeedableRng};
@@ -32,7 +32,7 @@ use crate::trace::Trace;
 use records::Records;
 
 /// Nanoseconds of a millisecond.
-const MS: u64 = 1_000_000;
+pub(crate) const MS: u64 = 1_000_000;
 /// Most events of a node in a second, on average. Busy nodes have a tenth of them.
 const EVENTS_PER_SECOND: u64 = 5_000;
 /// Events beyond that average.
@@ -75,19 +75,11 @@ pub(crate) struct World {
     latest_submission: u64,
     /// Until then clients send operations more often, because of a fault.
     busy_until: u64,
-    queue: BinaryHeap<Reverse<QueuedEvent>>,
-    latest_event: u64,
+    queue: Queue<SimEvent>,
     /// Room for the messages of one event.
     outgoing: Vec<Message>,
     /// Events of paused nodes, which happen when the node is resumed.
     delayed: Vec<(usize, SimEvent)>,
-}
-
-/// Of two events at the same time, the one that was queued first happens first.
-struct QueuedEvent {
-    at: u64,
-    number: u64,
-    event: SimEvent,
 }
 
 /// Something that happens to a node or a client.
@@ -109,26 +101,6 @@ enum SimEvent {
     Continue { client: usize, attempt: u64 },
     /// A client stops waiting for a reply.
     Timeout { client: usize, attempt: u64 },
-}
-
-impl PartialEq for QueuedEvent {
-    fn eq(&self, other: &QueuedEvent) -> bool {
-        self.number == other.number
-    }
-}
-
-impl Eq for QueuedEvent {}
-
-impl PartialOrd for QueuedEvent {
-    fn partial_cmp(&self, other: &QueuedEvent) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for QueuedEvent {
-    fn cmp(&self, other: &QueuedEvent) -> Ordering {
-        (self.at, self.number).cmp(&(other.at, other.number))
-    }
 }
 
 impl World {
@@ -172,8 +144,7 @@ impl World {
             busy_until: 0,
             records: Records::default(),
             situations: Situations::default(),
-            queue: BinaryHeap::new(),
-            latest_event: 0,
+            queue: Queue::EMPTY,
             outgoing: Vec::new(),
             delayed: Vec::new(),
         };
@@ -187,31 +158,30 @@ impl World {
     /// Lets all events happen that are due before `end`. Stops earlier if an invariant breaks.
     pub(crate) fn run_until(&mut self, end: u64) {
         while self.broken.is_none()
-            && let Some(Reverse(next)) = self.queue.peek()
-            && next.at < end
+            && let Some((at, event)) = self.queue.pop_before(end)
         {
-            let Reverse(next) = self.queue.pop().expect("it was just there");
-            self.now = next.at;
-            if self.events > BURST_MAX + next.at / 1_000_000_000 * EVENTS_PER_SECOND * self.nodes.len() as u64
-            {
-                let seconds = next.at as f64 / 1e9;
-                let sentence = format!("the nodes never rest: {} events in {seconds:.0} s", self.events);
-                self.broken = Some(Broken::new(RECOVERY, sentence));
-                return;
+            self.now = at;
+            let seconds = at / (1000 * MS);
+            if self.events > BURST_MAX + seconds * EVENTS_PER_SECOND * self.nodes.len() as u64 {
+                let sentence = format!("a message storm does not end: {} events in {seconds} s", self.events);
+                return self.fail_check(RECOVERY, sentence);
             }
-            self.handle(next.event);
+            self.handle(event);
         }
         self.now = self.now.max(end);
+    }
+
+    /// Runs for `time`, or until `is_done`. It is tested before each `interval`.
+    pub(crate) fn wait_for(&mut self, time: u64, interval: u64, is_done: impl Fn(&World) -> bool) {
+        let end = self.now + time;
+        while self.broken.is_none() && self.now < end && !is_done(self) {
+            self.run_until(self.now + interval);
+        }
     }
 
     /// Ends the run because the check `name` has failed, unless another one has failed before.
     pub(crate) fn fail_check(&mut self, name: &str, sentence: String) {
         self.broken.get_or_insert(Broken::new(name, sentence));
-    }
-
-    fn schedule(&mut self, at: u64, event: SimEvent) {
-        self.latest_event += 1;
-        self.queue.push(Reverse(QueuedEvent { at, number: self.latest_event, event }));
     }
 
     fn handle(&mut self, event: SimEvent) {

@@ -1,7 +1,7 @@
 //! What happens to nodes: they start and crash, receive messages and requests, and write to disk.
 
 use rafture_checker::liveness::AffectedSpan;
-use rafture_node::raft::{Body, Message, RequestId, Role};
+use rafture_node::raft::{Body, Message, Raft, RequestId, Role};
 use rafture_node::replica::{Effect, Request};
 use rafture_node::resp::Reply;
 use rafture_node::storage::{self, StorageError};
@@ -72,7 +72,7 @@ impl World {
         let id = self.nodes[node].id;
         let is_lost =
             |event: &SimEvent| matches!(event, SimEvent::Message(sent) if sent.from == id || sent.to == id);
-        self.queue.retain(|queued| !is_lost(&queued.0.event));
+        self.queue.retain(|event| !is_lost(event));
         self.delayed.retain(|(_, event)| !is_lost(event));
         self.start(node);
     }
@@ -95,7 +95,7 @@ impl World {
         let (ticks, rest): (Vec<_>, Vec<_>) =
             own.into_iter().map(|(_, event)| event).partition(|event| matches!(event, SimEvent::Tick { .. }));
         for event in ticks.into_iter().chain(rest) {
-            self.schedule(self.now, event);
+            self.queue.push(self.now, event);
         }
     }
 
@@ -107,12 +107,18 @@ impl World {
         leading.max_by_key(|(_, standing)| standing.term).map(|(node, _)| node)
     }
 
+    /// The same with its Raft core.
+    pub(crate) fn leading(&self) -> Option<(usize, &Raft)> {
+        let leader = self.leader()?;
+        Some((leader, self.nodes[leader].replica()?.raft()))
+    }
+
     /// Sends an admin command to the leader, if there is one.
     pub(crate) fn administer(&mut self, request: Request) {
         if let Some(node) = self.leader() {
             self.trace_node(node, || format!("receives the admin command {request:?}"));
             let request = Box::new(request);
-            self.schedule(self.now + MS, SimEvent::Request { node, requester: Requester::Admin, request });
+            self.queue.push(self.now + MS, SimEvent::Request { node, requester: Requester::Admin, request });
         }
     }
 
@@ -164,7 +170,7 @@ impl World {
         };
         if running.writing.is_empty() && !running.queue.is_empty() {
             running.writing = std::mem::take(&mut running.queue);
-            self.schedule(at, SimEvent::Written { node, incarnation });
+            self.queue.push(at, SimEvent::Written { node, incarnation });
             if let Some((crash, operations)) = self.nodes[node].crashes_in_write.take() {
                 self.crash(node, crash, operations);
             }
@@ -188,7 +194,7 @@ impl World {
             }
             Err(StorageError::Full { .. }) => {
                 running.replica.disk_is_full(clock);
-                self.schedule(self.now + FULL_DISK_RETRY, SimEvent::Written { node, incarnation });
+                self.queue.push(self.now + FULL_DISK_RETRY, SimEvent::Written { node, incarnation });
             }
             Err(error) => match self.nodes[node].failing.take() {
                 // The node ends, because nobody knows what is on the disk.
@@ -283,41 +289,32 @@ impl World {
         };
         let (mut messages, commit) = (std::mem::take(&mut self.outgoing), running.replica.raft().commit().0);
         for effect in running.replica.effects() {
+            let running = self.nodes[node].running.as_mut().expect("no effect crashes a node");
             match effect {
                 Effect::Send(message) => messages.push(message),
                 Effect::Write(write) => {
                     self.records.note_write(&write);
-                    if let Some(running) = &mut self.nodes[node].running {
-                        running.queue.push(write);
-                    }
+                    running.queue.push(write);
                 }
                 Effect::SaveSnapshot(save) => {
+                    running.saving = Some(save);
                     let at = now + self.random.random_range(MS..40 * MS);
                     let incarnation = self.nodes[node].incarnation;
-                    self.schedule(at, SimEvent::Saved { node, incarnation });
-                    if let Some(running) = &mut self.nodes[node].running {
-                        running.saving = Some(save);
-                    }
+                    self.queue.push(at, SimEvent::Saved { node, incarnation });
                 }
-                Effect::Compact(last, in_use) => {
-                    if let Some(running) = &mut self.nodes[node].running {
-                        running.obsolete = Some((last, in_use));
-                    }
-                }
+                Effect::Compact(last, in_use) => running.obsolete = Some((last, in_use)),
                 Effect::Reply(request, reply) => {
-                    let read =
-                        self.nodes[node].running.as_mut().and_then(|running| running.reads.remove(&request));
-                    if let Some(committed) =
-                        read.filter(|&known| commit < known && !matches!(reply, Reply::Error(_)))
-                    {
+                    let requester = running.requesters.remove(&request);
+                    // A read must see all that was committed when it arrived.
+                    let needed = running.reads.remove(&request).unwrap_or(0);
+                    if commit < needed && !matches!(reply, Reply::Error(_)) {
+                        let id = self.nodes[node].id;
                         let sentence = format!(
-                            "n{} answered a read at entry {commit}, although {committed} was committed before",
-                            node + 1
+                            "{id} answered a read at entry {commit}, although {needed} was committed before"
                         );
                         self.fail_check(FRESH_READS, sentence);
                     }
-                    let running = self.nodes[node].running.as_mut();
-                    match running.and_then(|running| running.requesters.remove(&request)) {
+                    match requester {
                         Some(Requester::Client { client, attempt }) => self.reply(client, attempt, reply),
                         Some(Requester::Scenario(number)) => {
                             self.trace_node(node, || format!("replies {reply:?}"));
@@ -383,7 +380,7 @@ impl World {
             self.trace_node(node, || format!("sends a message that is lost: {}", trace::message(&message)));
         }
         for (&at, copy) in arrivals.iter().zip(std::iter::repeat_n(message, arrivals.len())) {
-            self.schedule(at, SimEvent::Message(Box::new(copy)));
+            self.queue.push(at, SimEvent::Message(Box::new(copy)));
         }
     }
 
@@ -395,7 +392,7 @@ impl World {
         let at = clock.when(running.replica.deadline()).max(self.now);
         if at < running.tick_at {
             running.tick_at = at;
-            self.schedule(at, SimEvent::Tick { node, incarnation, at });
+            self.queue.push(at, SimEvent::Tick { node, incarnation, at });
         }
     }
 

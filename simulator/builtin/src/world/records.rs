@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rafture_checker::invariants::Monitor;
+use rafture_checker::raft::traces::Monitor;
 use rafture_checker::trace::{Role, TraceBody};
 use rafture_node::raft::{Configuration, Index, NodeId, Payload, Term, Write};
 use rafture_node::replica::TraceRecord;
