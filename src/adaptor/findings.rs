@@ -3,10 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rafture_checker::raft::rules::STEPS;
 use rafture_reports::store::replace;
 use rafture_reports::text_drawing::plain;
 use rafture_reports::{counted, visible};
-use rafture_simulator::{Case, Known, Outcome, Subject, Trouble, Violation, diagram, page};
+use rafture_simulator::{Case, Known, Outcome, ProtocolError, Subject, Violation, diagram, page};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,7 @@ use crate::error::Error;
 
 /// The folder of all findings, below that of their name in the store.
 pub(crate) const FOLDER: &str = "findings";
-/// A folder has so many letters of its signature in its name.
+/// A folder has this many letters of its signature in its name.
 const NAME_LETTERS: usize = 60;
 
 pub(super) struct Printer<'a> {
@@ -46,7 +47,7 @@ pub(super) enum Standing {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Seen {
     pub(super) seconds: f64,
-    /// The processor time until its first run without another violation before it, less that of shrinking. `None` without such a run.
+    /// The CPU time until its first run without another violation before it, less that of shrinking. `None` without such a run.
     pub(super) alone: Option<f64>,
 }
 
@@ -129,11 +130,11 @@ impl Printer<'_> {
     }
 
     /// The error for an adaptor that has broken in a run, with the command that repeats the run.
-    pub(super) fn broken(&self, trouble: &Trouble) -> Error {
-        let saved = trouble.case.as_ref().and_then(|case| self.save("broken", case).ok());
+    pub(super) fn broken(&self, error: &ProtocolError) -> Error {
+        let saved = error.case.as_ref().and_then(|case| self.save("broken", case).ok());
         let repeat =
             saved.map(|(_, command)| format!("; repeat: {}", as_started(&command))).unwrap_or_default();
-        Error::Cluster(format!("{trouble}{repeat}"))
+        Error::Cluster(format!("{error}{repeat}"))
     }
 
     /// Stores the case of a finding that is not printed yet, for a search that is killed. Returns its file.
@@ -192,7 +193,8 @@ impl Printer<'_> {
         if self.json {
             println!("{}", serde_json::to_string(&line).map_err(std::io::Error::other)?);
         } else {
-            line.text(&case.cluster(self.subject)).iter().for_each(|line| println!("{}", plain(line)));
+            let text = line.text(violation, &case.cluster(self.subject));
+            text.iter().for_each(|line| println!("{}", plain(line)));
         }
         if let Some(warning) = self.known.warning_of_breadth(violation, self.subject.name(), case) {
             tracing::warn!("warning: {}", plain(&warning));
@@ -207,21 +209,21 @@ impl Line {
         output.split(|&byte| byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok())
     }
 
-    fn text(&self, cluster: &str) -> Vec<String> {
+    fn text(&self, violation: &Violation, cluster: &str) -> Vec<String> {
         let runs = counted(self.runs, "run");
         if self.known {
             return vec![format!("known: {} in {runs}", self.signature)];
         }
         let title = format!("{}{} in {runs}", if self.warning { "warning: " } else { "" }, self.signature);
         let mut lines = vec![String::new(), title, format!("  {}", self.sentence)];
+        lines.push(format!("  rule {}: {}", violation.broken_rule().entry().name, violation.rule()));
         if let Some(reason) = &self.stricter_than_safety {
             lines.push(format!("  this rule is stricter than safety: {reason}"));
         }
         if self.warning {
-            lines.push(format!(
-                "  `--strict` makes it an error, and `--without {}` turns its check off",
-                self.check
-            ));
+            let check = STEPS.title(&self.check);
+            lines
+                .push(format!("  `--strict` makes it an error, and `--without {check}` turns its check off"));
         }
         lines.extend(self.after.iter().map(|passed| format!("  it may be a consequence of {passed}")));
         lines.push(format!("  with {cluster}"));

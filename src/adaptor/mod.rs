@@ -5,25 +5,25 @@
 //! | `program` | starts an adaptor, and carries its lines |
 //! | `search` | runs a search on several threads, within a budget |
 //! | `findings` | stores and prints what was found |
-//! | `scenarios` | runs the named scenarios |
-//! | `beginning` | what `rafture init --adaptor` writes |
+//! | `scenarios` | runs and prints the named scenarios, also without an adaptor |
+//! | `template` | what `rafture init --adaptor` writes |
 
-pub(crate) mod beginning;
 pub(crate) mod findings;
 mod program;
-mod scenarios;
+pub(crate) mod scenarios;
 mod search;
+pub(crate) mod template;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
-use rafture_node::rules::Defect;
+use rafture_node::rules::{Defect, Rules};
 use rafture_reports::store::check_name;
 use rafture_reports::text_drawing::plain;
 use rafture_simulator::doctor::{self, Trial, TrialResult};
-use rafture_simulator::{Case, Known, Search, Subject, Trouble, play};
+use rafture_simulator::{Case, Known, ProtocolError, Search, Subject, play, scenario};
 use regex::Regex;
 
 use crate::command_line::{as_started, quoted};
@@ -34,6 +34,7 @@ use crate::workers;
 use findings::{Printer, Standing};
 pub(crate) use program::{Adaptor, Instance};
 use search::Limits;
+pub(crate) use template as beginning;
 
 /// How long a search lasts without `--budget` and `--seeds`.
 const BUDGET: Duration = Duration::from_secs(60);
@@ -50,12 +51,13 @@ pub(crate) struct AdaptorArguments {
         conflicts_with_all = ["vary", "time_limit", "workload", "interval", "election_timeout", "heartbeat"]
     )]
     adaptor: Option<String>,
-    /// Search for this long [default: 1m, or no limit with --seeds or --processor-time]
+    /// Search for this long [default: 1m, or no limit with --seeds or --cpu-time]
     #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "adaptor", conflicts_with = "scenario")]
     budget: Option<Span>,
-    /// Search until rafture and the adaptor have used this much processor time, however busy the machine is
+    /// Search until rafture and the adaptor have used this much CPU time, however busy the machine is
     #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "adaptor", conflicts_with = "scenario")]
-    processor_time: Option<Span>,
+    #[arg(alias = "processor-time")]
+    cpu_time: Option<Span>,
     /// Go on until a signature matches this regular expression; other violations still fail the search; repeatable
     #[arg(long, value_name = "PATTERN", value_parser = pattern, requires = "adaptor", conflicts_with_all = ["scenario", "keep_going"])]
     look_for: Vec<Regex>,
@@ -73,15 +75,15 @@ pub(crate) struct AdaptorArguments {
         long,
         value_name = "FILE",
         requires = "adaptor",
-        conflicts_with_all = ["budget", "processor_time", "keep_going", "plain", "set", "seed", "seeds", "first", "nodes", "faults", "scenario"]
+        conflicts_with_all = ["budget", "cpu_time", "keep_going", "plain", "option", "seed", "seeds", "first", "nodes", "faults", "scenario"]
     )]
     case: Option<PathBuf>,
-    /// Turn faults, features, calls or checks off, such as `kill,progress`
+    /// Turn faults, features, calls or checks off, such as `kill,match-index`
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "adaptor")]
     without: Vec<String>,
     /// Give a setting of the adaptor one value in all runs; repeatable
-    #[arg(long, value_name = "NAME=VALUE", requires = "adaptor")]
-    set: Vec<String>,
+    #[arg(long, alias = "set", value_name = "NAME=VALUE", requires = "adaptor")]
+    option: Vec<String>,
     /// Folder of all runs; the case and the page of each finding go into STORE/NAME/findings
     #[arg(long, default_value = "runs", value_name = "FOLDER", requires = "adaptor")]
     store: PathBuf,
@@ -90,18 +92,53 @@ pub(crate) struct AdaptorArguments {
     name: String,
 }
 
-/// The flags of `rafture sim` that are for the built-in node too.
-pub(crate) struct Shared<'a> {
-    pub(crate) runs: Option<u64>,
-    pub(crate) seed: u64,
+// The flags of `rafture sim` that apply with and without an adaptor. A doc comment would replace the command's own in `--help`.
+#[derive(Debug, Args)]
+pub(crate) struct Shared {
+    /// Number of runs [default: 100; with --adaptor, as many as --budget allows]
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) seeds: Option<u64>,
+    /// The first seed
+    #[arg(long, default_value_t = 1, conflicts_with = "seed", value_name = "SEED")]
+    first: u64,
+    /// Simulate only this seed; with --adaptor, the seed of the search
+    #[arg(long)]
+    pub(crate) seed: Option<u64>,
+    /// Number of initial members [default: the seed decides]
+    #[arg(long)]
     pub(crate) nodes: Option<usize>,
-    pub(crate) faults: Option<&'a str>,
+    /// Faults, like `run --faults`, or `all`; with --adaptor, only their kinds [default: the seed decides]
+    #[arg(long)]
+    pub(crate) faults: Option<String>,
+    /// Planted bug to switch on (see `rafture defects`)
+    #[arg(long, value_name = "ID")]
     pub(crate) defect: Option<Defect>,
-    pub(crate) scenario: Option<&'a str>,
-    pub(crate) threads: Option<usize>,
-    pub(crate) plain: bool,
+    /// Simulate a scenario by its name, `all`, or print their `list`
+    #[arg(long, conflicts_with_all = ["seeds", "vary", "plain"], value_name = "NAME")]
+    pub(crate) scenario: Option<String>,
+    /// Runs at the same time [default: one for each CPU]
+    #[arg(long, alias = "threads", value_name = "COUNT")]
+    jobs: Option<usize>,
+    /// Print every event of a --seed, a --case or a --scenario
+    #[arg(long)]
     pub(crate) trace: bool,
+    /// Print one JSON object on one line; with --adaptor, one for each finding
+    #[arg(long)]
     pub(crate) json: bool,
+}
+
+impl Shared {
+    pub(crate) fn first_seed(&self) -> u64 {
+        self.seed.unwrap_or(self.first)
+    }
+
+    pub(crate) fn jobs(&self) -> usize {
+        self.jobs.unwrap_or_else(workers::processors).clamp(1, THREADS_MAX)
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        self.defect.map_or(Rules::ALL, |defect| defect.rules)
+    }
 }
 
 impl AdaptorArguments {
@@ -110,19 +147,19 @@ impl AdaptorArguments {
     }
 
     /// The library as the flags narrow it.
-    fn subject(&self, shared: &Shared<'_>, instance: &mut Instance) -> Result<Subject, Error> {
+    fn subject(&self, shared: &Shared, instance: &mut Instance) -> Result<Subject, Error> {
         let mut subject = instance.subject()?;
         let mut narrow = || {
             self.without.iter().try_for_each(|name| subject.turn_off(name.trim()))?;
             shared.nodes.map_or(Ok(()), |nodes| subject.fix_nodes(nodes))?;
-            match shared.faults {
+            match shared.faults.as_deref() {
                 None | Some("all") => Ok(()),
                 Some("none") => subject.keep_faults(&[]),
                 Some(list) => subject.keep_faults(&list.split(',').map(str::trim).collect::<Vec<_>>()),
             }
         };
         narrow().map_err(Error::Argument)?;
-        for (name, value) in pairs("set", &self.set)? {
+        for (name, value) in pairs("option", &self.option)? {
             subject.fix_setting(&name, &value).map_err(Error::Argument)?;
         }
         Ok(if self.strict { subject.strict() } else { subject })
@@ -144,13 +181,12 @@ fn read<T>(file: &Path, parse: fn(&str) -> Result<T, String>) -> Result<T, Error
 }
 
 /// Searches, repeats a case, or runs scenarios.
-pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Result<Verdict, Error> {
+pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared) -> Result<Verdict, Error> {
     let is_one_run = arguments.case.is_some() || shared.scenario.is_some();
     require(
         !shared.trace || is_one_run,
         "`--trace` needs a single run (hint: --case FILE, or --scenario NAME)",
     )?;
-    require(shared.runs != Some(0), "`--seeds` must be at least 1 (hint: --seeds 1000)")?;
     require(
         shared.scenario.is_none() || shared.nodes.is_none(),
         "a scenario has its own number of nodes (hint: leave `--nodes` out)",
@@ -159,9 +195,10 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Res
     let known =
         arguments.known.as_deref().map(|file| read(file, Known::parse)).transpose()?.unwrap_or_default();
     let case = arguments.case.as_deref().map(|file| read(file, Case::parse)).transpose()?;
-    let scenarios = shared.scenario.map(scenarios::named).transpose()?;
-    if shared.scenario == Some("list") {
-        return Ok(scenarios::list());
+    let scenarios = shared.scenario.as_deref().map(scenarios::named).transpose()?;
+    if shared.scenario.as_deref() == Some("list") {
+        let all = scenario::all().into_iter().map(|one| [one.name, one.source, one.summary]);
+        return Ok(scenarios::list(all, shared.json));
     }
     let adaptor = Adaptor::new(arguments.adaptor.as_deref().unwrap_or_default(), shared.defect, !is_one_run)?;
     let mut instance = adaptor.start(true)?;
@@ -184,17 +221,17 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared<'_>) -> Res
     if let Some(case) = case {
         return replay(case, instance, &printer, shared.trace);
     }
-    let has_other_limit = shared.runs.is_some() || arguments.processor_time.is_some();
+    let has_other_limit = shared.seeds.is_some() || arguments.cpu_time.is_some();
     let limits = Limits {
         budget: arguments.budget.map(|budget| budget.0).or((!has_other_limit).then_some(BUDGET)),
-        processor_time: arguments.processor_time.map(|time| time.0),
-        runs: shared.runs,
-        threads: shared.threads.unwrap_or_else(workers::processors).clamp(1, THREADS_MAX),
+        cpu_time: arguments.cpu_time.map(|time| time.0),
+        runs: shared.seeds,
+        threads: shared.jobs(),
         keeps_going: arguments.keep_going,
         stop: adaptor.stop.clone(),
     };
-    let search = Search::new(&subject, shared.seed).accepting(&known);
-    search::search(instance, &printer, if shared.plain { search.unguided() } else { search }, &limits)
+    let search = Search::new(&subject, shared.first_seed()).accepting(&known);
+    search::search(instance, &printer, search, &limits)
 }
 
 fn replay(
@@ -204,18 +241,11 @@ fn replay(
     is_traced: bool,
 ) -> Result<Verdict, Error> {
     case.fit(printer.subject).map_err(|problem| Error::Argument(plain(&problem)))?;
-    if case.library() != printer.subject.name() {
-        tracing::info!(
-            "{}",
-            plain(&format!(
-                "the case is from {}, and now runs with {}",
-                case.library(),
-                printer.subject.name()
-            ))
-        );
+    let (found_with, library) = (case.library(), printer.subject.name());
+    if found_with != library {
+        tracing::info!("the case is from {}, and now runs with {}", plain(found_with), plain(library));
     }
-    let outcome =
-        play(&mut *instance.nodes, printer.subject, &case, true).map_err(|trouble| harness(&trouble))?;
+    let outcome = play(&mut *instance.nodes, printer.subject, &case, true).map_err(harness)?;
     drop(instance);
     for event in outcome.events.iter().filter(|_| is_traced) {
         if printer.json { eprintln!("{event}") } else { println!("{event}") }
@@ -224,11 +254,7 @@ fn replay(
         printer.say(&format!("warning: {warning}"));
     }
     let Some(violation) = &outcome.violation else {
-        printer.say(&format!(
-            "valid: the case passes with {}, in {} steps",
-            printer.subject.name(),
-            outcome.steps
-        ));
+        printer.say(&format!("valid: the case passes with {library}, in {} steps", outcome.steps));
         return Ok(Verdict::Valid);
     };
     // A case that ends with a warning fails too: it was asked for by name.
@@ -247,8 +273,8 @@ fn replay(
 }
 
 /// An adaptor that does not follow the protocol says nothing about its library.
-fn harness(trouble: &Trouble) -> Error {
-    Error::Cluster(trouble.message.clone())
+fn harness(error: ProtocolError) -> Error {
+    Error::Cluster(error.message)
 }
 
 /// Tries each part of an adaptor.
@@ -272,8 +298,7 @@ pub(crate) fn doctor(command: &str) -> Result<Verdict, Error> {
             text.lines().map(plain).collect::<Vec<_>>().join("\n    ")
         );
     };
-    doctor::examine(&mut *first.nodes, &mut *second.nodes, &subject, &mut tell)
-        .map_err(|trouble| harness(&trouble))?;
+    doctor::examine(&mut *first.nodes, &mut *second.nodes, &subject, &mut tell).map_err(harness)?;
     if failures > 0 {
         println!("\nsome parts do not work; the cause is in the adaptor or in its library");
         return Ok(Verdict::Harness);

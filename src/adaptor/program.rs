@@ -141,11 +141,11 @@ fn scratch() -> io::Result<TempDir> {
 
 impl Instance {
     pub(crate) fn subject(&mut self) -> Result<Subject, Error> {
-        Subject::of(&mut *self.nodes).map_err(|trouble| super::harness(&trouble))
+        Subject::of(&mut *self.nodes).map_err(super::harness)
     }
 
-    /// The processor time of this thread and of the program so far. Children that have ended, such as a compiler, do not count.
-    pub(super) fn processor_time(&self) -> Duration {
+    /// The CPU time of this thread and of the program so far. Children that have ended, such as a compiler, do not count.
+    pub(super) fn cpu_time(&self) -> Duration {
         // Only the first thread of each process has a clock by its number.
         let threads = self.program.iter().flat_map(|(process, ..)| threads(process.id()));
         let clocks = threads.filter_map(|thread| clock_getcpuclockid(thread).ok());

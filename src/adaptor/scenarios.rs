@@ -1,19 +1,38 @@
-//! `rafture sim --adaptor … --scenario`: the named scenarios, for any library that has what they need.
+//! `rafture sim --scenario`: runs the named scenarios with an adaptor or with the built-in node, and prints their results.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::plain;
+use rafture_sim::scenario as built_in;
+use rafture_simulator::Subject;
 use rafture_simulator::scenario::{self, Ending, Scenario};
-use rafture_simulator::{Subject, Violation};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Shared;
 use super::program::Instance;
 use crate::error::Error;
 
-/// The scenario with this name, or all.
+/// The results so far, as text and as JSON.
+#[derive(Default)]
+struct Results {
+    /// A scenario that was skipped has none.
+    verdicts: Vec<Verdict>,
+    objects: Vec<Value>,
+    lines: Vec<String>,
+}
+
+/// A scenario that has just ended.
+struct Played {
+    name: &'static str,
+    began: Instant,
+    finding: Option<String>,
+    simulated_s: f64,
+    messages: u64,
+}
+
+/// The scenario for adaptors with this name, or all.
 pub(super) fn named(name: &str) -> Result<Vec<Scenario>, Error> {
     let is_chosen = |scenario: &Scenario| ["all", "list", scenario.name].contains(&name);
     let chosen: Vec<Scenario> = scenario::all().into_iter().filter(is_chosen).collect();
@@ -22,60 +41,96 @@ pub(super) fn named(name: &str) -> Result<Vec<Scenario>, Error> {
     if chosen.is_empty() { Err(unknown()) } else { Ok(chosen) }
 }
 
-pub(super) fn list() -> Verdict {
-    for Scenario { name, source, summary, .. } in scenario::all() {
-        println!("{name:<28} {source}\n{:<28} {summary}", "");
+/// Prints the name, the source and the summary of each scenario.
+pub(super) fn list(all: impl Iterator<Item = [&'static str; 3]>, as_json: bool) -> Verdict {
+    if as_json {
+        let object = |[name, source, summary]: [&str; 3]| json!({ "scenario": name, "source": source, "summary": summary });
+        println!("{}", json!({ "scenarios": Vec::from_iter(all.map(object)) }));
+    } else {
+        all.for_each(|[name, source, summary]| println!("{name:<28} {source}\n{:<28} {summary}", ""));
     }
     Verdict::Valid
 }
 
-/// Runs scenarios. If all are skipped, that proves nothing.
+/// Lists or runs scenarios without an adaptor. The built-in node has more of them, and knows the size of its messages.
+pub(crate) fn run_built_in(name: &str, shared: &Shared) -> Result<Verdict, Error> {
+    let all = built_in::all();
+    let chosen = match name {
+        "list" => return Ok(list(all.iter().map(|one| [one.name, one.source, one.summary]), shared.json)),
+        "all" => all,
+        name => vec![built_in::find(name).map_err(Error::Argument)?],
+    };
+    let mut results = Results::default();
+    for scenario in chosen {
+        let (name, began) = (scenario.name, Instant::now());
+        let outcome = built_in::run(&scenario, shared.seed.unwrap_or(1), shared.rules(), shared.trace);
+        let (messages, bytes) = outcome.messages;
+        let finding = outcome.finding.map(|finding| finding.to_string());
+        let played = Played { name, began, finding, simulated_s: outcome.simulated.as_secs_f64(), messages };
+        results.lines.extend(outcome.trace);
+        results.add(played, ("bytes", json!(bytes)), &format!(", {bytes} bytes"));
+    }
+    Ok(results.print(shared))
+}
+
+/// Runs scenarios with an adaptor.
 pub(super) fn run(
     scenarios: &[Scenario],
     mut instance: Instance,
     subject: &Subject,
-    shared: &Shared<'_>,
+    shared: &Shared,
 ) -> Result<Verdict, Error> {
-    let (mut verdicts, mut objects, mut lines) = (Vec::new(), Vec::new(), Vec::new());
-    let mut warned = BTreeSet::new();
+    let (mut results, mut warned) = (Results::default(), BTreeSet::new());
     for scenario in scenarios {
-        let (name, began) = (scenario.name, Instant::now());
-        let ending = scenario::run(scenario, &mut *instance.nodes, subject, shared.seed, shared.trace);
-        let (outcome, expected) =
-            match ending.map_err(|trouble| Error::Cluster(format!("{name}: {trouble}")))? {
-                Ending::Played(outcome, expected) => (outcome, expected),
-                Ending::Skipped(lack) => {
-                    lines.push(format!("{name:<28} skipped: it needs {lack}"));
-                    objects.push(json!({ "scenario": name, "verdict": Verdict::Vacuous, "needs": lack }));
-                    continue;
-                }
-            };
-        let broken = outcome.violation.as_ref().map(ToString::to_string);
-        let warnings: Vec<String> = outcome.warnings.iter().map(ToString::to_string).collect();
-        let (finding, seconds) = (broken.or(expected), began.elapsed().as_secs_f64());
-        let (simulated, messages) = (outcome.time as f64 / 1e6, outcome.messages);
-        let verdict = if finding.is_some() { Verdict::Invalid } else { Verdict::Valid };
-        verdicts.push(verdict);
-        lines.extend(outcome.events.iter().map(ToString::to_string));
-        let result = finding.as_deref().unwrap_or("valid");
-        lines.push(format!("{name:<28} {result}: {simulated:.1} s in {seconds:.2} s, {messages} messages"));
-        let is_first = |warning: &&Violation| warned.insert(warning.signature().to_owned());
-        lines.extend(outcome.warnings.iter().filter(is_first).map(|warning| format!("  warning: {warning}")));
-        objects.push(json!({
-            "scenario": name, "verdict": verdict, "finding": finding, "simulated_s": simulated, "seconds": seconds, "messages": messages,
-            "warnings": warnings,
-        }));
-    }
-    if verdicts.contains(&Verdict::Invalid) && !shared.trace {
-        lines.push("\nto see all events of a scenario, use --scenario NAME --trace".into());
+        let (name, began, seed) = (scenario.name, Instant::now(), shared.first_seed());
+        let ending = scenario::run(scenario, &mut *instance.nodes, subject, seed, shared.trace);
+        let (outcome, expected) = match ending.map_err(|error| Error::Cluster(format!("{name}: {error}")))? {
+            Ending::Played(outcome, expected) => (outcome, expected),
+            Ending::Skipped(lack) => {
+                results.lines.push(format!("{name:<28} skipped: it needs {lack}"));
+                results.objects.push(json!({ "scenario": name, "verdict": Verdict::Vacuous, "needs": lack }));
+                continue;
+            }
+        };
+        let finding = outcome.violation.as_ref().map(ToString::to_string).or(expected);
+        let (simulated_s, messages) = (outcome.time as f64 / 1e6, outcome.messages);
+        let warnings = outcome.warnings.iter().map(ToString::to_string).collect();
+        results.lines.extend(outcome.events.iter().map(ToString::to_string));
+        results.add(Played { name, began, finding, simulated_s, messages }, ("warnings", warnings), "");
+        let new = outcome.warnings.iter().filter(|warning| warned.insert(warning.signature().to_owned()));
+        results.lines.extend(new.map(|warning| format!("  warning: {warning}")));
     }
     // A closed output ends this process at once, so the program must be gone before that.
     drop(instance);
-    let verdict = if verdicts.is_empty() { Verdict::Vacuous } else { Verdict::worst(verdicts) };
-    if shared.json {
-        println!("{}", json!({ "verdict": verdict, "scenarios": objects }));
-    } else {
-        lines.iter().for_each(|line| println!("{}", plain(line)));
+    Ok(results.print(shared))
+}
+
+impl Results {
+    /// Each world has one more key in its object, and may have a `suffix` for its line.
+    fn add(&mut self, played: Played, (key, value): (&str, Value), suffix: &str) {
+        let Played { name, began, finding, simulated_s, messages } = played;
+        let (seconds, result) = (began.elapsed().as_secs_f64(), finding.as_deref().unwrap_or("valid"));
+        let verdict = if finding.is_some() { Verdict::Invalid } else { Verdict::Valid };
+        self.verdicts.push(verdict);
+        let figures = format!("{simulated_s:.1} s in {seconds:.2} s, {messages} messages{suffix}");
+        self.lines.push(format!("{name:<28} {result}: {figures}"));
+        self.objects.push(json!({
+            "scenario": name, "verdict": verdict, "finding": finding, "simulated_s": simulated_s,
+            "seconds": seconds, "messages": messages, key: value,
+        }));
     }
-    Ok(verdict)
+
+    /// If all scenarios were skipped, that proves nothing.
+    fn print(self, shared: &Shared) -> Verdict {
+        let verdict = if self.verdicts.is_empty() { Verdict::Vacuous } else { Verdict::worst(self.verdicts) };
+        if shared.json {
+            println!("{}", json!({ "verdict": verdict, "scenarios": self.objects }));
+            return verdict;
+        }
+        self.lines.iter().for_each(|line| println!("{}", plain(line)));
+        if verdict == Verdict::Invalid && !shared.trace {
+            println!("\nto see all events of a scenario, use --scenario NAME --trace");
+        }
+        verdict
+    }
 }

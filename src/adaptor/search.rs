@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::counted;
 use rafture_reports::text_drawing::plain;
-use rafture_simulator::{Finding, Search, Trouble, play, shrink};
+use rafture_simulator::{Finding, ProtocolError, Search, play, shrink};
 use regex::Regex;
 use tokio::sync::watch;
 
@@ -20,9 +20,9 @@ use super::program::Instance;
 use crate::error::Error;
 use crate::workers::NO_PANIC;
 
-/// A new finding gets so many runs at once to become smaller. The search then knows roughly what to avoid.
+/// A new finding is shrunk at once, with this many runs. The search then knows roughly what to avoid.
 const FIRST_SHRINK_RUNS: u32 = 16;
-/// The most runs that make one finding smaller at the end.
+/// The most runs that shrink one finding at the end.
 const SHRINK_RUNS: u32 = 20_000;
 /// The same for a warning.
 const WARNING_SHRINK_RUNS: u32 = 200;
@@ -30,13 +30,13 @@ const WARNING_SHRINK_RUNS: u32 = 200;
 const SHRINK_TIME: Duration = Duration::from_secs(6);
 /// The least time for all findings together, also after a short search.
 const SHRINK_TIME_MIN: Duration = Duration::from_secs(15);
-/// A case is run so many times until it counts as one that does not repeat.
+/// A case is run this many times until it counts as one that does not repeat.
 const REPLAYS: usize = 3;
 
 /// When a search ends.
 pub(super) struct Limits {
     pub(super) budget: Option<Duration>,
-    pub(super) processor_time: Option<Duration>,
+    pub(super) cpu_time: Option<Duration>,
     pub(super) runs: Option<u64>,
     pub(super) threads: usize,
     pub(super) keeps_going: bool,
@@ -49,12 +49,12 @@ struct Work<'a> {
     began: Instant,
     search: Mutex<Search>,
     runs: AtomicU64,
-    /// The microseconds in which threads have made cases smaller. The steps of that are not counted.
+    /// The microseconds in which threads have shrunk cases. The steps of that are not counted.
     shrinking: AtomicU64,
-    /// The microseconds of processor time of all threads and their programs.
-    processor_time: AtomicU64,
-    /// The part of that in which they have made cases smaller.
-    shrinking_processor_time: AtomicU64,
+    /// The microseconds of CPU time of all threads and their programs.
+    cpu_time: AtomicU64,
+    /// The part of that in which they have shrunk cases.
+    shrinking_cpu_time: AtomicU64,
     is_over: AtomicBool,
     seen: Mutex<BTreeMap<(String, bool), Seen>>,
     /// The files with the first case of each new finding. They are removed when the findings are printed.
@@ -75,8 +75,8 @@ pub(super) fn search(
         search: Mutex::new(search),
         runs: AtomicU64::new(0),
         shrinking: AtomicU64::new(0),
-        processor_time: AtomicU64::new(0),
-        shrinking_processor_time: AtomicU64::new(0),
+        cpu_time: AtomicU64::new(0),
+        shrinking_cpu_time: AtomicU64::new(0),
         is_over: AtomicBool::new(false),
         seen: Mutex::default(),
         drafts: Mutex::default(),
@@ -150,8 +150,8 @@ impl Work<'_> {
         self.search.lock().expect(NO_PANIC)
     }
 
-    fn processor_time(&self) -> Duration {
-        Duration::from_micros(self.processor_time.load(Relaxed))
+    fn cpu_time(&self) -> Duration {
+        Duration::from_micros(self.cpu_time.load(Relaxed))
     }
 
     fn standing(&self, found: &Finding) -> Standing {
@@ -159,25 +159,25 @@ impl Work<'_> {
     }
 
     fn goes_on(&self) -> bool {
-        let Limits { budget, processor_time, runs, stop, .. } = self.limits;
+        let Limits { budget, cpu_time, runs, stop, .. } = self.limits;
         let number = self.runs.fetch_add(1, Relaxed);
         let has_time = budget.is_none_or(|budget| self.began.elapsed() < budget)
-            && processor_time.is_none_or(|time| self.processor_time() < time);
+            && cpu_time.is_none_or(|time| self.cpu_time() < time);
         let has_runs = runs.is_none_or(|runs| number < runs);
         (number == 0 || has_time) && has_runs && !self.is_over.load(Relaxed) && !*stop.borrow()
     }
 
     fn make_runs(&self, instance: &mut Instance) -> Result<(), Error> {
-        let mut counted = instance.processor_time();
+        let mut counted = instance.cpu_time();
         let mut count = |instance: &mut Instance| {
-            let before = std::mem::replace(&mut counted, instance.processor_time());
+            let before = std::mem::replace(&mut counted, instance.cpu_time());
             let used = counted.saturating_sub(before).as_micros() as u64;
-            self.processor_time.fetch_add(used, Relaxed);
+            self.cpu_time.fetch_add(used, Relaxed);
             used
         };
-        let broken = |trouble: Trouble| {
+        let broken = |error: ProtocolError| {
             self.is_over.store(true, Relaxed);
-            self.printer.broken(&trouble)
+            self.printer.broken(&error)
         };
         while self.goes_on() {
             let found = self.make_run(instance).map_err(broken)?;
@@ -185,7 +185,7 @@ impl Work<'_> {
             self.note_findings();
             if let Some(found) = found {
                 self.shrink_a_little(instance, found).map_err(broken)?;
-                self.shrinking_processor_time.fetch_add(count(instance), Relaxed);
+                self.shrinking_cpu_time.fetch_add(count(instance), Relaxed);
                 self.note_findings();
             }
         }
@@ -193,7 +193,7 @@ impl Work<'_> {
     }
 
     /// Returns the finding of the run if it is news.
-    fn make_run(&self, instance: &mut Instance) -> Result<Option<Finding>, Trouble> {
+    fn make_run(&self, instance: &mut Instance) -> Result<Option<Finding>, ProtocolError> {
         let case = self.search().next_case();
         let outcome = play(&mut *instance.nodes, self.printer.subject, &case, false)?;
         let Some(found) = self.search().add(case, &outcome) else { return Ok(None) };
@@ -212,7 +212,7 @@ impl Work<'_> {
         Ok(Some(found))
     }
 
-    fn shrink_a_little(&self, instance: &mut Instance, found: Finding) -> Result<(), Trouble> {
+    fn shrink_a_little(&self, instance: &mut Instance, found: Finding) -> Result<(), ProtocolError> {
         let (began, mut left) = (Instant::now(), 0..FIRST_SHRINK_RUNS);
         let smaller =
             shrink(&mut *instance.nodes, self.printer.subject, found, &mut || left.next().is_some())?;
@@ -224,12 +224,12 @@ impl Work<'_> {
     /// Notes the time of each finding that needs no other one. Ends the search if it has what it wants.
     fn note_findings(&self) {
         let (mut seen, search) = (self.seen.lock().expect(NO_PANIC), self.search());
-        let shrinking = Duration::from_micros(self.shrinking_processor_time.load(Relaxed));
+        let shrinking = Duration::from_micros(self.shrinking_cpu_time.load(Relaxed));
         for found in all_of(&search) {
             let first = Seen { seconds: self.began.elapsed().as_secs_f64(), alone: None };
             let seen = seen.entry(key(found)).or_insert(first);
             if !found.may_be_consequence() {
-                seen.alone.get_or_insert(self.processor_time().saturating_sub(shrinking).as_secs_f64());
+                seen.alone.get_or_insert(self.cpu_time().saturating_sub(shrinking).as_secs_f64());
             }
         }
         let new = || all_of(&search).filter(|found| self.standing(found) == Standing::New);
@@ -239,7 +239,7 @@ impl Work<'_> {
         self.is_over.fetch_or(is_done, Relaxed);
     }
 
-    /// Makes each finding smaller, and prints it. Returns the standing of each.
+    /// Shrinks each finding, and prints it. Returns the standing of each.
     fn print_findings(&self, mut instance: Instance) -> Result<Vec<Standing>, Error> {
         let (printer, seen) = (self.printer, self.seen.lock().expect(NO_PANIC));
         let seen = |found: &Finding| seen.get(&key(found)).copied().unwrap_or_default();
@@ -256,7 +256,7 @@ impl Work<'_> {
         let time = (SHRINK_TIME * count).clamp(searched / 3, searched).max(SHRINK_TIME_MIN);
         if time > SHRINK_TIME_MIN && count > 0 && !*self.limits.stop.borrow() {
             let (findings, seconds) = (counted(u64::from(count), "finding"), time.as_secs());
-            tracing::info!("making {findings} smaller, for at most {seconds} s; Ctrl-C ends that early");
+            tracing::info!("shrinking {findings} for at most {seconds} s; Ctrl-C ends that early");
         }
         let end = Instant::now() + time;
         let warnings = others.iter().filter(|found| self.standing(found) == Standing::Warning).count();

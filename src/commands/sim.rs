@@ -1,7 +1,7 @@
 //! `rafture sim`: the built-in node in deterministic simulation, seed after seed. With `--adaptor`, [`crate::adaptor`] takes over.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -9,16 +9,15 @@ use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::{self, FaultSpec};
 use rafture_nemesis::schedule::PlannedFault;
 use rafture_nemesis::schedule::guide::Variation;
-use rafture_node::rules::{Defect, Rules};
-use rafture_sim::scenario::{self, Scenario};
 use rafture_sim::{Finding, Outcome, Plan, PlanOptions, Search, Strategy, run, shrink};
 use rafture_workloads::{systems, workload};
 use serde_json::json;
 
-use crate::adaptor::{self, AdaptorArguments};
+use crate::adaptor::{self, AdaptorArguments, Shared, scenarios};
 use crate::command_line::as_started;
 use crate::duration::{Range, Span, time_limit};
 use crate::error::{Error, require};
+use crate::workers;
 
 /// Runs without `--seeds`.
 const RUNS: u64 = 100;
@@ -27,36 +26,23 @@ const SHRINK_RUNS: usize = 300;
 /// Lines of the trace that are printed without `--trace`.
 const TRACE_LINES: usize = 40;
 
-/// Simulate the built-in node, or any library with --adaptor, on virtual time: thousands of runs in a minute
+/// Simulate the built-in node, or any library with --adaptor, deterministically: thousands of runs in a minute
 #[derive(Debug, Args)]
 pub struct SimArguments {
-    /// Number of runs: new seeds, and variations of those that reached rare situations [default: 100; with --adaptor, as many as --budget allows]
-    #[arg(long, value_name = "COUNT")]
-    seeds: Option<u64>,
-    /// The first seed
-    #[arg(long, default_value_t = 1, conflicts_with = "seed", value_name = "SEED")]
-    first: u64,
-    /// Simulate only this seed; with --adaptor, the seed of the search
-    #[arg(long)]
-    seed: Option<u64>,
-    /// Repeat a variation of that seed; a failed search prints the value
+    #[command(flatten)]
+    shared: Shared,
+    /// Repeat a mutation of --seed; a failed search prints the value
     #[arg(long, requires = "seed", value_delimiter = ',', value_name = "MS/FAULT/SEED")]
     vary: Vec<Variation>,
-    /// Simulate whole seeds only, without variations; implied by --faults, --interval and --time-limit
+    /// Simulate whole seeds only, without coverage-guided mutations; implied by --faults, --interval and --time-limit
     #[arg(long)]
     plain: bool,
-    /// Number of nodes at the start [default: the seed decides]
-    #[arg(long)]
-    nodes: Option<usize>,
     /// How long faults are injected, in virtual time [default: the seed decides]
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
     time_limit: Option<Span>,
     /// What clients do (see `rafture systems`) [default: the seed decides]
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
-    /// Faults, like `run --faults`, or `all`; with --adaptor, only their kinds [default: the seed decides]
-    #[arg(long)]
-    faults: Option<String>,
     /// Mean time between faults [default: the seed decides]
     #[arg(long, value_name = "DURATION")]
     interval: Option<Span>,
@@ -66,213 +52,121 @@ pub struct SimArguments {
     /// Time between two heartbeats of a leader [default: 50ms]
     #[arg(long, value_name = "DURATION")]
     heartbeat: Option<Span>,
-    /// Planted bug to switch on (see `rafture defects`)
-    #[arg(long, value_name = "ID")]
-    defect: Option<Defect>,
-    /// Simulate a scenario by its name, `all`, or print their `list`
-    #[arg(long, conflicts_with_all = ["seeds", "vary", "plain"], value_name = "NAME")]
-    scenario: Option<String>,
-    /// Runs at the same time [default: one for each processor]
-    #[arg(long, value_name = "COUNT")]
-    threads: Option<usize>,
-    /// Print every event of a --seed, a --case or a --scenario
-    #[arg(long)]
-    trace: bool,
-    /// Print one JSON object on one line; with --adaptor, one for each finding
-    #[arg(long)]
-    json: bool,
     #[command(flatten)]
     adaptor: AdaptorArguments,
 }
 
-impl SimArguments {
-    fn shared(&self) -> adaptor::Shared<'_> {
-        adaptor::Shared {
-            runs: self.seeds,
-            seed: self.seed.unwrap_or(self.first),
-            nodes: self.nodes,
-            faults: self.faults.as_deref(),
-            defect: self.defect,
-            scenario: self.scenario.as_deref(),
-            threads: self.threads,
-            plain: self.plain,
-            trace: self.trace,
-            json: self.json,
-        }
-    }
-}
-
 /// Simulates seeds until one fails, or a scenario.
 pub(crate) fn sim(arguments: &SimArguments) -> Result<Verdict, Error> {
+    let shared = &arguments.shared;
+    require(shared.seeds != Some(0), "`--seeds` must be at least 1 (hint: --seeds 100)")?;
     if arguments.adaptor.is_given() {
-        return adaptor::simulate(&arguments.adaptor, &arguments.shared());
+        return adaptor::simulate(&arguments.adaptor, shared);
     }
     require(
-        arguments.seed.is_none() || arguments.seeds.is_none(),
+        shared.seed.is_none() || shared.seeds.is_none(),
         "`--seed` is one run, so it cannot be used with `--seeds` (hint: `--first` sets the first of several seeds)",
     )?;
-    if let Some(name) = &arguments.scenario {
-        return simulate_scenarios(name, arguments);
+    if let Some(name) = &shared.scenario {
+        return scenarios::run_built_in(name, shared);
     }
-    require(
-        !arguments.trace || arguments.seed.is_some(),
-        "`--trace` needs a single run (hint: --seed 1, or --scenario NAME)",
-    )?;
-    let choice = Choice::new(arguments)?;
-    let (first, count) =
-        arguments.seed.map_or((arguments.first, arguments.seeds.unwrap_or(RUNS)), |seed| (seed, 1));
+    arguments.check()?;
+    let faults = arguments.faults()?;
+    let count = if shared.seed.is_some() { 1 } else { shared.seeds.unwrap_or(RUNS) };
     // Faults that do not fit one seed do not fit any.
-    choice.plan(first)?;
+    let first = arguments.plan(shared.first_seed(), faults.clone())?;
+    let plan = |seed| arguments.plan(seed, faults.clone()).expect("the first seed had the same options");
     let began = Instant::now();
-    let (mut search, mut totals) = (Search::new(first, choice.strategy()), Totals::default());
+    let (mut search, mut totals) = (Search::new(first.seed, arguments.strategy()), Totals::default());
     while totals.seeds < count && totals.failure.is_none() {
-        let round = search.next_round(count - totals.seeds, |seed| plan(&choice, seed));
-        for (outcome, plan) in run_all(&round, arguments.threads).into_iter().zip(round) {
-            totals.add(&plan, &outcome);
-            search.add(plan, &outcome);
+        let round = search.next_round(count - totals.seeds, plan);
+        for (outcome, plan) in run_all(&round, shared.jobs())?.into_iter().zip(round) {
+            // Runs after the first failure do not count, so that the result does not depend on `--jobs`.
+            if totals.failure.is_none() {
+                totals.add(&plan, &outcome);
+                search.add(plan, &outcome);
+            }
         }
     }
     totals.situations = search.situations();
-    Ok(print_results(arguments, &choice, &totals, began.elapsed().as_secs_f64()))
+    Ok(print_results(arguments, &first, &totals, began.elapsed().as_secs_f64()))
 }
 
-/// Runs plans on this many threads, or on all processors. Returns their outcomes in order, up to the first one with a finding.
-fn run_all(plans: &[Plan], threads: Option<usize>) -> Vec<Outcome> {
-    let outcomes: Vec<OnceLock<Outcome>> = plans.iter().map(|_| OnceLock::new()).collect();
-    let (next, end) = (AtomicUsize::new(0), AtomicUsize::new(plans.len()));
-    let work = || loop {
-        let number = next.fetch_add(1, Ordering::Relaxed);
-        if number >= end.load(Ordering::Relaxed) {
-            return;
-        }
-        if outcomes[number].get_or_init(|| run(&plans[number], false)).finding.is_some() {
-            end.fetch_min(number + 1, Ordering::Relaxed);
-        }
-    };
-    let processors = || std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = threads.unwrap_or_else(processors).clamp(1, plans.len().max(1));
-    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
-    outcomes.into_iter().take(end.into_inner()).filter_map(OnceLock::into_inner).collect()
+/// Returns the outcomes in the order of the plans. No further run starts after a finding.
+fn run_all(plans: &[Plan], jobs: usize) -> Result<Vec<Outcome>, Error> {
+    let outcomes = vec![OnceLock::new(); plans.len()];
+    let has_finding = AtomicBool::new(false);
+    let tasks = plans.iter().zip(&outcomes).take_while(|_| !has_finding.load(Ordering::Relaxed));
+    workers::for_each(tasks, jobs.min(plans.len()), |(plan, slot)| {
+        let outcome = slot.get_or_init(|| run(plan, false));
+        has_finding.fetch_or(outcome.finding.is_some(), Ordering::Relaxed);
+        Ok(())
+    })?;
+    Ok(outcomes.into_iter().map_while(OnceLock::into_inner).collect())
 }
 
-fn plan(choice: &Choice<'_>, seed: u64) -> Plan {
-    choice.plan(seed).expect("the options were checked with another seed")
-}
-
-/// Lists or simulates prepared scenarios.
-fn simulate_scenarios(name: &str, arguments: &SimArguments) -> Result<Verdict, Error> {
-    let chosen = match name {
-        "list" => {
-            for Scenario { name, source, summary, .. } in scenario::all() {
-                println!("{name:<28} {source}\n{:<28} {summary}", "");
-            }
-            return Ok(Verdict::Valid);
-        }
-        "all" => scenario::all(),
-        name => vec![scenario::find(name).map_err(Error::Argument)?],
-    };
-    let (mut verdicts, mut objects) = (Vec::new(), Vec::new());
-    for scenario in chosen {
-        let began = Instant::now();
-        let rules = arguments.defect.map_or(Rules::ALL, |defect| defect.rules);
-        let outcome = scenario::run(&scenario, arguments.seed.unwrap_or(1), rules, arguments.trace);
-        let seconds = began.elapsed().as_secs_f64();
-        let (messages, bytes) = outcome.messages;
-        let simulated = outcome.simulated.as_secs_f64();
-        let finding = outcome.finding.map(|finding| finding.to_string());
-        let verdict = if finding.is_some() { Verdict::Invalid } else { Verdict::Valid };
-        verdicts.push(verdict);
-        if arguments.json {
-            objects.push(json!({
-                "scenario": scenario.name,
-                "verdict": verdict,
-                "finding": finding,
-                "simulated_s": simulated,
-                "seconds": seconds,
-                "messages": messages,
-                "bytes": bytes,
-            }));
-            continue;
-        }
-        outcome.trace.iter().for_each(|line| println!("{line}"));
-        let result = finding.as_deref().unwrap_or("valid");
-        println!(
-            "{:<28} {result}: {simulated:.1} s in {seconds:.2} s, {messages} messages, {bytes} bytes",
-            scenario.name
-        );
-    }
-    let verdict = Verdict::worst(verdicts);
-    if arguments.json {
-        println!("{}", json!({ "verdict": verdict, "scenarios": objects }));
-    }
-    Ok(verdict)
-}
-
-/// What the user has chosen. The seed decides the rest.
-struct Choice<'a> {
-    arguments: &'a SimArguments,
-    faults: Option<Vec<FaultSpec>>,
-}
-
-impl<'a> Choice<'a> {
-    fn new(arguments: &'a SimArguments) -> Result<Choice<'a>, Error> {
-        let faults = match arguments.faults.as_deref() {
-            None => None,
-            Some("all") => Some(fault::kinds_of_simulation().map(FaultSpec::of).collect()),
-            Some(list) => Some(fault::parse(list).map_err(|error| Error::Argument(error.to_string()))?),
-        };
-        let varied = arguments.vary.iter().map(|variation| &variation.fault);
-        if let Some(real) = faults.iter().flatten().chain(varied).find(|spec| !spec.is_in_simulation()) {
-            let message = format!("`{real}` cannot be simulated (hint: `rafture run --faults {real}`)");
-            return Err(Error::Argument(message));
-        }
-        if let Some(name) = &arguments.workload {
+impl SimArguments {
+    fn check(&self) -> Result<(), Error> {
+        let can_trace = !self.shared.trace || self.shared.seed.is_some();
+        require(can_trace, "`--trace` needs a single run (hint: --seed 1, or --scenario NAME)")?;
+        if let Some(name) = &self.workload {
             let workload = workload::find(name).map_err(Error::Argument)?;
             let node = systems::find("rafture").map_err(Error::Argument)?;
             systems::check_support(&*node, &*workload).map_err(Error::Argument)?;
         }
-        let has_nodes = arguments.nodes.is_none_or(|nodes| (1..=50).contains(&nodes));
+        let has_nodes = self.shared.nodes.is_none_or(|nodes| (1..=50).contains(&nodes));
         require(has_nodes, "`--nodes` must be 1 to 50 (hint: --nodes 5)")?;
-        require(arguments.seeds != Some(0), "`--seeds` must be at least 1 (hint: --seeds 100)")?;
-        require(
-            arguments.time_limit.is_none_or(|limit| !limit.0.is_zero()),
-            "`--time-limit` must be longer than 0s (hint: --time-limit 60s)",
-        )?;
-        Ok(Choice { arguments, faults })
+        let has_time = self.time_limit.is_none_or(|limit| !limit.0.is_zero());
+        require(has_time, "`--time-limit` must be longer than 0s (hint: --time-limit 60s)")
     }
 
-    /// Variations would replace the faults and times that the user has chosen.
+    /// The faults that the user has chosen, if any.
+    fn faults(&self) -> Result<Option<Vec<FaultSpec>>, Error> {
+        let faults = match self.shared.faults.as_deref() {
+            None => None,
+            Some("all") => Some(fault::kinds_of_simulation().map(FaultSpec::of).collect()),
+            Some(list) => Some(fault::parse(list).map_err(|error| Error::Argument(error.to_string()))?),
+        };
+        let mut all = faults.iter().flatten().chain(self.vary.iter().map(|variation| &variation.fault));
+        let Some(real) = all.find(|spec| !spec.is_in_simulation()) else { return Ok(faults) };
+        Err(Error::Argument(match real.kind.name {
+            // The only kind of fault that the world of adaptors has, and this world has not.
+            "hold" => {
+                format!("`{real}` needs an adaptor (hint: `rafture sim --adaptor rafture --faults hold`)")
+            }
+            _ => format!("`{real}` cannot be simulated (hint: `rafture run --faults {real}`)"),
+        }))
+    }
+
+    /// Mutations would replace the faults and times that the user has chosen.
     fn strategy(&self) -> Strategy {
-        let SimArguments { plain, seed, faults, interval, time_limit, .. } = self.arguments;
+        let SimArguments { plain, interval, time_limit, shared: Shared { seed, faults, .. }, .. } = self;
         let is_chosen = seed.is_some() || faults.is_some() || interval.is_some() || time_limit.is_some();
         if *plain || is_chosen { Strategy::Plain } else { Strategy::Guided }
     }
 
-    fn plan(&self, seed: u64) -> Result<Plan, Error> {
-        let arguments = self.arguments;
-        let rules = arguments.defect.map_or(Rules::ALL, |defect| defect.rules);
-        let drawn = PlanOptions::of_seed(seed, rules);
-        let nodes = arguments.nodes.unwrap_or(drawn.nodes);
-        let time_limit = arguments.time_limit.map_or(drawn.time_limit, |limit| limit.0);
-        let faults = self.faults.clone().unwrap_or_else(|| drawn.faults_for(nodes, time_limit));
+    /// The seed decides all that the user has not chosen.
+    fn plan(&self, seed: u64, faults: Option<Vec<FaultSpec>>) -> Result<Plan, Error> {
+        let drawn = PlanOptions::of_seed(seed, self.shared.rules());
+        let nodes = self.shared.nodes.unwrap_or(drawn.nodes);
+        let time_limit = self.time_limit.map_or(drawn.time_limit, |limit| limit.0);
+        let election_timeout = self.election_timeout.map(|range| (range.low, range.high));
         let options = PlanOptions {
             nodes,
             time_limit,
-            faults,
-            interval: arguments.interval.map_or(drawn.interval, |interval| interval.0),
-            workload: arguments.workload.clone().unwrap_or(drawn.workload),
-            election_timeout: arguments
-                .election_timeout
-                .map_or(drawn.election_timeout, |range| (range.low, range.high)),
-            heartbeat: arguments.heartbeat.map_or(drawn.heartbeat, |heartbeat| heartbeat.0),
-            rules,
+            faults: faults.unwrap_or_else(|| drawn.faults_for(nodes, time_limit)),
+            interval: self.interval.map_or(drawn.interval, |interval| interval.0),
+            workload: self.workload.clone().unwrap_or(drawn.workload),
+            election_timeout: election_timeout.unwrap_or(drawn.election_timeout),
+            heartbeat: self.heartbeat.map_or(drawn.heartbeat, |heartbeat| heartbeat.0),
+            rules: drawn.rules,
         };
         require(
             options.heartbeat < options.election_timeout.0 && !options.heartbeat.is_zero(),
             "`--heartbeat` must be shorter than the election timeout (hint: a tenth of it)",
         )?;
         let plan = Plan::new(seed, options).map_err(|error| Error::Argument(error.to_string()))?;
-        arguments.vary.iter().try_fold(plan, |plan, &variation| {
+        self.vary.iter().try_fold(plan, |plan, &variation| {
             variation.fault.check(nodes).map_err(|error| Error::Argument(error.to_string()))?;
             Ok(plan.varied(variation))
         })
@@ -303,7 +197,7 @@ impl Totals {
     }
 }
 
-fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals, seconds: f64) -> Verdict {
+fn print_results(arguments: &SimArguments, first: &Plan, totals: &Totals, seconds: f64) -> Verdict {
     let Totals { seeds, events, acknowledged, committed, simulated, situations, failure } = totals;
     let simulated = simulated.as_secs_f64();
     let speed = simulated / seconds.max(1e-9);
@@ -313,17 +207,13 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
         Some(_) => Verdict::Invalid,
     };
     let command = failure.as_ref().map(|(plan, _)| command(arguments, plan));
-    let explanation = match (failure, arguments.seed.filter(|_| arguments.trace)) {
-        (Some((plan, finding)), _) => Some(explain(choice, plan, finding)),
-        (None, Some(seed)) => Some((run(&plan(choice, seed), true), Vec::new())),
-        (None, None) => None,
+    let explanation = match failure {
+        Some((plan, finding)) => Some(explain(plan, finding, arguments.shared.trace)),
+        None => arguments.shared.trace.then(|| (run(first, true), Vec::new())),
     };
     // The shorter schedule may fail at another moment.
-    let finding = match &explanation {
-        Some((Outcome { finding: Some(finding), .. }, _)) => Some(finding.to_string()),
-        _ => None,
-    };
-    if arguments.json {
+    let finding = explanation.as_ref().and_then(|(outcome, _)| outcome.finding.as_ref());
+    if arguments.shared.json {
         let object = json!({
             "verdict": verdict,
             "seeds": seeds,
@@ -335,7 +225,7 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
             "committed": committed,
             "situations": situations,
             "seed": failure.as_ref().map(|(plan, _)| plan.seed),
-            "finding": finding,
+            "finding": finding.map(ToString::to_string),
             "schedule": explanation.as_ref().map(|(_, schedule)| schedule),
             "trace": explanation.as_ref().map(|(outcome, _)| &outcome.trace),
             "command": command,
@@ -354,7 +244,7 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
     }
     println!(
         "{verdict}: {seeds} runs, {:.1} simulated hours in {seconds:.1} s ({speed:.0} times real time), \
-         {events} events, {acknowledged} operations, {committed} entries, {situations} situations",
+         {events} events, {acknowledged} operations, {committed} entries, {situations} abstract states",
         simulated / 3600.0,
     );
     if let Some(command) = command {
@@ -364,13 +254,13 @@ fn print_results(arguments: &SimArguments, choice: &Choice<'_>, totals: &Totals,
 }
 
 /// A run with few faults that fails in the same way, with its trace, and these faults.
-fn explain(choice: &Choice<'_>, plan: &Plan, finding: &Finding) -> (Outcome, Vec<String>) {
+fn explain(plan: &Plan, finding: &Finding, keeps_whole_trace: bool) -> (Outcome, Vec<String>) {
     let seed = plan.seed;
-    tracing::info!("seed {seed}: {finding}; searching for a smaller schedule that fails");
+    tracing::info!("seed {seed}: {finding}; shrinking its schedule");
     let short = shrink(plan, finding, SHRINK_RUNS);
     let mut outcome = run(&short, true);
     let trace = &mut outcome.trace;
-    if !choice.arguments.trace && trace.len() > TRACE_LINES {
+    if !keeps_whole_trace && trace.len() > TRACE_LINES {
         trace.drain(..trace.len() - TRACE_LINES);
         trace.insert(0, format!("… the last {TRACE_LINES} lines (hint: --trace prints all)"));
     }
@@ -397,7 +287,8 @@ pub(crate) fn command_of_seed(plan: &Plan) -> String {
 
 /// The command that repeats a run.
 fn command(arguments: &SimArguments, plan: &Plan) -> String {
-    let SimArguments { nodes, faults, workload, election_timeout, heartbeat, defect, .. } = arguments;
+    let SimArguments { workload, election_timeout, heartbeat, .. } = arguments;
+    let Shared { nodes, faults, defect, .. } = &arguments.shared;
     let mut command = command_of_seed(plan);
     let mut add = |flag: &str, value: Option<String>| {
         command.extend(value.map(|value| format!(" --{flag} {value}")));

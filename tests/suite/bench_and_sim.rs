@@ -72,7 +72,7 @@ fn the_nodes_of_a_benchmark_get_its_timing_and_its_seed() {
 
 #[test]
 fn a_simulation_has_as_many_threads_as_it_is_told() {
-    let mut sim = rafture("sim --seeds 100000 --time-limit 10m --threads 7");
+    let mut sim = rafture("sim --seeds 100000 --time-limit 10m --jobs 7");
     let sim = Running(sim.stdout(Stdio::null()).spawn().expect("a start"));
     let threads = || fs::read_dir(format!("/proc/{}/task", sim.0.id())).expect("threads").count();
     // The main thread waits for the others.
@@ -90,6 +90,8 @@ fn bad_arguments_are_refused_in_one_line() {
         ("bench --heartbeat 5s", "must be shorter than the election timeout"),
         ("sim --heartbeat 5s", "must be shorter than the election timeout"),
         ("sim --faults meteor", "unknown fault `meteor`"),
+        ("sim --faults hold", "`rafture sim --adaptor rafture --faults hold`"),
+        ("sim --adaptor rafture --without persistent-state", "election-safety, term, vote"),
         ("sim --scenario atlantis", "atlantis"),
         ("sim --nodes 0", "hint"),
         ("sim --seed 1 --vary 400/kill@n9/1", "`kill@n9` is not possible"),
@@ -186,4 +188,27 @@ fn a_measurement_continues_where_it_stopped() {
 fn a_scenario_fails_only_with_its_planted_bug() {
     assert_eq!(end(&mut rafture("sim --scenario async-aba")).code, 0);
     assert_eq!(end(&mut rafture("sim --scenario async-aba --defect async-aba")).code, 1);
+}
+
+#[test]
+fn scenarios_are_listed_and_run_as_json_with_and_without_an_adaptor() {
+    for (flags, own_key) in [("", "bytes"), (" --adaptor rafture", "warnings")] {
+        let sim = |name: &str| json(&end(&mut rafture(&format!("sim --json --scenario {name}{flags}"))));
+        let listed = &sim("list")["scenarios"][0];
+        assert!(listed["source"].is_string() && listed["summary"].is_string(), "{listed}");
+        let played = &sim(listed["scenario"].as_str().expect("a name"))["scenarios"][0];
+        assert!(played["verdict"] == "valid" && !played[own_key].is_null(), "{played}");
+    }
+}
+
+#[test]
+fn a_finding_has_the_name_of_its_rule_and_keeps_its_signature() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let search = "sim --adaptor rafture --defect nondet-apply --option self-checks=false --seeds 2 --jobs 1";
+    let sim = |flags: &str| end(rafture(&format!("{search} {flags}")).current_dir(&folder));
+    let found = sim("--plain").out;
+    assert!(found.contains("\nstate/hash") && found.contains("rule state-machine-safety: "), "{found}");
+    for name in ["state-machine-safety", "state"] {
+        assert_eq!(sim(&format!("--without {name}")).code, 0, "{name}");
+    }
 }

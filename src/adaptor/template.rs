@@ -1,4 +1,4 @@
-//! What `rafture init --adaptor` writes: a small adaptor that works, and the script that starts it.
+//! The templates that `rafture init --adaptor` writes: a small adaptor that works, and the script that starts it.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -44,12 +44,12 @@ fn files(language: Language) -> Vec<(String, String)> {
         Language::Go => vec![
             run(&building("go build -o adaptor .", "./adaptor")),
             ("go.mod", "module adaptor\n\ngo 1.19\n".into()),
-            ("main.go", include_str!("beginning/main.go").into()),
+            ("main.go", include_str!("template/main.go").into()),
         ],
         Language::Rust => vec![
             run(&building("cargo build --release --quiet --target-dir target", "target/release/adaptor")),
             ("Cargo.toml", manifest()),
-            ("src/main.rs", include_str!("beginning/main.rs").into()),
+            ("src/main.rs", include_str!("template/main.rs").into()),
         ],
     };
     let own = own.into_iter().map(|(name, text)| (name.to_owned(), text));
