@@ -215,46 +215,56 @@ impl Generator<'_> {
 
     /// A new leader is the most likely event. It also replaces the events that this case cannot have.
     fn until(&mut self, swarm: &Swarm) -> Until {
-        let restore = if swarm.switches.has(Switch::Snapshot) { Until::Restore } else { Until::Leader };
-        let members = if swarm.switches.has(Switch::Change) { Until::Members } else { restore.clone() };
-        let kind = (!self.kinds.is_empty()).then(|| self.random.pick(self.kinds));
-        self.random.weighted([
-            (8, Until::Leader),
-            (4, kind.cloned().map_or(Until::Leader, Until::Sent)),
-            (4, kind.cloned().map_or(Until::Leader, Until::Received)),
-            (2, Until::Candidate),
-            (2, Until::Commit),
-            (2, Until::Write),
-            (2, Until::Answer),
-            (2, Until::Truncate),
-            (1, members),
-            (1, restore),
-        ])
+        let weights = [
+            (1, Until::Candidate),
+            (1, Until::Commit),
+            (1, Until::Write),
+            (1, Until::Members),
+            (2, Until::Sent(String::new())),
+            (2, Until::Received(String::new())),
+            (1, Until::Answer),
+            (1, Until::Truncate),
+            (4, Until::Leader),
+        ];
+        let has_kinds = !self.kinds.is_empty();
+        match self.random.weighted(weights) {
+            // Membership changes and snapshots share one weight equally.
+            Until::Members if swarm.switches.has(Switch::Change) && self.random.percent(50) => Until::Members,
+            Until::Members if swarm.switches.has(Switch::Snapshot) => Until::Restore,
+            Until::Sent(_) if has_kinds => Until::Sent(self.random.pick(self.kinds).clone()),
+            Until::Received(_) if has_kinds => Until::Received(self.random.pick(self.kinds).clone()),
+            Until::Members | Until::Sent(_) | Until::Received(_) => Until::Leader,
+            event => event,
+        }
     }
 
     /// One node. After an event it is mostly the node of that event.
     fn aim(&mut self, swarm: &Swarm, has_cause: bool) -> Aim {
-        if has_cause && self.random.percent(percent::AT_CAUSE) {
-            return Aim::Cause;
+        let weights = [(4, Aim::Leader), (1, Aim::OldLeader), (3, Aim::Follower(0)), (2, Aim::Node(0))];
+        match self.random.weighted(weights) {
+            _ if has_cause && self.random.percent(percent::AT_CAUSE) => Aim::Cause,
+            Aim::Follower(_) => self.follower(swarm),
+            Aim::Node(_) => Aim::Node(self.random.below(swarm.nodes) as usize),
+            role => role,
         }
-        let (follower, any) = (self.follower(swarm), Aim::Node(self.random.below(swarm.nodes) as usize));
-        self.random.weighted([(4, Aim::Leader), (3, follower), (2, any), (1, Aim::OldLeader)])
     }
 
     fn follower(&mut self, swarm: &Swarm) -> Aim {
         Aim::Follower(self.random.below(swarm.nodes) as usize)
     }
 
-    /// One node, two nodes, or all.
+    /// Rarely all nodes, sometimes two, and mostly one.
     fn target(&mut self, swarm: &Swarm, has_cause: bool) -> Target {
-        let (one, other) = (self.aim(swarm, has_cause), self.aim(swarm, false));
-        Target(self.random.weighted([(8, &[one][..]), (3, &[one, other]), (1, &[Aim::All])]).to_vec())
+        match self.random.weighted([(1, None), (3, Some(2)), (8, Some(1))]) {
+            None => Target::of(Aim::All),
+            Some(count) => Target((0..count).map(|place| self.aim(swarm, has_cause && place == 0)).collect()),
+        }
     }
 
     /// Requests mostly go to the leader. An old leader is where stale reads and lost writes show.
     fn server(&mut self, swarm: &Swarm, has_cause: bool) -> Target {
-        let any = self.aim(swarm, has_cause);
-        Target::of(self.random.weighted([(3, Aim::Leader), (1, Aim::OldLeader), (1, any)]))
+        let role = self.random.weighted([(6, Some(Aim::Leader)), (2, Some(Aim::OldLeader)), (2, None)]);
+        Target::of(role.unwrap_or_else(|| self.aim(swarm, has_cause)))
     }
 
     fn links(&mut self, swarm: &Swarm, has_cause: bool, may_aim: bool) -> Links {
@@ -298,16 +308,16 @@ impl Generator<'_> {
                 let (add, removes) =
                     *self.random.pick(&[(1, false), (1, false), (0, true), (0, true), (1, true), (2, true)]);
                 let remove = if removes { self.target(swarm, false) } else { Target::default() };
-                let learners = self.random.percent(percent::AS_LEARNER);
-                Action::Change { at: self.server(swarm, has_cause), add, learners, remove }
+                let at = self.server(swarm, has_cause);
+                Action::Change { at, add, learners: self.random.percent(percent::AS_LEARNER), remove }
             }
             Switch::Kill => {
                 let power_loss =
                     swarm.switches.has(Switch::PowerLoss) && self.random.percent(percent::POWER_LOSS);
                 let is_quick = self.random.percent(percent::QUICK_RESTART);
                 let lasts = if is_quick { self.random.below(swarm.latency) } else { lasts };
-                let in_step = self.random.percent(percent::KILL_IN_STEP);
-                Action::Kill { at: self.target(swarm, has_cause), lasts, power_loss, in_step }
+                let at = self.target(swarm, has_cause);
+                Action::Kill { at, lasts, power_loss, in_step: self.random.percent(percent::KILL_IN_STEP) }
             }
             Switch::Pause => Action::Pause { at: self.target(swarm, has_cause), lasts },
             Switch::SlowDisk => Action::SlowDisk { at: self.target(swarm, has_cause), lasts },

@@ -165,6 +165,8 @@ impl Search {
                 }
             }
         }
+        // One number is skipped, so that a seed gives the cases that it gave with `--plain`.
+        self.random.next();
         let Search { subject, random, kinds, .. } = self;
         let mut case = Generator { subject, random, kinds, avoided: &avoided }.new_case();
         // An accepted finding says nothing about a case that lacks its needs, so that case must end with the violation.
