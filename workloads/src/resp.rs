@@ -74,6 +74,14 @@ impl Connection {
         Ok(Connection { requests })
     }
 
+    /// `previous` if it is still open, or else a new connection.
+    pub(crate) async fn reuse(previous: Option<Connection>, address: SocketAddr) -> io::Result<Connection> {
+        match previous.filter(|connection| !connection.is_closed()) {
+            Some(connection) => Ok(connection),
+            None => Connection::open(address).await,
+        }
+    }
+
     /// Whether the server has closed the connection, as far as this side knows.
     pub fn is_closed(&self) -> bool {
         self.requests.is_closed()

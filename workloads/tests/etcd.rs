@@ -306,7 +306,7 @@ async fn the_other_members_start_when_the_first_one_answers() {
         let (mut stream, _) = listener.accept().await.expect("a connection");
         assert_eq!(stream.read_u8().await.expect("a request"), b'G');
         answered.set(true);
-        stream.write_all(b"HTTP/1.0 200 OK\r\n\r\n").await.expect("an open connection");
+        stream.write_all(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n").await.expect("an open connection");
     };
     let mut started = Vec::new();
     let start = |node| {

@@ -48,10 +48,15 @@ impl Refusal {
     pub fn new(reason: impl Into<Cow<'static, str>>) -> Refusal {
         Refusal { reason: reason.into(), leader: None }
     }
+
+    /// The node could not be reached, so nothing was sent.
+    pub(super) fn no_connection(error: impl std::fmt::Display) -> Refusal {
+        Refusal::new(format!("no connection: {error}"))
+    }
 }
 
 /// How one client speaks with single nodes.
-pub(super) trait Protocol: Send {
+pub(super) trait Protocol: Send + 'static {
     /// A connection to one node.
     type Connection: Send;
 
@@ -79,13 +84,13 @@ pub(super) trait Protocol: Send {
 }
 
 /// Creates a client for a cluster of `count` nodes.
-pub(super) fn new(protocol: impl Protocol + 'static, count: usize, route: Route) -> Box<dyn Client> {
+pub(super) fn new(protocol: impl Protocol, count: usize, route: Route) -> Box<dyn Client> {
     let (Route::Leader(node) | Route::Fixed(node)) = route;
     Box::new(RetryingClient { protocol, connections: BTreeMap::new(), nodes: 0..count, route, node })
 }
 
 /// Creates a client that never tries another node.
-pub(super) fn only_at(protocol: impl Protocol + 'static, node: usize) -> Box<dyn Client> {
+pub(super) fn only_at(protocol: impl Protocol, node: usize) -> Box<dyn Client> {
     let (nodes, route) = (node..node + 1, Route::Fixed(node));
     Box::new(RetryingClient { protocol, connections: BTreeMap::new(), nodes, route, node })
 }

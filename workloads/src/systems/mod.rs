@@ -6,14 +6,14 @@
 //!
 //! [`maelstrom`] and [`described`] are not in the list, because their names contain a file: `maelstrom:PROGRAM` and `FILE.toml`.
 //!
-//! `client` and `outcome` are what the clients of all systems have in common, and `monitoring` reads the status pages of servers.
+//! `client` and `outcome` are what the clients of all systems have in common, and `http_client` speaks HTTP for them.
 //! [`elections`] and [`timing`] are for `rafture tune`.
 
 mod client;
 pub mod described;
 pub mod elections;
+mod http_client;
 pub mod maelstrom;
-mod monitoring;
 pub(crate) mod outcome;
 mod sql;
 pub mod timing;
@@ -54,6 +54,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(15);
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A system under test.
+///
+/// This trait is released, and gets no more methods. It is the face of a few small capabilities: launch, health, clients and
+/// administration. A new property of a system is a key in a description, and data in its plan: see [`described`].
 pub trait System: Send + Sync {
     /// The name that `--system` takes.
     fn name(&self) -> &str;
@@ -155,10 +158,6 @@ pub trait System: Send + Sync {
     /// `--network proxy` works.
     fn supports_proxies(&self) -> bool {
         false
-    }
-    /// What its user should hear before it starts, one line each, such as the keys of its description that have no effect.
-    fn warnings(&self) -> Vec<String> {
-        Vec::new()
     }
     /// The names of faults that a run has only if they are asked for. By default none.
     fn avoided_faults(&self) -> &[String] {
@@ -552,12 +551,14 @@ fn is_program(file: &Path) -> bool {
 /// A script for [`Launch::setup`] that does not run as root, because the program refuses that. It keeps the rights of root on files: only
 /// its user number is another one.
 fn as_ordinary_user(script: &str) -> String {
-    let quoted = script.replace('\'', r"'\''");
-    format!(
-        r#"[ "$(id -u)" != 0 ] || exec unshare --map-user=1000 --map-group=1000 -- sh -c '{quoted}
-exec "$0" "$@"' "$0" "$@"
-{script}"#
-    )
+    let with_program = quoted(&format!("{script}\nexec \"$0\" \"$@\""));
+    let as_user = format!(r#"unshare --map-user=1000 --map-group=1000 -- sh -c {with_program} "$0" "$@""#);
+    format!("[ \"$(id -u)\" != 0 ] || exec {as_user}\n{script}")
+}
+
+/// A word for a shell. A NUL byte stays, so that the start of the process fails with a message.
+fn quoted(word: &str) -> String {
+    shlex::Quoter::new().allow_nul(true).quote(word).expect("only NUL is an error").into_owned()
 }
 
 /// Starts all nodes of a new cluster with `start`.

@@ -453,12 +453,10 @@ impl Protocol for RespProtocol {
         if let Some(connection) = previous.filter(|connection| !connection.is_closed()) {
             return Ok(connection);
         }
-        let connecting = async {
-            let connection = Connection::open(self.layout.nodes[node].client).await?;
-            connection.call(&self.greeting).await?;
-            Ok(connection)
-        };
-        connecting.await.map_err(|error: io::Error| Refusal::new(format!("no connection: {error}")))
+        let address = self.layout.nodes[node].client;
+        let connection = Connection::open(address).await.map_err(Refusal::no_connection)?;
+        connection.call(&self.greeting).await.map_err(Refusal::no_connection)?;
+        Ok(connection)
     }
 
     fn begin(&mut self) {

@@ -179,7 +179,7 @@ impl Protocol for SqlProtocol {
         let started = self.starting.entry(node).or_insert_with(start).await;
         self.starting.remove(&node);
         let started = started.map_err(io::Error::from).map_err(SqlError::from).flatten();
-        started.map_err(|error| Refusal::new(format!("no connection: {}", error.message)))
+        started.map_err(|error| Refusal::no_connection(error.message))
     }
 
     async fn execute(&mut self, session: &mut Session, operation: &Operation) -> Attempt {

@@ -60,11 +60,7 @@ impl Protocol for ToyProtocol {
     type Connection = Connection;
 
     async fn connect(&mut self, node: usize, previous: Option<Connection>) -> Result<Connection, Refusal> {
-        if let Some(connection) = previous.filter(|connection| !connection.is_closed()) {
-            return Ok(connection);
-        }
-        let opened = Connection::open(self.layout.nodes[node].client).await;
-        opened.map_err(|error| Refusal::new(format!("no connection: {error}")))
+        Connection::reuse(previous, self.layout.nodes[node].client).await.map_err(Refusal::no_connection)
     }
 
     async fn execute(&mut self, connection: &mut Connection, operation: &Operation) -> Attempt {

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::Described;
-use super::description::Description;
+use super::plan::{Clients, Plan};
+use super::system::Described;
 use crate::systems::System;
 
 /// A description that `--system` knows by its name.
@@ -66,24 +66,27 @@ impl Shipped {
 
     /// How to get its programs.
     pub fn install(&self) -> String {
-        self.described().description.install.clone().unwrap_or_default()
+        self.described().plan.file.install.clone().unwrap_or_default()
     }
 
     pub(super) fn described(&self) -> Described {
         // No file is below a device, so no word is taken for a file of the working directory.
-        let mut description =
-            Description::parse(self.text, Path::new("/dev/null")).expect("a test reads each");
-        if let Some((file, script)) = self.script {
+        let mut plan = Plan::parse(self.text, Path::new("/dev/null")).expect("a test reads each");
+        if let Some((file, script)) = self.script
+            && let Clients::Exec { command, local_command, .. } = &mut plan.clients
+        {
             // The interpreter gets the script as an argument, so no file is left behind.
             let inline = |word: &String| {
                 if word == file { vec!["-c".into(), script.into()] } else { vec![word.clone()] }
             };
-            for command in [&mut description.exec, &mut description.local_exec] {
+            for command in [command, local_command] {
                 *command = command.iter().flat_map(inline).collect();
             }
-            description.has_inline_script = true;
+            plan.script = Some(script);
         }
-        Described { summary: self.summary, ..Described::new(self.name, description) }
+        let mut described = Described::new(self.name, plan);
+        described.summary = self.summary;
+        described
     }
 }
 
@@ -94,9 +97,9 @@ mod tests {
     #[test]
     fn each_has_a_status_and_commands_in_at_most_80_lines() {
         for shipped in SHIPPED {
-            let Described { description, .. } = shipped.described();
-            assert!(description.reports_leader() && description.install.is_some(), "{}", shipped.name);
-            assert!(!description.commands.described().is_empty(), "{}", shipped.name);
+            let Described { plan, .. } = shipped.described();
+            assert!(plan.reports_leader() && plan.file.install.is_some(), "{}", shipped.name);
+            assert!(!plan.file.commands.described().is_empty(), "{}", shipped.name);
             assert!(shipped.text.lines().count() <= 80, "{}", shipped.name);
         }
     }

@@ -7,8 +7,8 @@ use rafture_checker::samples::Promise;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::description::Speaks;
-use super::status::StatusDescription;
+use super::file::status::StatusDescription;
+use super::plan::Clients;
 use super::{Described, read};
 use crate::operation::{Completion, Operation, Unexpected};
 use crate::systems::{AdminCommand, Client, Layout, Leadership, Route, System, statuses, transcript};
@@ -33,7 +33,7 @@ pub struct Finding {
     pub part: String,
     /// Requests, which begin with `>`, and answers, which begin with `<`.
     pub transcript: Vec<String>,
-    /// How the answer was understood, or what is wrong with it.
+    /// How the response was understood, or what is wrong with it.
     pub understood: Result<String, String>,
 }
 
@@ -85,7 +85,7 @@ impl Trial {
 
     /// Runs `version`, if there is one.
     pub fn version(&self) -> Option<Finding> {
-        let command = &self.0.description.version;
+        let command = &self.0.plan.file.version;
         let version = self.0.version().ok_or_else(|| "the command fails, or prints nothing".to_owned());
         (!command.is_empty())
             .then(|| Finding::with("version", version, vec![format!("> {}", command.join(" "))]))
@@ -96,7 +96,7 @@ impl Trial {
         let (place, mut sampler) = (&layout.nodes[node], self.0.sampler(Arc::clone(layout), node));
         let attempt = async || match &mut sampler {
             Some(sampler) => sampler.sample().await.map(|sample| json!(sample).to_string()),
-            None => match self.0.ask(place).await.map_err(|error| error.to_string())? {
+            None => match self.0.health.ask(place).await? {
                 _ if self.0.leadership() == Leadership::Inferred => Ok("it is ready".into()),
                 (status, _) if status.leads => Ok("it leads".into()),
                 (_, why) => Ok(why.unwrap_or_else(|| "it does not lead".into())),
@@ -130,8 +130,8 @@ impl Trial {
             ("write", &write, done(&write)),
             ("read", &read, Completion::Ok(json!(1006))),
         ];
-        let has_cas = workload.name() == "cas-register" || self.0.description.http.contains_key("cas");
-        if has_cas {
+        let has_cas = matches!(&self.0.plan.clients, Clients::Http(requests) if requests.contains_key("cas"));
+        if has_cas || workload.name() == "cas-register" {
             steps.push(("cas", &cas, done(&cas)));
             steps.push(("cas that must fail", &cas, Unexpected.into()));
             steps.push(("read after cas", &read, Completion::Ok(json!(2007))));
@@ -181,7 +181,7 @@ impl Trial {
 
     /// The keys that the description does not have, each with what it would add.
     pub fn missing(&self) -> Vec<(String, String)> {
-        let (system, description) = (&*self.0, &*self.0.description);
+        let (system, plan, description) = (&*self.0, &self.0.plan, &self.0.plan.file);
         let parts = description.status.as_ref().map(StatusDescription::parts).unwrap_or_default();
         let mut missing = Vec::new();
         for part in ["term", "role", "vote", "last", "commit", "applied", "members", "hash"] {
@@ -202,19 +202,22 @@ impl Trial {
             let checks: Vec<String> = Promise::ALL.iter().filter_map(check).collect();
             let mut adds =
                 Vec::from_iter((!checks.is_empty()).then(|| format!("checks: {}", checks.join(", "))));
-            if part == "role" && !description.reports_leader() {
+            if part == "role" && !plan.reports_leader() {
                 adds.push("faults at the leader, which is only inferred now".into());
             }
             missing.extend((!adds.is_empty()).then(|| (format!("status.{part}"), adds.join("; "))));
         }
         let has = |command| description.commands.get(command).is_some();
-        let local = match description.client {
-            Speaks::Http => "http.read.local-path",
-            Speaks::Resp => "resp.local-reads",
-            Speaks::Exec | Speaks::Etcd => "local-exec",
+        let local = match plan.clients {
+            Clients::Http(_) => "http.read.local-path",
+            Clients::Resp(_) => "resp.local-reads",
+            Clients::Exec { .. } | Clients::Etcd => "local-exec",
         };
-        let has_local = description.client == Speaks::Etcd || description.has_local_reads();
-        let lacks_cas = description.client == Speaks::Http && !description.http.contains_key("cas");
+        let has_local = matches!(plan.clients, Clients::Etcd) || plan.clients.has_local_reads();
+        let lacks_cas = matches!(&plan.clients, Clients::Http(requests) if !requests.contains_key("cas"));
+        let has_timeout = system.election_timeout(ATTEMPT).is_some();
+        let has_settings = description.settings.lists().next().is_some();
+        let has_traces = system.writes_traces();
         let unpromised = Promise::ALL.iter().filter(|(promise, _)| !description.promises.has(*promise));
         let unpromised = unpromised.map(|(_, name)| *name).collect::<Vec<_>>().join(", ");
         let promises = format!("stricter checks, if the system promises: {unpromised}");
@@ -224,22 +227,10 @@ impl Trial {
             (!has(AdminCommand::Add), "commands.add, commands.remove", "the faults membership and wipe"),
             (lacks_cas, "http.cas", "the workload cas-register, which finds lost updates"),
             (!has_local, local, "a comparison of the copies of all nodes"),
-            (
-                system.election_timeout(ATTEMPT).is_none(),
-                "election-timeout",
-                "time limits that fit the system",
-            ),
-            (
-                description.settings.names().next().is_none(),
-                "settings",
-                "snapshots and other rare paths in short runs",
-            ),
+            (!has_timeout, "election-timeout", "time limits that fit the system"),
+            (!has_settings, "settings", "snapshots and other rare paths in short runs"),
             (description.fatal.is_empty(), "fatal", "a check of the logs"),
-            (
-                !system.writes_traces(),
-                "{trace-file}",
-                "the invariants of Raft at every step, not only in samples",
-            ),
+            (!has_traces, "{trace-file}", "the invariants of Raft at every step, not only in samples"),
             (!unpromised.is_empty(), "promises", &promises),
         ] {
             missing.extend(is_missing.then(|| (key.to_owned(), adds.to_owned())));

@@ -21,8 +21,6 @@ use futures_util::StreamExt;
 use http::uri::PathAndQuery;
 use rafture_checker::samples::Promises;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tonic::Streaming;
 use tonic::client::Grpc;
@@ -32,6 +30,7 @@ use tonic_prost::ProstCodec;
 
 use super::client::{self, Attempt, Protocol, Refusal};
 use super::elections::ElectionEvent;
+use super::http_client::HttpClient;
 use super::outcome::NoEffect;
 use super::timing::{Timing, TimingConfig};
 use super::{
@@ -188,7 +187,7 @@ impl System for Etcd {
     /// does not answer yet, so a cluster whose members all start at once can lose a second for each member.
     fn wait_for_node<'a>(&'a self, layout: &'a Layout, node: usize) -> Boxed<'a, ()> {
         Box::pin(async move {
-            while node == 0 && !answers_members(layout.nodes[0].peer).await {
+            while node == 0 && HttpClient::new(layout.nodes[0].peer).get("/version").await.is_err() {
                 sleep(Duration::from_millis(5)).await;
             }
         })
@@ -362,20 +361,18 @@ impl Protocol for GrpcProtocol {
     /// Asks for the status of the node before the first operation, and again whenever the term has changed, since another
     /// node leads then.
     async fn connect(&mut self, node: usize, previous: Option<Connection>) -> Result<Connection, Refusal> {
-        let failed =
-            |error: &(dyn Error + 'static)| Refusal::new(format!("no connection: {}", innermost(error)));
+        let failed = |error: tonic::Status| Refusal::no_connection(innermost(&error));
         let (channel, watches, future_watch) = match previous {
             Some(previous) if previous.status_term == Some(self.term) => return Ok(previous),
             Some(previous) => (previous.channel, previous.watches, previous.future_watch),
             None => {
-                let channel =
-                    connect(self.layout.nodes[node].client).await.map_err(|error| failed(&error))?;
+                let channel = connect(self.layout.nodes[node].client).await.map_err(failed)?;
                 (channel, BTreeMap::new(), FutureWatch::default())
             }
         };
-        let status = call(&channel, StatusRequest {}).await.map_err(|error| failed(&error))?;
+        let status = call(&channel, StatusRequest {}).await.map_err(failed)?;
         if self.seeks_leader && self.members.is_empty() {
-            let list = call(&channel, MemberListRequest {}).await.map_err(|error| failed(&error))?;
+            let list = call(&channel, MemberListRequest {}).await.map_err(failed)?;
             let number = |name: &str| self.layout.nodes.iter().position(|node| node.name == name);
             let members = list.members.iter();
             self.members = members.filter_map(|member| Some((member.id, number(&member.name)?))).collect();
@@ -389,81 +386,25 @@ impl Protocol for GrpcProtocol {
     }
 
     async fn execute(&mut self, connection: &mut Connection, operation: &Operation) -> Attempt {
-        let attempted = match &operation.steps[..] {
-            [Step { key, access: Access::Read }] => self.read(&connection.channel, operation, key).await,
-            [Step { key, access: Access::Write(value) }] => {
-                let request =
-                    PutRequest { key: key.as_str().into(), value: value.to_string().into(), lease: 0 };
-                self.put(&connection.channel, operation, request).await
-            }
-            [Step { key, access: Access::Expect(old) }, Step { key: same, access: Access::Write(new) }]
-                if key == same =>
-            {
-                let is_old = Compare {
-                    target: CompareTarget::Value.into(),
-                    key: key.as_str().into(),
-                    mod_revision: None,
-                    value: Some(old.to_string().into()),
-                };
-                let put = PutRequest { key: key.as_str().into(), value: new.to_string().into(), lease: 0 };
-                let committed = self.commit(&connection.channel, vec![is_old], vec![put]).await;
-                committed.map(|is_committed| match is_committed {
-                    true => operation.done(),
-                    false => Unexpected.into(),
-                })
-            }
-            steps => {
-                let Connection { channel, watches, future_watch, .. } = connection;
-                let done = match steps {
-                    [Step { key, access: Access::Changes(after) }] => {
-                        // Its changes are reported as any others, so the checker sees that they come twice.
-                        let early = match self.watches_future {
-                            true => future_watch.changes(channel, key).await,
-                            false => Vec::new(),
-                        };
-                        let open = watches.remove(key).filter(|open| open.revision == after.cast_signed());
-                        let watched = self.changes(channel, open, operation, *after, early).await;
-                        watched.map(|(open, completion)| {
-                            watches.insert(key.clone(), open);
-                            completion
-                        })
-                    }
-                    [Step { key, access: Access::Lease(lease, ttl) }] => {
-                        self.lock(channel, operation, key, lease.cast_signed(), *ttl).await
-                    }
-                    [Step { access: Access::KeepAlive(lease), .. }] => {
-                        keep_alive(channel, operation, lease.cast_signed()).await
-                    }
-                    [Step { access: Access::EndLease(lease), .. }] => {
-                        end_lease(channel, operation, lease.cast_signed()).await
-                    }
-                    _ => self.transact(channel, operation).await,
-                };
-                match done {
-                    Ok(completion) => Ok(completion),
-                    Err(Interrupted::BeforeCommit(status)) => {
-                        connection.status_term = None;
-                        return Attempt::Refused(Refusal::new(innermost(&status)));
-                    }
-                    Err(Interrupted::Commit(status)) => Err(status),
-                }
-            }
+        let attempt = match self.carry_out(connection, operation).await {
+            Ok(completion) => return Attempt::Completed(completion),
+            Err(Interrupted::BeforeCommit(status)) => Attempt::Refused(Refusal::new(innermost(&status))),
+            Err(Interrupted::Commit(status)) => interpret_error(operation, &status),
         };
-        attempted.map_or_else(
-            |status| {
-                // The channel connects again by itself, perhaps to a node that is still starting.
-                connection.status_term = None;
-                interpret_error(operation, &status)
-            },
-            Attempt::Completed,
-        )
+        // The channel connects again by itself, perhaps to a node that is still starting.
+        connection.status_term = None;
+        attempt
     }
 }
+
+/// The end of an operation, which may take several requests.
+type Ended = Result<Completion, Interrupted>;
 
 /// A request of a transaction failed.
 enum Interrupted {
     /// It only read, so the transaction has no effect.
     BeforeCommit(tonic::Status),
+    /// It was the request that decides the outcome.
     Commit(tonic::Status),
 }
 
@@ -479,32 +420,44 @@ impl GrpcProtocol {
         }
     }
 
-    async fn read(
-        &mut self,
-        channel: &Channel,
-        operation: &Operation,
-        key: &str,
-    ) -> Result<Completion, tonic::Status> {
-        let request = RangeRequest { key: key.into(), serializable: self.serializable };
-        let response = match self.serializable {
-            // Any node may answer, even one without a leader.
-            true => call(channel, request).await?,
-            false => call_with_leader(channel, request).await?,
-        };
-        self.note_term(response.header.as_ref());
-        let value = response.kvs.first().map(|found| node_commands::value(&found.value));
-        Ok(operation.succeed(vec![value.unwrap_or_default()]))
-    }
-
-    async fn put(
-        &mut self,
-        channel: &Channel,
-        operation: &Operation,
-        request: PutRequest,
-    ) -> Result<Completion, tonic::Status> {
-        let response = call_with_leader(channel, request).await?;
-        self.note_term(response.header.as_ref());
-        Ok(operation.done())
+    async fn carry_out(&mut self, connection: &mut Connection, operation: &Operation) -> Ended {
+        let Connection { channel, watches, future_watch, .. } = connection;
+        match &operation.steps[..] {
+            [Step { key, access: Access::Read }] => {
+                let found = self.found(channel, key, self.serializable).await.map_err(Interrupted::Commit)?;
+                let value = found.map(|found| node_commands::value(&found.value));
+                Ok(operation.succeed(vec![value.unwrap_or_default()]))
+            }
+            [Step { key, access: Access::Write(value) }] => {
+                let response = call_with_leader(channel, put(key, value)).await;
+                self.note_term(response.map_err(Interrupted::Commit)?.header.as_ref());
+                Ok(operation.done())
+            }
+            [Step { key, access: Access::Expect(old) }, Step { key: same, access: Access::Write(new) }]
+                if key == same =>
+            {
+                let is_committed =
+                    self.commit(channel, vec![has_value(key, *old)], vec![put(key, new)]).await?;
+                Ok(if is_committed { operation.done() } else { Unexpected.into() })
+            }
+            [Step { key, access: Access::Changes(after) }] => {
+                // Its changes are reported as any others, so the checker sees that they come twice.
+                let early = match self.watches_future {
+                    true => future_watch.changes(channel, key).await,
+                    false => Vec::new(),
+                };
+                let open = watches.remove(key).filter(|open| open.revision == after.cast_signed());
+                let (open, completion) = self.changes(channel, open, operation, *after, early).await?;
+                watches.insert(key.clone(), open);
+                Ok(completion)
+            }
+            [Step { key, access: Access::Lease(lease, ttl) }] => {
+                self.lock(channel, operation, key, lease.cast_signed(), *ttl).await
+            }
+            [Step { access: Access::KeepAlive(lease), .. }] => keep_alive(channel, operation, *lease).await,
+            [Step { access: Access::EndLease(lease), .. }] => end_lease(channel, operation, *lease).await,
+            _ => self.transact(channel, operation).await,
+        }
     }
 
     /// Writes if all conditions hold, and returns whether they did.
@@ -513,21 +466,17 @@ impl GrpcProtocol {
         channel: &Channel,
         compare: Vec<Compare>,
         puts: Vec<PutRequest>,
-    ) -> Result<bool, tonic::Status> {
+    ) -> Result<bool, Interrupted> {
         let put = |put| RequestOp { request_put: Some(put), request_range: None };
         let request = TxnRequest { compare, success: puts.into_iter().map(put).collect() };
-        let response = call_with_leader(channel, request).await?;
+        let response = call_with_leader(channel, request).await.map_err(Interrupted::Commit)?;
         self.note_term(response.header.as_ref());
         Ok(response.succeeded)
     }
 
     /// Reads all values at once, computes the new ones, and writes them if nobody has changed any of them meanwhile. This is
     /// how programs use etcd for everything that it has no command for.
-    async fn transact(
-        &mut self,
-        channel: &Channel,
-        operation: &Operation,
-    ) -> Result<Completion, Interrupted> {
+    async fn transact(&mut self, channel: &Channel, operation: &Operation) -> Ended {
         for _ in 0..COMMITS_MAX {
             let mut stored = self.stored(channel, operation).await.map_err(Interrupted::BeforeCommit)?;
             let (mut results, mut changed) = (Vec::new(), BTreeSet::new());
@@ -542,17 +491,9 @@ impl GrpcProtocol {
             if changed.is_empty() {
                 return Ok(operation.succeed(results));
             }
-            let is_unchanged = |(key, (_, revision)): (&&str, &(Value, i64))| Compare {
-                target: CompareTarget::ModRevision.into(),
-                key: (*key).into(),
-                mod_revision: Some(*revision),
-                value: None,
-            };
-            let value = |key: &str| stored[key].0.to_string().into();
-            let put = |key: &str| PutRequest { key: key.into(), value: value(key), lease: 0 };
-            let compares = stored.iter().map(is_unchanged).collect();
-            let puts = changed.into_iter().map(put).collect();
-            if self.commit(channel, compares, puts).await.map_err(Interrupted::Commit)? {
+            let unchanged = stored.iter().map(|(key, (_, revision))| has_revision(key, *revision)).collect();
+            let puts = changed.into_iter().map(|key| put(key, &stored[key].0)).collect();
+            if self.commit(channel, unchanged, puts).await? {
                 return Ok(operation.succeed(results));
             }
         }
@@ -567,8 +508,8 @@ impl GrpcProtocol {
         key: &str,
         lease: i64,
         ttl: Duration,
-    ) -> Result<Completion, Interrupted> {
-        let found = self.found(channel, key).await.map_err(Interrupted::BeforeCommit)?;
+    ) -> Ended {
+        let found = self.found(channel, key, false).await.map_err(Interrupted::BeforeCommit)?;
         if found.is_some() {
             return Ok(Unexpected.into());
         }
@@ -581,27 +522,23 @@ impl GrpcProtocol {
             }
             _ => {}
         }
-        let is_free = Compare {
-            target: CompareTarget::ModRevision.into(),
-            key: key.into(),
-            mod_revision: Some(0),
-            value: None,
-        };
-        let put = PutRequest { key: key.into(), value: lease.to_string().into(), lease };
-        match self.commit(channel, vec![is_free], vec![put]).await.map_err(Interrupted::Commit)? {
-            true => Ok(operation.done()),
-            false => {
-                // Otherwise it would expire by itself, later.
-                let _ = call(channel, LeaseRevokeRequest { id: lease }).await;
-                Ok(Unexpected.into())
-            }
+        let is_free = has_revision(key, 0);
+        if self.commit(channel, vec![is_free], vec![PutRequest { lease, ..put(key, &lease) }]).await? {
+            return Ok(operation.done());
         }
+        // Otherwise it would expire by itself, later.
+        let _ = call(channel, LeaseRevokeRequest { id: lease }).await;
+        Ok(Unexpected.into())
     }
 
     /// The key and its latest change, if it exists.
-    async fn found(&mut self, channel: &Channel, key: &str) -> Result<Option<KeyValue>, tonic::Status> {
-        let response =
-            call_with_leader(channel, RangeRequest { key: key.into(), serializable: false }).await?;
+    async fn found(
+        &mut self,
+        channel: &Channel,
+        key: &str,
+        serializable: bool,
+    ) -> tonic::Result<Option<KeyValue>> {
+        let response = read(channel, RangeRequest { key: key.into(), serializable }, serializable).await?;
         self.note_term(response.header.as_ref());
         Ok(response.kvs.into_iter().next())
     }
@@ -629,7 +566,7 @@ impl GrpcProtocol {
                 }
             };
             let latest = match operation.is_final {
-                true => self.found(channel, key).await?,
+                true => self.found(channel, key, false).await?,
                 false => {
                     let range = RangeRequest { key: key.into(), serializable: true };
                     call(channel, range).await?.kvs.into_iter().next()
@@ -667,17 +604,14 @@ impl GrpcProtocol {
         &mut self,
         channel: &Channel,
         operation: &'o Operation,
-    ) -> Result<BTreeMap<&'o str, (Value, i64)>, tonic::Status> {
+    ) -> tonic::Result<BTreeMap<&'o str, (Value, i64)>> {
         let keys: BTreeSet<&str> = operation.steps.iter().map(|step| step.key.as_str()).collect();
         let range = |key: &&str| {
             let range = RangeRequest { key: (*key).into(), serializable: self.serializable };
             RequestOp { request_range: Some(range), request_put: None }
         };
         let request = TxnRequest { compare: Vec::new(), success: keys.iter().map(range).collect() };
-        let response = match self.serializable && operation.is_read() {
-            true => call(channel, request).await?,
-            false => call_with_leader(channel, request).await?,
-        };
+        let response = read(channel, request, self.serializable && operation.is_read()).await?;
         self.note_term(response.header.as_ref());
         if response.responses.len() != keys.len() {
             return Err(tonic::Status::internal("the response is incomplete"));
@@ -695,9 +629,10 @@ impl GrpcProtocol {
 }
 
 /// Returns whether the lease still exists.
-async fn keep_alive(channel: &Channel, operation: &Operation, lease: i64) -> Result<Completion, Interrupted> {
+async fn keep_alive(channel: &Channel, operation: &Operation, lease: u64) -> Ended {
     let asking = async {
-        let mut responses = stream(channel, with_leader(LeaseKeepAliveRequest { id: lease })).await?;
+        let request = LeaseKeepAliveRequest { id: lease.cast_signed() };
+        let mut responses = stream(channel, with_leader(request)).await?;
         let response = responses.message().await?;
         response.ok_or_else(|| tonic::Status::aborted("no response to a keep-alive"))
     };
@@ -705,36 +640,41 @@ async fn keep_alive(channel: &Channel, operation: &Operation, lease: i64) -> Res
     Ok(operation.succeed(vec![(response.ttl > 0).into()]))
 }
 
-async fn end_lease(channel: &Channel, operation: &Operation, lease: i64) -> Result<Completion, Interrupted> {
-    match call_with_leader(channel, LeaseRevokeRequest { id: lease }).await {
+async fn end_lease(channel: &Channel, operation: &Operation, lease: u64) -> Ended {
+    match call_with_leader(channel, LeaseRevokeRequest { id: lease.cast_signed() }).await {
         Ok(_) => Ok(operation.done()),
         Err(status) if status.message() == "etcdserver: requested lease not found" => Ok(Unexpected.into()),
         Err(status) => Err(Interrupted::Commit(status)),
     }
 }
 
+fn put(key: &str, value: &impl ToString) -> PutRequest {
+    PutRequest { key: key.into(), value: value.to_string().into(), lease: 0 }
+}
+
+fn has_value(key: &str, value: u64) -> Compare {
+    let target = CompareTarget::Value.into();
+    Compare { target, key: key.into(), mod_revision: None, value: Some(value.to_string().into()) }
+}
+
+/// A key that does not exist has the revision 0.
+fn has_revision(key: &str, revision: i64) -> Compare {
+    let target = CompareTarget::ModRevision.into();
+    Compare { target, key: key.into(), mod_revision: Some(revision), value: None }
+}
+
 fn url(address: SocketAddr) -> String {
     format!("http://{address}")
 }
 
-/// Whether a member answers requests of other members (HTTP).
-async fn answers_members(peer: SocketAddr) -> bool {
-    let asking = async {
-        let mut stream = TcpStream::connect(peer).await?;
-        stream.write_all(b"GET /version HTTP/1.0\r\n\r\n").await?;
-        stream.read_u8().await
-    };
-    asking.await.is_ok()
-}
-
 /// Connects at once. If the connection ends later, the channel makes a new one for the next request. That request fails with
 /// `ConnectError` if the node is gone.
-async fn connect(address: SocketAddr) -> Result<Channel, tonic::Status> {
+async fn connect(address: SocketAddr) -> tonic::Result<Channel> {
     let endpoint = Endpoint::from_shared(url(address)).expect("an address makes a valid URL");
     endpoint.connect().await.map_err(|error| tonic::Status::from_error(error.into()))
 }
 
-async fn call<Q: Request>(channel: &Channel, message: Q) -> Result<Q::Response, tonic::Status> {
+async fn call<Q: Request>(channel: &Channel, message: Q) -> tonic::Result<Q::Response> {
     unary(channel, tonic::Request::new(message)).await
 }
 
@@ -745,8 +685,13 @@ async fn ask<Q: Request>(channel: &Channel, message: Q) -> Result<Q::Response, S
 
 /// Sends a request that a node must refuse if it knows no leader. Otherwise the node would keep it until there is a leader,
 /// or until the client is gone.
-async fn call_with_leader<Q: Request>(channel: &Channel, message: Q) -> Result<Q::Response, tonic::Status> {
+async fn call_with_leader<Q: Request>(channel: &Channel, message: Q) -> tonic::Result<Q::Response> {
     unary(channel, with_leader(message)).await
+}
+
+/// Any node may answer a serializable read, even one without a leader.
+async fn read<Q: Request>(channel: &Channel, message: Q, serializable: bool) -> tonic::Result<Q::Response> {
+    if serializable { call(channel, message).await } else { call_with_leader(channel, message).await }
 }
 
 /// A request that a node refuses, or a stream that it ends, if it knows no leader.
@@ -760,7 +705,7 @@ fn with_leader<Q>(message: Q) -> tonic::Request<Q> {
 async fn stream<Q: Request>(
     channel: &Channel,
     first: tonic::Request<Q>,
-) -> Result<Streaming<Q::Response>, tonic::Status> {
+) -> tonic::Result<Streaming<Q::Response>> {
     // An end of the requests would end the stream.
     let endless = |message| {
         futures_util::stream::once(std::future::ready(message)).chain(futures_util::stream::pending())
@@ -770,16 +715,13 @@ async fn stream<Q: Request>(
     grpc.streaming(first.map(endless), path, ProstCodec::default()).await.map(tonic::Response::into_inner)
 }
 
-async fn ready(channel: &Channel) -> Result<Grpc<Channel>, tonic::Status> {
+async fn ready(channel: &Channel) -> tonic::Result<Grpc<Channel>> {
     let mut grpc = Grpc::new(channel.clone());
     grpc.ready().await.map_err(|error| tonic::Status::from_error(error.into()))?;
     Ok(grpc)
 }
 
-async fn unary<Q: Request>(
-    channel: &Channel,
-    request: tonic::Request<Q>,
-) -> Result<Q::Response, tonic::Status> {
+async fn unary<Q: Request>(channel: &Channel, request: tonic::Request<Q>) -> tonic::Result<Q::Response> {
     let mut grpc = ready(channel).await?;
     let path = PathAndQuery::from_static(Q::PATH);
     grpc.unary(request, path, ProstCodec::default()).await.map(tonic::Response::into_inner)

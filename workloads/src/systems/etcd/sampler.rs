@@ -13,7 +13,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use super::super::monitoring::Pages;
+use super::super::http_client::HttpClient;
 use super::super::{Boxed, Sampler};
 use super::messages::{HashKvRequest, MemberListRequest, StatusRequest};
 use super::{call, connect};
@@ -36,7 +36,7 @@ pub(super) fn promises() -> Promises {
 
 pub(super) struct EtcdSampler {
     address: SocketAddr,
-    pages: Pages,
+    pages: HttpClient,
     store: Store,
 }
 
@@ -75,7 +75,7 @@ struct RaftStatus {
 
 impl EtcdSampler {
     pub(super) fn new(address: SocketAddr) -> EtcdSampler {
-        EtcdSampler { address, pages: Pages::at(address), store: Store::default() }
+        EtcdSampler { address, pages: HttpClient::new(address), store: Store::default() }
     }
 }
 
@@ -89,7 +89,7 @@ impl Sampler for EtcdSampler {
                     self.store = Store::default();
                 }
             }
-            let variables = self.pages.get::<Variables>("/debug/vars").await;
+            let variables = self.pages.json::<Variables>("/debug/vars").await;
             let variables = variables.and_then(|found| found.ok_or_else(|| "it has no `/debug/vars`".into()));
             // The next answer may come from a new process.
             let Variables { raft } = variables.inspect_err(|_| self.store = Store::default())?;

@@ -292,9 +292,7 @@ impl Protocol for NatsProtocol {
     async fn connect(&mut self, node: usize, previous: Option<Connection>) -> Result<Connection, Refusal> {
         match previous {
             Some(connection) => Ok(connection),
-            None => Connection::open(&self.layout.nodes[node])
-                .await
-                .map_err(|error| Refusal::new(format!("no connection: {error}"))),
+            None => Connection::open(&self.layout.nodes[node]).await.map_err(Refusal::no_connection),
         }
     }
 

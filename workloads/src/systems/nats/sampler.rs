@@ -12,7 +12,7 @@ use rafture_checker::trace::Role;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::super::monitoring::Pages;
+use super::super::http_client::HttpClient;
 use super::super::{Boxed, NodeLayout, Sampler};
 use super::STREAM;
 
@@ -40,7 +40,7 @@ pub(super) fn address(node: &NodeLayout) -> SocketAddr {
 
 pub(super) struct NatsSampler {
     name: String,
-    pages: Pages,
+    pages: HttpClient,
 }
 
 /// Raft groups by account and name.
@@ -69,15 +69,15 @@ impl Group {
 
 impl NatsSampler {
     pub(super) fn new(node: &NodeLayout) -> NatsSampler {
-        NatsSampler { name: node.name.clone(), pages: Pages::at(address(node)) }
+        NatsSampler { name: node.name.clone(), pages: HttpClient::new(address(node)) }
     }
 }
 
 impl Sampler for NatsSampler {
     fn sample(&mut self) -> Boxed<'_, Result<Sample, String>> {
         Box::pin(async move {
-            let streams = self.pages.get("/jsz?streams=true").await?.unwrap_or_default();
-            let groups = self.pages.get(&format!("/raftz?acc={ACCOUNT}")).await?.unwrap_or_default();
+            let streams = self.pages.json("/jsz?streams=true").await?.unwrap_or_default();
+            let groups = self.pages.json(&format!("/raftz?acc={ACCOUNT}")).await?.unwrap_or_default();
             sample(&self.name, &streams, groups)
         })
     }

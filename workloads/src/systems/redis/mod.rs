@@ -214,16 +214,9 @@ impl Protocol for RedisProtocol {
 
     /// Asks for the role before each operation, because replicas answer reads with old values.
     async fn connect(&mut self, node: usize, previous: Option<Connection>) -> Result<Connection, Refusal> {
-        let connecting = async {
-            let connection = match previous.filter(|connection| !connection.is_closed()) {
-                Some(connection) => connection,
-                None => Connection::open(self.layout.nodes[node].client).await?,
-            };
-            Ok((connection.call(&["ROLE"]).await?, connection))
-        };
-        let (role, connection) =
-            connecting.await.map_err(|error: io::Error| Refusal::new(format!("no connection: {error}")))?;
-        match role {
+        let address = self.layout.nodes[node].client;
+        let connection = Connection::reuse(previous, address).await.map_err(Refusal::no_connection)?;
+        match connection.call(&["ROLE"]).await.map_err(Refusal::no_connection)? {
             Reply::Array(role) if role.first() == Some(&Reply::Bulk("master".into())) => Ok(connection),
             Reply::Array(_) if self.reads_replicas => Ok(connection),
             Reply::Array(role) => {

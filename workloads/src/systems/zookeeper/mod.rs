@@ -271,9 +271,9 @@ impl Protocol for ZooKeeperProtocol {
     async fn connect(&mut self, node: usize, previous: Option<Session>) -> Result<Session, Refusal> {
         match previous {
             Some(session) => Ok(session),
-            None => Session::open(&self.layout.nodes[node], self.latest)
-                .await
-                .map_err(|error| Refusal::new(format!("no connection: {error}"))),
+            None => {
+                Session::open(&self.layout.nodes[node], self.latest).await.map_err(Refusal::no_connection)
+            }
         }
     }
 

@@ -10,17 +10,16 @@ use std::path::Path;
 use regex::Regex;
 use serde_json::Value;
 
-use super::expression::{Pattern, Variables, number_or_text};
-use super::start::quoted;
+use crate::systems::described::file::expression::{Pattern, Variables, number_or_text};
 use crate::systems::outcome::excerpt;
-use crate::systems::{NodeLayout, transcript};
+use crate::systems::{NodeLayout, quoted, transcript};
 
 /// The file with the process id and the lengths of [`LOGS`] at the latest start.
 const STARTED: &str = "started";
 const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
 
 /// A script that writes [`STARTED`]. The program of the node replaces its shell, and so gets its process id.
-pub(super) fn start_script(folder: &Path) -> String {
+pub(crate) fn start_script(folder: &Path) -> String {
     let [started, out, errors] =
         [STARTED, LOGS[0], LOGS[1]].map(|name| quoted(&folder.join(name).display().to_string()));
     format!("echo $$ $(wc -c <{out}) $(wc -c <{errors}) >{started}\n")
@@ -28,7 +27,7 @@ pub(super) fn start_script(folder: &Path) -> String {
 
 /// Follows the logs of one node.
 #[derive(Default)]
-pub(super) struct LogReader {
+pub(crate) struct LogReader {
     /// The content of [`STARTED`] for which the other fields hold.
     started: Vec<u64>,
     /// How far each log was read.
@@ -38,8 +37,8 @@ pub(super) struct LogReader {
 }
 
 impl LogReader {
-    /// The last line that matches, as an answer.
-    pub(super) fn read(&mut self, pattern: &Regex, node: &NodeLayout) -> Result<Variables, String> {
+    /// The last line that matches, as a response.
+    pub(crate) fn read(&mut self, pattern: &Regex, node: &NodeLayout) -> Result<Variables, String> {
         let text = fs::read_to_string(node.folder.join(STARTED)).unwrap_or_default();
         let started: Vec<u64> = text.split_whitespace().map_while(|number| number.parse().ok()).collect();
         let (&[process, out, errors], true) = (&started[..], text.ends_with('\n')) else {
@@ -66,13 +65,13 @@ impl LogReader {
         let found = pattern.captures(line).expect("it has matched");
         let field =
             |name| (name, found.name(name).map_or(Value::Null, |group| number_or_text(group.as_str())));
-        Ok(Variables::of_answer(&pattern.capture_names().flatten().map(field).collect(), line, 0, node))
+        Ok(Variables::of_response(&pattern.capture_names().flatten().map(field).collect(), line, 0, node))
     }
 }
 
 /// The first line in the logs of `folder` that one of the patterns matches, with or without its colors. The last line of a log needs
 /// no line feed: a process may end before it writes one.
-pub(super) fn first_match(patterns: &[Pattern], folder: &Path) -> Option<String> {
+pub(crate) fn first_match(patterns: &[Pattern], folder: &Path) -> Option<String> {
     let colors = Regex::new("\x1b\\[[0-9;]*m").expect("a pattern");
     // A node that has never started has no logs.
     let logs = LOGS
@@ -111,9 +110,9 @@ mod tests {
     use std::io::Write;
     use std::process::{Command, Stdio};
 
-    use super::super::expression::AboutAnswer;
-    use super::super::tests::layout;
     use super::*;
+    use crate::systems::described::file::expression::OfResponse;
+    use crate::systems::described::tests::layout;
 
     #[test]
     fn a_fatal_line_needs_no_line_feed_and_may_have_colors() {
@@ -148,7 +147,7 @@ mod tests {
         BufReader::new(process.stdout.take().expect("a pipe")).read_line(&mut String::new()).expect("a line");
         let (pattern, mut reader) =
             (Regex::new(r"term (?<term>\d+)").expect("a pattern"), LogReader::default());
-        let expression = AboutAnswer::try_from("answer.term".to_owned()).expect("an expression");
+        let expression = OfResponse::try_from("answer.term".to_owned()).expect("an expression");
         let mut term = || expression.value(&reader.read(&pattern, &node)?);
         assert!(term().is_err_and(|error| error.starts_with("no line since the start")));
         write!(log, "term 2\nterm 3\nother\nterm 4").expect("lines");

@@ -19,29 +19,29 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use super::super::client::{Attempt, Protocol, Refusal};
-use super::super::maelstrom::bodies;
-use super::super::maelstrom::output::{Output, SILENT, Unfinished};
-use super::super::{Layout, outcome, transcript};
-use super::description::Description;
 use crate::operation::Operation;
+use crate::systems::client::{Attempt, Protocol, Refusal};
+use crate::systems::described::plan::Plan;
+use crate::systems::maelstrom::bodies;
+use crate::systems::maelstrom::output::{Output, SILENT, Unfinished};
+use crate::systems::{Layout, outcome, transcript};
 
 /// The client processes write their errors to this file, in the folder of the run.
 const LOG: &str = "clients.log";
 /// A process that takes longer to start no longer holds up the start of others.
 const START_TIME: Duration = Duration::from_secs(2);
-/// A process that has owed an answer for this long is replaced. Its connection may hang for ever.
+/// A process that has owed a response for this long is replaced. Its connection may hang for ever.
 const ANSWER_TIME: Duration = Duration::from_secs(3);
-/// The same for the answer to `init`.
+/// The same for the response to `init`.
 const INIT_TIME: Duration = Duration::from_secs(60);
-/// The time to see whether a late answer has come.
+/// The time to see whether a late response has come.
 const GLANCE: Duration = Duration::from_millis(1);
 
 /// One process starts on each processor. If all started at once, none would be ready for a long time.
 static STARTS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(available_parallelism().map_or(1, usize::from)));
 
-pub(super) struct ExecProtocol {
+pub(crate) struct ExecProtocol {
     /// For each node.
     commands: Vec<Vec<String>>,
     log: PathBuf,
@@ -58,22 +58,19 @@ impl Drop for ExecProtocol {
 }
 
 impl ExecProtocol {
-    pub(super) fn new(layout: &Layout, description: &Description, command: &[String]) -> ExecProtocol {
-        // A shipped script is the word after `-c`. Its braces are those of Python.
-        let is_script = |at: usize| description.has_inline_script && at > 0 && command[at - 1] == "-c";
-        let words = |node| {
-            let word = |(at, word): (usize, &String)| {
-                if is_script(at) { word.clone() } else { description.fill(word, node, layout) }
-            };
-            command.iter().enumerate().map(word).collect()
+    pub(crate) fn new(layout: &Layout, plan: &Plan, command: &[String]) -> ExecProtocol {
+        let fill = |word: &str, node| match plan.script {
+            Some(script) if script == word => word.to_owned(),
+            _ => plan.fill(word, node, layout),
         };
+        let words = |node| command.iter().map(|word| fill(word, node)).collect();
         let log = layout.nodes[0].folder.ancestors().nth(2).unwrap_or(Path::new("/")).join(LOG);
         let commands = (0..layout.nodes.len()).map(words).collect();
         ExecProtocol { commands, log, processes: BTreeMap::new(), starting: BTreeMap::new() }
     }
 
-    /// Sends any message to the process for a node, and returns the body of the answer.
-    pub(super) async fn call(&mut self, node: usize, body: Value) -> Result<Value, String> {
+    /// Sends any message to the process for a node, and returns the body of the response.
+    pub(crate) async fn call(&mut self, node: usize, body: Value) -> Result<Value, String> {
         self.connect(node, None).await.map_err(|refusal| refusal.reason)?;
         self.exchange(node, body).await.map_err(|error| error.to_string())
     }
@@ -95,7 +92,7 @@ impl ExecProtocol {
 }
 
 impl Protocol for ExecProtocol {
-    /// The number of the node. The process outlives an operation that has no answer in time.
+    /// The number of the node. The process outlives an operation that has no response in time.
     type Connection = usize;
 
     async fn connect(&mut self, node: usize, _: Option<usize>) -> Result<usize, Refusal> {
@@ -168,7 +165,7 @@ impl Process {
         self.input.write_all(format!("{message}\n").as_bytes()).await
     }
 
-    /// Waits for the answer to the latest request. Nothing is lost if this is cancelled.
+    /// Waits for the response to the latest request. Nothing is lost if this is cancelled.
     async fn answer(&mut self) -> io::Result<Value> {
         let ended = |error: io::Error| match error.kind() {
             ErrorKind::UnexpectedEof => {

@@ -1,4 +1,4 @@
-//! Two things that described clients do besides their operations: they notice who leads, and they read the copy of a single node.
+//! The leader of a system whose nodes report no role: it is the node that accepts the writes of clients.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,9 +13,9 @@ use crate::systems::client::{Attempt, Protocol, Refusal};
 /// A node that has answered a client counts as ready for this long.
 const HEARD_TIME: Duration = Duration::from_millis(300);
 
-/// What clients have seen of each node.
-#[derive(Default)]
-pub(super) struct Accepting(Mutex<BTreeMap<usize, Seen>>);
+/// What clients have seen of each node. Clones share it.
+#[derive(Default, Clone)]
+pub(crate) struct Accepting(Arc<Mutex<BTreeMap<usize, Seen>>>);
 
 #[derive(Default, Clone, Copy)]
 struct Seen {
@@ -27,13 +27,13 @@ struct Seen {
 
 impl Accepting {
     /// The status of a node that is ready. One that nobody has asked may lead, but those that accept writes come before it.
-    pub(super) fn status(&self, node: usize) -> Status {
+    pub(crate) fn status(&self, node: usize) -> Status {
         let accepts = self.with(node, |seen| seen.accepts);
         Status { term: if accepts == Some(true) { 2 } else { 1 }, leads: accepts != Some(false), progress: 0 }
     }
 
-    /// Whether a node has just answered a client. On a busy machine, a question of its own would often come too late.
-    pub(super) fn was_heard(&self, node: usize) -> bool {
+    /// Whether a node has just answered a client. On a busy machine, a probe of its own would often come too late.
+    pub(crate) fn was_heard(&self, node: usize) -> bool {
         self.with(node, |seen| seen.answered).is_some_and(|time| time.elapsed() < HEARD_TIME)
     }
 
@@ -47,12 +47,12 @@ impl Accepting {
 }
 
 /// A protocol that reports to [`Accepting`].
-pub(super) struct Watched<P> {
-    pub(super) protocol: P,
-    pub(super) accepting: Arc<Accepting>,
+pub(crate) struct Watched<P> {
+    pub(crate) protocol: P,
+    pub(crate) accepting: Accepting,
 }
 
-/// A write of a node. If it is dropped, it has had no answer in time.
+/// A write of a node. If it is dropped, it has had no response in time.
 struct Pending<'a> {
     accepting: &'a Accepting,
     node: usize,
@@ -133,8 +133,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_redirect_says_who_leads() {
-        let accepting = Arc::new(Accepting::default());
-        let watched = Watched { protocol: Redirecting, accepting: Arc::clone(&accepting) };
+        let accepting = Accepting::default();
+        let watched = Watched { protocol: Redirecting, accepting: accepting.clone() };
         let deadline = Instant::now() + Duration::from_secs(30);
         client::new(watched, 3, Route::Fixed(0)).invoke(&Operation::read("k"), deadline).await;
         let statuses = [0, 1, 2].map(|node| Some(accepting.status(node)));

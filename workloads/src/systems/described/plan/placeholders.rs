@@ -4,21 +4,33 @@
 
 use std::net::SocketAddr;
 
-use super::description::Description;
-use super::timing::filled;
+use super::Plan;
+use crate::systems::described::file::probe::Probe;
+use crate::systems::described::file::values::filled;
 use crate::systems::{Layout, NodeLayout};
 
-/// Where a node writes its trace.
-pub(super) const TRACE: &str = "{trace-file}";
+/// Whether a string has a placeholder for other nodes.
+pub(super) fn names_others(text: &str) -> bool {
+    text.contains("{members}") || text.contains("{others}")
+}
 
-impl Description {
-    /// Whether a text has a placeholder for other nodes.
-    pub(super) fn names_others(text: &str) -> bool {
-        text.contains("{members}") || text.contains("{others}")
+impl Plan {
+    /// Whether a node is started with this placeholder.
+    pub(crate) fn passes_on(&self, placeholder: &str) -> bool {
+        self.file.texts().any(|text| text.contains(placeholder))
+    }
+
+    /// Whether the nodes can learn of each other. Otherwise they would be separate stores.
+    pub(crate) fn connects_nodes(&self) -> bool {
+        let start = &self.file.start;
+        let steps = start.before_cluster.iter().chain(&start.after_cluster);
+        let mut texts = self.file.texts().cloned().chain(steps.flat_map(Probe::texts));
+        let is_named = texts.any(|text| names_others(&text) || text.contains("{first-"));
+        is_named || start.founders.is_some() || !start.after_node.is_empty()
     }
 
     /// Replaces the placeholders in a text for a node.
-    pub(super) fn fill(&self, text: &str, node: usize, layout: &Layout) -> String {
+    pub(crate) fn fill(&self, text: &str, node: usize, layout: &Layout) -> String {
         if !text.contains('{') {
             return text.to_owned();
         }
@@ -27,10 +39,11 @@ impl Description {
         let seen =
             layout.nodes.iter().zip(&own.peers).map(|(other, &peer)| NodeLayout { peer, ..other.clone() });
         let seen: Vec<NodeLayout> = seen.collect();
+        let member = self.file.node.member.as_deref().unwrap_or("{name}={peer}");
         let members = |includes_own: bool| {
             let chosen = seen.iter().filter(|other| includes_own || other.name != own.name);
-            let named = chosen.map(|other| self.fill_node(&self.node.member, "", other));
-            named.collect::<Vec<_>>().join(&self.node.separator)
+            let named = chosen.map(|other| self.fill_node(member, "", other));
+            named.collect::<Vec<_>>().join(self.file.node.separator.as_deref().unwrap_or(","))
         };
         let text = filled(text, &self.launched.lock().expect("no panic with the lock"))
             .replace("{members}", &members(true))
@@ -41,7 +54,7 @@ impl Description {
     }
 
     /// Replaces the placeholders that are about one node, and whose names begin with `prefix`.
-    pub(super) fn fill_node(&self, text: &str, prefix: &str, node: &NodeLayout) -> String {
+    pub(crate) fn fill_node(&self, text: &str, prefix: &str, node: &NodeLayout) -> String {
         if !text.contains(&format!("{{{prefix}")) {
             return text.to_owned();
         }
@@ -53,36 +66,26 @@ impl Description {
             ("cluster-folder", node.folder.parent().unwrap_or(&node.folder).display().to_string()),
             ("trace-file", node.folder.join("trace.jsonl").display().to_string()),
         ];
-        let mut values = Vec::from(own.map(|(name, value)| (name.to_owned(), value)));
-        for name in ["client", "peer"].into_iter().chain(self.node.ports.iter().map(String::as_str)) {
-            let address = self.address(name, node).expect("it is one of the names");
-            values.extend([
-                (name.to_owned(), address.to_string()),
-                (format!("{name}-host"), address.ip().to_string()),
-                (format!("{name}-port"), address.port().to_string()),
-            ]);
+        let mut values = Vec::from(own.map(|(name, value)| (format!("{prefix}{name}"), value)));
+        for (name, address) in self.addresses(node) {
+            values.push((format!("{prefix}{name}"), address.to_string()));
+            values.push((format!("{prefix}{name}-host"), address.ip().to_string()));
+            values.push((format!("{prefix}{name}-port"), address.port().to_string()));
         }
-        values
-            .iter()
-            .fold(text.to_owned(), |text, (name, value)| text.replace(&format!("{{{prefix}{name}}}"), value))
+        filled(text, &values)
     }
 
-    /// The address of a node that has this name.
-    pub(super) fn address(&self, name: &str, node: &NodeLayout) -> Option<SocketAddr> {
-        match name {
-            "client" => Some(node.client),
-            "peer" => Some(node.peer),
-            _ => {
-                let number = self.node.ports.iter().position(|port| port == name)?;
-                Some(SocketAddr::new(node.peer.ip(), node.peer.port() + 1 + number as u16))
-            }
-        }
+    /// The addresses of a node, each with the name of its port.
+    pub(crate) fn addresses(&self, node: &NodeLayout) -> impl Iterator<Item = (&str, SocketAddr)> {
+        let following = (1..).map(|distance| SocketAddr::new(node.peer.ip(), node.peer.port() + distance));
+        let further = self.file.node.ports.iter().map(String::as_str).zip(following);
+        [("client", node.client), ("peer", node.peer)].into_iter().chain(further)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{described, layout};
+    use crate::systems::described::tests::{described, layout};
 
     #[test]
     fn placeholders_are_replaced() {

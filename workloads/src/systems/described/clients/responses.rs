@@ -1,4 +1,4 @@
-//! What an answer over HTTP says about an operation: first by the lists of the description, then by the rules of HTTP.
+//! What a response over HTTP says about an operation: first by the lists of the description, then by the rules of HTTP.
 //!
 //! Many programs send errors with the status 200. So a body that looks like an error is never taken for a success. It is not
 //! taken for a failure either: the run then asks the user to describe it.
@@ -10,13 +10,14 @@ use base64::prelude::BASE64_STANDARD;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::super::NodeLayout;
-use super::super::client::Attempt;
-use super::super::outcome::{self, NoEffect, misfit};
-use super::description::{Decode, Request, Sign};
-use super::expression::{Variables, content};
 use crate::node_commands;
 use crate::operation::{Access, Completion, Operation, Step, Unexpected};
+use crate::systems::NodeLayout;
+use crate::systems::client::Attempt;
+use crate::systems::described::file::expression::{Variables, content};
+use crate::systems::described::file::request::{Decode, Request, Sign, has_result, is_transaction};
+use crate::systems::http_client::Response;
+use crate::systems::outcome::{self, NoEffect, misfit};
 
 /// Status codes without effect. 301, 302 and 303 are not among them: they also follow requests that were carried out.
 const NO_EFFECT: NoEffect<'static, u16> = NoEffect {
@@ -36,16 +37,15 @@ const SUCCESS_FIELDS: &str = "ok success successful succeeded result status stor
 
 const LIST_IT: &str = "hint: list a part of it under `success`, `fail`, `refused` or `missing`";
 
-/// What an answer of `node` with this status and this body means.
+/// What a response of `node` means.
 pub(super) fn interpret(
     described: &Request,
     operation: &Operation,
-    status: StatusCode,
-    body: &str,
+    response: &Response,
     node: &NodeLayout,
 ) -> Attempt {
-    let (code, body) = (status.as_u16(), body.trim());
-    let variables = LazyCell::new(|| variables(status, body, node));
+    let (status, code, body) = (response.status, response.status.as_u16(), response.body.trim());
+    let variables = LazyCell::new(|| variables(response, node));
     // Web pages say less than the status.
     let shown = if body.is_empty() || body.starts_with('<') && !status.is_success() {
         status.to_string()
@@ -60,18 +60,16 @@ pub(super) fn interpret(
     if described.missing.iter().any(has) {
         return missing(operation, &shown);
     }
-    if let Some(attempt) =
-        (NoEffect { refusals: &described.refused, failures: &described.fail }).find(has, &shown)
-    {
+    let listed = NoEffect { refusals: &described.refused, failures: &described.fail };
+    if let Some(attempt) = listed.find(has, &shown) {
         return attempt;
     }
     if described.unknown.iter().any(has) {
         return outcome::unknown_error(operation, &shown);
     }
-    let is_confirmed = described
-        .success
-        .iter()
-        .any(|sign| has(sign) && (status.is_success() || matches!(sign, Sign::Status(_))));
+    // Words of success in the body of an error confirm nothing.
+    let confirms = |sign| has(sign) && (status.is_success() || matches!(sign, Sign::Status(_)));
+    let is_confirmed = described.success.iter().any(confirms);
     // 202 says that the request will be carried out later, or never (RFC 9110, section 15.3.3).
     if !is_confirmed && (!status.is_success() || status == StatusCode::ACCEPTED) {
         return NO_EFFECT.interpret(operation, |&listed| listed == code, &shown);
@@ -122,42 +120,20 @@ pub(super) fn interpret(
     }
 }
 
-/// What expressions can say about an answer.
-pub(super) fn variables(status: StatusCode, body: &str, node: &NodeLayout) -> Variables {
-    Variables::of_answer(&content(body), body.trim(), status.as_u16().into(), node)
+/// What expressions can say about a response.
+pub(crate) fn variables(Response { status, body, .. }: &Response, node: &NodeLayout) -> Variables {
+    Variables::of_response(&content(body.trim()), body.trim(), status.as_u16().into(), node)
 }
 
 /// The value in a body: JSON, or any other text. An empty body is `null`.
-pub(super) fn parse(body: &str) -> Value {
+pub(crate) fn parse(body: &str) -> Value {
     if body.is_empty() { Value::Null } else { node_commands::value(body.as_bytes()) }
 }
 
-/// Whether the operation consists of micro-operations, such as `[["r", "k1", null]]`, and its answer repeats them.
-pub(super) fn is_transaction(operation: &Operation) -> bool {
-    operation.value[0].is_array() && !["send", "poll"].contains(&operation.f)
-}
-
-/// Whether the history needs something from the answer.
-pub(super) fn has_result(operation: &Operation) -> bool {
-    let returns = |step: &Step| matches!(step.access, Access::Pop | Access::Acquire(_));
-    operation.is_read()
-        || is_transaction(operation)
-        || ["generate", "send"].contains(&operation.f)
-        || operation.steps.iter().any(returns)
-}
-
 fn is_conditional(operation: &Operation) -> bool {
+    use Access::{Acquire, EndLease, Expect, Lease, Release};
     let first = operation.steps.first().map(|step| step.access);
-    matches!(
-        first,
-        Some(
-            Access::Expect(_)
-                | Access::Acquire(_)
-                | Access::Release(_)
-                | Access::Lease(..)
-                | Access::EndLease(_)
-        )
-    )
+    matches!(first, Some(Expect(_) | Acquire(_) | Release(_) | Lease(..) | EndLease(_)))
 }
 
 /// The key does not exist. So a read finds nothing, and nothing was changed.
@@ -198,11 +174,8 @@ fn results(described: &Request, operation: &Operation, result: Value) -> Result<
         ([_, _, ..], Value::Object(by_key))
             if by_key.is_empty() || operation.steps.iter().any(|step| by_key.contains_key(&step.key)) =>
         {
-            return Ok(operation
-                .steps
-                .iter()
-                .map(|step| by_key.get(&step.key).cloned().unwrap_or_default())
-                .collect());
+            let value = |step: &Step| by_key.get(&step.key).cloned().unwrap_or_default();
+            return Ok(operation.steps.iter().map(value).collect());
         }
         ([_, _, ..], _) => return Err("expected an object with the value of each key"),
         ([Access::Read | Access::Pop], Value::Object(_) | Value::Array(_)) => {
@@ -301,11 +274,12 @@ fn has_words(body: &str, text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::layout;
     use super::*;
+    use crate::systems::described::plan::Clients;
+    use crate::systems::described::tests::layout;
     use crate::workload;
 
-    /// Checks what answers mean, if the request has these keys. An answer is its status code and its body.
+    /// Checks what answers mean, if the request has these keys. A response is its status code and its body.
     #[track_caller]
     fn check(operation: &Operation, keys: &str, answers: &[(&str, &str)]) {
         let described: Request = toml::from_str(&format!("path = \"/\"\n{keys}")).expect("a request");
@@ -316,13 +290,9 @@ mod tests {
     fn check_request(operation: &Operation, described: &Request, answers: &[(&str, &str)]) {
         for (answer, expected) in answers {
             let (code, body) = answer.split_at(3);
-            let found = match interpret(
-                described,
-                operation,
-                code.parse().expect("a status code"),
-                body,
-                &layout(1).nodes[0],
-            ) {
+            let status = code.parse().expect("a status code");
+            let response = Response { status, location: None, body: body.into() };
+            let found = match interpret(described, operation, &response, &layout(1).nodes[0]) {
                 Attempt::Completed(Completion::Ok(value)) if operation.is_read() => value.to_string(),
                 Attempt::Completed(Completion::Ok(_)) => "ok".into(),
                 Attempt::Completed(Completion::Fail(_)) => "fail".into(),
@@ -336,10 +306,11 @@ mod tests {
 
     #[test]
     fn the_answers_of_old_and_new_versions_of_dqlite_are_understood() {
-        let dqlite = super::super::Shipped::named("dqlite").expect("it is shipped").described();
+        let dqlite = crate::systems::described::Shipped::named("dqlite").expect("it is shipped").described();
         let missing = ["200 Error: sql: no rows in result set", "500 sql: no rows in result set"];
         let locked = ["200 Error: database is locked", "500 database is locked"];
-        let (read, write) = (&dqlite.description.http["read"], &dqlite.description.http["write"]);
+        let Clients::Http(requests) = &dqlite.plan.clients else { panic!("it speaks HTTP") };
+        let (read, write) = (&requests["read"], &requests["write"]);
         check_request(&Operation::read("k"), read, &missing.map(|answer| (answer, "null")));
         check_request(&Operation::read("k"), read, &locked.map(|answer| (answer, "refused")));
         check_request(&Operation::write("k", 5), write, &locked.map(|answer| (answer, "unknown")));

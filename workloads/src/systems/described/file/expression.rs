@@ -2,28 +2,25 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::marker::PhantomData;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 use regex::Regex;
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{self, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 use serde_json::Value as Json;
 
 use crate::node_commands;
 use crate::systems::NodeLayout;
 
-/// The variables of an expression about an answer.
-const OF_ANSWER: [&str; 7] = ["answer", "text", "code", "name", "number", "client", "peer"];
+/// The variables of an expression about a response.
+const OF_RESPONSE: [&str; 7] = ["answer", "text", "code", "name", "number", "client", "peer"];
 
 static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut language = Environment::new();
-    // A field that an answer does not have must not pass for 0, for `false` or for an empty text.
+    // A field that a response does not have must not pass for 0, for `false` or for an empty text.
     language.set_undefined_behavior(UndefinedBehavior::Strict);
     // With the built-in tests, `is not none` would hold for such a field.
     for (name, expected) in
@@ -41,29 +38,29 @@ static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
 });
 
 /// An expression with any variables.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) struct Expression {
+pub(crate) struct Expression {
     source: String,
-    compiled: minijinja::Expression<'static, 'static>,
+    compiled: Arc<minijinja::Expression<'static, 'static>>,
 }
 
-/// An expression about an answer.
-#[derive(Debug, Deserialize)]
+/// An expression about a response.
+#[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) struct AboutAnswer(Expression);
+pub(crate) struct OfResponse(Expression);
 
 /// The values of variables.
-pub(super) struct Variables(Value);
+pub(crate) struct Variables(Value);
 
 impl Variables {
-    pub(super) fn new(values: impl IntoIterator<Item = (String, Json)>) -> Variables {
+    pub(crate) fn new(values: impl IntoIterator<Item = (String, Json)>) -> Variables {
         Variables(Value::from_pairs(values.into_iter().map(|(name, value)| (name, to_value(&value)))))
     }
 
-    /// Those for an answer of `node`. `answer` is its content, and `code` is its status or exit code.
-    pub(super) fn of_answer(answer: &Json, text: &str, code: i64, node: &NodeLayout) -> Variables {
-        let values: [Value; OF_ANSWER.len()] = [
+    /// Those for a response of `node`. `answer` is its content, and `code` is its status or exit code.
+    pub(crate) fn of_response(answer: &Json, text: &str, code: i64, node: &NodeLayout) -> Variables {
+        let values: [Value; OF_RESPONSE.len()] = [
             to_value(answer),
             text.into(),
             code.into(),
@@ -72,37 +69,37 @@ impl Variables {
             node.client.to_string().into(),
             node.peer.to_string().into(),
         ];
-        Variables(Value::from_pairs(OF_ANSWER.into_iter().zip(values)))
+        Variables(Value::from_pairs(OF_RESPONSE.into_iter().zip(values)))
     }
 }
 
 impl Expression {
     /// Its value. It is an error if that is a field which does not exist.
-    pub(super) fn value(&self, variables: &Variables) -> Result<Json, String> {
+    pub(crate) fn value(&self, variables: &Variables) -> Result<Json, String> {
         let value = self.compiled.eval(variables.0.clone());
         let value = value.map_err(|error| format!("`{self}` has no value: {}", reason(&error)))?;
         to_json(&value).ok_or_else(|| format!("`{self}` has no value: there is no such field"))
     }
 
     /// Whether it is true. An expression without a value is not.
-    pub(super) fn holds(&self, variables: &Variables) -> bool {
+    pub(crate) fn holds(&self, variables: &Variables) -> bool {
         self.compiled.eval(variables.0.clone()).is_ok_and(|value| value.is_true())
     }
 
     /// Whether it has no value because a field does not exist.
-    pub(super) fn lacks_field(&self, variables: &Variables) -> bool {
+    pub(crate) fn lacks_field(&self, variables: &Variables) -> bool {
         let value = self.compiled.eval(variables.0.clone());
         value.map_or_else(|error| error.kind() == ErrorKind::UndefinedError, |value| value.is_undefined())
     }
 
     /// The names of its variables.
-    pub(super) fn variables(&self) -> BTreeSet<String> {
+    pub(crate) fn variables(&self) -> BTreeSet<String> {
         let is_own = |name: &String| LANGUAGE.globals().all(|(global, _)| global != name);
         self.compiled.undeclared_variables(false).into_iter().filter(is_own).collect()
     }
 
     /// An error if it has a variable that is not `known`.
-    pub(super) fn check_variables(&self, known: &[&str]) -> Result<(), String> {
+    pub(crate) fn check_variables(&self, known: &[&str]) -> Result<(), String> {
         self.variables().iter().find(|name| !known.contains(&name.as_str())).map_or(Ok(()), |name| {
             Err(format!("`{self}` has the unknown variable `{name}` (hint: one of {})", known.join(", ")))
         })
@@ -136,21 +133,21 @@ impl TryFrom<String> for Expression {
                 reason(&error)
             )
         })?;
-        let expression = Expression { source, compiled };
+        let expression = Expression { source, compiled: Arc::new(compiled) };
         expression.check_filters().map(|()| expression)
     }
 }
 
-impl TryFrom<String> for AboutAnswer {
+impl TryFrom<String> for OfResponse {
     type Error = String;
 
-    fn try_from(source: String) -> Result<AboutAnswer, String> {
+    fn try_from(source: String) -> Result<OfResponse, String> {
         let expression = Expression::try_from(source)?;
-        expression.check_variables(&OF_ANSWER).map(|()| AboutAnswer(expression))
+        expression.check_variables(&OF_RESPONSE).map(|()| OfResponse(expression))
     }
 }
 
-impl std::ops::Deref for AboutAnswer {
+impl std::ops::Deref for OfResponse {
     type Target = Expression;
 
     fn deref(&self) -> &Expression {
@@ -158,8 +155,8 @@ impl std::ops::Deref for AboutAnswer {
     }
 }
 
-impl PartialEq for AboutAnswer {
-    fn eq(&self, other: &AboutAnswer) -> bool {
+impl PartialEq for OfResponse {
+    fn eq(&self, other: &OfResponse) -> bool {
         self.source == other.source
     }
 }
@@ -170,43 +167,10 @@ impl fmt::Display for Expression {
     }
 }
 
-/// An element of a list that can also be a table with an expression. An untagged enum would hide what is wrong in that table.
-pub(super) enum Element<Table> {
-    Number(i64),
-    Text(String),
-    Table(Table),
-}
-
-impl<'d, Table: Deserialize<'d>> Deserialize<'d> for Element<Table> {
-    fn deserialize<D: Deserializer<'d>>(element: D) -> Result<Element<Table>, D::Error> {
-        struct Any<Table>(PhantomData<Table>);
-        impl<'d, Table: Deserialize<'d>> Visitor<'d> for Any<Table> {
-            type Value = Element<Table>;
-
-            fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-                out.write_str("a text, or a table with `if`")
-            }
-
-            fn visit_i64<E: de::Error>(self, number: i64) -> Result<Self::Value, E> {
-                Ok(Element::Number(number))
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
-                Ok(Element::Text(text.into()))
-            }
-
-            fn visit_map<M: MapAccess<'d>>(self, table: M) -> Result<Self::Value, M::Error> {
-                Table::deserialize(MapAccessDeserializer::new(table)).map(Element::Table)
-            }
-        }
-        element.deserialize_any(Any(PhantomData))
-    }
-}
-
 /// A regular expression.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) struct Pattern(pub(super) Regex);
+pub(crate) struct Pattern(pub(crate) Regex);
 
 impl TryFrom<String> for Pattern {
     type Error = String;
@@ -219,8 +183,8 @@ impl TryFrom<String> for Pattern {
     }
 }
 
-/// The content of an answer: JSON, or else the fields of its lines `name: value` and `name=value`.
-pub(super) fn content(text: &str) -> Json {
+/// The content of a response: JSON, or else the fields of its lines `name: value` and `name=value`.
+pub(crate) fn content(text: &str) -> Json {
     serde_json::from_str(text).unwrap_or_else(|_| {
         let fields = text.lines().filter_map(|line| line.split_once([':', '=']));
         fields.map(|(name, value)| (name.trim(), number_or_text(value.trim()))).collect()
@@ -228,7 +192,7 @@ pub(super) fn content(text: &str) -> Json {
 }
 
 /// A text that only looks like a number, such as the hash `007`, stays a text.
-pub(super) fn number_or_text(text: &str) -> Json {
+pub(crate) fn number_or_text(text: &str) -> Json {
     text.parse::<u64>()
         .ok()
         .filter(|number| number.to_string() == text)
@@ -236,7 +200,7 @@ pub(super) fn number_or_text(text: &str) -> Json {
 }
 
 /// A text without its quotes, or any other value as JSON.
-pub(super) fn shown(value: &Json) -> String {
+pub(crate) fn shown(value: &Json) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
@@ -288,12 +252,12 @@ fn to_json(value: &Value) -> Option<Json> {
 mod tests {
     use serde_json::json;
 
-    use super::super::tests::layout;
     use super::*;
+    use crate::systems::described::tests::layout;
 
     fn value(source: &str, text: &str) -> Result<Json, String> {
-        let variables = Variables::of_answer(&content(text), text, 200, &layout(1).nodes[0]);
-        AboutAnswer::try_from(source.to_owned())?.value(&variables)
+        let variables = Variables::of_response(&content(text), text, 200, &layout(1).nodes[0]);
+        OfResponse::try_from(source.to_owned())?.value(&variables)
     }
 
     #[test]

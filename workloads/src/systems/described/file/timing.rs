@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::description::Time;
+use super::values::{Time, filled};
 use crate::systems::timing::{Timing, TimingConfig, TimingLimits, format_duration, format_range};
 
 /// The placeholders of a timing. The first one is the operator's number.
-pub(super) const PLACEHOLDERS: [&str; 4] =
+pub(crate) const PLACEHOLDERS: [&str; 4] =
     ["timing-value", "election-min-ms", "election-max-ms", "heartbeat-ms"];
 /// No timeout is longer.
 const TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub(super) struct TimingDescription {
+pub(crate) struct TimingDescription {
     /// The lowest and the highest number that the system accepts.
     values: [u32; 2],
     /// The number if nobody sets one.
@@ -54,43 +54,34 @@ impl TimingDescription {
     }
 
     /// Whether the operator has a choice.
-    pub(super) fn is_variable(&self) -> bool {
+    pub(crate) fn is_variable(&self) -> bool {
         self.values[0] != self.values[1]
     }
 
     /// The first key that is wrong, with the rest of its sentence.
-    pub(super) fn problem(&self) -> Option<(&'static str, &'static str)> {
+    pub(crate) fn problem(&self) -> Option<(&'static str, &'static str)> {
         let [lowest, highest] = self.values;
         let is_default_outside = self.default.is_some_and(|value| !(lowest..=highest).contains(&value));
         let is_range =
             (1.0..=100.0).contains(&self.longest) && (self.longest > 1.0 || self.longest_plus.is_some());
         let is_share = |share: f64| (0.001..1.0).contains(&share);
-        let problems = [
-            (
-                lowest == 0 || lowest > highest,
-                "values",
-                "must be the lowest and the highest number, from 1 on",
-            ),
-            (
-                highest * self.unit() > TIMEOUT_MAX,
-                "values",
-                "allows a timeout of more than an hour (hint: see `unit`)",
-            ),
-            (is_default_outside, "default", "is not within `values`"),
-            (!is_range, "values", "needs a range of timeouts (hint: longest = 2, or longest-plus = \"1s\")"),
-            (!is_share(self.heartbeat), "heartbeat", "must be a share of the shortest timeout (hint: 0.1)"),
-            (
-                !self.lease.is_none_or(is_share),
-                "lease",
-                "must be a share of the shortest timeout (hint: 0.5)",
-            ),
-            (
-                self.is_variable() && self.lines.is_empty(),
-                "values",
-                "needs `lines`, which say how to set the number",
-            ),
-        ];
-        problems.into_iter().find(|(is_wrong, ..)| *is_wrong).map(|(_, key, rest)| (key, rest))
+        if lowest == 0 || lowest > highest {
+            Some(("values", "must be the lowest and the highest number, from 1 on"))
+        } else if highest * self.unit() > TIMEOUT_MAX {
+            Some(("values", "allows a timeout of more than an hour (hint: see `unit`)"))
+        } else if is_default_outside {
+            Some(("default", "is not within `values`"))
+        } else if !is_range {
+            Some(("values", "needs a range of timeouts (hint: longest = 2, or longest-plus = \"1s\")"))
+        } else if !is_share(self.heartbeat) {
+            Some(("heartbeat", "must be a share of the shortest timeout (hint: 0.1)"))
+        } else if !self.lease.is_none_or(is_share) {
+            Some(("lease", "must be a share of the shortest timeout (hint: 0.5)"))
+        } else if self.is_variable() && self.lines.is_empty() {
+            Some(("values", "needs `lines`, which say how to set the number"))
+        } else {
+            None
+        }
     }
 
     /// The accepted number that comes nearest to this shortest timeout.
@@ -107,15 +98,15 @@ impl TimingDescription {
     }
 
     /// The timing that comes nearest to this shortest timeout.
-    pub(super) fn nearest(&self, shortest: Duration) -> Timing {
+    pub(crate) fn nearest(&self, shortest: Duration) -> Timing {
         self.timing(self.value(shortest))
     }
 
-    pub(super) fn default(&self) -> Option<Timing> {
+    pub(crate) fn default(&self) -> Option<Timing> {
         self.default.map(|value| self.timing(value))
     }
 
-    pub(super) fn limits(&self) -> TimingLimits {
+    pub(crate) fn limits(&self) -> TimingLimits {
         let [lowest, highest] = self.values.map(|value| value * self.unit());
         TimingLimits {
             shortest: (lowest, highest),
@@ -125,7 +116,7 @@ impl TimingDescription {
         }
     }
 
-    pub(super) fn config(&self, name: &str, requested: &Timing) -> Result<TimingConfig, String> {
+    pub(crate) fn config(&self, name: &str, requested: &Timing) -> Result<TimingConfig, String> {
         let (shortest, (lowest, highest)) = (requested.election_timeout.0, self.limits().shortest);
         if !(lowest..=highest).contains(&shortest) {
             let (asked, possible) = (format_duration(shortest), format_range(lowest, highest));
@@ -143,33 +134,23 @@ impl TimingDescription {
 }
 
 /// The values of the placeholders when a run asks for this timing.
-pub(super) fn placeholders(
-    described: Option<&TimingDescription>,
-    asked: &Timing,
-) -> Vec<(&'static str, String)> {
-    let value = described.map(|described| described.value(asked.election_timeout.0));
-    let timing = described.map_or(*asked, |described| described.nearest(asked.election_timeout.0));
+pub(crate) fn placeholders(described: Option<&TimingDescription>, asked: &Timing) -> Vec<(String, String)> {
+    let shortest = asked.election_timeout.0;
+    let value = described.map(|described| described.value(shortest).to_string());
+    let timing = described.map_or(*asked, |described| described.nearest(shortest));
     let times = [timing.election_timeout.0, timing.election_timeout.1, timing.heartbeat];
-    let values = [value.map(u128::from)].into_iter().chain(times.map(|time| Some(time.as_millis())));
-    PLACEHOLDERS
-        .into_iter()
-        .zip(values)
-        .filter_map(|(name, value)| Some((name, value?.to_string())))
-        .collect()
-}
-
-pub(super) fn filled(text: &str, values: &[(&str, String)]) -> String {
-    values.iter().fold(text.to_owned(), |text, (name, value)| text.replace(&format!("{{{name}}}"), value))
+    let values = [value].into_iter().chain(times.map(|time| Some(time.as_millis().to_string())));
+    values.zip(PLACEHOLDERS).filter_map(|(value, name)| Some((name.into(), value?))).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
-    use super::super::description::Description;
-    use super::super::tests::{described, layout, settings};
     use super::*;
     use crate::systems::Settings;
+    use crate::systems::described::plan::Plan;
+    use crate::systems::described::tests::{described, layout, settings};
 
     const TEXT: &str = "client = 'etcd'\nnode.command = ['a', '{timing-value}', '{heartbeat-ms}']\n[timing]\nvalues = [1, 10]\n\
                         unit = '1s'\nlongest = 3\nheartbeat = 0.2\nlines = ['multiplier = {timing-value}']\n";
@@ -186,7 +167,7 @@ mod tests {
         assert_eq!([150, 2600, 60_000].map(arguments), [["1", "200"], ["3", "600"], ["10", "2000"]]);
         let config = |ms| {
             let asked = Timing { election_timeout: timing(ms), heartbeat: Duration::from_millis(1) };
-            description.timing.as_ref().expect("a timing").config("a", &asked)
+            description.file.timing.as_ref().expect("a timing").config("a", &asked)
         };
         let advice = config(2600).expect("it is within the limits");
         assert_eq!(
@@ -203,7 +184,7 @@ mod tests {
             ("longest = 3", "", "needs a range of timeouts"),
             ("0.2", "200", "7:1: `timing.heartbeat` must be a share"),
         ] {
-            let error = Description::parse(&TEXT.replace(old, new), Path::new("")).expect_err(new);
+            let error = Plan::parse(&TEXT.replace(old, new), Path::new("")).expect_err(new);
             assert!(error.contains(message), "{error}");
         }
     }
@@ -211,7 +192,9 @@ mod tests {
     #[test]
     fn a_timing_that_reaches_no_node_cannot_be_tuned() {
         let text = TEXT.replace(", '{timing-value}', '{heartbeat-ms}'", "");
-        let description = Description::parse(&text, Path::new("")).expect("a description");
-        assert!(description.timing.is_none() && description.warnings[0].contains("`timing` has no effect"));
+        let description = Plan::parse(&text, Path::new("")).expect("a description");
+        assert!(
+            description.file.timing.is_none() && description.warnings[0].contains("`timing` has no effect")
+        );
     }
 }

@@ -1,0 +1,199 @@
+//! Sends probes. Each transport gives the same kind of [`Response`], so expressions and messages need not know it.
+
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use serde_json::Value;
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use super::exec::ExecProtocol;
+use crate::resp::{self, Reply};
+use crate::systems::described::file::expression::{Variables, content, shown};
+use crate::systems::described::file::probe::{Probe, Transport};
+use crate::systems::described::file::values::Time;
+use crate::systems::described::plan::Plan;
+use crate::systems::http_client::{self, HttpClient};
+use crate::systems::outcome::excerpt;
+use crate::systems::{Layout, NodeLayout, transcript};
+
+/// Replaces the placeholders in a string.
+type Fill<'a> = &'a (dyn Fn(&str) -> String + Sync);
+
+/// The result of a probe.
+pub(crate) type Probed = Result<Response, Failure>;
+
+pub(crate) struct Response {
+    /// The request, for messages.
+    request: String,
+    text: String,
+    pub(crate) variables: Variables,
+}
+
+/// Why a probe did not succeed, as a sentence.
+pub(crate) enum Failure {
+    NoResponse(String),
+    Refused(String),
+}
+
+/// What a protocol returns.
+struct Returned {
+    is_success: bool,
+    code: i64,
+    text: String,
+    /// What only messages show: the status of HTTP, or what a command wrote to its standard error.
+    remark: String,
+}
+
+impl fmt::Display for Response {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "`{}` got `{}`", excerpt(&self.request), excerpt(&self.text))
+    }
+}
+
+impl From<Failure> for String {
+    fn from((Failure::NoResponse(sentence) | Failure::Refused(sentence)): Failure) -> String {
+        sentence
+    }
+}
+
+/// Probes one node. It keeps its connection, so all its probes must be for the same port. A probe may be dropped at any time: the
+/// connection is then dropped too, so that a late response is never taken for that of the next probe.
+pub(crate) struct Prober {
+    pub(super) plan: Arc<Plan>,
+    layout: Arc<Layout>,
+    /// The number of the node.
+    pub(super) number: usize,
+    http: Option<HttpClient>,
+    resp: Option<resp::Connection>,
+    process: Option<ExecProtocol>,
+}
+
+impl Prober {
+    pub(crate) fn new(plan: &Arc<Plan>, layout: &Arc<Layout>, number: usize) -> Prober {
+        let (plan, layout) = (Arc::clone(plan), Arc::clone(layout));
+        Prober { plan, layout, number, http: None, resp: None, process: None }
+    }
+
+    pub(crate) fn node(&self) -> &NodeLayout {
+        &self.layout.nodes[self.number]
+    }
+
+    /// Sends a probe about the node with the number `subject`.
+    pub(crate) async fn send(&mut self, probe: &Probe, subject: usize) -> Probed {
+        let (plan, layout) = (Arc::clone(&self.plan), Arc::clone(&self.layout));
+        let asked = &layout.nodes[self.number];
+        let fill = |text: &str| plan.fill(&plan.fill_node(text, "asked-", asked), subject, &layout);
+        let Some((earlier, value)) = &probe.look_up else {
+            return self.send_once(probe, subject, &fill).await;
+        };
+        // The look-up may be for another port.
+        let response = Prober::new(&plan, &layout, self.number).send_once(earlier, subject, &fill).await?;
+        let found = value.value(&response.variables);
+        let found = shown(&found.map_err(|error| Failure::Refused(format!("{response}, and {error}")))?);
+        self.send_once(probe, subject, &|text| fill(text).replace("{looked-up}", &found)).await
+    }
+
+    /// The same with other placeholders, and without a `look-up`.
+    pub(super) async fn send_once(&mut self, probe: &Probe, subject: usize, fill: Fill<'_>) -> Probed {
+        let request = match &probe.transport {
+            Transport::Http { method, path, .. } => format!("{method} {}", fill(path)),
+            Transport::Resp { words, .. } | Transport::Command(words) => fill(&words.join(" ")),
+            Transport::Message(body) => filled(body, fill).to_string(),
+        };
+        let limit = probe.timeout.map_or(Duration::MAX, |Time(limit)| limit);
+        let Returned { is_success, code, text, remark } = timeout(limit, self.call(&probe.transport, fill))
+            .await
+            .unwrap_or_else(|_| Err(format!("its `timeout` of {limit:?} is over")))
+            .map_err(|error| {
+                Failure::NoResponse(format!("`{}` got no answer: {error}", excerpt(&request)))
+            })?;
+        let variables =
+            Variables::of_response(&content(&text), text.trim(), code, &self.layout.nodes[subject]);
+        if probe.ok.as_ref().map_or(is_success, |ok| ok.holds(&variables)) {
+            return Ok(Response { request, text, variables });
+        }
+        let expected = probe.ok.as_ref().map(|ok| {
+            let why = ", because a field is missing (hint: `| default(false)` after a field allows that)";
+            format!(", and `{}` does not hold{}", **ok, if ok.lacks_field(&variables) { why } else { "" })
+        });
+        let response = Response { request, text: format!("{remark} {text}"), variables };
+        Err(Failure::Refused(format!("{response}{}", expected.unwrap_or_default())))
+    }
+
+    async fn call(&mut self, transport: &Transport, fill: Fill<'_>) -> Result<Returned, String> {
+        let fill_all = |words: &[String]| words.iter().map(|word| fill(word)).collect::<Vec<String>>();
+        match transport {
+            Transport::Http { port, method, path, headers, body } => {
+                let address = self.address(port.as_deref());
+                let http = self.http.get_or_insert_with(|| HttpClient::new(address));
+                let response = http.call(http_client::request(method, path, headers, body, fill)?).await?;
+                let (is_success, code) = (response.status.is_success(), response.status.as_u16().into());
+                Ok(Returned { is_success, code, text: response.body, remark: response.status.to_string() })
+            }
+            Transport::Resp { port, words } => {
+                self.over_resp(port.as_deref(), &fill_all(words)).await.map_err(|error| error.to_string())
+            }
+            Transport::Command(words) => by_command(&fill_all(words)).await,
+            Transport::Message(body) => {
+                let new = || ExecProtocol::new(&self.layout, &self.plan, self.plan.client_command());
+                let body = self.process.get_or_insert_with(new).call(self.number, filled(body, fill)).await?;
+                let (is_success, code) = (body["type"] != "error", body["code"].as_i64().unwrap_or(0));
+                Ok(Returned { is_success, code, text: body.to_string(), remark: String::new() })
+            }
+        }
+    }
+
+    fn address(&self, port: Option<&str>) -> SocketAddr {
+        let found = self.plan.addresses(self.node()).find(|(name, _)| *name == port.unwrap_or("client"));
+        found.expect("the port was checked").1
+    }
+
+    async fn over_resp(&mut self, port: Option<&str>, words: &[String]) -> io::Result<Returned> {
+        let connection = resp::Connection::reuse(self.resp.take(), self.address(port)).await?;
+        transcript::sent(|| words.join(" "));
+        let reply = connection.call(words).await?;
+        transcript::received(|| reply.to_string());
+        self.resp = Some(connection);
+        let code = matches!(reply, Reply::Error(_)).into();
+        Ok(Returned { is_success: code == 0, code, text: shown(&json(reply)), remark: String::new() })
+    }
+}
+
+async fn by_command(words: &[String]) -> Result<Returned, String> {
+    transcript::sent(|| words.join(" "));
+    let mut command = Command::new(&words[0]);
+    let output = command.args(&words[1..]).stdin(Stdio::null()).kill_on_drop(true).output().await;
+    let output = output.map_err(|error| format!("cannot start `{}`: {error}", words[0]))?;
+    let [text, errors] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    transcript::received(|| format!("{text} {errors}"));
+    let code = output.status.code().unwrap_or(-1).into();
+    // If `ok` accepts a command that has failed, it needs the message.
+    let text = if code == 0 { text } else { text + &errors };
+    Ok(Returned { is_success: code == 0, code, text, remark: format!("{}:", output.status) })
+}
+
+fn json(reply: Reply) -> Value {
+    match reply {
+        Reply::Simple(text) | Reply::Error(text) => text.into(),
+        Reply::Integer(number) => number.into(),
+        Reply::Bulk(bytes) => String::from_utf8_lossy(&bytes).into(),
+        Reply::Null => Value::Null,
+        Reply::Array(replies) => replies.into_iter().map(json).collect(),
+    }
+}
+
+fn filled(body: &Value, fill: &dyn Fn(&str) -> String) -> Value {
+    match body {
+        Value::String(text) => fill(text).into(),
+        Value::Array(items) => items.iter().map(|item| filled(item, fill)).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, field)| (name.clone(), filled(field, fill))).collect()
+        }
+        other => other.clone(),
+    }
+}

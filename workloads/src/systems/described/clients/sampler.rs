@@ -1,0 +1,138 @@
+//! Takes samples of the status of one node, with a probe or from its log.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use rafture_checker::samples::Sample;
+use tokio::time::{Instant, timeout};
+
+use super::prober::Prober;
+use crate::systems::described::file::probe::Transport;
+use crate::systems::described::file::values::Time;
+use crate::systems::described::plan::StatusSource;
+use crate::systems::described::plan::logs::LogReader;
+use crate::systems::{Boxed, Sampler};
+
+/// The usual time between two samples that need no process.
+const CHEAP_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a costly sample may take.
+const COSTLY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The latest response of a node to any of its samplers, with its time.
+pub(crate) type Latest = Arc<Mutex<Option<(Instant, Result<Sample, String>)>>>;
+
+/// Asks one node for its status. Without `[status]` it asks `start.ready`, and its samples are empty.
+pub(crate) struct StatusSampler {
+    prober: Prober,
+    log: LogReader,
+    latest: Latest,
+}
+
+impl StatusSampler {
+    pub(crate) fn new(prober: Prober, latest: Latest) -> StatusSampler {
+        StatusSampler { prober, log: LogReader::default(), latest }
+    }
+
+    async fn ask(&mut self) -> Result<Sample, String> {
+        let plan = Arc::clone(&self.prober.plan);
+        let parts = plan.file.status.as_ref();
+        let sample = |variables: &_| parts.map_or(Ok(Sample::default()), |parts| parts.sample(variables));
+        match plan.status.as_ref().ok_or("the description has no status")? {
+            StatusSource::Log(pattern) => sample(&self.log.read(&pattern.0, self.prober.node())?),
+            StatusSource::Probe(probe) => {
+                let response = self.prober.send(probe, self.prober.number).await?;
+                sample(&response.variables).map_err(|error| format!("{error}: {response}"))
+            }
+        }
+    }
+
+    /// Whether a sample costs so much that it should serve several callers.
+    pub(crate) fn is_costly(&self) -> bool {
+        self.interval().max(self.usual_interval()) > CHEAP_INTERVAL
+    }
+
+    /// The latest sample, if it is so young that no sampler would have asked again. Otherwise a new one.
+    pub(crate) async fn recent(&mut self) -> Result<Sample, String> {
+        let latest = self.latest.lock().expect("no panic with the lock").clone();
+        if let Some((_, sample)) = latest.filter(|(time, _)| time.elapsed() < 2 * self.interval()) {
+            return sample;
+        }
+        let sample = timeout(COSTLY_TIMEOUT, self.ask()).await;
+        self.remember(sample.unwrap_or_else(|_| Err(format!("no answer within {COSTLY_TIMEOUT:?}"))))
+    }
+
+    fn remember(&self, sample: Result<Sample, String>) -> Result<Sample, String> {
+        *self.latest.lock().expect("no panic with the lock") = Some((Instant::now(), sample.clone()));
+        sample
+    }
+
+    /// A process takes CPU time from the nodes, above all one that starts for each sample.
+    fn usual_interval(&self) -> Duration {
+        let Some(StatusSource::Probe(probe)) = &self.prober.plan.status else { return CHEAP_INTERVAL };
+        match probe.transport {
+            Transport::Command(_) => Duration::from_millis(250),
+            Transport::Message(_) => Duration::from_millis(50),
+            Transport::Http { .. } | Transport::Resp { .. } => CHEAP_INTERVAL,
+        }
+    }
+}
+
+impl Sampler for StatusSampler {
+    fn sample(&mut self) -> Boxed<'_, Result<Sample, String>> {
+        Box::pin(async move {
+            let sample = self.ask().await;
+            self.remember(sample)
+        })
+    }
+
+    fn interval(&self) -> Duration {
+        let given = self.prober.plan.file.status.as_ref().and_then(|status| status.interval);
+        given.map_or(self.usual_interval(), |Time(interval)| interval)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rafture_checker::trace::Role;
+
+    use super::*;
+    use crate::systems::described::tests::{described, layout};
+
+    /// The sample of a node whose command prints this.
+    async fn sample(printed: &str, parts: &str) -> Result<Sample, String> {
+        let text = format!(
+            "client = 'resp'\nnode.command = ['a']\n[status]\nask.command = ['printf', '{printed}']\n{parts}"
+        );
+        let prober = Prober::new(&described(&text), &Arc::new(layout(1)), 0);
+        StatusSampler::new(prober, Latest::default()).sample().await
+    }
+
+    #[tokio::test]
+    async fn the_parts_of_a_status_are_read_from_the_answer() {
+        let parts = "term = 'answer.t'\nrole = 'answer.r'\nvote = 'answer.v'\nmembers = 'answer.m'";
+        let found = sample(r#"{"t": "7", "r": "PreCandidate", "v": "", "m": ["{name}", 2]}"#, parts).await;
+        let Sample { term, role, vote, members, commit, .. } = found.expect("a sample");
+        assert_eq!((term, role, vote, commit), (Some(7), Some(Role::PreCandidate), None, None));
+        assert_eq!(members, Some(vec!["n1".into(), "2".into()]));
+    }
+
+    #[tokio::test]
+    async fn whole_floats_are_numbers_and_a_learner_follows() {
+        let parts = "term = 'answer.t'\nrole = 'answer.r'\ncommit = 'answer.c'";
+        let found = sample(r#"{"t": 3.0, "r": "Learner", "c": "1.2e+06"}"#, parts).await.expect("a sample");
+        assert_eq!((found.term, found.role, found.commit), (Some(3), Some(Role::Follower), Some(1_200_000)));
+        assert!(sample(r#"{"t": 3.5}"#, "term = 'answer.t'").await.is_err());
+    }
+
+    #[tokio::test]
+    async fn what_is_not_understood_is_no_sample() {
+        for (parts, expected) in [
+            ("role = 'answer.role'", "`answer.role` is \"boss\", and not leader, "),
+            ("term = 'answer.role'", "`answer.role` is \"boss\", and not a number"),
+            ("term = 'answer.term'", "`answer.term` has no value"),
+        ] {
+            let error = sample("role: boss", parts).await.expect_err(parts);
+            assert!(error.starts_with(expected) && error.ends_with("got `role: boss`"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! A probe: a request to a node that is no operation of a workload. It asks for the status, changes the membership, or is a step of the
+//! start.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::expression::OfResponse;
+use super::values::{Texts, Time};
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "Keys")]
+pub(crate) struct Probe {
+    pub(crate) transport: Transport,
+    /// Whether the response is a success. By default the protocol says so.
+    pub(crate) ok: Option<OfResponse>,
+    /// By default the node that the probe is about.
+    pub(crate) at: Option<At>,
+    /// A probe before this one, and the part of its response that replaces `{looked-up}`.
+    pub(crate) look_up: Option<(Box<Probe>, OfResponse)>,
+    pub(crate) timeout: Option<Time>,
+}
+
+/// What is sent. A `port` is a name: `client`, `peer`, or one of `node.ports`. The default is `client`.
+#[derive(Debug, Clone)]
+pub(crate) enum Transport {
+    Http { port: Option<String>, method: String, path: String, headers: Texts, body: String },
+    Resp { port: Option<String>, words: Vec<String> },
+    Command(Vec<String>),
+    Message(Value),
+}
+
+/// Which node is asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum At {
+    Node,
+    Leader,
+}
+
+/// A probe as the file has it.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
+struct Keys {
+    path: Option<String>,
+    method: Option<String>,
+    body: String,
+    headers: Texts,
+    resp: Vec<String>,
+    port: Option<String>,
+    command: Vec<String>,
+    message: Option<Value>,
+    ok: Option<OfResponse>,
+    at: Option<At>,
+    look_up: Option<Box<Keys>>,
+    value: Option<OfResponse>,
+    timeout: Option<Time>,
+}
+
+impl TryFrom<Keys> for Probe {
+    type Error = &'static str;
+
+    fn try_from(keys: Keys) -> Result<Probe, &'static str> {
+        let Keys { path, method, body, headers, resp, port, command, message, .. } = keys;
+        if keys.value.is_some() {
+            return Err("`value` is only for `look-up` (hint: remove it)");
+        }
+        if path.is_none() && (method.is_some() || !body.is_empty() || !headers.is_empty()) {
+            return Err("`method`, `body` and `headers` need `path` (hint: add it, or remove them)");
+        }
+        let method = method.unwrap_or_else(|| "GET".into());
+        let transport = match (path, &resp[..], &command[..], message) {
+            (Some(path), [], [], None) => Transport::Http { port, method, path, headers, body },
+            (None, [_, ..], [], None) => Transport::Resp { port, words: resp },
+            (None, [], ..) if port.is_some() => {
+                return Err("`port` needs `path` or `resp` (hint: remove it)");
+            }
+            (None, [], [_, ..], None) => Transport::Command(command),
+            (None, [], [], Some(body)) => Transport::Message(body),
+            _ => return Err("a probe needs exactly one of `path`, `resp`, `command` and `message`"),
+        };
+        let mut probe = Probe { transport, ok: keys.ok, at: keys.at, look_up: None, timeout: keys.timeout };
+        if let Some(mut earlier) = keys.look_up {
+            let value = earlier.value.take().filter(|_| earlier.look_up.is_none() && earlier.at.is_none());
+            let value = value.ok_or("a `look-up` needs `value`, and cannot have `at` or `look-up`")?;
+            probe.look_up = Some((Box::new(Probe::try_from(*earlier)?), value));
+            if !probe.texts().iter().any(|text| text.contains("{looked-up}")) {
+                return Err("the probe does not use its `look-up` (hint: `{looked-up}`)");
+            }
+        }
+        Ok(probe)
+    }
+}
+
+impl Probe {
+    /// The program that it runs, if it is a command.
+    pub(crate) fn program(&self) -> Option<&String> {
+        if let Transport::Command(words) = &self.transport { words.first() } else { None }
+    }
+
+    /// The strings that can have placeholders.
+    pub(crate) fn texts(&self) -> Vec<String> {
+        let mut texts = match &self.transport {
+            Transport::Http { path, body, headers, .. } => {
+                [path, body].into_iter().chain(headers.values()).cloned().collect()
+            }
+            Transport::Resp { words, .. } | Transport::Command(words) => words.clone(),
+            Transport::Message(body) => vec![body.to_string()],
+        };
+        texts.extend(self.look_up.iter().flat_map(|(earlier, _)| earlier.texts()));
+        texts
+    }
+
+    /// The words of its commands.
+    pub(super) fn words_mut(&mut self) -> Vec<&mut String> {
+        let mut all: Vec<_> = self.look_up.iter_mut().flat_map(|(earlier, _)| earlier.words_mut()).collect();
+        if let Transport::Command(words) = &mut self.transport {
+            all.extend(words);
+        }
+        all
+    }
+}

@@ -1,0 +1,107 @@
+//! `[status]`: how a node is asked for its term, role and indexes, and where they are in the response.
+
+use rafture_checker::samples::Sample;
+use rafture_checker::trace::Role;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::expression::{OfResponse, Pattern, Variables, shown};
+use super::probe::Probe;
+use super::values::Time;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct StatusDescription {
+    pub(crate) ask: Option<Probe>,
+    /// The last line of the log that matches is the response, and the named groups are its fields.
+    pub(crate) log: Option<Pattern>,
+    pub(crate) interval: Option<Time>,
+    term: Option<OfResponse>,
+    pub(crate) role: Option<OfResponse>,
+    vote: Option<OfResponse>,
+    leader: Option<OfResponse>,
+    last: Option<OfResponse>,
+    commit: Option<OfResponse>,
+    applied: Option<OfResponse>,
+    snapshot: Option<OfResponse>,
+    members: Option<OfResponse>,
+    hash: Option<OfResponse>,
+    hash_at: Option<OfResponse>,
+}
+
+impl StatusDescription {
+    /// The names of the parts that are described.
+    pub(crate) fn parts(&self) -> Vec<&'static str> {
+        let parts = [
+            ("term", &self.term),
+            ("role", &self.role),
+            ("vote", &self.vote),
+            ("leader", &self.leader),
+            ("last", &self.last),
+            ("commit", &self.commit),
+            ("applied", &self.applied),
+            ("snapshot", &self.snapshot),
+            ("members", &self.members),
+            ("hash", &self.hash),
+            ("hash-at", &self.hash_at),
+        ];
+        parts.into_iter().filter(|(_, part)| part.is_some()).map(|(name, _)| name).collect()
+    }
+
+    /// The sample in a response.
+    pub(crate) fn sample(&self, answer: &Variables) -> Result<Sample, String> {
+        let number = |part| read(part, answer, "a number", whole_number);
+        let text = |part| read(part, answer, "a text or a number", name);
+        let mut sample = Sample::default();
+        sample.term = number(&self.term)?;
+        sample.role =
+            read(&self.role, answer, "leader, follower, candidate, pre-candidate, true or false", role)?;
+        sample.vote = text(&self.vote)?;
+        sample.leader = text(&self.leader)?;
+        sample.last = number(&self.last)?;
+        sample.commit = number(&self.commit)?;
+        sample.applied = number(&self.applied)?;
+        sample.snapshot = number(&self.snapshot)?;
+        sample.members =
+            read(&self.members, answer, "a list of names", |all| all.as_array()?.iter().map(name).collect())?;
+        sample.hash = text(&self.hash)?;
+        sample.hash_at = text(&self.hash_at)?;
+        Ok(sample)
+    }
+}
+
+/// One part of a sample. `none` and an empty text say that the node does not know it now.
+fn read<T>(
+    part: &Option<OfResponse>,
+    answer: &Variables,
+    expected: &str,
+    convert: impl Fn(&Value) -> Option<T>,
+) -> Result<Option<T>, String> {
+    let Some(part) = part else { return Ok(None) };
+    let value = part.value(answer)?;
+    if value.is_null() || value == "" {
+        return Ok(None);
+    }
+    convert(&value).map(Some).ok_or_else(|| format!("`{}` is {value}, and not {expected}", **part))
+}
+
+/// Prometheus writes all numbers as floats: `3.0`, `1.2e+06`. Those above 2^53 may be rounded.
+fn whole_number(value: &Value) -> Option<u64> {
+    let text = shown(value);
+    let is_exact = |float: &f64| float.fract() == 0.0 && (0.0..=(1_u64 << 53) as f64).contains(float);
+    text.parse().ok().or_else(|| text.parse().ok().filter(is_exact).map(|float| float as u64))
+}
+
+fn name(value: &Value) -> Option<String> {
+    (value.is_string() || value.is_number()).then(|| shown(value))
+}
+
+fn role(value: &Value) -> Option<Role> {
+    match &*shown(value).to_lowercase().replace(['-', '_', ' '], "") {
+        "leader" | "true" => Some(Role::Leader),
+        "follower" | "learner" | "nonvoter" | "observer" | "false" => Some(Role::Follower),
+        "candidate" => Some(Role::Candidate),
+        "precandidate" => Some(Role::PreCandidate),
+        _ => None,
+    }
+}

@@ -1,0 +1,67 @@
+//! Small values that several tables of a description have.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{self, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+
+/// Strings by name.
+pub(crate) type Texts = BTreeMap<String, String>;
+
+/// A duration, such as `500ms` or `2s`.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Time(pub(crate) Duration);
+
+impl TryFrom<String> for Time {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Time, String> {
+        let allowed = Duration::from_millis(1)..=Duration::from_secs(3600);
+        let time = rafture_duration::parse(&text).filter(|time| allowed.contains(time));
+        let hint = || format!("`{text}` is no duration from 1ms to 1h (hint: \"500ms\", \"2s\", \"1m\")");
+        time.map(Time).ok_or_else(hint)
+    }
+}
+
+/// An element of a list that can also be a table with an expression. An untagged enum would hide what is wrong in that table.
+pub(crate) enum Element<Table> {
+    Number(i64),
+    Text(String),
+    Table(Table),
+}
+
+impl<'d, Table: Deserialize<'d>> Deserialize<'d> for Element<Table> {
+    fn deserialize<D: Deserializer<'d>>(element: D) -> Result<Element<Table>, D::Error> {
+        struct Any<Table>(PhantomData<Table>);
+        impl<'d, Table: Deserialize<'d>> Visitor<'d> for Any<Table> {
+            type Value = Element<Table>;
+
+            fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+                out.write_str("a text, or a table with `if`")
+            }
+
+            fn visit_i64<E: de::Error>(self, number: i64) -> Result<Self::Value, E> {
+                Ok(Element::Number(number))
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+                Ok(Element::Text(text.into()))
+            }
+
+            fn visit_map<M: MapAccess<'d>>(self, table: M) -> Result<Self::Value, M::Error> {
+                Table::deserialize(MapAccessDeserializer::new(table)).map(Element::Table)
+            }
+        }
+        element.deserialize_any(Any(PhantomData))
+    }
+}
+
+/// Replaces each `{name}` with its value, in the order of `values`.
+pub(crate) fn filled(text: &str, values: &[(impl fmt::Display, String)]) -> String {
+    values.iter().fold(text.to_owned(), |text, (name, value)| text.replace(&format!("{{{name}}}"), value))
+}

@@ -1,0 +1,100 @@
+//! Whether a node is ready, and whether it leads. This is the only code that evaluates [`Readiness`] and [`Leader`].
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex};
+
+use rafture_checker::samples::Sample;
+use rafture_checker::trace::Role;
+use tokio::net::TcpStream;
+use tokio::runtime::{self, Handle};
+
+use super::clients::http::{check_ready, why_no_leader};
+use super::clients::inferred_leader::Accepting;
+use super::clients::prober::Prober;
+use super::clients::sampler::{Latest, StatusSampler};
+use super::plan::{Leader, Plan, Readiness};
+use crate::systems::http_client::HttpClient;
+use crate::systems::{Layout, NodeLayout, Sampler, Status, etcd};
+
+pub(super) struct Health {
+    plan: Arc<Plan>,
+    /// The layout with which nodes were launched.
+    pub(super) layout: Mutex<Option<Arc<Layout>>>,
+    pub(super) accepting: Accepting,
+    latest: Mutex<BTreeMap<usize, Latest>>,
+    /// The costly samplers, by node. Each runtime has its own, because it has its own host.
+    kept: Mutex<HashMap<(runtime::Id, usize), Kept>>,
+}
+
+type Kept = Arc<tokio::sync::Mutex<StatusSampler>>;
+
+impl Health {
+    pub(super) fn new(plan: &Arc<Plan>) -> Health {
+        let (layout, accepting, latest, kept) = Default::default();
+        Health { plan: Arc::clone(plan), layout, accepting, latest, kept }
+    }
+
+    /// The status of a node that is ready, and why the node does not count as the leader, if that is known.
+    pub(super) async fn ask(&self, node: &NodeLayout) -> Result<(Status, Option<String>), String> {
+        let (layout, number) = self.place(node);
+        let mut http = HttpClient::new(node.client);
+        // A single node that reports nothing leads as soon as it is ready.
+        let mut status = Status { term: 1, leads: true, progress: 0 };
+        let (mut sample, mut why) = (Sample::default(), None);
+        if self.plan.has_status_in_log() {
+            // A node may be ready before its log has a status.
+            sample = self.sample(&layout, number).await.unwrap_or_default();
+        }
+        for probe in &self.plan.readiness {
+            match probe {
+                Readiness::Status => sample = self.sample(&layout, number).await?,
+                Readiness::Etcd => status = etcd::status(node).await?,
+                Readiness::Http | Readiness::Tcp if self.accepting.was_heard(number) => {}
+                Readiness::Http => check_ready(&mut http, &self.plan, node).await?,
+                Readiness::Tcp => {
+                    let connected = TcpStream::connect(node.client).await;
+                    connected.map_err(|error| format!("no connection to {}: {error}", node.client))?;
+                }
+            }
+        }
+        match &self.plan.leader {
+            Leader::Role => status.leads = sample.role == Some(Role::Leader),
+            Leader::Page(page) => {
+                why = why_no_leader(&mut http, page, |text| self.plan.fill_node(text, "", node)).await?;
+                status.leads = why.is_none();
+            }
+            Leader::Inferred if layout.nodes.len() > 1 => status = self.accepting.status(number),
+            Leader::Inferred | Leader::Etcd => {}
+        }
+        status.term = sample.term.unwrap_or(status.term);
+        status.progress = sample.last.or(sample.commit).or(sample.applied).unwrap_or(status.progress);
+        Ok((status, why))
+    }
+
+    /// The cluster of a node, and its number there.
+    fn place(&self, node: &NodeLayout) -> (Arc<Layout>, usize) {
+        let layout = self.layout.lock().expect("no panic with the lock").clone();
+        let found = layout
+            .and_then(|all| all.nodes.iter().position(|one| one.client == node.client).map(|at| (all, at)));
+        found.unwrap_or_else(|| (Arc::new(Layout { nodes: vec![node.clone()] }), 0))
+    }
+
+    pub(super) fn sampler(&self, layout: &Arc<Layout>, node: usize) -> StatusSampler {
+        let latest = Arc::clone(self.latest.lock().expect("no panic with the lock").entry(node).or_default());
+        StatusSampler::new(Prober::new(&self.plan, layout, node), latest)
+    }
+
+    /// One sample. Callers wait less long than a costly probe may take. So it goes on without them, and its response serves the next.
+    async fn sample(&self, layout: &Arc<Layout>, node: usize) -> Result<Sample, String> {
+        let mut sampler = self.sampler(layout, node);
+        if !sampler.is_costly() {
+            return sampler.sample().await;
+        }
+        let kept = {
+            let mut all = self.kept.lock().expect("no panic with the lock");
+            Arc::clone(all.entry((Handle::current().id(), node)).or_insert_with(|| Arc::new(sampler.into())))
+        };
+        let asking = tokio::spawn(async move { kept.lock().await.recent().await });
+        asking.await.map_err(|error| error.to_string())?
+    }
+}

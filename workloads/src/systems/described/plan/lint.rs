@@ -1,0 +1,348 @@
+//! Keys of a description that have no effect, or cannot work with the others.
+//!
+//! The author expects something from each key, so a key without effect gets a warning. It is no error, because releases have run such
+//! files. A key that cannot work is an error.
+
+use std::collections::BTreeSet;
+
+use toml::de::DeTable;
+
+use super::Leader;
+use super::launch::{FACTS, check_conditions, variable};
+use super::placeholders::names_others;
+use crate::operation::Operation;
+use crate::systems::described::file::probe::{At, Probe, Transport};
+use crate::systems::described::file::request::{Request, Sign, has_result};
+use crate::systems::described::file::timing::{PLACEHOLDERS, TimingDescription};
+use crate::systems::described::file::{Description, Speaks};
+use crate::workload;
+
+/// Returns the warnings, or the first error. `file` is what `text` says. Keys without effect are removed from it if other code would
+/// take them as a sign of what the system can do.
+pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Result<Vec<String>, String> {
+    let document = DeTable::parse(text).expect("it was parsed before").into_inner();
+    let mut lint = Lint { document, found: Vec::new() };
+    lint.conflicts(file, leader);
+    lint.names(file);
+    if let Some((at, error)) = lint.found.iter().min() {
+        return Err(located(text, *at, error));
+    }
+    check_conditions(file)
+        .map_err(|(condition, error)| located(text, text.find(&condition).unwrap_or(0), &error))?;
+    lint.unused_placeholders(file);
+    lint.unused_by_clients(file, leader);
+    lint.found.sort();
+    Ok(lint.found.iter().map(|(at, warning)| located(text, *at, warning)).collect())
+}
+
+/// `line:column: message` for the byte `at` of `text`.
+pub(super) fn located(text: &str, at: usize, message: &str) -> String {
+    let before = &text[..at];
+    let column = at - before.rfind('\n').map_or(0, |end| end + 1) + 1;
+    format!("{}:{column}: {message}", before.matches('\n').count() + 1)
+}
+
+struct Lint<'text> {
+    document: DeTable<'text>,
+    /// Sentences about keys, each with the position of its key in bytes.
+    found: Vec<(usize, String)>,
+}
+
+impl Lint<'_> {
+    /// Notes a sentence that begins with the key at `path`. It does nothing if the file lacks the key, so a rule need not ask for that.
+    fn note(&mut self, path: &[&str], rest: &str) {
+        let (mut table, mut at) = (Some(&self.document), 0);
+        for name in path {
+            let entry = table.into_iter().flatten().find(|(key, _)| key.get_ref() == name);
+            let Some((key, value)) = entry else { return };
+            (table, at) = (value.get_ref().as_table(), key.span().start);
+        }
+        self.found.push((at, format!("`{}` {rest}", path.join("."))));
+    }
+
+    fn unused(&mut self, path: &[&str], why: &str, hint: &str) {
+        self.note(path, &format!("has no effect{why} (hint: {hint})"));
+    }
+
+    fn needless(&mut self, path: &[&str], why: &str) {
+        self.unused(path, why, "remove it");
+    }
+
+    /// Keys that cannot work with the others.
+    fn conflicts(&mut self, file: &Description, leader: &Leader) {
+        let Description { node, start, status, commands, http, .. } = file;
+        if status.as_ref().is_some_and(|status| status.parts().is_empty()) {
+            self.note(&["status"], "has no part (hint: term = \"answer.term\")");
+        } else if status.as_ref().is_some_and(|status| status.ask.is_some() == status.log.is_some()) {
+            self.note(&["status"], "needs exactly one of `ask` and `log`");
+        }
+        let is_inferred = matches!(leader, Leader::Inferred);
+        if is_inferred {
+            self.note(&["timing"], "needs a node that reports its role (hint: add `status.role`)");
+        } else if matches!(leader, Leader::Role) {
+            self.note(&["leader"], "says the same as `status.role` (hint: remove it)");
+        }
+        if let Some((key, rest)) = file.timing.as_ref().and_then(TimingDescription::problem) {
+            self.note(&["timing", key], rest);
+        }
+        if commands.add.is_some() != commands.remove.is_some() {
+            self.note(&["commands", "add"], "needs `commands.remove`");
+            self.note(&["commands", "remove"], "needs `commands.add`");
+        }
+        if node.proxies && !node.ports.is_empty() {
+            self.note(&["node", "proxies"], "does not work with `node.ports`");
+        }
+        if start.before_node.iter().any(|step| step.command.is_empty()) {
+            self.note(&["start", "before-node"], "has an empty command");
+        }
+        if start.before_cluster.iter().any(|step| step.program().is_none()) {
+            self.note(&["start", "before-cluster"], "needs commands, because no node runs yet");
+        }
+        if file.flags.split_whitespace().any(|word| word.starts_with("--system")) {
+            self.note(&["flags"], "cannot name another system (hint: remove `--system`)");
+        }
+        if !http.get("cas").is_some_and(|cas| cas.mentions("{version}")) {
+            self.note(&["http", "read", "version"], "needs `{version}` in `[http.cas]`");
+        } else if http.get("read").is_none_or(|read| read.version.is_none()) {
+            self.note(&["http", "cas"], "has `{version}` (hint: add `version` to `[http.read]`)");
+        }
+        for (f, before) in http.iter().filter_map(|(f, request)| Some((f, request.before.as_ref()?))) {
+            let is_http = matches!(before.transport, Transport::Http { port: None, .. });
+            if !is_http || before.at.is_some() || before.look_up.is_some() {
+                self.note(&["http", f, "before"], "must be a plain request with `path`");
+            }
+        }
+        for (path, probe) in file.probes() {
+            let has_receiver = matches!(path, ["commands", _] | ["start", "after-cluster" | "after-node"]);
+            if probe.at.is_some() && !has_receiver {
+                self.note(&path, "cannot have `at` (hint: remove it)");
+            } else if probe.at == Some(At::Leader) && is_inferred {
+                let hint = "add `status.role`, or `at = \"node\"`";
+                self.note(&path, &format!("goes to the leader, which no node reports (hint: {hint})"));
+            } else if let Some(problem) = transport_problem(probe, file) {
+                self.note(&path, problem);
+            }
+        }
+    }
+
+    /// Ports and settings become placeholders, so their names must be free.
+    fn names(&mut self, Description { node, settings, .. }: &Description) {
+        let is_name = |name: &str| {
+            let is_placeholder = ["name", "folder", "client", "peer", "members", "others"].contains(&name);
+            let is_word = name.chars().all(|letter| letter.is_alphanumeric() || "-_".contains(letter));
+            let is_fact = FACTS.contains(&&*variable(name));
+            is_word && name.starts_with(char::is_alphabetic) && !is_placeholder && !is_fact
+        };
+        if let Some(name) = node.ports.iter().find(|name| !is_name(name)) {
+            self.note(&["node", "ports"], &format!("cannot have `{name}` (hint: another name)"));
+        }
+        for (key, name, values) in settings.lists() {
+            let is_in_both = settings.each_node.contains_key(name) && settings.all_nodes.contains_key(name);
+            if !is_name(name) || is_in_both || node.ports.iter().any(|port| port == name) {
+                self.note(&["settings", key, name], "cannot have this name (hint: another one)");
+            } else if values.is_empty() {
+                self.note(&["settings", key, name], "has no values (hint: [1, 1000])");
+            }
+        }
+    }
+
+    /// Keys whose values reach no node.
+    fn unused_placeholders(&mut self, file: &mut Description) {
+        let before = file.http.values().flat_map(|request| &request.before);
+        let probes = file.probes().map(|(_, probe)| probe).chain(before);
+        let texts: Vec<String> = probes.flat_map(Probe::texts).chain(file.texts().cloned()).collect();
+        let has = |text: &str, name: &str| text.contains(&format!("{{{name}}}"));
+        let has_timing = texts.iter().any(|text| PLACEHOLDERS.iter().any(|name| has(text, name)));
+        if file.timing.take_if(|timing| timing.is_variable() && !has_timing).is_some() {
+            self.unused(&["timing"], "", "use `{timing-value}` in `[node]`");
+        }
+        if !texts.iter().chain(&file.exec).chain(&file.local_exec).any(|text| names_others(text)) {
+            for key in ["member", "separator"] {
+                self.needless(&["node", key], ", because no text has `{members}` or `{others}`");
+            }
+        }
+        for (key, name, _) in file.settings.lists() {
+            let decides = file.conditions().any(|condition| condition.variables().contains(&variable(name)));
+            if !decides && !file.texts().any(|text| has(text, name)) {
+                self.unused(&["settings", key, name], "", &format!("use `{{{name}}}` in `[node]`"));
+            }
+        }
+    }
+
+    /// Keys that no request and no response depends on.
+    fn unused_by_clients(&mut self, file: &mut Description, leader: &Leader) {
+        let of_exec = &["exec", "local-exec", "operations"][..];
+        for (client, keys) in [(Speaks::Exec, of_exec), (Speaks::Http, &["http"]), (Speaks::Resp, &["resp"])]
+        {
+            for key in keys.iter().filter(|_| file.client != Some(client)) {
+                self.needless(&[key], &format!(" unless `client = \"{}\"`", keys[0]));
+            }
+        }
+        if let Leader::Page(page) = leader {
+            self.pointer(&["leader", "value"], &page.value);
+        } else if file.status_probe().is_some() && file.client != Some(Speaks::Http) {
+            self.needless(&["ready"], ": another probe says whether a node is ready");
+        } else if file.client == Some(Speaks::Resp) {
+            self.needless(&["ready"], ": it is a path of HTTP, and the nodes speak RESP");
+            file.ready = None;
+        }
+        if file.commands.add.is_none() {
+            self.needless(&["commands", "add-needs-running-node"], " without `commands.add`");
+        }
+        let is_refusal = |error: &&String| file.resp.refused.iter().any(|start| error.starts_with(start));
+        if let Some(twice) = file.resp.fail.iter().find(is_refusal) {
+            self.unused(
+                &["resp", "fail"],
+                &format!(" for `{twice}`, which `refused` has, too"),
+                "remove one",
+            );
+        }
+        // A sample of all workloads takes time.
+        if file.http.is_empty() && file.operations.is_none() {
+            return;
+        }
+        let sample: Vec<_> = workload::all().iter().flat_map(|one| workload::sample(&**one)).collect();
+        let known: BTreeSet<&str> = sample.iter().map(|operation| operation.f).collect();
+        if let Some(f) = file.operations.iter().flatten().find(|f| !known.contains(f.as_str())) {
+            self.unused(&["operations"], &format!(" for `{f}`: no workload has this operation"), "\"read\"");
+        }
+        for (f, request) in &mut file.http {
+            if !known.contains(f.as_str()) {
+                let hint = format!("one of {}", Vec::from_iter(known.clone()).join(", "));
+                self.unused(&["http", f], ": no workload has this operation", &hint);
+            }
+            self.unused_in_request(f, request, &sample);
+            self.unused_signs(f, request);
+        }
+        file.http.retain(|f, _| known.contains(f.as_str()));
+    }
+
+    fn unused_in_request(&mut self, f: &str, request: &mut Request, sample: &[Operation]) {
+        let operations = || sample.iter().filter(|operation| operation.f == f);
+        if f != "read" {
+            self.needless(&["http", f, "version"], ": only `read` has it");
+        }
+        if !operations().all(Operation::is_read) {
+            self.needless(&["http", f, "local-path"], &format!(": `{f}` is no read"));
+            request.local_path = None;
+        }
+        if !operations().all(has_result) && request.result.is_none() {
+            self.needless(&["http", f, "decode"], &format!(": `{f}` returns no value"));
+        }
+        if request.value.is_some() {
+            self.unused(&["http", f, "result"], " beside `value`", "remove one");
+        }
+        match &request.result {
+            Some(pointer) => self.pointer(&["http", f, "result"], pointer),
+            None => self.needless(&["http", f, "missing-without-result"], " without `result`"),
+        }
+    }
+
+    fn unused_signs(&mut self, f: &str, request: &Request) {
+        // In the order in which responses are compared with them.
+        let lists = [
+            ("missing", &request.missing),
+            ("refused", &request.refused),
+            ("fail", &request.fail),
+            ("unknown", &request.unknown),
+            ("success", &request.success),
+        ];
+        for (number, (key, signs)) in lists.into_iter().enumerate() {
+            let path = ["http", f, key];
+            for sign in signs {
+                if let Some((other, _)) = lists[..number].iter().find(|(_, signs)| signs.contains(sign)) {
+                    self.unused(&path, &format!(" for `{sign}`, which `{other}` has, too"), "remove one");
+                } else if matches!(sign, Sign::Status(..200 | 600..)) {
+                    let why = format!(" for `{sign}`: no response has this status code");
+                    self.unused(&path, &why, "a string needs quotes");
+                } else if matches!(sign, Sign::Text(text) if text.trim().is_empty()) {
+                    self.needless(&path, " for an empty string");
+                }
+            }
+        }
+    }
+
+    fn pointer(&mut self, path: &[&str], pointer: &str) {
+        if !pointer.is_empty() && !pointer.starts_with('/') {
+            self.unused(path, ": it is no JSON pointer", "a pointer begins with `/`, as in \"/value\"");
+        }
+    }
+}
+
+/// Why a probe or its look-up cannot be sent, as the end of a sentence.
+fn transport_problem(probe: &Probe, file: &Description) -> Option<&'static str> {
+    let is_port = |name: &String| name == "client" || name == "peer" || file.node.ports.contains(name);
+    match &probe.transport {
+        Transport::Http { port, .. } | Transport::Resp { port, .. } if !port.iter().all(is_port) => {
+            Some("cannot have this `port` (hint: `path` and `resp` can have a name of `node.ports`)")
+        }
+        Transport::Message(body) if file.client != Some(Speaks::Exec) || !body.is_object() => {
+            Some("cannot have this `message` (hint: with `client = \"exec\"`, it is a table with `type`)")
+        }
+        _ => transport_problem(&probe.look_up.as_ref()?.0, file),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::super::Plan;
+
+    #[test]
+    fn a_key_without_effect_is_a_warning_and_one_that_cannot_work_is_an_error() {
+        let (resp, http) = (
+            "client = 'resp'\nnode.command = ['a']",
+            "client = 'http'\nnode.command = ['a']\n[http.write]\npath = '/'",
+        );
+        for (begin, rest, expected) in [
+            (resp, "[http.read]\npath = '/'", "3:2: `http` has no effect unless `client = \"http\"`"),
+            (resp, "exec = ['b']", "3:1: `exec` has no effect"),
+            (resp, "ready = '/health'", "3:1: `ready` has no effect"),
+            (resp, "node.separator = ' '", "3:6: `node.separator` has no effect"),
+            (http, "[resp]\nfail = ['ERR']", "5:2: `resp` has no effect"),
+            (
+                http,
+                "[http.raed]\npath = '/'",
+                "5:7: `http.raed` has no effect: no workload has this operation",
+            ),
+            (http, "result = 'value'", "5:1: `http.write.result` has no effect: it is no JSON pointer"),
+            (http, "decode = 'text'", "5:1: `http.write.decode` has no effect"),
+            (http, "missing-without-result = true", "5:1: `http.write.missing-without-result` has no effect"),
+            (
+                http,
+                "fail = [503]\nrefused = [503]",
+                "5:1: `http.write.fail` has no effect for `503`, which `refused` has",
+            ),
+            (resp, "settings.each-node.size = [1]", "3:20: `settings.each-node.size` has no effect"),
+            (resp, "status.term = 'answer'", "3:1: `status` needs exactly one of `ask` and `log`"),
+            (resp, "commands.snapshot.ok = 'code'", "3:10: a probe needs exactly one of `path`"),
+            (resp, "commands.transfer.resp = ['GO']", "3:10: `commands.transfer` goes to the leader"),
+            (resp, "start.founders = 'node - 1'", "3:19: `node - 1` has the unknown variable `node`"),
+            (resp, "fatal = ['(']", "3:9: `(` is no regular expression"),
+            (resp, "election-timeout = '2'", "3:20: `2` is no duration"),
+            (http, "fail = [{ if = 'anwser' }]", "5:16: `anwser` has the unknown variable"),
+            (http, "local-path = '/'", "5:1: `http.write.local-path` has no effect"),
+            (http, "fail = [40]", "5:1: `http.write.fail` has no effect for `40`"),
+        ] {
+            let parsed = Plan::parse(&format!("{begin}\n{rest}"), Path::new(""));
+            assert_eq!(parsed.is_ok(), expected.contains("has no effect"), "{rest}");
+            let said = parsed.map_or_else(|error| error, |description| description.warnings.join("\n"));
+            assert!(said.starts_with(expected), "{said}");
+        }
+    }
+
+    #[test]
+    fn each_key_without_effect_is_named_and_really_has_none() {
+        let text = "client = 'resp'\nready = '/health'\nexec = ['b']\nlocal-exec = ['c']\nnode.command = ['a']\n\
+                    [http.read]\npath = '/'\nlocal-path = '/local'";
+        let description = Plan::parse(text, Path::new("")).expect("a description");
+        let keys: Vec<_> = description.warnings.iter().filter_map(|line| line.split('`').nth(1)).collect();
+        assert_eq!(keys, ["ready", "exec", "local-exec", "http"]);
+        assert!(
+            description.file.ready.is_none()
+                && description.client_command().is_empty()
+                && !description.clients.has_local_reads()
+        );
+    }
+}

@@ -1,0 +1,234 @@
+//! What a description means. Its keys are checked and combined once, before anything starts.
+//!
+//! Releases have added several ways to say when a node is ready and which node leads. They all end here as one list of [`Readiness`]
+//! probes and one [`Leader`], so no other code knows which keys a file has used.
+
+mod launch;
+mod lint;
+pub(super) mod logs;
+mod placeholders;
+
+use std::mem::take;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use super::file::expression::Pattern;
+use super::file::probe::{At, Probe};
+use super::file::request::Requests;
+use super::file::{Commands, Description, LeaderPage, Speaks};
+use crate::systems::rafture::Dialect;
+use lint::located;
+
+#[derive(Debug)]
+pub(crate) struct Plan {
+    /// The keys that mean something by themselves. The keys for clients have moved from it into `clients`.
+    pub(crate) file: Description,
+    pub(crate) clients: Clients,
+    pub(crate) status: Option<StatusSource>,
+    /// A node is ready if it passes all of them, in this order.
+    pub(crate) readiness: Vec<Readiness>,
+    pub(crate) leader: Leader,
+    /// A line for each key that has no effect.
+    pub(crate) warnings: Vec<String>,
+    /// A script that comes with rafture, and is a word in the commands of client processes. Its braces are no placeholders.
+    pub(crate) script: Option<&'static str>,
+    /// The placeholders for the timing with which the nodes were launched. Steps after the start need them too.
+    launched: Mutex<Vec<(String, String)>>,
+}
+
+/// What clients speak, with all that they need for it.
+#[derive(Debug)]
+pub(crate) enum Clients {
+    Http(Arc<Requests>),
+    Resp(Arc<Dialect>),
+    Exec { command: Vec<String>, local_command: Vec<String>, operations: Option<Vec<String>> },
+    Etcd,
+}
+
+/// Where the status of a node comes from.
+#[derive(Debug)]
+pub(crate) enum StatusSource {
+    Probe(Box<Probe>),
+    Log(Pattern),
+}
+
+/// A sign that a node is ready.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Readiness {
+    /// It responds to the probe of [`Plan::status`].
+    Status,
+    /// It responds with success to the path `ready`. Without that key, any response in HTTP is enough.
+    Http,
+    /// It responds to the request `Status` of etcd.
+    Etcd,
+    /// It accepts a connection.
+    Tcp,
+}
+
+/// How the leader is known.
+#[derive(Debug)]
+pub(crate) enum Leader {
+    /// From `status.role`.
+    Role,
+    Page(LeaderPage),
+    /// From the response to [`Readiness::Etcd`].
+    Etcd,
+    /// It is the node that accepts the writes of clients.
+    Inferred,
+}
+
+impl Plan {
+    /// Parses a description. Programs and scripts in commands can be relative to `folder`. An error begins with `line:column`.
+    pub(crate) fn parse(text: &str, folder: &Path) -> Result<Plan, String> {
+        let mut file: Description = toml::from_str(text).map_err(|error| {
+            let message = Vec::from_iter(error.message().lines()).join(", ");
+            located(text, error.span().map_or(0, |span| span.start), &message)
+        })?;
+        let speaks = required(&file).map_err(|problem| located(text, 0, problem))?;
+        // A node makes its own snapshots. Everything else is up to the leader.
+        let Commands { remove, add, transfer, .. } = &mut file.commands;
+        for probe in [remove, add, transfer].into_iter().flatten() {
+            probe.at.get_or_insert(At::Leader);
+        }
+        let leader = match file.leader.take() {
+            _ if file.status.as_ref().is_some_and(|status| status.role.is_some()) => Leader::Role,
+            Some(page) => Leader::Page(page),
+            None if speaks == Speaks::Etcd => Leader::Etcd,
+            None => Leader::Inferred,
+        };
+        let warnings = lint::check(&mut file, &leader, text)?;
+        // A node has another working directory.
+        for word in file.words_mut().filter(|word| word.contains(['/', '.'])) {
+            if let Some(path) = folder.join(&word).canonicalize().ok().filter(|path| path.is_file()) {
+                *word = path.display().to_string();
+            }
+        }
+        let clients = match speaks {
+            Speaks::Http => Clients::Http(take(&mut file.http).into()),
+            Speaks::Resp => Clients::Resp(take(&mut file.resp).into()),
+            Speaks::Exec => Clients::Exec {
+                command: take(&mut file.exec),
+                local_command: take(&mut file.local_exec),
+                operations: file.operations.take(),
+            },
+            Speaks::Etcd => Clients::Etcd,
+        };
+        let log = file.status.as_ref().and_then(|status| status.log.clone()).map(StatusSource::Log);
+        let status = file.status_probe().map(|probe| StatusSource::Probe(probe.clone().into())).or(log);
+        let readiness = readiness(&file, speaks, &leader);
+        Ok(Plan {
+            file,
+            clients,
+            status,
+            readiness,
+            leader,
+            warnings,
+            script: None,
+            launched: Mutex::default(),
+        })
+    }
+
+    /// Whether a node says that it leads.
+    pub(crate) fn reports_leader(&self) -> bool {
+        !matches!(self.leader, Leader::Inferred)
+    }
+
+    pub(crate) fn has_status_in_log(&self) -> bool {
+        matches!(self.status, Some(StatusSource::Log(_)))
+    }
+
+    /// The command of a client process. It is empty if clients need none.
+    pub(crate) fn client_command(&self) -> &[String] {
+        if let Clients::Exec { command, .. } = &self.clients { command } else { &[] }
+    }
+}
+
+/// What clients speak, if the file has the keys without which nothing can run.
+fn required(file: &Description) -> Result<Speaks, &'static str> {
+    match file.client.ok_or("missing field `client` (hint: client = \"http\")")? {
+        _ if file.program().is_none() => Err(
+            "`node.command` is empty, or does not begin with a program (hint: [\"my-server\", \"--listen\", \"{client}\"])",
+        ),
+        Speaks::Http if file.http.is_empty() => Err("no request is described (hint: [http.read])"),
+        Speaks::Exec if file.exec.is_empty() => {
+            Err("the client process is missing (hint: exec = [\"python3\", \"client.py\"])")
+        }
+        speaks => Ok(speaks),
+    }
+}
+
+fn readiness(file: &Description, speaks: Speaks, leader: &Leader) -> Vec<Readiness> {
+    let has_status = file.status_probe().is_some();
+    let has_page = matches!(leader, Leader::Page(_));
+    let speaks_http = speaks == Speaks::Http || file.ready.is_some();
+    let mut probes = Vec::from_iter(has_status.then_some(Readiness::Status));
+    // A status probe replaces `ready`. But the page of `[leader]` has always been read after `ready`, and replaces the request of etcd.
+    probes.extend((has_page || speaks_http && !has_status).then_some(Readiness::Http));
+    probes.extend((speaks == Speaks::Etcd && !has_page).then_some(Readiness::Etcd));
+    if probes.is_empty() { vec![Readiness::Tcp] } else { probes }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::systems::described::EXAMPLE;
+    use crate::systems::described::file::values::Time;
+    use crate::systems::described::tests::described;
+
+    fn error(text: &str) -> String {
+        Plan::parse(text, Path::new("")).expect_err(text)
+    }
+
+    #[test]
+    fn the_example_is_a_description() {
+        let example = Plan::parse(EXAMPLE, Path::new("")).expect("a description");
+        assert_eq!((example.file.client, example.warnings), (Some(Speaks::Http), vec![]));
+    }
+
+    #[test]
+    fn the_keys_of_all_releases_become_readiness_probes_and_one_leader() {
+        use Readiness::{Etcd, Http, Status, Tcp};
+        let (ready, start, page) =
+            ("ready = '/'", "start.ready.path = '/'", "leader = { path = '/', is = 'x' }");
+        let role = "status = { ask.path = '/', role = 'answer' }";
+        let log = "status = { log = 'x', term = 'answer' }";
+        for (client, keys, readiness, leader) in [
+            ("http", &[][..], &[Http][..], "Inferred"),
+            ("http", &[ready, start], &[Status], "Inferred"),
+            ("http", &[start, page], &[Status, Http], "Page"),
+            ("resp", &[ready], &[Tcp], "Inferred"),
+            ("resp", &[start, log], &[Tcp], "Inferred"),
+            ("exec", &[ready], &[Http], "Inferred"),
+            ("etcd", &[ready], &[Http, Etcd], "Etcd"),
+            ("etcd", &[page], &[Http], "Page"),
+            ("etcd", &[ready, role], &[Status, Etcd], "Role"),
+        ] {
+            let common = "node.command = ['a']\nexec = ['b']\nhttp.read.path = '/'";
+            let plan = described(&format!("client = '{client}'\n{common}\n{}", keys.join("\n")));
+            assert_eq!(plan.readiness, readiness, "{client} {keys:?}");
+            assert!(format!("{:?}", plan.leader).starts_with(leader), "{client} {keys:?}");
+        }
+    }
+
+    #[test]
+    fn durations_have_the_units_of_the_flags() {
+        let text = |time| format!("client = 'resp'\nnode.command = ['a']\nstart.timeout = '{time}'");
+        for (time, ms) in [("1m", 60_000), ("1.5s", 1500), ("1ms", 1), ("1h", 3_600_000)] {
+            let description = Plan::parse(&text(time), Path::new("")).expect(time);
+            assert_eq!(description.file.start.timeout.map(|Time(limit)| limit.as_millis()), Some(ms));
+        }
+        for time in ["0s", "61m", "5"] {
+            assert!(error(&text(time)).contains("is no duration from 1ms to 1h"), "{time}");
+        }
+    }
+
+    #[test]
+    fn errors_have_a_position() {
+        assert_eq!(error("client = \"ftp\"").split(',').next(), Some("1:10: unknown variant `ftp`"));
+        assert!(error("client = \"resp\"\n[node]\ncomand = []").starts_with("3:1: unknown field `comand`"));
+        assert!(
+            error("client = \"http\"\n[node]\ncommand = [\"a\"]").starts_with("1:1: no request is described")
+        );
+        assert!(error("client = \"resp\"\n[node]\ncommand = []").starts_with("1:1: `node.command` is empty"));
+    }
+}

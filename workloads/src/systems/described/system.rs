@@ -1,0 +1,251 @@
+//! A description as a [`System`]. Its methods read the plan, or pass the call on to one capability.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use rafture_checker::samples::{Promise, Promises};
+use tokio::time::{sleep, timeout};
+
+use super::admin::{Admin, Steps};
+use super::clients;
+use super::file::values::Time;
+use super::health::Health;
+use super::plan::{Plan, logs};
+use crate::operation::Operation;
+use crate::systems::timing::{Timing, TimingConfig, TimingLimits};
+use crate::systems::{
+    AdminCommand, Boxed, Client, Launch, Layout, Leadership, NodeLayout, Route, START_TIMEOUT, Sampler,
+    Settings, Status, System,
+};
+
+/// How often a node is asked whether the next one can start.
+const START_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A described program, and what is known about its cluster.
+pub(crate) struct Described {
+    name: String,
+    pub(super) summary: &'static str,
+    pub(super) plan: Arc<Plan>,
+    pub(super) health: Health,
+    initial_members: AtomicUsize,
+    steps: tokio::sync::Mutex<Steps>,
+}
+
+impl Described {
+    pub(super) fn new(name: &str, plan: Plan) -> Described {
+        let plan = Arc::new(plan);
+        Described {
+            name: name.to_owned(),
+            summary: "a program that a file describes",
+            health: Health::new(&plan),
+            plan,
+            initial_members: AtomicUsize::new(usize::MAX),
+            steps: tokio::sync::Mutex::default(),
+        }
+    }
+
+    fn admin(&self, layout: &Layout) -> Admin<'_> {
+        Admin { plan: &self.plan, layout: Arc::new(layout.clone()), system: self }
+    }
+
+    /// `start.ready` comes first, because a node may have no status until the others have started.
+    async fn has_started(&self, layout: &Layout, node: usize) -> bool {
+        match &self.plan.file.start.ready {
+            Some(ready) => self.admin(layout).send(ready, node).await.is_ok(),
+            None => self.health.ask(&layout.nodes[node]).await.is_ok(),
+        }
+    }
+}
+
+impl System for Described {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn summary(&self) -> &'static str {
+        self.summary
+    }
+
+    fn launch(&self, node: usize, layout: &Layout, settings: &Settings) -> Launch {
+        *self.health.layout.lock().expect("no panic with the lock") = Some(Arc::new(layout.clone()));
+        self.initial_members.store(self.plan.initial_members(layout.nodes.len(), settings), Relaxed);
+        self.plan.launch(node, layout, settings)
+    }
+
+    fn status<'a>(&'a self, node: &'a NodeLayout, limit: Duration) -> Boxed<'a, Option<Status>> {
+        Box::pin(async move { Some(timeout(limit, self.health.ask(node)).await.ok()?.ok()?.0) })
+    }
+
+    fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
+        clients::new(&self.plan, layout, route, &self.health.accepting)
+    }
+
+    fn supports(&self, operation: &Operation) -> bool {
+        self.plan.clients.supports(operation)
+    }
+
+    fn complaint<'a>(&'a self, node: &'a NodeLayout) -> Boxed<'a, Option<String>> {
+        Box::pin(async move { self.health.ask(node).await.map_or_else(Some, |(_, why)| why) })
+    }
+
+    fn missing_connection(&self, nodes: usize) -> Option<String> {
+        let hint = "--nodes 1, or tell them with `{others}` or `{members}`";
+        (nodes > 1 && !self.plan.connects_nodes())
+            .then(|| format!("the {nodes} nodes of `{}` do not know each other (hint: {hint})", self.name))
+    }
+
+    fn takes_program(&self) -> bool {
+        true
+    }
+
+    fn client_command(&self) -> &[String] {
+        self.plan.client_command()
+    }
+
+    fn needs_few_clients(&self) -> bool {
+        self.plan.file.few_clients || !self.client_command().is_empty()
+    }
+
+    fn leadership(&self) -> Leadership {
+        if self.plan.reports_leader() { Leadership::Reported } else { Leadership::Inferred }
+    }
+
+    fn forgets_when_killed(&self) -> bool {
+        self.plan.file.node.keeps_data == Some(false)
+    }
+
+    fn missing_requirement(&self) -> Option<String> {
+        self.plan.missing_program()
+    }
+
+    fn before_start<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
+        Box::pin(async move { self.admin(layout).before_start(&mut *self.steps.lock().await).await })
+    }
+
+    fn wait_for_node<'a>(&'a self, layout: &'a Layout, node: usize) -> Boxed<'a, ()> {
+        Box::pin(async move {
+            while self.plan.file.start.one_by_one && !self.has_started(layout, node).await {
+                sleep(START_INTERVAL).await;
+            }
+        })
+    }
+
+    fn start_timeout(&self) -> Duration {
+        self.plan.file.start.timeout.map_or(START_TIMEOUT, |Time(limit)| limit)
+    }
+
+    fn prepare<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
+        Box::pin(async move {
+            let members = self.initial_members.load(Relaxed);
+            let prepared = self.admin(layout).after_start(&mut *self.steps.lock().await, members).await;
+            if prepared.is_err() {
+                // Nodes that start need the CPU more than the next attempt does.
+                sleep(START_INTERVAL).await;
+            }
+            prepared
+        })
+    }
+
+    fn usual_run(&self) -> &'static str {
+        /// Each text is kept once, however often its file is read.
+        static KEPT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+        let (mut kept, flags) = (KEPT.lock().expect("no panic with the lock"), self.plan.file.flags.as_str());
+        let flags = kept.get(flags).copied().unwrap_or_else(|| flags.to_owned().leak());
+        kept.insert(flags);
+        flags
+    }
+
+    fn version(&self) -> Option<String> {
+        let (program, arguments) = self.plan.file.version.split_first()?;
+        let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().ok()?;
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        text.lines().find(|line| output.status.success() && !line.is_empty()).map(str::to_owned)
+    }
+
+    fn supports_proxies(&self) -> bool {
+        self.plan.file.node.proxies
+    }
+
+    fn avoided_faults(&self) -> &[String] {
+        &self.plan.file.avoid_faults
+    }
+
+    fn has_strict_disk(&self) -> bool {
+        self.plan.file.node.strict_disk
+    }
+
+    fn fatal_line(&self, folder: &Path) -> Option<String> {
+        logs::first_match(&self.plan.file.fatal, folder)
+    }
+
+    fn admin_commands(&self) -> &'static [AdminCommand] {
+        self.plan.file.commands.described()
+    }
+
+    fn administer<'a>(
+        &'a self,
+        command: AdminCommand,
+        node: usize,
+        layout: &'a Layout,
+    ) -> Boxed<'a, Result<String, String>> {
+        Box::pin(async move {
+            let probe = self.plan.file.commands.get(command).ok_or("the description has no such command")?;
+            self.admin(layout).send(probe, node).await
+        })
+    }
+
+    fn adds_running_nodes(&self) -> bool {
+        self.plan.file.commands.add_needs_running_node
+    }
+
+    fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
+        self.plan.file.status.as_ref()?;
+        Some(Box::new(self.health.sampler(&layout, node)))
+    }
+
+    fn promises(&self) -> Promises {
+        let promises = self.plan.file.promises.clone();
+        if !self.plan.has_status_in_log() {
+            return promises;
+        }
+        // A line is from one moment, but that moment may be long ago. These checks need to know how a node is now.
+        let need_the_present =
+            [Promise::Durable, Promise::Members, Promise::CatchUp, Promise::PreVote, Promise::CheckQuorum];
+        promises.without(&need_the_present).with(&[Promise::AtomicStatus])
+    }
+
+    fn election_timeout(&self, asked: Duration) -> Option<Duration> {
+        let is_passed_on = self.plan.passes_on("{election-max-ms}");
+        let stated = self.plan.file.election_timeout.map(|Time(longest)| longest);
+        // The shortest timeout of the run is not known here. It is usually half of the longest.
+        let described =
+            self.plan.file.timing.as_ref().map(|timing| timing.nearest(asked / 2).election_timeout.1);
+        stated.max(described).or(is_passed_on.then_some(asked))
+    }
+
+    fn timing_config(&self, timing: &Timing) -> Result<TimingConfig, String> {
+        let missing =
+            || format!("`{}` has no `[timing]`, which says how to set its election timeout", self.name);
+        self.plan.file.timing.as_ref().ok_or_else(missing)?.config(&self.name, timing)
+    }
+
+    fn default_timing(&self) -> Option<Timing> {
+        self.plan.file.timing.as_ref()?.default()
+    }
+
+    fn timing_limits(&self) -> Option<TimingLimits> {
+        Some(self.plan.file.timing.as_ref()?.limits())
+    }
+
+    fn local_reader(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
+        clients::local_reader(&self.plan, layout, node)
+    }
+
+    fn writes_traces(&self) -> bool {
+        self.plan.passes_on("{trace-file}")
+    }
+}

@@ -1,0 +1,121 @@
+//! HTTP/1 with one server, on a connection that stays open. It never repeats a request and follows no redirect: both could apply a
+//! write twice.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use http::header::{CONNECTION, HOST, LOCATION};
+use http::{HeaderValue, StatusCode, Version};
+use http_body_util::{BodyExt, Full};
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
+use tokio::net::TcpStream;
+
+use super::outcome::excerpt;
+use super::transcript;
+
+type Request = http::Request<Full<Bytes>>;
+
+pub(super) struct HttpClient {
+    address: SocketAddr,
+    /// A connection without an open request. One whose request is dropped does not come back here, so a late response is never taken
+    /// for that of the next request.
+    idle: Option<SendRequest<Full<Bytes>>>,
+}
+
+pub(super) struct Response {
+    pub(super) status: StatusCode,
+    pub(super) location: Option<String>,
+    pub(super) body: String,
+}
+
+/// For messages: `404 Not Found`, and the body unless it is a web page.
+impl fmt::Display for Response {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let body = if self.body.trim_start().starts_with('<') { "" } else { &self.body };
+        write!(out, "`{}`", excerpt(&format!("{} {body}", self.status)))
+    }
+}
+
+/// A request for [`HttpClient::call`], with its placeholders filled in. It goes into the transcript.
+pub(super) fn request(
+    method: &str,
+    path: &str,
+    headers: &BTreeMap<String, String>,
+    body: &str,
+    fill: &(dyn Fn(&str) -> String + Sync),
+) -> Result<Request, String> {
+    let (path, body) = (fill(path), fill(body));
+    transcript::sent(|| format!("{method} {path} {body}"));
+    let request = http::Request::builder().method(method).uri(path);
+    let request = headers.iter().fold(request, |request, (name, value)| request.header(name, fill(value)));
+    request.body(Full::new(body.into())).map_err(|error| format!("no valid request: {error}"))
+}
+
+impl HttpClient {
+    /// It connects with its first request.
+    pub(super) fn new(address: SocketAddr) -> HttpClient {
+        HttpClient { address, idle: None }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.idle.as_ref().is_some_and(|sender| !sender.is_closed())
+    }
+
+    /// Waits until a request can be sent. A caller needs this only to know that nothing was sent before an error.
+    pub(super) async fn connect(&mut self) -> Result<(), String> {
+        let failed = |error: &dyn fmt::Display| format!("{}: {error}", self.address);
+        if !self.is_open() {
+            let stream = TcpStream::connect(self.address).await.map_err(|error| failed(&error))?;
+            stream.set_nodelay(true).map_err(|error| failed(&error))?;
+            let (sender, driver) =
+                http1::handshake(TokioIo::new(stream)).await.map_err(|error| failed(&error))?;
+            // It ends with the connection. The sender sees the same error.
+            tokio::spawn(async move { drop(driver.await) });
+            self.idle = Some(sender);
+        }
+        self.idle.as_mut().expect("it is connected").ready().await.map_err(|error| error.to_string())
+    }
+
+    /// Sends a request. The response goes into the transcript.
+    pub(super) async fn call(&mut self, request: Request) -> Result<Response, String> {
+        self.connect().await?;
+        let response = self.send(request).await.map_err(|error| error.to_string())?;
+        transcript::received(|| format!("{} {}", response.status, response.body));
+        Ok(response)
+    }
+
+    pub(super) async fn get(&mut self, path: &str) -> Result<Response, String> {
+        self.connect().await?;
+        let failed = |error: &dyn fmt::Display| format!("`GET {path}` got no answer in HTTP: {error}");
+        let request = http::Request::get(path).body(Full::default()).map_err(|error| failed(&error))?;
+        self.send(request).await.map_err(|error| failed(&error))
+    }
+
+    /// The JSON at `path`; `None` if the server does not have this page.
+    pub(super) async fn json<T: DeserializeOwned>(&mut self, path: &str) -> Result<Option<T>, String> {
+        let Response { status, body, .. } = self.get(path).await?;
+        let failed = |reason: &dyn fmt::Display| format!("`GET {path}` at {}: {reason}", self.address);
+        match status {
+            StatusCode::OK => serde_json::from_str(&body).map(Some).map_err(|error| failed(&error)),
+            StatusCode::NOT_FOUND => Ok(None),
+            _ => Err(failed(&status)),
+        }
+    }
+
+    async fn send(&mut self, mut request: Request) -> hyper::Result<Response> {
+        let mut sender = self.idle.take().expect("it is connected");
+        let host = || HeaderValue::try_from(self.address.to_string()).expect("an address is plain text");
+        request.headers_mut().entry(HOST).or_insert_with(host);
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        let body = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
+        let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
+        // The sender notices the end of the connection only later. A request until then would have an unknown outcome.
+        let is_last = header(CONNECTION) == Some("close") || head.version == Version::HTTP_10;
+        self.idle = (!is_last).then_some(sender);
+        Ok(Response { status: head.status, location: header(LOCATION).map(str::to_owned), body })
+    }
+}
