@@ -24,10 +24,9 @@ use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::TcpUserTimeout;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader, Lines};
-use tokio::net::tcp::OwnedWriteHalf;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, Lines};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{ChildStdin, Command};
+use tokio::process::Command;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::{sleep, sleep_until, timeout};
 
@@ -145,7 +144,7 @@ async fn adapt(options: AdapterOptions, network: MaelstromOptions) -> io::Result
     let number = names.iter().position(|name| **name == options.id).unwrap_or_default() as u64;
     let log = Arc::new(MessageLog::open((number, names.len() as u64))?);
     let (to_program, messages) = channel(WAITING_MAX);
-    tokio::spawn(write_to_program(input, messages, Arc::clone(&log)));
+    tokio::spawn(write_lines(input, messages, Some(Arc::clone(&log))));
     let peer = |(name, address): &(String, SocketAddr)| {
         let (sender, messages) = channel(WAITING_MAX);
         tokio::spawn(send_to_peer(*address, messages));
@@ -235,15 +234,17 @@ async fn deliver_when_due(mut messages: Receiver<Delayed>, router: Arc<Router>) 
     }
 }
 
-async fn write_to_program(mut input: ChildStdin, mut messages: Receiver<String>, log: Arc<MessageLog>) {
-    while let Some(mut line) = messages.recv().await {
-        log.receive(&line);
-        line.push('\n');
-        // If the program has ended, its output ends too.
-        if input.write_all(line.as_bytes()).await.is_err() {
-            return;
-        }
+/// Writes messages to the program or to a client until it is gone. Those that reach the program go into its `log`.
+async fn write_lines(
+    mut output: impl AsyncWrite + Unpin,
+    mut messages: Receiver<String>,
+    log: Option<Arc<MessageLog>>,
+) -> io::Result<()> {
+    while let Some(line) = messages.recv().await {
+        log.iter().for_each(|log| log.receive(&line));
+        output.write_all((line + "\n").as_bytes()).await?;
     }
+    Ok(())
 }
 
 async fn send_to_peer(address: SocketAddr, mut messages: Receiver<String>) {
@@ -314,7 +315,7 @@ async fn serve_client(stream: TcpStream, router: Arc<Router>) -> io::Result<()> 
     let (input, output) = stream.into_split();
     let mut lines = BufReader::new(input).lines();
     let (sender, messages) = channel(WAITING_MAX);
-    tokio::spawn(write_to_client(output, messages));
+    tokio::spawn(write_lines(output, messages, None));
     let id = router.add_client(sender.clone());
     let ended = serve_lines(&mut lines, &router, &id, &sender).await;
     router.state().clients.remove(&id);
@@ -356,15 +357,6 @@ async fn serve_lines<R: AsyncRead + Unpin>(
         let _ = router.program.send(router.log.send(&message.to_string(), &message)).await;
     }
     Ok(())
-}
-
-async fn write_to_client(mut output: OwnedWriteHalf, mut messages: Receiver<String>) {
-    while let Some(mut line) = messages.recv().await {
-        line.push('\n');
-        if output.write_all(line.as_bytes()).await.is_err() {
-            return;
-        }
-    }
 }
 
 /// The receiver of a message.

@@ -127,7 +127,7 @@ impl System for Maelstrom {
         Box::pin(async move {
             for node in &layout.nodes {
                 if self.complaint(node).await.is_some() {
-                    // Many programs that start at once need the processor more than the next question does.
+                    // Many programs that start at once need the CPU more than the next probe does.
                     sleep(START_INTERVAL).await;
                     return Err(format!("the program of {} has not started", node.name));
                 }
@@ -188,14 +188,19 @@ impl Connection {
     /// Connects to a node that is ready.
     async fn open(address: SocketAddr) -> Result<Connection, String> {
         let connecting = async {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            let mut connection = Connection { stream: BufStream::new(stream), latest_id: 0 };
-            connection.send(adapter::IS_READY).await?;
+            let mut connection = Connection::greet(address, adapter::IS_READY).await?;
             Ok((connection.receive().await?, connection))
         };
         let (answer, connection) = connecting.await.map_err(|error: std::io::Error| error.to_string())?;
         answer.as_str().map_or(Ok(connection), |reason| Err(reason.to_owned()))
+    }
+
+    /// Connects, and sends the first line, which tells the adapter what the connection is for.
+    async fn greet(address: SocketAddr, line: &str) -> std::io::Result<Connection> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        let mut connection = Connection { stream: BufStream::new(stream), latest_id: 0 };
+        connection.send(line).await.map(|()| connection)
     }
 
     async fn send(&mut self, line: &str) -> std::io::Result<()> {

@@ -9,13 +9,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufStream};
-use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use super::super::{Layout, NodeLayout};
-use super::adapter;
 use super::stores::{LastWriteWins, Linearizable, Sequential, Store};
+use super::{Connection, adapter};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -42,25 +40,16 @@ pub(super) async fn serve(layout: Arc<Layout>) {
 }
 
 async fn serve_node(node: &NodeLayout, services: &Mutex<Services>, start: Instant) -> io::Result<()> {
-    let stream = TcpStream::connect(node.client).await?;
-    stream.set_nodelay(true)?;
-    let mut stream = BufStream::new(stream);
-    stream.write_all(adapter::SERVES.as_bytes()).await?;
-    stream.write_all(b"\n").await?;
-    stream.flush().await?;
-    let mut line = String::new();
-    while stream.read_line(&mut line).await? > 0 {
-        let message: Value = serde_json::from_str(&line)?;
-        line.clear();
+    let mut connection = Connection::greet(node.client, adapter::SERVES).await?;
+    loop {
+        let message = connection.receive().await?;
         let service = message["dest"].as_str().unwrap_or_default();
         let mut body =
             services.lock().expect("no panic").answer(service, &node.name, &message["body"], start.elapsed());
         body["in_reply_to"] = message["body"]["msg_id"].clone();
         let answer = json!({ "src": service, "dest": message["src"], "body": body });
-        stream.write_all(format!("{answer}\n").as_bytes()).await?;
-        stream.flush().await?;
+        connection.send(&answer.to_string()).await?;
     }
-    Ok(())
 }
 
 impl Services {
