@@ -7,6 +7,7 @@ use rafture_checker::outages::{Disruption, Outage, Service};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::FaultKind;
 use rafture_nemesis::injector::DECLINED;
+use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::operation_counts;
 use rafture_reports::results::CheckerResult;
 use serde_json::json;
@@ -88,12 +89,19 @@ fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
     }
 }
 
+/// What the cluster has responded, if it has declined to apply or to undo a fault. Any other error is a failure of the harness.
+///
+/// The ledger has the state `failed` for both kinds of a failed undo, and [`FaultSpan`] is released and cannot get a field. So the
+/// prefix is a tag of the stored format, and its words must not change.
+pub(super) fn declined(fault: &FaultSpan) -> Option<&str> {
+    fault.error.as_ref()?.strip_prefix(DECLINED)
+}
+
 /// A healed cluster must add a member again, unless it may lack a quorum because it has lost synced data.
 fn missing_member(evidence: &Evidence<'_>, healed_ns: u64) -> Option<Slowness> {
     let mut active =
         evidence.faults.iter().filter(|fault| fault.applied_ns.is_some() && fault.undone_ns.is_none());
-    let (nodes, reason) = active
-        .find_map(|fault| Some((fault.nodes.join(" "), fault.error.as_ref()?.strip_prefix(DECLINED)?)))?;
+    let (nodes, reason) = active.find_map(|fault| Some((fault.nodes.join(" "), declined(fault)?)))?;
     let sentence =
         format!("after all other faults were healed, {nodes} could not join the cluster again: {reason}");
     // The healing has ended with the last attempt.
