@@ -1,22 +1,22 @@
 //! The requests of clients and of the operator. Each is a task that calls the library's public interface.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::linearizable_read::Linearizer;
-use openraft::{AsyncRuntime, ChangeMembers, EmptyNode, LogIdOptionExt, ReadPolicy};
-use rafture_adaptor::{Answer, Change, Failure, NodeId};
+use openraft::{AsyncRuntime, LogIdOptionExt, ReadPolicy};
+use rafture_adaptor::{Answer, Failure, NodeId};
 
-use crate::disk::Disk;
+use crate::disk::{Disk, Persist};
+use crate::membership::unless_refused;
 use crate::network::{Network, Reply, Request};
 use crate::outbox::{Outbox, Output};
 use crate::runtime::Simulated;
-use crate::settings::{Persist, Settings};
-use crate::{Raft, Types};
+use crate::settings::Settings;
+use crate::{Members, Raft, RaftError, Types};
 
 /// A read at a follower fails after this time, because its request can be lost.
 const FOLLOWER_READ_TIME: Duration = Duration::from_millis(300);
@@ -27,7 +27,7 @@ const TICKS_STOPPED: Duration = Duration::from_millis(500);
 pub struct Client {
     pub raft: Raft,
     disk: Rc<Disk>,
-    settings: Settings,
+    pub settings: Settings,
     serves_reads: Rc<Cell<bool>>,
 }
 
@@ -50,18 +50,10 @@ impl Drop for Waiting {
     }
 }
 
-/// A refusal becomes `None`. A fatal error is a finding.
-fn unless_refused<T, E>(result: Result<T, RaftError<Types, E>>) -> Result<Option<T>, Failure> {
-    match result {
-        Ok(value) => Ok(Some(value)),
-        Err(RaftError::APIError(_)) => Ok(None),
-        Err(RaftError::Fatal(error)) => Err(error.into()),
-    }
-}
-
 impl Client {
     pub fn new(raft: Raft, disk: Rc<Disk>, settings: Settings) -> Client {
-        Client { raft, disk, settings, serves_reads: Rc::new((settings.persist != Persist::Snapshot).into()) }
+        let serves_reads = Rc::new(Cell::new(disk.persist != Persist::Snapshot));
+        Client { raft, disk, settings, serves_reads }
     }
 
     /// `save_committed` documents this duty: a state machine that a restart sets back serves no read until it has recovered.
@@ -85,7 +77,7 @@ impl Client {
             Ok(response) => Answer::Ok(response.data),
             Err(RaftError::Fatal(error)) => return Err(error.into()),
             #[cfg(not(feature = "alpha-25"))]
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Answer::Fail,
+            Err(RaftError::APIError(crate::WriteError::ForwardToLeader(_))) => Answer::Fail,
             // Another node may still commit an entry that this one has removed.
             Err(_) if self.disk.contents().appended.contains(&command) => Answer::Unknown,
             Err(_) => Answer::Fail,
@@ -126,7 +118,8 @@ impl Client {
 
     /// The follower's part. Returns whether its state has all that the leader had committed.
     async fn catch_up_with(&self, leader: NodeId, network: &Network) -> Result<bool, Failure> {
-        let Ok(Reply::ReadIndex(Some(granted))) = network.begin(leader, Request::ReadIndex).1.await else {
+        let Ok(Reply::ReadIndex(Some(granted))) = network.calls.begin(leader, Request::ReadIndex).1.await
+        else {
             return Ok(false);
         };
         Linearizer::new(*self.raft.node_id(), *granted.read_log_id(), None).await_ready(&self.raft).await?;
@@ -145,36 +138,8 @@ impl Client {
         Ok(self.raft.trigger().transfer_leader(to).await?)
     }
 
-    pub async fn change(self, change: Change) -> Result<(), Failure> {
-        unless_refused(self.try_change(change).await).map(drop)
-    }
-
-    /// A new voter must be a learner first. The first refusal ends the change.
-    async fn try_change(
-        &self,
-        Change { add, learners, remove }: Change,
-    ) -> Result<(), RaftError<Types, ClientWriteError<Types>>> {
-        let (raft, settings) = (&self.raft, self.settings);
-        for &node in add.iter().chain(&learners) {
-            raft.add_learner(node, EmptyNode {}, settings.wait_for_learners).await?;
-        }
-        let members = raft.metrics().borrow_watched().membership_config.clone();
-        let voters = members.membership().get_joint_config().last().cloned().unwrap_or_default();
-        let (add, remove) = (BTreeSet::from_iter(add), BTreeSet::from_iter(remove));
-        let change = match (add.is_empty(), remove.is_disjoint(&voters)) {
-            (true, true) => None,
-            (false, true) => Some(ChangeMembers::AddVoterIds(add)),
-            (true, false) => Some(ChangeMembers::RemoveVoters(&remove & &voters)),
-            (false, false) => Some(ChangeMembers::ReplaceAllVoters(&(&voters | &add) - &remove)),
-        };
-        if let Some(change) = change {
-            raft.change_membership(change, settings.retain).await?;
-        }
-        let leaving = &remove & &raft.learner_ids().collect();
-        if !leaving.is_empty() {
-            raft.change_membership(ChangeMembers::RemoveNodes(leaving), false).await?;
-        }
-        Ok(())
+    pub fn members(&self) -> Arc<Members> {
+        self.raft.metrics().borrow_watched().membership_config.clone()
     }
 
     pub async fn call(self, name: String, peer: NodeId) -> Result<(), Failure> {

@@ -8,27 +8,16 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotMetaOf;
 
-use crate::disk::{Disk, State, Write};
-use crate::outbox::Output;
-use crate::settings::{Persist, Settings};
+use crate::disk::{Disk, State};
 use crate::{LogId, Members, Snapshot, Types};
 
 type Meta = SnapshotMetaOf<Types>;
 
-pub struct Machine {
-    disk: Rc<Disk>,
-    is_persistent: bool,
-}
+pub struct Machine(pub Rc<Disk>);
 
 pub struct Builder {
     disk: Rc<Disk>,
     state: State,
-}
-
-impl Machine {
-    pub fn new(disk: Rc<Disk>, settings: Settings) -> Machine {
-        Machine { disk, is_persistent: settings.persist == Persist::Machine }
-    }
 }
 
 fn snapshot_of(state: &State) -> Snapshot {
@@ -47,8 +36,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = Vec<u64>;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        self.disk.write(Write::Snapshot(self.state.clone())).await;
-        self.disk.contents_mut().keep(self.state.clone());
+        self.disk.save_snapshot(&self.state).await;
         Ok(snapshot_of(&self.state))
     }
 }
@@ -59,32 +47,24 @@ impl RaftStateMachine<Types> for Machine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Members)> {
-        let state = &self.disk.contents().state;
-        Ok((state.applied, state.members.clone()))
+        Ok(self.0.applied_state())
     }
 
     async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin,
     {
-        let entries: Vec<_> = entries.try_collect().await?;
-        if self.is_persistent {
-            self.disk.write(Write::Apply(entries.iter().map(|(entry, _)| entry.clone()).collect())).await;
-        }
-        let state = &mut self.disk.contents_mut().state;
-        for (entry, responder) in entries {
-            if let Some(command) = state.apply(&entry) {
-                self.disk.outbox.push(Output::Apply(command));
-            }
+        let (entries, responders): (Vec<_>, Vec<_>) = entries.try_collect().await?;
+        for (length, responder) in self.0.apply(&entries).await.into_iter().zip(responders) {
             if let Some(responder) = responder {
-                responder.send(state.list.len() as u64);
+                responder.send(length);
             }
         }
         Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder { disk: self.disk.clone(), state: self.disk.contents().state.clone() }
+        Builder { disk: self.0.clone(), state: self.0.contents().state.clone() }
     }
 
     #[cfg(feature = "alpha-25")]
@@ -93,19 +73,17 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn install_snapshot(&mut self, meta: &Meta, list: Vec<u64>) -> io::Result<()> {
-        let state = State { applied: meta.last_log_id, members: meta.last_membership.clone(), list };
+        let members = meta.last_membership.clone();
+        let state = State { applied: meta.last_log_id, members, list, ..State::default() };
         // At a start, the library installs the snapshot that is on disk already.
-        if self.disk.contents().snapshot.as_ref().is_none_or(|kept| kept.applied != state.applied) {
-            self.disk.write(Write::Snapshot(state.clone())).await;
+        if self.0.contents().snapshot.as_ref().is_none_or(|kept| kept.applied != state.applied) {
+            self.0.save_snapshot(&state).await;
         }
-        self.disk.outbox.push(Output::Restore(state.list.clone()));
-        let mut contents = self.disk.contents_mut();
-        contents.state = state.clone();
-        contents.keep(state);
+        self.0.restore(state);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        Ok(self.disk.contents().snapshot.as_ref().map(snapshot_of))
+        Ok(self.0.contents().snapshot.as_ref().map(snapshot_of))
     }
 }

@@ -2,18 +2,26 @@
 
 #[path = "../../openraft/src/amnesia.rs"]
 mod amnesia;
+#[path = "../../openraft/src/calls.rs"]
+mod calls;
 mod client;
+#[expect(dead_code, reason = "only the adaptor of 0.9 uses some parts")]
+#[path = "../../openraft/src/disk.rs"]
 mod disk;
 #[path = "../../openraft/src/executor.rs"]
 mod executor;
 mod leader;
 mod log;
 mod machine;
+#[path = "../../openraft/src/membership.rs"]
+mod membership;
 mod network;
 mod node;
 #[path = "../../openraft/src/outbox.rs"]
 mod outbox;
 mod permits;
+#[path = "../../openraft/src/replication.rs"]
+mod replication;
 mod runtime;
 mod settings;
 mod status;
@@ -27,8 +35,8 @@ use openraft::type_config::alias;
 use rafture_adaptor::{Adaptor, Answer, Description, Failure, Input, NodeId, Start, Step};
 
 use amnesia::Amnesia;
+use calls::Message;
 use disk::Write;
-use network::Message;
 use node::Node;
 use permits::Permits;
 use settings::{Reverts, Settings};
@@ -51,6 +59,10 @@ type Entry = alias::EntryOf<Types>;
 type LogId = alias::LogIdOf<Types>;
 type Vote = alias::VoteOf<Types>;
 type Members = alias::StoredMembershipOf<Types>;
+type Metrics = openraft::RaftMetrics<Types>;
+type RaftError<E> = openraft::errors::RaftError<Types, E>;
+type WriteError = openraft::errors::ClientWriteError<Types>;
+type Stored<T> = std::io::Result<T>;
 /// Its data is the list of commands.
 type Snapshot = openraft::Snapshot<alias::CommittedLeaderIdOf<Types>, NodeId, openraft::EmptyNode, Vec<u64>>;
 
@@ -99,9 +111,9 @@ impl Adaptor for OpenRaft {
         match (input, node.client()) {
             (Input::Tick, _) => node.executor.fire_timers()?,
             (Input::Written { count }, _) => node.disk.written(count),
-            (Input::Receipt { peer, delivered: false }, _) => node.network.break_calls(peer),
+            (Input::Receipt { peer, delivered: false }, _) => node.network.calls.disconnect(peer),
             (Input::Message { message: Message::Reply(call, reply), .. }, _) => {
-                node.network.finish(call, reply)
+                node.network.calls.finish(call, reply)
             }
             (Input::Message { from, message: Message::Request(call, request) }, Some(client)) => {
                 node.spawn(node.network.clone().serve(client, from, call, request));

@@ -1,7 +1,7 @@
-//! Requests and their replies: the calls that a node has open, and the server that hands requests to the library.
+//! Requests and their replies: their kinds, and the server that hands requests to the library.
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use openraft::raft::linearizable_read::Linearizer;
@@ -9,27 +9,18 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use rafture_adaptor::{Failure, NodeId};
-use tokio::sync::oneshot;
 
+use crate::calls::{Call, Calls, Message};
 use crate::client::Client;
 use crate::leader::ballot;
-use crate::outbox::{Outbox, Output};
+use crate::outbox::Outbox;
 use crate::settings::Settings;
 use crate::{Snapshot, Types, Vote};
-
-/// The life of the caller, and a number. A reply to an earlier life must match no call.
-pub type Call = (u64, u64);
 
 #[cfg(not(feature = "alpha-24"))]
 pub type Transferred = openraft::raft::TransferLeaderResponse<Types>;
 #[cfg(feature = "alpha-24")]
 pub type Transferred = ();
-
-#[derive(Debug, Clone)]
-pub enum Message {
-    Request(Call, Request),
-    Reply(Call, Reply),
-}
 
 #[derive(Debug, Clone)]
 pub enum Request {
@@ -86,41 +77,14 @@ impl Message {
 
 pub struct Network {
     pub settings: Settings,
-    last_call: Cell<Call>,
-    /// The target and the caller of each call without a reply.
-    open: RefCell<BTreeMap<Call, (NodeId, oneshot::Sender<Reply>)>>,
+    pub calls: Calls,
     /// The appends that have arrived, with their senders.
     arrived: RefCell<BTreeSet<(NodeId, Call)>>,
-    outbox: Outbox,
 }
 
 impl Network {
     pub fn new(life: u64, settings: Settings, outbox: Outbox) -> Network {
-        let last_call = Cell::new((life, 0));
-        Network { settings, last_call, open: RefCell::default(), arrived: RefCell::default(), outbox }
-    }
-
-    /// Sends a request. The channel closes if the connection breaks.
-    pub fn begin(&self, target: NodeId, request: Request) -> (Call, oneshot::Receiver<Reply>) {
-        self.last_call.update(|(life, number)| (life, number + 1));
-        let (call, (sender, receiver)) = (self.last_call.get(), oneshot::channel());
-        let mut open = self.open.borrow_mut();
-        open.retain(|_, (_, caller)| !caller.is_closed());
-        open.insert(call, (target, sender));
-        let send = if self.settings.unreachable { Output::SendWithReceipt } else { Output::Send };
-        self.outbox.push(send(target, Message::Request(call, request)));
-        (call, receiver)
-    }
-
-    pub fn finish(&self, call: Call, reply: Reply) {
-        if let Some((_, caller)) = self.open.borrow_mut().remove(&call) {
-            drop(caller.send(reply));
-        }
-    }
-
-    /// Fails all calls to a node, as a broken connection does.
-    pub fn break_calls(&self, peer: NodeId) {
-        self.open.borrow_mut().retain(|_, (target, _)| *target != peer);
+        Network { settings, calls: Calls::new(life, settings, outbox), arrived: RefCell::default() }
     }
 
     pub async fn serve(
@@ -148,7 +112,7 @@ impl Network {
             Request::Transfer(request) => Reply::Transfer(raft.handle_transfer_leader(request).await?),
             Request::ReadIndex => Reply::ReadIndex(client.read_index().await?),
         };
-        self.outbox.push(Output::Send(from, Message::Reply(call, reply)));
+        self.calls.reply(from, call, reply);
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use openraft::{AsyncRuntime, Config};
 use rafture_adaptor::{Failure, NodeId, Start, Step};
 
 use crate::client::Client;
-use crate::disk::{Disk, Write};
+use crate::disk::{Contents, Disk, Persist, State, Write};
 use crate::executor::Executor;
 use crate::log::LogStore;
 use crate::machine::Machine;
@@ -49,9 +49,14 @@ impl Node {
     ) -> Result<Node, Failure> {
         let (settings, outbox, executor) = (Settings::of(start), Outbox::default(), Executor::new());
         executor.enter(step.now, step.random);
+        let (mut contents, persist) = (Contents::recover(saved), Persist::of(start));
+        // With a saved commit index, this version restores the state machine itself.
+        if persist == Persist::Committed {
+            contents.state = State::default();
+        }
         let node = Node {
             executor,
-            disk: Rc::new(Disk::recover(saved, settings.persist, outbox.clone())),
+            disk: Rc::new(Disk::new(contents, persist, outbox.clone())),
             network: Rc::new(Network::new(start.life, settings, outbox)),
             id: step.node,
             first_voters: start.voters.iter().copied().collect(),
@@ -72,7 +77,7 @@ impl Node {
     fn open(&self) -> impl Future<Output = Result<(), Failure>> + 'static {
         let Node { id, settings, .. } = *self;
         let (disk, slot, voters) = (self.disk.clone(), self.client.clone(), self.first_voters.clone());
-        let (log, machine) = (LogStore::new(disk.clone(), settings), Machine::new(disk.clone(), settings));
+        let (log, machine) = (LogStore(disk.clone()), Machine(disk.clone()));
         let raft = Raft::new(id, self.config.clone(), Factory(self.network.clone()), log, machine);
         let permits = self.permits.clone();
         permits.forget(id);

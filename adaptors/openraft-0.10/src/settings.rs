@@ -100,7 +100,6 @@ pub fn config(start: &Start) -> Config {
 /// The choices that the library leaves to its caller.
 #[derive(Clone, Copy)]
 pub struct Settings {
-    pub persist: Persist,
     pub appends: Appends,
     /// Whether reads rely on the lease of the leader. Otherwise they ask a quorum.
     pub lease_reads: bool,
@@ -125,17 +124,6 @@ pub enum Reverts {
     WithPermit,
 }
 
-/// What is on disk besides the vote, the log and the snapshot.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Persist {
-    /// The commit index. The state machine starts empty, and the library restores it.
-    Committed,
-    /// The state machine, after each call of `apply`.
-    Machine,
-    /// Nothing. The state machine starts from the snapshot.
-    Snapshot,
-}
-
 /// How the transport sends entries.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Appends {
@@ -150,11 +138,6 @@ pub enum Appends {
 impl Settings {
     pub fn of(start: &Start) -> Settings {
         Settings {
-            persist: match start.text("persist") {
-                "committed" => Persist::Committed,
-                "machine" => Persist::Machine,
-                _ => Persist::Snapshot,
-            },
             appends: match start.text("appends") {
                 "partial" => Appends::Partial,
                 "pipeline" => Appends::Pipeline,

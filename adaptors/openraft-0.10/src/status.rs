@@ -5,21 +5,17 @@
 
 use std::time::Duration;
 
-use openraft::{EmptyNode, EntryPayload, LogIdOptionExt, Membership, RaftMetrics, ServerState};
-use rafture_adaptor::{NodeId, Progress, Role, Status};
+use openraft::ServerState;
+use rafture_adaptor::{NodeId, Role, Status};
 
 use crate::disk::{Contents, Disk};
-use crate::leader::{ballot, ballot_of_entry, candidate};
-use crate::{Types, executor};
-
-type Metrics = RaftMetrics<Types>;
+use crate::leader::{ballot, candidate};
+use crate::{Metrics, executor, replication};
 
 /// The library's default.
 const LEASE: Duration = Duration::from_millis(300);
 
 /// There are no `metrics` while the library does not run.
-///
-/// The library counts entries from 0, and the simulator from 1. That is why each index is a `next_index`.
 pub fn report(node: NodeId, disk: &Disk, metrics: Option<&Metrics>, status: &mut Status) {
     let contents = disk.contents();
     let vote = contents.vote.filter(|vote| vote.leader_id.term > 0);
@@ -38,26 +34,8 @@ pub fn report(node: NodeId, disk: &Disk, metrics: Option<&Metrics>, status: &mut
         _ => Role::Follower,
     });
 
-    let (applied, last) = (contents.state.applied.next_index(), contents.last().next_index());
-    // A snapshot can be ahead of the log until the library has purged that.
-    let first = if applied > last { applied } else { contents.purged.next_index() } + 1;
-    status.set_log(first, last.max(applied), |index| ballot_of_entry(&contents.log[&(index - 1)].log_id));
-    status.applied = Some(applied);
-    status.commit = Some(contents.committed.next_index().max(applied));
-
     let metrics = metrics.filter(|metrics| Some(metrics.vote) == vote);
-    let published = metrics.map(|metrics| metrics.membership_config.membership());
-    let members = published.filter(|_| disk.is_idle()).unwrap_or_else(|| stored_members(&contents));
-    let mut groups = members.get_joint_config().iter().rev().map(|group| group.iter().copied().collect());
-    (status.voters, status.old_voters) =
-        (groups.next().unwrap_or_default(), groups.next().unwrap_or_default());
-    status.learners = members.learner_ids().collect();
-
-    let matches =
-        metrics.filter(|_| published == Some(members)).and_then(|metrics| metrics.replication.as_ref());
-    let others = matches.into_iter().flatten().filter(|&(&other, _)| other != node);
-    status.followers =
-        others.map(|(&node, last)| Progress { node, matched: last.next_index(), next: None }).collect();
+    replication::report(node, disk, metrics, status);
 }
 
 /// In the newest version, a leader without a quorum refuses requests instead of stepping down. That is its form of `check-quorum`.
@@ -65,13 +43,4 @@ fn is_resting(metrics: &Metrics, contents: &Contents) -> bool {
     let has_others = metrics.membership_config.voter_ids().any(|voter| voter != metrics.id);
     let heard = metrics.last_quorum_acked.map_or(contents.voted_at, |acked| contents.voted_at.max(*acked));
     cfg!(not(feature = "alpha-25")) && has_others && heard + LEASE <= executor::now()
-}
-
-fn stored_members(contents: &Contents) -> &Membership<NodeId, EmptyNode> {
-    let unapplied = contents.log.range(contents.state.applied.next_index()..);
-    let latest = unapplied.rev().find_map(|(_, entry)| match &entry.payload {
-        EntryPayload::Membership(members) => Some(members),
-        _ => None,
-    });
-    latest.unwrap_or(contents.state.members.membership())
 }

@@ -17,7 +17,8 @@ use openraft::{AsyncRuntime, EmptyNode};
 use rafture_adaptor::NodeId;
 use tokio::sync::mpsc;
 
-use crate::network::{Call, Network, Reply, Request, Transferred};
+use crate::calls::Call;
+use crate::network::{Network, Reply, Request, Transferred};
 use crate::runtime::Simulated;
 use crate::settings::Appends;
 use crate::{Snapshot, Types, Vote};
@@ -54,7 +55,7 @@ impl Connection {
         request: Request,
         option: &RPCOption,
     ) -> (Call, impl Future<Output = Called<Reply>> + use<>) {
-        let (call, reply) = self.network.begin(self.target, request);
+        let (call, reply) = self.network.calls.begin(self.target, request);
         let reply = Simulated::timeout(option.soft_ttl(), reply);
         (call, async {
             let reply =

@@ -25,8 +25,7 @@ impl Amnesia {
 
     /// Empties the disk of a node that starts, if that is safe. Returns the writes that are left.
     pub fn empty(&mut self, saved: Vec<Write>, step: &mut Step<OpenRaft>) -> Vec<Write> {
-        let mut contents = Contents::default();
-        saved.iter().cloned().for_each(|write| contents.change(write));
+        let contents = Contents::recover(saved.clone());
         let last = contents.last().max(contents.state.applied);
         let is_safe = self.0.iter().all(|(&other, &applied)| other == step.node || applied >= last);
         // A leader that starts again goes on leading.

@@ -1,18 +1,18 @@
 //! The requests of clients and of the operator. Each is a task that calls the library's public interface.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::error::RaftError;
-use openraft::{AsyncRuntime, ChangeMembers, EmptyNode};
-use rafture_adaptor::{Answer, Change, Failure, NodeId};
+use openraft::AsyncRuntime;
+use rafture_adaptor::{Answer, Failure};
 
-use crate::Raft;
-use crate::disk::Disk;
+use crate::disk::{Disk, Persist};
+use crate::membership::unless_refused;
 use crate::outbox::Output;
 use crate::runtime::Simulated;
-use crate::settings::{Persist, Settings};
+use crate::settings::Settings;
+use crate::{Members, Raft};
 
 /// How long the call `stop-ticks` stops them.
 const TICKS_STOPPED: Duration = Duration::from_millis(500);
@@ -21,16 +21,7 @@ const TICKS_STOPPED: Duration = Duration::from_millis(500);
 pub struct Client {
     pub raft: Raft,
     disk: Rc<Disk>,
-    settings: Settings,
-}
-
-/// A refusal becomes `None`. A fatal error is a finding.
-fn unless_refused<T, E>(result: Result<T, RaftError<NodeId, E>>) -> Result<Option<T>, Failure> {
-    match result {
-        Ok(value) => Ok(Some(value)),
-        Err(RaftError::APIError(_)) => Ok(None),
-        Err(RaftError::Fatal(error)) => Err(error.into()),
-    }
+    pub settings: Settings,
 }
 
 impl Client {
@@ -51,7 +42,7 @@ impl Client {
 
     pub async fn read(self, request: u64) -> Result<(), Failure> {
         // `save_committed` documents this duty: a state machine that a restart sets back serves no read until the next commit.
-        let may_serve = self.settings.persist != Persist::Snapshot || self.disk.contents().has_committed;
+        let may_serve = self.disk.persist != Persist::Snapshot || self.disk.contents().has_committed;
         let answer = match may_serve && unless_refused(self.raft.ensure_linearizable().await)?.is_some() {
             true => Answer::Ok(self.disk.contents().state.list.len() as u64),
             false => Answer::Fail,
@@ -73,36 +64,8 @@ impl Client {
         Ok(self.raft.trigger().purge_log(index.unwrap_or(0)).await?)
     }
 
-    pub async fn change(self, change: Change) -> Result<(), Failure> {
-        unless_refused(self.try_change(change).await).map(drop)
-    }
-
-    /// A new voter must be a learner first. The first refusal ends the change.
-    async fn try_change(
-        &self,
-        Change { add, learners, remove }: Change,
-    ) -> Result<(), RaftError<NodeId, openraft::error::ClientWriteError<NodeId, EmptyNode>>> {
-        let (raft, settings) = (&self.raft, self.settings);
-        let members = || raft.metrics().borrow().membership_config.membership().clone();
-        for &node in add.iter().chain(&learners) {
-            raft.add_learner(node, EmptyNode {}, settings.wait_for_learners).await?;
-        }
-        let voters = members().get_joint_config().last().cloned().unwrap_or_default();
-        let (add, remove) = (BTreeSet::from_iter(add), BTreeSet::from_iter(remove));
-        let change = match (add.is_empty(), remove.is_disjoint(&voters)) {
-            (true, true) => None,
-            (false, true) => Some(ChangeMembers::AddVoterIds(add)),
-            (true, false) => Some(ChangeMembers::RemoveVoters(&remove & &voters)),
-            (false, false) => Some(ChangeMembers::ReplaceAllVoters(&(&voters | &add) - &remove)),
-        };
-        if let Some(change) = change {
-            raft.change_membership(change, settings.retain).await?;
-        }
-        let leaving = &remove & &members().learner_ids().collect();
-        if !leaving.is_empty() {
-            raft.change_membership(ChangeMembers::RemoveNodes(leaving), false).await?;
-        }
-        Ok(())
+    pub fn members(&self) -> Arc<Members> {
+        self.raft.metrics().borrow().membership_config.clone()
     }
 
     pub async fn call(self, name: String) -> Result<(), Failure> {

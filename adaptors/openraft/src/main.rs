@@ -1,14 +1,18 @@
 //! Puts openraft 0.9 into the simulator of rafture. This file turns each input into work for the tasks of a node.
+//!
+//! The adaptor of 0.10 includes some of these modules by their paths. They take the library's types from the aliases below.
 
 mod amnesia;
+mod calls;
 mod client;
+#[expect(dead_code, reason = "only the adaptor of 0.10 uses some parts")]
 mod disk;
 mod executor;
 mod leader;
-mod log;
-mod machine;
+mod membership;
 mod network;
 mod outbox;
+mod replication;
 mod runtime;
 mod settings;
 #[cfg_attr(feature = "generic-snapshot-data", path = "whole_snapshots.rs")]
@@ -16,6 +20,7 @@ mod snapshots;
 mod status;
 #[cfg_attr(feature = "old-storage", path = "old_storage.rs")]
 mod storage;
+mod store;
 
 use std::cell::OnceCell;
 use std::io::Cursor;
@@ -23,19 +28,19 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use openraft::error::{InitializeError, RaftError};
+use openraft::error::InitializeError;
 use openraft::{Config, EmptyNode};
 use rafture_adaptor::{Adaptor, Answer, Description, Failure, Input, NodeId, Start, Step};
 
 use amnesia::Amnesia;
+use calls::Message;
 use client::Client;
-use disk::{Disk, Write};
+use disk::{Contents, Disk, Persist, Write};
 use executor::Executor;
-use log::LogStore;
-use machine::Machine;
-use network::{Message, Network};
+use network::{Factory, Network};
 use outbox::{Outbox, Output};
 use settings::Settings;
+use store::Store;
 
 openraft::declare_raft_types!(
     /// A command is a number. Its result is the length of the list.
@@ -53,6 +58,10 @@ type Raft = openraft::Raft<Types>;
 type Entry = openraft::Entry<Types>;
 type LogId = openraft::LogId<NodeId>;
 type Vote = openraft::Vote<NodeId>;
+type Members = openraft::StoredMembership<NodeId, EmptyNode>;
+type Metrics = openraft::RaftMetrics<NodeId, EmptyNode>;
+type RaftError<E> = openraft::error::RaftError<NodeId, E>;
+type WriteError = openraft::error::ClientWriteError<NodeId, EmptyNode>;
 type Stored<T> = Result<T, openraft::StorageError<NodeId>>;
 
 struct OpenRaft {
@@ -87,15 +96,14 @@ impl Adaptor for OpenRaft {
         let (id, settings, outbox) = (step.node, Settings::of(start), Outbox::default());
         let config = Arc::new(settings::config(start, &self.defaults).validate()?);
         let saved = if settings.amnesia { self.amnesia.empty(saved, step) } else { saved };
-        let disk = Rc::new(Disk::recover(saved, outbox.clone()));
+        let disk = Rc::new(Disk::new(Contents::recover(saved), Persist::of(start), outbox.clone()));
         let network = Rc::new(Network::new(start.life, settings, outbox.clone()));
         let node = Node { executor: Executor::new(), outbox, disk, network, client: Rc::default() };
         node.executor.enter(step.now, step.random);
 
-        let log = LogStore::new(node.disk.clone(), settings);
-        let machine = Machine::new(format!("{id}-{}", start.life), node.disk.clone(), settings);
-        let (log, machine) = storage::of(log, machine);
-        let (network, disk, client) = (node.network.factory(), node.disk.clone(), node.client.clone());
+        let store = Store::new(format!("{id}-{}", start.life), node.disk.clone(), settings);
+        let (log, machine) = storage::of(store);
+        let (network, disk, client) = (Factory(node.network.clone()), node.disk.clone(), node.client.clone());
         let voters: std::collections::BTreeSet<NodeId> = start.voters.iter().copied().collect();
         node.spawn(async move {
             let raft = Raft::new(id, config, network, log, machine).await?;
@@ -118,9 +126,9 @@ impl Adaptor for OpenRaft {
         match (input, node.client.get().cloned()) {
             (Input::Tick, _) => node.executor.fire_timers()?,
             (Input::Written { count }, _) => node.disk.written(count),
-            (Input::Receipt { peer, delivered: false }, _) => node.network.break_calls(peer),
+            (Input::Receipt { peer, delivered: false }, _) => node.network.calls.disconnect(peer),
             (Input::Message { message: Message::Reply(call, reply), .. }, _) => {
-                node.network.finish(call, reply)
+                node.network.calls.finish(call, reply)
             }
             (Input::Message { from, message: Message::Request(call, request) }, Some(client)) => {
                 node.spawn(node.network.clone().serve(client.raft, from, call, request));

@@ -1,7 +1,5 @@
 //! The library's RPCs as a request and a reply. The library itself ends each call that takes too long.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 
@@ -10,10 +8,10 @@ use openraft::error::{Infallible, InstallSnapshotError, PayloadTooLarge, RPCErro
 use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use rafture_adaptor::{Failure, NodeId};
-use tokio::sync::oneshot;
 
+use crate::calls::{Call, Calls, Message};
 use crate::leader::ballot;
-use crate::outbox::{Outbox, Output};
+use crate::outbox::Outbox;
 use crate::settings::{LongAppends, Settings};
 use crate::{Raft, Types, snapshots};
 
@@ -21,15 +19,6 @@ use crate::{Raft, Types, snapshots};
 const SHORT_APPEND: usize = 2;
 
 pub type Called<T, E = Infallible> = Result<T, RPCError<NodeId, EmptyNode, RaftError<NodeId, E>>>;
-
-/// The life of the caller, and a number. A reply to an earlier life must match no call.
-pub type Call = (u64, u64);
-
-#[derive(Debug, Clone)]
-pub enum Message {
-    Request(Call, Request),
-    Reply(Call, Reply),
-}
 
 #[derive(Debug, Clone)]
 pub enum Request {
@@ -70,14 +59,11 @@ impl Message {
 }
 
 pub struct Network {
-    last_call: Cell<Call>,
-    /// The target and the caller of each call without a reply.
-    open: RefCell<BTreeMap<Call, (NodeId, oneshot::Sender<Reply>)>>,
+    pub calls: Calls,
     settings: Settings,
-    outbox: Outbox,
 }
 
-pub struct Factory(Rc<Network>);
+pub struct Factory(pub Rc<Network>);
 
 pub struct Connection {
     network: Rc<Network>,
@@ -87,11 +73,7 @@ pub struct Connection {
 
 impl Network {
     pub fn new(life: u64, settings: Settings, outbox: Outbox) -> Network {
-        Network { last_call: Cell::new((life, 0)), open: RefCell::default(), settings, outbox }
-    }
-
-    pub fn factory(self: &Rc<Self>) -> Factory {
-        Factory(self.clone())
+        Network { calls: Calls::new(life, settings, outbox), settings }
     }
 
     pub async fn serve(
@@ -106,31 +88,14 @@ impl Network {
             Request::Append { request, .. } => Reply::Append(raft.append_entries(request).await?.into()),
             Request::Snapshot(request) => snapshots::receive(&raft, request).await?,
         };
-        self.outbox.push(Output::Send(from, Message::Reply(call, reply)));
+        self.calls.reply(from, call, reply);
         Ok(())
-    }
-
-    pub fn finish(&self, call: Call, reply: Reply) {
-        if let Some((_, caller)) = self.open.borrow_mut().remove(&call) {
-            drop(caller.send(reply));
-        }
-    }
-
-    /// Fails all calls to a node, as a broken connection does.
-    pub fn break_calls(&self, peer: NodeId) {
-        self.open.borrow_mut().retain(|_, (target, _)| *target != peer);
     }
 }
 
 impl Connection {
     pub async fn call(&self, request: Request) -> Result<Reply, Unreachable> {
-        let (network, (sender, receiver)) = (&self.network, oneshot::channel());
-        network.last_call.update(|(life, number)| (life, number + 1));
-        let call = network.last_call.get();
-        network.open.borrow_mut().retain(|_, (_, caller)| !caller.is_closed());
-        network.open.borrow_mut().insert(call, (self.target, sender));
-        let send = if network.settings.unreachable { Output::SendWithReceipt } else { Output::Send };
-        network.outbox.push(send(self.target, Message::Request(call, request)));
+        let (_, receiver) = self.network.calls.begin(self.target, request);
         receiver.await.map_err(|_| Unreachable::new(&io::Error::from(io::ErrorKind::ConnectionReset)))
     }
 }

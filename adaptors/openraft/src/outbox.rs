@@ -6,8 +6,8 @@ use std::rc::Rc;
 use rafture_adaptor::{Answer, Failure, NodeId, Step};
 
 use crate::OpenRaft;
+use crate::calls::Message;
 use crate::disk::Write;
-use crate::network::Message;
 
 pub enum Output {
     Send(NodeId, Message),

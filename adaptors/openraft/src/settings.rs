@@ -56,7 +56,6 @@ pub fn config(start: &Start, defaults: &Config) -> Config {
 /// The choices that the library leaves to its caller.
 #[derive(Clone, Copy)]
 pub struct Settings {
-    pub persist: Persist,
     pub long_appends: LongAppends,
     /// Whether the log returns at most two of the entries that a leader wants to send.
     pub limited_reads: bool,
@@ -68,17 +67,6 @@ pub struct Settings {
     pub retain: bool,
     /// Whether a follower starts with an empty disk whenever that is safe.
     pub amnesia: bool,
-}
-
-/// What is on disk besides the vote, the log and the snapshot.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Persist {
-    /// The commit index.
-    Committed,
-    /// The state machine, after each call of `apply`.
-    Machine,
-    /// Nothing.
-    Snapshot,
 }
 
 /// What the transport does with an append of several entries.
@@ -94,11 +82,6 @@ pub enum LongAppends {
 impl Settings {
     pub fn of(start: &Start) -> Settings {
         Settings {
-            persist: match start.text("persist") {
-                "committed" => Persist::Committed,
-                "machine" => Persist::Machine,
-                _ => Persist::Snapshot,
-            },
             long_appends: match start.text("long_appends") {
                 "too-large" => LongAppends::TooLarge,
                 "partial" => LongAppends::Partial,
