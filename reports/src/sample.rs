@@ -1,4 +1,4 @@
-//! A small artificial run for tests.
+//! A small artificial run for tests, and for the example `sample_report`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
