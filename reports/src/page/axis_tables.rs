@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::Column::{Number, Text};
 use super::report::ReportPage;
-use super::{series, table};
+use super::{folded, series};
 use crate::fault::FaultSpan;
 use crate::measure::{self, Window};
 use crate::wording::{duration_or_dash, rate, seconds};
@@ -27,10 +27,6 @@ pub(super) fn all(page: &ReportPage<'_>) -> Markup {
     }
 }
 
-fn closed(title: &str, columns: &[super::Column<'_>], rows: &Markup) -> Markup {
-    html! { details { summary { (title) " (table)" } (table(title, columns, rows)) } }
-}
-
 fn over_time(page: &ReportPage<'_>) -> Markup {
     let columns = [
         Number("from"),
@@ -44,7 +40,7 @@ fn over_time(page: &ReportPage<'_>) -> Markup {
         Text("active faults"),
     ];
     let windows = measure::windows(&page.run.history.operations, page.run.history.end_ns, ROWS_MAX);
-    closed(
+    folded(
         "Latency and throughput over time",
         &columns,
         &html! { @for window in &windows { (window_row(page, window)) } },
@@ -97,7 +93,7 @@ fn successes_of_nodes(page: &ReportPage<'_>) -> Markup {
             }
         }
     };
-    closed("Successes per second of each node", &columns, &rows)
+    folded("Successes per second of each node", &columns, &rows)
 }
 
 fn leaders(page: &ReportPage<'_>) -> Markup {
@@ -120,9 +116,9 @@ fn leaders(page: &ReportPage<'_>) -> Markup {
             p.note { "This run has no record of leaders, so the page cannot show leaders and terms." }
         } @else {
             @if has_terms {
-                (closed("Leaders and terms", &[Number(if is_observed { "first seen at" } else { "elected at" }), Text("node"), Number("term")], &rows))
+                (folded("Leaders and terms", &[Number(if is_observed { "first seen at" } else { "elected at" }), Text("node"), Number("term")], &rows))
             } @else {
-                (closed("Leaders", &[Number("first seen at"), Text("node")], &rows))
+                (folded("Leaders", &[Number("first seen at"), Text("node")], &rows))
             }
             @if is_observed || !has_terms {
                 p.note { "The nodes were asked for their leader from time to time, so a short leadership can be missing." }

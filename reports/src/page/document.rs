@@ -53,6 +53,11 @@ pub(crate) fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> M
     html! { dl { @for (name, value) in facts { div { dt { (name) } dd { (value) } } } } }
 }
 
+/// A plot as a part of the page. Only screen readers show the caption.
+pub(crate) fn picture(caption: &str, svg: &str) -> Markup {
+    html! { figure role="img" aria-label=(caption) { (PreEscaped(svg)) } }
+}
+
 /// A command with a button that copies it. `id` is unique in the page.
 pub(crate) fn command(id: &str, command: &str) -> Markup {
     html! {
@@ -97,6 +102,11 @@ pub(crate) fn table(caption: &str, columns: &[Column<'_>], rows: &Markup) -> Mar
             }
         }
     }
+}
+
+/// A table that is hidden until the reader opens it.
+pub(crate) fn folded(title: &str, columns: &[Column<'_>], rows: &Markup) -> Markup {
+    html! { details { summary { (title) " (table)" } (table(title, columns, rows)) } }
 }
 
 /// The rows, in which every figure has the name of its column for pages without room for a heading.

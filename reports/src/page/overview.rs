@@ -5,8 +5,8 @@
 use maud::{Markup, PreEscaped, html};
 
 use super::Column::{Number, Text};
-use super::report::{ReportPage, figure};
-use super::{axis_tables, series, table};
+use super::report::ReportPage;
+use super::{axis_tables, picture, series, table};
 use crate::measure::{Operation, Outcome, RunHistory, SlowOperation};
 use crate::plot;
 use crate::violation;
@@ -30,7 +30,7 @@ pub(super) fn section(page: &ReportPage<'_>) -> Markup {
             h2 { "The run on a time axis" }
             noscript {
                 @for name in ["latency", "quantiles", "throughput"] {
-                    @if let Some(plot) = page.plots.iter().find(|plot| plot.name == name) { (figure(plot)) }
+                    @if let Some(plot) = page.plots.iter().find(|plot| plot.name == name) { (picture(&plot.caption, &plot.svg)) }
                 }
             }
             div.overview hidden {

@@ -114,14 +114,6 @@ fn what_was_run(results: &Results) -> Markup {
     }
 }
 
-pub(super) fn figure(plot: &Plot) -> Markup {
-    html! {
-        figure role="img" aria-label=(plot.caption) {
-            (PreEscaped(&plot.svg))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use rafture_checker::history::{Event, EventKind};

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use maud::{PreEscaped, html};
+use maud::html;
 use serde_json::Value;
 
 use super::write::write_data;
 use super::{Timing, Trial, Tuning};
-use crate::page::{SCRIPT, STYLE, command, document};
+use crate::page::{SCRIPT, STYLE, command, document, picture};
 use crate::plot::{Chart, charts_scene, draw_chart, render, svg};
 use crate::store::RunFolder;
 use crate::write::ReportError;
@@ -49,7 +49,7 @@ pub fn write_experiment(
         h1.plain { (title) }
         p { (tuning.network.description) }
         @for chart in pictures.iter().flat_map(|(_, charts)| charts) {
-            figure role="img" aria-label=(chart.title) { (PreEscaped(draw_chart(chart))) }
+            (picture(&chart.title, &draw_chart(chart)))
         }
         div.scroll { pre { (text) } }
         (command("command", &tuning.command))

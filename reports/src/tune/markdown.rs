@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::{Tuning, labels};
-use crate::page::markdown::{cell, code};
+use crate::page::markdown::{cell, code, table};
 
 pub(super) fn summary(tuning: &Tuning) -> String {
     let mut text = String::new();
@@ -33,14 +33,7 @@ fn write_summary(text: &mut String, tuning: &Tuning) -> std::fmt::Result {
             writeln!(text, "## No recommendation\n\n{}\n", cell(unmet))?;
         }
     }
-    let table = labels::table(tuning);
-    for (number, row) in table.iter().enumerate() {
-        writeln!(text, "| {} |", row.join(" | "))?;
-        if number == 0 {
-            writeln!(text, "|---|{}---|", "--:|".repeat(row.len() - 2))?;
-        }
-    }
-    writeln!(text)?;
+    writeln!(text, "{}", table(&labels::table(tuning)).trim_start())?;
     let warnings = tuning.settings.iter().flat_map(|setting| &setting.warnings).chain(&tuning.warnings);
     for warning in warnings {
         writeln!(text, "- {}", cell(warning))?;
@@ -95,7 +88,7 @@ etcd (etcd chooses from one to two timeouts by itself):
 ```
 
 | timeout | heartbeat | outage p50 | p99 | false elections |  |
-|---|--:|--:|--:|--:|---|
+|---|--:|--:|--:|--:|--:|
 | 150–300 ms | 50 ms | 306 ms | 456 ms | 2 per hour | recommended |
 | 200–400 ms | 66.7 ms | 406 ms | 604 ms | 1.5 per hour | default |
 

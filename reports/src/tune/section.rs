@@ -1,12 +1,9 @@
 //! Further results of a tuning, such as the measurements behind it. Each has the same parts on the terminal, in Markdown and on the page.
 
-use std::fmt::Write as _;
+use maud::{Markup, html};
 
-use maud::{Markup, PreEscaped, html};
-
-use crate::page::Column::{Number, Text};
-use crate::page::markdown::cell;
-use crate::page::{prose, table};
+use crate::page::markdown::{self, cell};
+use crate::page::{figures, picture, prose};
 use crate::plot::{Chart, draw_chart};
 
 /// One further result.
@@ -26,27 +23,16 @@ impl Section {
     pub(super) fn html(&self) -> Markup {
         html! { section {
             h2 { (self.title) }
-            @if let Some((head, rows)) = self.table.split_first() {
-                @let columns: Vec<_> = head.iter().enumerate().map(|(at, name)| if at == 0 { Text(name) } else { Number(name) }).collect();
-                (table(&self.title, &columns, &html! {
-                    @for row in rows {
-                        tr { @for (at, text) in row.iter().enumerate() { @if at == 0 { th scope="row" { (text) } } @else { td.number { (text) } } } }
-                    }
-                }))
-            }
+            @if !self.table.is_empty() { (figures(&self.title, &self.table)) }
             @for paragraph in &self.paragraphs { p { (prose(paragraph)) } }
-            @for chart in &self.charts { figure role="img" aria-label=(chart.title) { (PreEscaped(draw_chart(chart))) } }
+            @for chart in &self.charts { (picture(&chart.title, &draw_chart(chart))) }
         } }
     }
 
     pub(super) fn markdown(&self) -> String {
-        let mut text = format!("\n### {}\n\n", cell(&self.title));
-        for (number, row) in self.table.iter().enumerate() {
-            let _ =
-                writeln!(text, "| {} |", row.iter().map(|text| cell(text)).collect::<Vec<_>>().join(" | "));
-            if number == 0 {
-                let _ = writeln!(text, "|---|{}", "--:|".repeat(row.len() - 1));
-            }
+        let mut text = format!("\n### {}\n", cell(&self.title));
+        if !self.table.is_empty() {
+            text += &markdown::table(&self.table);
         }
         text.extend(self.paragraphs.iter().map(|paragraph| format!("\n{}\n", cell(paragraph))));
         text

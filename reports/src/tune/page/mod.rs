@@ -6,11 +6,11 @@ mod election;
 mod recommendation;
 mod settings;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Markup, html};
 
 use super::{NetworkFacts, Section, Tuning, labels};
 use crate::page::Column::{Number, Text};
-use crate::page::{Column, SCRIPT, STYLE, command, document, facts, table};
+use crate::page::{SCRIPT, STYLE, command, document, facts, folded, picture, table};
 use crate::plot::Plot;
 use crate::wording::number;
 
@@ -58,7 +58,7 @@ impl<'a> Pictures<'a> {
             @if let Some(place) = place {
                 @let plot = &self.plots[place];
                 @if place < self.shown {
-                    figure role="img" aria-label=(plot.caption) { (PreEscaped(&plot.svg)) }
+                    (picture(&plot.caption, &plot.svg))
                     p.note.caption aria-hidden="true" { (plot.caption) }
                 } @else {
                     p { a href=(format!("plots/{}.svg", plot.name)) { "plots/" (plot.name) ".svg" } }
@@ -67,11 +67,6 @@ impl<'a> Pictures<'a> {
             }
         }
     }
-}
-
-/// A table that is hidden until the reader opens it.
-fn folded(title: &str, columns: &[Column<'_>], rows: &Markup) -> Markup {
-    html! { details { summary { (title) } (table(title, columns, rows)) } }
 }
 
 /// What was run, how to repeat it, and the files with all data.
