@@ -88,13 +88,13 @@ pub(crate) fn capitalized(text: &str) -> String {
 pub(crate) fn promise(consistency: Consistency) -> Option<&'static str> {
     match consistency {
         Consistency::Linearizable => Some(
-            "The broken promise: the cluster behaves like a single server, so every client sees the effect of an operation as soon as it is complete.",
+            "The violated guarantee: the cluster behaves like a single server, so every client sees the effect of an operation as soon as it is complete.",
         ),
         Consistency::StrictSerializable => Some(
-            "The broken promise: transactions behave as if they ran one after the other, each at some moment between its start and its end.",
+            "The violated guarantee: transactions behave as if they ran one after the other, each at some moment between its start and its end.",
         ),
         Consistency::Integrity => Some(
-            "The broken promise: everything that was acknowledged is kept, and nothing else appears. If there are replicas, they agree in the end.",
+            "The violated guarantee: everything that was acknowledged is kept, and nothing else appears. If there are replicas, they agree in the end.",
         ),
         _ => None,
     }

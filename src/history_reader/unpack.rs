@@ -97,7 +97,7 @@ struct Zstd<R> {
 impl<R: BufRead> Read for Zstd<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let damaged = |what: &dyn std::fmt::Display| {
-            io::Error::other(format!("its zstd data are damaged or cut off: {what}"))
+            io::Error::other(format!("its zstd data are damaged or truncated: {what}"))
         };
         loop {
             if !self.is_in_frame {

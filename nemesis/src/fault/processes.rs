@@ -53,7 +53,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
     FaultInfo {
         name: "cpu",
         color: "#999933",
-        strengths: |_| Strengths::of("a share of one processor, as in `cpu=10%`", is_share),
+        strengths: |_| Strengths::of("a share of one CPU, as in `cpu=10%`", is_share),
         deck: WITHOUT_MAJORITY,
         undo: "remove the limit of processor time",
         effect: |injection, random| {

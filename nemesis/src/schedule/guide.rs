@@ -203,7 +203,7 @@ impl FromStr for Variation {
             Some(Variation { at_ms, fault: fault.parse().ok()?, event: None, seed: seed.parse().ok()? })
         };
         parse().ok_or_else(|| {
-            format!("`{text}` is not a variation (hint: milliseconds/fault/seed, as in 1250/kill@n2/77)")
+            format!("`{text}` is not a mutation (hint: milliseconds/fault/seed, as in 1250/kill@n2/77)")
         })
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn section(results: &Results) -> Markup {
             (table("Crash points", &columns, &rows))
             p.note {
                 b { "Operation: " } "a change in the data folder of a node. " code { "*" } " stands for a number or a random part. "
-                b { "Follows: " } "the operation before it on the same file, or the last change of names. "
+                b { "Follows: " } "the operation before it on the same file, or the last directory operation. "
                 b { "Hit: " } "how often a node was killed, or lost its power, just before or just after the operation."
             }
         }

@@ -235,6 +235,6 @@ impl EtcdReport {
 fn check_end(rest: &[u8], position: Position) -> Result<(), ParseError> {
     match rest.trim_ascii().is_empty() {
         true => Ok(()),
-        false => Err(position.error("the file ends within an object (hint: was it cut off?)".to_owned())),
+        false => Err(position.error("the file ends within an object (hint: was it truncated?)".to_owned())),
     }
 }
