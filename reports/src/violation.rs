@@ -54,7 +54,7 @@ pub(crate) fn downs(results: &Results) -> Vec<Down> {
 }
 
 /// Which node answered the operation that no order explains, and what it was when the operation began:
-/// `n3 answered; it had been cut off for 900 ms, and n4 was leader of term 7`.
+/// `n3 answered; it had been partitioned for 900 ms, and n4 was leader of term 7`.
 ///
 /// `None` if the history does not name the node.
 pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange]) -> Option<String> {
@@ -87,7 +87,7 @@ fn effect(fault: &FaultSpan, time_ns: u64) -> Option<String> {
     let [lasted, ended] = [lasted_ns, ended_ns].map(|ns| duration(ns as f64 / 1e6));
     let until = if ended_ns > 0 { format!(", until {ended} earlier") } else { String::new() };
     Some(match CUT_OFF.iter().any(|shape| fault.label.starts_with(shape)) {
-        true => format!("it had been cut off for {lasted}{until}"),
+        true => format!("it had been partitioned for {lasted}{until}"),
         false => format!("`{}` had affected it for {lasted}{until}", fault.label),
     })
 }
@@ -159,12 +159,15 @@ mod tests {
         assert_eq!(said(&[], &leaders[..1]), "n3 answered; it was leader of term 6");
         assert_eq!(
             said(std::slice::from_ref(&cut_off), &leaders),
-            "n3 answered; it had been cut off for 900 ms, and n4 was leader of term 7"
+            "n3 answered; it had been partitioned for 900 ms, and n4 was leader of term 7"
         );
         let slow = fault("delay=50ms@n3", 2_000, Some(2_040));
         assert_eq!(said(&[slow], &[]), "n3 answered; `delay=50ms@n3` had affected it for 20.0 ms");
         let over = fault("partition:isolate@n3", 1_120, Some(2_000));
-        assert_eq!(said(&[over], &[]), "n3 answered; it had been cut off for 880 ms, until 20.0 ms earlier");
+        assert_eq!(
+            said(&[over], &[]),
+            "n3 answered; it had been partitioned for 880 ms, until 20.0 ms earlier"
+        );
         // A fault without proof, one that ended long before and one that came later explain nothing.
         let unproven = FaultSpan { proven_ns: None, ..cut_off };
         let others = [unproven, fault("kill@n3", 100, Some(900)), fault("kill@n3", 2_025, None)];
@@ -181,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_crash_names_the_node_and_has_no_time() {
-        let sentence = "n3 ended by itself with exit status 1: out of memory";
+        let sentence = "n3 exited unexpectedly with exit status 1: out of memory";
         let results = with_checker("crashes", json!({"verdict": "invalid", "violations": [sentence]}));
         assert_eq!((span(&results), crashed_nodes(&results)), (None, vec!["n3".to_owned()]));
         assert_eq!(crashed_nodes(&sample::results()), Vec::<String>::new());

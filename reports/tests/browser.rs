@@ -214,7 +214,7 @@ fn report() -> String {
         "network": "proxy", "seed": 1, "command": "rafture run --seed 1", "started_at": "2026-07-24T09:15:02Z",
         "time_limit_s": 10.0, "seconds": 12.0, "throughput": 100.0, "faults": {}, "latency": {}, "operations": {},
         "checkers": {"linearizability": {"verdict": "invalid", "failure": failure}},
-        "answer": "n2 answered; it had been cut off for 250 ms, and n5 was leader of term 2",
+        "answer": "n2 answered; it had been partitioned for 250 ms, and n5 was leader of term 2",
         "recovery": {"count": 0, "p50_ms": null, "p99_ms": null, "max_ms": null, "by_fault": {}, "each": []},
     });
     let results = serde_json::from_value(results).expect("results");

@@ -13,7 +13,7 @@ use crate::process::{self, NodeSpec, Process};
 /// A crash this soon after a restart belongs to the restart, even if the node has answered. Many programs listen before they read their data.
 const RESTART_TIME: Duration = Duration::from_secs(1);
 
-/// When a node ended by itself.
+/// When a node exited unexpectedly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Crash {
@@ -114,7 +114,7 @@ impl Ends {
             let words = if words.is_empty() { "its logs are empty" } else { &words };
             let point = self.last_points[node].as_ref().filter(|_| is_at_restart);
             let point = point.map(|point| format!("; before that restart, it {point}")).unwrap_or_default();
-            self.crashes.push(format!("{name} ended by itself{when} with {how}: {words}{point}"));
+            self.crashes.push(format!("{name} exited unexpectedly{when} with {how}: {words}{point}"));
             self.summary = Some(self.crashes.join("; "));
             self.times.push(Crash { node, at: Instant::now(), is_at_restart, until: None });
         }

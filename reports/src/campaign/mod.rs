@@ -236,6 +236,8 @@ fn violation(results: &Results) -> (String, String, Option<u64>) {
 
 /// The start of an error message. Its numbers differ from run to run, but the rest identifies the cause.
 fn without_numbers(message: &str) -> String {
+    // Stored nights have the wording of 0.1.0. With another one, a known cause would be reported as new.
+    let message = message.replace("exited unexpectedly", "ended by itself");
     message.chars().filter(|c| !c.is_ascii_digit()).take(80).collect()
 }
 
@@ -495,5 +497,11 @@ mod tests {
         assert!(!outside.contains("<img"), "{outside}");
         let fences = text.lines().filter(|line| line.trim_start().starts_with("```")).count();
         assert_eq!(fences, 2, "{text}");
+    }
+
+    #[test]
+    fn the_cause_of_an_unexpected_exit_has_its_released_spelling() {
+        let cause = without_numbers("n1 exited unexpectedly with exit code 7");
+        assert_eq!(cause, "n ended by itself with exit code ");
     }
 }

@@ -68,7 +68,7 @@ impl Lines {
         }
         let mut notices =
             self.rows.finish().map_err(|(column, message)| ParseError { line: number, column, message })?;
-        notices.extend(is_cut.then(|| format!("line {number} is cut off and was left out")));
+        notices.extend(is_cut.then(|| format!("line {number} is truncated and was left out")));
         Ok(notices)
     }
 

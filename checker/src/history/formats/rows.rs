@@ -179,14 +179,14 @@ impl Rows {
                 let is_likely_whole = !self.is_log && (value.is_null() || known.any(|other| other == value));
                 if may_continue && is_likely_whole {
                     self.end_notice =
-                        Some(format!("line {number} has no line feed, so it may be cut off; it was read"));
+                        Some(format!("line {number} has no line feed, so it may be truncated; it was read"));
                 }
                 may_continue && !is_likely_whole
             }
         };
         if is_cut {
             self.end_notice = Some(format!(
-                "line {number} has no line feed and may be cut off, so it was left out (hint: if it is complete, end it with a line feed)"
+                "line {number} has no line feed and may be truncated, so it was left out (hint: if it is complete, end it with a line feed)"
             ));
         }
         is_cut
