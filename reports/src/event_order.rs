@@ -61,6 +61,12 @@ fn unit_ns(decimals: usize) -> u64 {
     10u64.pow(9 - decimals as u32)
 }
 
+/// The label of a bar: `client 3: write 4`. A question mark stands for an unknown outcome.
+pub(crate) fn label(operation: &FailureOperation) -> String {
+    let unknown = if operation.completed_ns.is_none() { " ?" } else { "" };
+    format!("{}: {}{unknown}", operation.process.client(), operation.label)
+}
+
 /// Puts the operations into rows. Each process has one row, or several if its operations overlap in `extents`.
 ///
 /// Returns the row of each operation, and the process of each row.

@@ -2,6 +2,8 @@
 
 use std::num::NonZeroU16;
 
+pub(crate) use rafture_checker::history::Outcome;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Operation {
     /// The intended start, nanoseconds since the start of the run.
@@ -17,13 +19,6 @@ pub(crate) struct Operation {
 }
 
 const NEVER_NS: u64 = u64::MAX;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Outcome {
-    Ok,
-    Fail,
-    Info,
-}
 
 impl Operation {
     /// An operation without a completion. Its outcome is unknown.

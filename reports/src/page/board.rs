@@ -97,9 +97,7 @@ impl<'f> Board<'f> {
 
     /// `client 3: write 4`, and where it starts: above the start of its bar, or further left if it would not fit.
     fn label(&self, at: usize) -> (String, f64) {
-        let operation = &self.failure.operations[at];
-        let unknown = if operation.completed_ns.is_none() { " ?" } else { "" };
-        let label = format!("{}: {}{unknown}", operation.process.client(), operation.label);
+        let label = event_order::label(&self.failure.operations[at]);
         // The table below the drawing has the whole label.
         let label = shortened(&label, (WIDTH / CHARACTER) as usize - 1).into_owned();
         let start = self.extent(at).0.min(WIDTH - width(&label)).max(0.0);

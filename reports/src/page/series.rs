@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::report::ReportPage;
-use crate::measure::{self, Outcome, RunHistory, Slices, SlowOperation};
+use crate::measure::{self, RunHistory, Slices, SlowOperation};
 use crate::plot;
 use crate::violation;
 use crate::wording::{shortened, visible};
@@ -203,15 +203,10 @@ fn points(history: &RunHistory, nodes: &[String]) -> Points {
         if let Some(slow) = slowest.get(&point.operation) {
             points.details.insert(points.invoked.len(), details(slow));
         }
-        let outcome = match operation.outcome {
-            Outcome::Ok => 0,
-            Outcome::Fail => 1,
-            Outcome::Info => 2,
-        };
         let node = history.node(operation).and_then(|name| nodes.iter().position(|node| node == name));
         points.invoked.push(us(operation.invoked_ns) - us(before_ns));
         points.lasted.push(us(operation.latency_ns().unwrap_or(0)));
-        points.kind.push(names[&operation.f] * 3 + outcome);
+        points.kind.push(names[&operation.f] * 3 + operation.outcome as usize);
         points.process.push(operation.process);
         points.node.push(node.map_or(-1, |node| node as i64));
         points.count.push(point.count);

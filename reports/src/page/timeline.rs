@@ -97,11 +97,7 @@ impl Timeline {
         self.invoked.push(operation.invoked_ns.saturating_sub(before));
         self.lasted.push(if is_open { -1 } else { ended });
         self.ended.push(if is_open { ended } else { -1 });
-        self.outcome.push(match operation.outcome {
-            Outcome::Ok => 0,
-            Outcome::Fail => 1,
-            Outcome::Info => 2,
-        });
+        self.outcome.push(operation.outcome as u8);
         let shown = |value: Datum| {
             let text = history.values.as_text(value).map(str::to_owned);
             let text = text.unwrap_or_else(|| history.values.to_json(value).to_string());

@@ -90,6 +90,13 @@ impl Axis {
     }
 }
 
+/// The smallest and the largest finite value. `None` if there is none.
+pub(crate) fn extent(values: impl Iterator<Item = f64>) -> Option<[f64; 2]> {
+    let mut finite = values.filter(|value| value.is_finite());
+    let first = finite.next()?;
+    Some(finite.fold([first; 2], |[least, most], value| [least.min(value), most.max(value)]))
+}
+
 /// About `count` round values in `from..=until`. Their distance is 1, 2 or 5 times a power of ten.
 pub(crate) fn linear_ticks(from: f64, until: f64, count: f64) -> Vec<f64> {
     let step = round_step((until - from) / count);

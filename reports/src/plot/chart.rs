@@ -1,6 +1,6 @@
 //! Line charts for any data, in the style of the other plots. `rafture tune --figure16` and `examples/growth` draw with them.
 
-use super::axis::{Axis, Unit};
+use super::axis::{Axis, Unit, extent};
 use super::legend::{Entry, Look};
 use super::palette::{Color, LINES};
 use super::panel::{Names, Panel, sheet};
@@ -115,12 +115,11 @@ fn paint(scene: &mut Scene, panel: &Panel, line: &Line, color: Color) {
 fn axis<'a>(charts: impl Iterator<Item = &'a Chart>, columns: &[usize], is_log: bool) -> Axis {
     let points = charts.flat_map(|chart| &chart.lines).flat_map(|line| &line.points);
     let values = points.flat_map(|point| columns.iter().map(|&column| point[column]));
-    let values = values.filter(|value| value.is_finite() && (!is_log || *value > 0.0));
-    let (least, most) =
-        values.fold((f64::INFINITY, 0.0_f64), |(least, most), value| (least.min(value), most.max(value)));
-    match is_log && least <= most {
+    let extent = extent(values.filter(|value| !is_log || *value > 0.0));
+    let [least, most] = extent.unwrap_or_default();
+    match is_log && extent.is_some() {
         true => Axis::logarithmic((least * 0.9, most * 1.1), Unit::Plain),
-        false => Axis::linear((least.min(0.0), most * 1.03), Unit::Plain),
+        false => Axis::linear((least.min(0.0), most.max(0.0) * 1.03), Unit::Plain),
     }
 }
 

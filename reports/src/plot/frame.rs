@@ -10,7 +10,7 @@
 //!         0      5     10 s
 //! ```
 
-use super::axis::{Axis, Unit};
+use super::axis::{Axis, Unit, extent};
 use super::bands::Bands;
 use super::legend::Entry;
 use super::palette::QUIET;
@@ -54,8 +54,6 @@ pub(super) fn time_axis((from_ns, until_ns): (u64, u64)) -> Axis {
 
 /// A logarithmic axis for these latencies in milliseconds.
 pub(super) fn latency_axis(latencies_ms: impl Iterator<Item = f64>) -> Axis {
-    let ends =
-        latencies_ms.fold((f64::INFINITY, 0.0), |(min, max): (f64, f64), ms| (min.min(ms), max.max(ms)));
-    let (min_ms, max_ms) = if ends.0 <= ends.1 { ends } else { (0.1, 100.0) };
+    let [min_ms, max_ms] = extent(latencies_ms).unwrap_or([0.1, 100.0]);
     Axis::logarithmic((min_ms.max(0.001) * 0.8, max_ms * 1.2), Unit::Plain)
 }

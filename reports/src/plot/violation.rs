@@ -13,7 +13,7 @@ use super::palette::{ALARM, BLUE, Color, GRID, INK, PAPER};
 use super::panel::{LEFT, RIGHT};
 use super::render::text_width;
 use super::scene::{Scene, Text, WIDTH};
-use crate::event_order;
+use crate::event_order::{self, label};
 
 const ROW_HEIGHT: f64 = 28.0;
 const BAR_HEIGHT: f64 = 19.0;
@@ -81,11 +81,6 @@ fn label_extent(operation: &FailureOperation, (from, until): (f64, f64)) -> (f64
         from - width - 4.0
     };
     (start, start + width)
-}
-
-fn label(operation: &FailureOperation) -> String {
-    let unknown = if operation.completed_ns.is_none() { " ?" } else { "" };
-    format!("{}: {}{unknown}", operation.process.client(), operation.label)
 }
 
 fn paint_operation(scene: &mut Scene, operation: &FailureOperation, (from, until): (f64, f64), y: f64) {

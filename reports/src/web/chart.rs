@@ -25,7 +25,7 @@ pub(super) struct Chart<'a> {
     /// The lines, each with one value for each column.
     pub(super) lines: &'a [Line],
     /// The lowest and the highest value of each column.
-    pub(super) ranges: &'a [Option<(f64, f64)>],
+    pub(super) ranges: &'a [Option<[f64; 2]>],
     /// Highlighted columns, and whether they show a change for the worse.
     pub(super) marks: &'a [(usize, bool)],
     /// Highlighted ranges of columns, with their descriptions.
@@ -67,7 +67,7 @@ impl Chart<'_> {
                         path .change .bad[*is_worse] d=(format!("M{x} {} l-6 -10 l12 0 z", TOP + 8.0)) {}
                     }
                     @for (column, range) in self.ranges.iter().enumerate() {
-                        @if let Some((low, high)) = range {
+                        @if let Some([low, high]) = range {
                             @let x = px(self.x(column as f64));
                             line .range x1=(x) x2=(x) y1=(px(y(*low, top))) y2=(px(y(high.min(top), top))) {}
                         }
@@ -82,7 +82,7 @@ impl Chart<'_> {
     fn top(&self) -> f64 {
         let values = self.lines.iter().flat_map(|line| line.values.iter().flatten());
         let highest = values.copied().fold(0.0, f64::max);
-        let ranges = self.ranges.iter().flatten().map(|(_, high)| *high);
+        let ranges = self.ranges.iter().flatten().map(|[_, high]| *high);
         let reach = ranges.fold(highest, f64::max).min(highest * 1.6);
         if reach > 0.0 { reach * 1.06 } else { 1.0 }
     }

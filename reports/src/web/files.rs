@@ -4,7 +4,7 @@
 //! write HTML with scripts, so only our own pages are sent as HTML.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, BufWriter, Read, Write};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
@@ -103,56 +103,43 @@ fn content_type(file: &str) -> &'static str {
 }
 
 /// A response body that `write` produces on its own thread, no faster than the client reads. It stops when the client disconnects.
-fn streamed(write: impl FnOnce(&mut Pieces) -> io::Result<()> + Send + 'static) -> Body {
+fn streamed(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Body {
     let (pieces, received) = channel::<io::Result<Bytes>>(PIECES_WAITING);
     tokio::task::spawn_blocking(move || {
-        let mut out = Pieces { pieces, piece: Vec::with_capacity(PIECE) };
+        let mut out = BufWriter::with_capacity(PIECE, Pieces(pieces.clone()));
         if let Err(error) = write(&mut out).and_then(|()| out.flush()) {
             // Abort the connection, so that the client does not take a part for the whole file.
-            let _ = out.pieces.blocking_send(Err(error));
+            let _ = pieces.blocking_send(Err(error));
         }
     });
     Body::from_stream(ReceiverStream::new(received))
 }
 
-/// Collects written bytes into pieces.
-struct Pieces {
-    pieces: Sender<io::Result<Bytes>>,
-    piece: Vec<u8>,
-}
+/// Sends each write as a piece of the response.
+struct Pieces(Sender<io::Result<Bytes>>);
 
 impl Write for Pieces {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.piece.extend_from_slice(bytes);
-        if self.piece.len() >= PIECE {
-            self.flush()?;
-        }
+        self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes))).map_err(|_| io::ErrorKind::BrokenPipe)?;
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if self.piece.is_empty() {
-            return Ok(());
-        }
-        let piece = Bytes::from(std::mem::replace(&mut self.piece, Vec::with_capacity(PIECE)));
-        self.pieces.blocking_send(Ok(piece)).map_err(|_| io::ErrorKind::BrokenPipe.into())
+        Ok(())
     }
 }
 
+type Archive<'a> = tar::Builder<GzEncoder<&'a mut dyn Write>>;
+
 /// Writes the run's folder as a gzipped tar archive: regular files and folders, sorted by name, below the name of the run.
-fn write_archive(folder: &Path, run: &str, out: &mut Pieces) -> io::Result<()> {
+fn write_archive(folder: &Path, run: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut archive = tar::Builder::new(GzEncoder::new(out, Compression::fast()));
     append(&mut archive, folder, folder, Path::new(run))?;
     archive.into_inner()?.finish()?;
     Ok(())
 }
 
-fn append<W: Write>(
-    archive: &mut tar::Builder<W>,
-    run: &Path,
-    folder: &Path,
-    below: &Path,
-) -> io::Result<()> {
+fn append(archive: &mut Archive<'_>, run: &Path, folder: &Path, below: &Path) -> io::Result<()> {
     let mut entries: Vec<fs::DirEntry> = fs::read_dir(folder)?.flatten().collect();
     entries.order_by_key(fs::DirEntry::file_name);
     for entry in entries {
@@ -173,12 +160,7 @@ fn append<W: Write>(
 }
 
 /// Adds a file with a fixed size. If the file becomes shorter meanwhile, the rest is filled with zeros.
-fn append_file<W: Write>(
-    archive: &mut tar::Builder<W>,
-    inside: &Path,
-    file: &File,
-    size: u64,
-) -> io::Result<()> {
+fn append_file(archive: &mut Archive<'_>, inside: &Path, file: &File, size: u64) -> io::Result<()> {
     let mut header = tar::Header::new_gnu();
     header.set_metadata_in_mode(&file.metadata()?, tar::HeaderMode::Deterministic);
     header.set_size(size);

@@ -11,6 +11,7 @@ use super::frame::{self, encoded, parameter};
 use super::{Parameters, Shared, blocking};
 use crate::index::{Sample, Setting};
 use crate::measure;
+use crate::plot::axis::extent;
 use crate::trend::{self, Change};
 use crate::wording;
 
@@ -23,42 +24,24 @@ struct Figure {
     more_is_worse: bool,
 }
 
+impl Figure {
+    /// A time in milliseconds, for which less is better.
+    const fn time(name: &'static str, of: fn(&Sample) -> Option<f64>) -> Figure {
+        Figure { name, of, unit: wording::duration, more_is_worse: true }
+    }
+}
+
 const FIGURES: [Figure; 4] = [
-    Figure {
-        name: "Median recovery time",
-        of: |run| run.recovery_time_p50_ms,
-        unit: wording::duration,
-        more_is_worse: true,
-    },
-    Figure {
-        name: "Longest recovery time",
-        of: |run| run.recovery_time_max_ms,
-        unit: wording::duration,
-        more_is_worse: true,
-    },
+    Figure::time("Median recovery time", |run| run.recovery_time_p50_ms),
+    Figure::time("Longest recovery time", |run| run.recovery_time_max_ms),
     Figure { name: "Throughput", of: |run| run.throughput, unit: per_second, more_is_worse: false },
-    Figure {
-        name: "Latency p99",
-        of: |run| run.latency_p99_ms,
-        unit: wording::duration,
-        more_is_worse: true,
-    },
+    Figure::time("Latency p99", |run| run.latency_p99_ms),
 ];
 
 /// For runs that have no recovery times. An outage is another measure, so it never shares a chart with them.
 const OUTAGES: [Figure; 2] = [
-    Figure {
-        name: "Median outage",
-        of: |run| run.recovery_p50_ms,
-        unit: wording::duration,
-        more_is_worse: true,
-    },
-    Figure {
-        name: "Longest outage",
-        of: |run| run.recovery_max_ms,
-        unit: wording::duration,
-        more_is_worse: true,
-    },
+    Figure::time("Median outage", |run| run.recovery_p50_ms),
+    Figure::time("Longest outage", |run| run.recovery_max_ms),
 ];
 
 fn per_second(value: f64) -> String {
@@ -180,13 +163,7 @@ fn section(figure: &Figure, points: &[Point<'_>]) -> Markup {
     let changes = trend::changes(&values);
     let labels: Vec<String> = points.iter().map(|point| frame::short(point.commit).to_owned()).collect();
     let medians = values.iter().map(|values| measure::median(values)).collect();
-    let ranges: Vec<Option<(f64, f64)>> = values
-        .iter()
-        .map(|values| {
-            let [low, high] = [f64::min, f64::max].map(|pick| values.iter().copied().reduce(pick));
-            low.zip(high)
-        })
-        .collect();
+    let ranges: Vec<_> = values.iter().map(|values| extent(values.iter().copied())).collect();
     let marks: Vec<(usize, bool)> =
         changes.iter().map(|change| (change.at, is_worse(figure, change))).collect();
     let chart = Chart {

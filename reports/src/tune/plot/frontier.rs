@@ -2,7 +2,7 @@
 
 use rafture_checker::sorting::SharedSort;
 
-use crate::plot::axis::{Axis, Unit};
+use crate::plot::axis::{Axis, Unit, extent};
 use crate::plot::legend::{Entry, Look};
 use crate::plot::palette::{BLUE, Color, GREEN, PAPER, QUIET};
 use crate::plot::panel::{Area, Names, Panel, sheet};
@@ -111,10 +111,7 @@ fn axes(points: &[Point], target: Target) -> Option<[Axis; 2]> {
 
 /// The smallest and the largest positive value. An interval has no end if about one of a hundred trials has none.
 fn ends(values: impl Iterator<Item = f64>) -> Option<[f64; 2]> {
-    let (least, most) = values
-        .filter(|value| *value > 0.0 && value.is_finite())
-        .fold((f64::INFINITY, 0.0f64), |(least, most), value| (least.min(value), most.max(value)));
-    (least <= most).then_some([least, most])
+    extent(values.filter(|value| *value > 0.0))
 }
 
 fn entries(points: &[Point]) -> Vec<Entry> {
