@@ -1,6 +1,17 @@
-//! The commands that make many runs.
+//! The commands that make many runs. Each lists its tasks, gives them to the one runner, and prints the results.
+//!
+//! | module | content |
+//! |---|---|
+//! | `runner` | makes tasks: shards, jobs, progress, when to stop, and how to resume |
+//! | `journal` | the results of finished tasks on disk, and the build that made them |
+//! | `campaign` | the runs of a matrix |
+//! | `hunt` | exact runs, until one fails |
+//! | `record` | searches for known bugs of real systems |
+//! | `defects` | searches for planted bugs |
 
 pub mod campaign;
 pub(crate) mod defects;
 pub(crate) mod hunt;
+mod journal;
 pub(crate) mod record;
+mod runner;

@@ -1,4 +1,4 @@
-//! `rafture record`: the benchmark of real bugs, here with bugs of our own.
+//! `rafture record`: the benchmark of real bugs, here with bugs of our own. Also what it shares with `defects measure`.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -60,11 +60,9 @@ fn a_bug_counts_only_if_the_good_version_is_clean_and_shards_make_one_table() {
     assert_ends(&all, 1, "finds **1 of 2**, in 1 system: **1 with default flags**, 0 with other");
     assert_eq!(all.err, "");
     let cells: Vec<&str> = row(&all, "fixed").split(" | ").collect();
-    assert_eq!(
-        cells[2..7],
-        ["1 → 3", "[a \\| &lt;b>](https://example.org)", "simulation", "default", "**found** in 1 of 1"]
-    );
-    assert_eq!(cells[8..], ["vote", "clean for 8.0 s |"]);
+    assert_eq!(cells[1..4], ["1 → 3", "[a \\| &lt;b>](https://example.org)", "default"]);
+    assert!(cells[4].starts_with("**found** 1 of 1, ") && cells[4].ends_with(" s, vote"), "{cells:?}");
+    assert_eq!(cells[5..], ["8.0 s |"]);
     assert_ends(&record("absent --store all"), 3, "there is no `./run`");
     assert_ends(&record("fixd"), 254, "there is no finding `fixd`");
 }
@@ -96,11 +94,34 @@ fn versions_of_a_server_are_installed_into_the_store_and_a_missing_one_is_skippe
         .current_dir(folder)
         .env("PATH", path));
     assert_ends(&ended, 0, "installing store 1 from conda-forge into");
-    assert!(row(&ended, "lost").contains("| processes | aimed | **found** in 1 of 1 |"), "{}", ended.out);
+    assert!(row(&ended, "lost").contains("| aimed | **found** 1 of 1, "), "{}", ended.out);
     assert!(
         ended.out.contains("Skipped: cannot install store 9 from conda-forge: nothing provides it."),
         "{}",
         ended.out
     );
     assert!(!folder.join("runs/.packages/store-9").exists());
+}
+
+#[test]
+fn results_of_another_build_count_with_one_warning() {
+    let store = tempfile::tempdir().expect("a folder");
+    let measure = |flags: &str| {
+        end(rafture(&format!("defects measure commit-q-1 --seeds 2 --json {flags} --store"))
+            .arg(store.path()))
+    };
+    let first = measure("--method general");
+    assert_ends(&first, 0, r#""found":2"#);
+    // The switch is the same method, so nothing is missing.
+    assert_eq!(measure("--general").err, "");
+    for flags in ["--method general --real", "--method general --sim"] {
+        assert_ends(&measure(flags), 254, "cannot be used with");
+    }
+
+    let file = store.path().join("defects.jsonl");
+    let older = fs::read_to_string(&file).expect("results").replace(r#""build":""#, r#""build":"0"#);
+    fs::write(&file, older).expect("a file");
+    let again = measure("--method general");
+    assert_ends(&again, 0, "are from another build of rafture");
+    assert_eq!((again.err.lines().count(), again.out), (1, first.out));
 }

@@ -87,7 +87,7 @@ pub(super) struct Canary {
 }
 
 /// One run of the matrix.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Cell {
     /// Its position in the matrix.
     pub(super) index: usize,
@@ -212,11 +212,7 @@ fn flag_name(kind: Kind, key: Key<'_>) -> Result<String, TomlError> {
         ));
     }
     if kind == Kind::Searches {
-        let unknown = format!(
-            "unknown key `{name}` (hint: with `adaptor`, the keys are {})",
-            searches::KEYS.join(", ")
-        );
-        return searches::KEYS.contains(&name).then(|| name.to_owned()).ok_or(TomlError::new(at, unknown));
+        return searches::flag_name(name).map(str::to_owned).map_err(|message| TomlError { at, message });
     }
     let run = flags::all();
     let has_alias = |flag: &&clap::Arg| flag.get_all_aliases().is_some_and(|all| all.contains(&name));
@@ -236,7 +232,7 @@ fn parse_value(kind: Kind, name: &str, value: Value<'_>) -> Result<Setting, Toml
         DeValue::Integer(number) => Flag::new(name, number),
         DeValue::Float(number) => Flag::new(name, number),
         DeValue::Boolean(yes) => Flag::new(name, yes),
-        _ => return Err(problem(value, &format!("`{name}` must be a text, a number, `true` or `false`"))),
+        _ => return Err(problem(value, &format!("`{name}` must be a string, a number, `true` or `false`"))),
     };
     let alone = std::slice::from_ref(&flag);
     let checked =
@@ -286,7 +282,7 @@ impl Canary {
         }
     }
 
-    /// Without self-checks, the usual bug shows only at a leader that is cut off. The default faults do that too rarely for a short run.
+    /// Without self-checks, the usual bug shows only at a partitioned leader. The default faults do that too rarely for a short run.
     fn aim_faults(&mut self) {
         let mut aimed = self.clone();
         aimed.flags.push(Flag::new("faults", "partition:isolate@leader"));
@@ -492,6 +488,13 @@ mod tests {
             let words = flags::words(&campaign(tables).canary.flags(Kind::Runs, 1));
             assert_eq!(words[..words.len() - 3].join(" "), expected, "{tables}");
         }
+    }
+
+    #[test]
+    fn the_old_and_the_new_keys_of_a_search_mean_the_same() {
+        let cells = |keys: &str| campaign(&format!("run = {{ adaptor = 'rafture', {keys} }}")).cells(0);
+        assert_eq!(cells("jobs = 2"), cells("threads = 2"));
+        assert_eq!(cells("option = ['a=1', 'b=2']"), cells("set = ['a=1', 'b=2']"));
     }
 
     #[test]

@@ -2,23 +2,23 @@
 //!
 //! A run is copied completely or not at all, and only if the store does not have it yet. Nights with the same name become one.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::{Canary, StoredEntry};
 use rafture_reports::{RunFolder, Store};
 
-use super::night_folder::{self, Record, names, read_json, write};
+use super::night_folder::{canaries, journal, put_canaries, record, write_summaries};
 use crate::adaptor::findings;
+use crate::batch::journal::{names, write_json};
+use crate::batch::record::ATTEMPTS;
 use crate::error::{Error, require};
 
 /// Prefix of a folder while its run is copied. The process id follows.
 const PART: &str = ".merging-";
-/// The folder in which `rafture record` keeps its attempts to find each bug.
-pub(crate) const ATTEMPTS: &str = "attempts";
 
 /// Copy the runs of several stores into one
 #[derive(Debug, Args)]
@@ -41,29 +41,26 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
         require(is_other, &format!("cannot merge `{name}` with itself"))?;
     }
     let (mut copied, mut known) = (0, 0);
-    let mut changed: Vec<PathBuf> = Vec::new();
+    let mut changed = BTreeSet::new();
     for store in &arguments.stores {
         for name in names(store).into_iter().filter(|name| store.join(name).is_dir()) {
-            let runs = copy_runs(&store.join(&name), &out.path().join(&name))?;
+            let (from, to) = (store.join(&name), out.path().join(&name));
+            let runs = copy_runs(&from, &to)?;
             (copied, known) = (copied + runs.0, known + runs.1);
             for folder in [findings::FOLDER, ATTEMPTS] {
-                copy_folders(&store.join(&name).join(folder), &out.path().join(&name).join(folder))?;
+                copy_folders(&from.join(folder), &to.join(folder))?;
             }
-            for night in names(&store.join(&name).join("nights")) {
-                let to = out.path().join(&name).join("nights").join(&night);
-                merge_night(&store.join(&name).join("nights").join(&night), &to)?;
-                if !changed.contains(&to) {
-                    changed.push(to);
-                }
+            for night in names(&from.join("nights")) {
+                let merged = to.join("nights").join(&night);
+                merge_night(&from.join("nights").join(&night), &merged)?;
+                changed.insert(merged);
             }
         }
     }
     println!("{copied} runs copied, {known} were there already");
-    changed.sort();
     let mut verdicts = Vec::new();
     for path in changed {
-        let stored = night_folder::night(&path, &record(&path)?)?;
-        night_folder::write_summaries(&path, &stored)?;
+        let stored = write_summaries(&path)?;
         verdicts.push(stored.night.verdict());
         super::print_summary(&path, stored);
     }
@@ -76,9 +73,7 @@ fn copy_runs(from: &Path, to: &Path) -> Result<(usize, usize), Error> {
     remove_parts(to);
     for run in names(from) {
         let source = from.join(&run);
-        if fs::symlink_metadata(&source).is_ok_and(|entry| entry.is_symlink())
-            || RunFolder::open(&source).is_err()
-        {
+        if source.is_symlink() || RunFolder::open(&source).is_err() {
             continue;
         }
         let target = to.join(&run);
@@ -147,42 +142,24 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn record(night: &Path) -> Result<Record, Error> {
-    read_json(&night.join("night.json"))
-}
-
 /// Adds the entries of one night to another.
 fn merge_night(from: &Path, to: &Path) -> Result<(), Error> {
     let new = record(from)?;
-    let merged = match to.join("night.json").exists() {
-        false => new,
-        true => {
-            let mut merged = record(to)?;
-            let (one, other) = (from.display(), to.display());
-            let hint = "(hint: start all shards of a night with the same `--night NAME`)";
-            let message = format!("`{one}` and `{other}` have different campaign files {hint}");
-            require(merged.file == new.file && merged.cells == new.cells, &message)?;
-            // A shard can be merged again after it has continued.
-            let is_known = new.shards.iter().all(|shard| merged.shards.contains(shard));
-            if !is_known {
-                merged.shards.extend(new.shards);
-                merged.spent_s += new.spent_s;
-            }
-            merged.ended &= new.ended || is_known;
-            merged.stopped = merged.stopped.or(new.stopped);
-            merged
-        }
-    };
-    for name in names(&from.join("cells")).iter().filter(|name| name.ends_with(".json")) {
-        let (source, target) = (from.join("cells").join(name), to.join("cells").join(name));
-        let entry: StoredEntry = read_json(&source)?;
-        if !target.exists() {
-            write(&target, &entry)?;
-        }
+    let mut merged = if to.join("night.json").exists() { record(to)? } else { new.clone() };
+    let (one, other) = (from.display(), to.display());
+    let hint = "(hint: start all shards of a night with the same `--night NAME`)";
+    let message = format!("`{one}` and `{other}` have different campaign files {hint}");
+    require(merged.file == new.file && merged.cells == new.cells, &message)?;
+    // A shard can be merged again after it has continued.
+    if !new.shards.iter().all(|shard| merged.shards.contains(shard)) {
+        merged.shards.extend(new.shards);
+        merged.spent_s += new.spent_s;
+        merged.ended &= new.ended;
     }
-    let mut canaries: Vec<Canary> = read_json(&to.join("canaries.json")).unwrap_or_default();
-    let more: Vec<Canary> = read_json(&from.join("canaries.json")).unwrap_or_default();
-    canaries.extend(more.into_iter().filter(|canary| !canaries.contains(canary)).collect::<Vec<_>>());
-    write(&to.join("canaries.json"), &canaries)?;
-    write(&to.join("night.json"), &merged)
+    merged.stopped = merged.stopped.or(new.stopped);
+    journal(to)?.merge(journal(from)?)?;
+    let (known, mut more) = (canaries(to), canaries(from));
+    more.retain(|canary| !known.contains(canary));
+    put_canaries(to, &[known, more].concat())?;
+    write_json(&to.join("night.json"), &merged)
 }

@@ -10,32 +10,30 @@
 //! | `merge` | the stores of several machines in one |
 
 pub(crate) mod campaign_file;
-pub(crate) mod merge;
-pub(crate) mod night_folder;
+mod merge;
+mod night_folder;
 mod searches;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
-use rafture_reports::campaign::{Canary, Entry, StoredNight};
+use rafture_reports::campaign::{Canary, Entry, StoredEntry, StoredNight};
 use rafture_reports::{RunFolder, Store};
 use serde_json::json;
 use tokio::sync::watch;
 
+use super::journal::unwritable;
+use super::runner::{Done, Runner, Shard, child};
 use crate::command_line::as_started;
-use crate::duration::Span;
 use crate::error::{Error, require};
-use crate::run::process::RunProcess;
 use crate::run::{hand_over, pairs};
 use crate::workers;
 use campaign_file::{Campaign, Cell, Kind};
-use night_folder::{NightFolder, Shard};
+use night_folder::{CANARY, NightFolder};
 
 pub use merge::MergeArguments;
 
@@ -64,7 +62,7 @@ pub struct CampaignArguments {
     /// Night to continue or start [default: the last unfinished, or a new one]
     #[arg(long, value_name = "NAME")]
     night: Option<String>,
-    /// Start no more runs after so many failures [default: from the file]
+    /// Start no more runs after this number of failures [default: from the file]
     #[arg(long, value_name = "COUNT")]
     stop_after: Option<usize>,
     /// Label of every run, such as `commit=4f2a9c1`; repeatable
@@ -80,15 +78,12 @@ enum Other {
     Merge(MergeArguments),
 }
 
-struct Progress<'a> {
+/// A night whose runs are being made.
+struct Night<'a> {
     campaign: &'a Campaign,
     folder: NightFolder,
     labels: BTreeMap<String, String>,
-    rafture: PathBuf,
-    jobs: usize,
-    stop_after: Option<usize>,
-    stop: watch::Receiver<bool>,
-    began: Instant,
+    runner: Runner,
 }
 
 /// Makes the runs of a night, or merges stores. Returns the worst verdict of all runs, or `vacuous` if the planted bug was not
@@ -117,18 +112,16 @@ pub fn campaign(
     let store = Store::open(&arguments.store)?;
     clean::clean(store.path()).map_err(Error::CleanUp)?;
     let folder = NightFolder::open(store.path(), &campaign, shard, arguments.night.as_deref())?;
-    let mut progress = Progress {
-        campaign: &campaign,
-        folder,
-        labels,
-        rafture: std::env::current_exe()?,
-        jobs,
-        stop_after: arguments.stop_after.or(campaign.stop_after),
-        stop: stop()?,
-        began: Instant::now(),
+    let runner = Runner {
+        interrupt: Some(stop()?),
+        budget: campaign.time_budget,
+        failures_max: arguments.stop_after.or(campaign.stop_after),
+        spent_before: Duration::from_secs_f64(folder.record.spent_s),
+        ..Runner::new(jobs)
     };
-    let stored = progress.make_runs(shard)?;
-    let (verdict, folder) = (stored.night.verdict(), &progress.folder.path);
+    let mut night = Night { campaign: &campaign, folder, labels, runner };
+    let stored = night.make_runs(shard)?;
+    let (verdict, folder) = (stored.night.verdict(), &night.folder.path);
     hand_over(&store, folder);
     if arguments.json {
         println!("{}", json!({ "verdict": verdict, "folder": folder, "night": stored }));
@@ -148,218 +141,94 @@ fn print_summary(folder: &Path, mut stored: StoredNight) {
     print!("{}", stored.terminal());
 }
 
-impl Progress<'_> {
+impl Night<'_> {
+    /// Makes the missing runs of a shard, and writes the summaries.
     fn make_runs(&mut self, shard: Shard) -> Result<StoredNight, Error> {
         let cells = self.campaign.cells(self.folder.seed(self.campaign));
-        let recovered = self.folder.recover_runs(&cells)?;
-        let mut done = night_folder::entries(&self.folder.path)?;
-        let share: Vec<&Cell> = cells.iter().filter(|cell| shard.has(cell.index)).collect();
-        let is_done = |cell: &&Cell| done.iter().any(|entry| entry.cell == cell.index);
-        let mut open: Vec<&Cell> = share.iter().copied().filter(|cell| !is_done(cell)).collect();
+        let journal = night_folder::journal(&self.folder.path)?;
+        self.folder.recover_runs(&cells, &journal)?;
+        journal.all().iter().for_each(|stored| self.runner.count(stored.entry.is_failure()));
+        let mut share = shard.select(&cells);
         // Otherwise a time budget would leave out the same combinations every night.
-        open.sort_by_key(|cell| cell.round);
+        share.sort_by_key(|cell| cell.round);
+        let missing = || share.iter().filter(|cell| journal.get(&cell.key()).is_none()).count();
         let (name, night) = (&self.folder.record.name, &self.folder.record.night);
-        tracing::info!(
-            "{name} {night}: {} of {} runs to make, {} at the same time",
-            open.len(),
-            share.len(),
-            self.jobs
-        );
-        if recovered > 0 {
-            tracing::info!("{name} {night}: found {recovered} complete runs of an interrupted campaign");
-        }
-        let mut stopped = self.reason_to_stop(&done);
-        if !open.is_empty() && stopped.is_none() {
+        let (count, total, jobs) = (missing(), share.len(), self.runner.jobs);
+        tracing::info!("{name} {night}: {count} of {total} runs to make, {jobs} at the same time");
+        if count > 0 && self.runner.reason_to_stop().is_none() {
             // First, because without the canary the night proves nothing, and the user should know that soon.
             self.find_canary()?;
-            stopped = self.reason_to_stop(&done);
         }
-        if stopped.is_none() {
-            stopped = self.make_open_runs(&open, &mut done)?;
-        }
-        self.finish(stopped, share.len())
+        let tasks = share.iter().map(|&cell| (cell.key(), cell));
+        self.runner.resume(&journal, tasks, |cell| self.make_cell(cell))?;
+
+        let is_complete = missing() == 0;
+        self.folder.record.stopped = self.runner.reason_to_stop().filter(|_| !is_complete);
+        // A night that has reached its own limits must not continue tomorrow.
+        self.folder.record.ended = is_complete || !self.runner.is_interrupted();
+        self.folder.save(self.runner.spent())?;
+        night_folder::write_summaries(&self.folder.path)
     }
 
     /// Looks for the planted bug, unless that was done before an interruption.
     fn find_canary(&self) -> Result<(), Error> {
-        let wanted = &self.campaign.canary;
-        if self.folder.canaries().iter().any(|canary| canary.defect == wanted.defect) {
+        let (wanted, kind) = (&self.campaign.canary, self.campaign.kind);
+        if night_folder::canaries(&self.folder.path).iter().any(|canary| canary.defect == wanted.defect) {
             return Ok(());
         }
         let mut canary = Canary { defect: wanted.defect.clone(), ..Canary::default() };
         let base = self.folder.seed(self.campaign);
-        while !canary.is_found && canary.tries < wanted.tries && !*self.stop.borrow() {
+        while !canary.is_found && canary.tries < wanted.tries && !self.runner.is_interrupted() {
             canary.tries += 1;
             let seed = 1 + campaign_file::mix_bits(base ^ canary.tries as u64) % 999_999_999;
-            let kind = self.campaign.kind;
             let arguments = kind.words(&wanted.flags(kind, seed));
-            let process = self.process(&arguments, night_folder::CANARY);
-            canary.command = process.command();
-            let entry = match kind {
-                Kind::Runs => process.run()?.0.map(|results| Entry::of(0, String::new(), &results, &[])),
-                Kind::Searches => {
-                    let (title, system) = Default::default();
-                    let cell = Cell { index: 0, round: canary.tries, title, seed, system, arguments };
-                    Ok(searches::make(&process, &cell, &self.folder.store)?)
-                }
-            };
-            match entry {
-                Ok(entry) => {
-                    canary.is_found = entry.verdict == Verdict::Invalid;
-                    (canary.sentence, canary.command) = (entry.sentence, entry.command);
-                    // Keep only runs that did not find the bug, because someone has to look into them. The command of a search needs its case.
-                    if let Some(run) = entry.run.filter(|_| canary.is_found && kind == Kind::Runs) {
-                        let path = self.folder.store.join(run);
-                        std::fs::remove_dir_all(&path)
-                            .map_err(|source| Error::UnwritableFile(path, source))?;
-                    }
-                }
-                Err(message) => canary.sentence = message,
+            let entry = self.run(&Cell { seed, arguments, ..Cell::default() }, CANARY)?.entry;
+            canary.is_found = entry.verdict == Verdict::Invalid;
+            (canary.sentence, canary.command) = (entry.sentence, entry.command);
+            // Keep only runs that did not find the bug, because someone has to look into them. The command of a search needs its case.
+            if let Some(run) = entry.run.filter(|_| canary.is_found && kind == Kind::Runs) {
+                let path = self.folder.store.join(run);
+                std::fs::remove_dir_all(&path).map_err(unwritable(&path))?;
             }
             let found = if canary.is_found { "found" } else { "not found" };
             tracing::info!("canary {}: {found} in run {}", canary.defect, canary.tries);
         }
-        if *self.stop.borrow() && !canary.is_found {
+        if self.runner.is_interrupted() && !canary.is_found {
             return Ok(());
         }
-        self.folder.put_canary(canary)
+        night_folder::put_canaries(&self.folder.path, &[canary])
     }
 
-    fn process(&self, flags: &[String], cell: &str) -> RunProcess {
-        let record = &self.folder.record;
-        let mut arguments =
-            vec![format!("--store={}", self.folder.store.display()), format!("--name={}", record.name)];
-        arguments.extend(flags.iter().cloned());
-        let subcommand = if self.campaign.kind == Kind::Runs { "run" } else { "sim" };
-        match self.campaign.kind {
-            Kind::Runs => arguments.extend(night_folder::labels(self.campaign, record, cell, &self.labels)),
-            Kind::Searches if cell != night_folder::CANARY => arguments.push("--keep-going".into()),
-            Kind::Searches => {}
+    fn make_cell(&self, cell: &Cell) -> Done<StoredEntry> {
+        let stored = self.run(cell, &cell.key())?;
+        let Entry { verdict, seconds, cause, .. } = &stored.entry;
+        if *verdict == Verdict::Valid {
+            let _ = std::fs::remove_file(self.folder.log(&cell.key()));
         }
-        RunProcess { rafture: self.rafture.clone(), subcommand, arguments, log: self.folder.log(cell) }
+        self.runner.count(stored.entry.is_failure());
+        // A killed campaign must not get its whole budget again.
+        self.folder.save(self.runner.spent())?;
+        let cause = cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+        let line = format!("{verdict} {} in {seconds:.1} s{cause}", cell.title);
+        Ok((stored, line))
     }
 
-    /// Makes the open runs, several at the same time. Returns why some were not made, if so.
-    fn make_open_runs(&self, open: &[&Cell], done: &mut Vec<Entry>) -> Result<Option<String>, Error> {
-        let queue = Mutex::new(open.iter().copied());
-        // A function, because a `while let` would hold the lock until the run is over.
-        let next_cell = || queue.lock().expect("no thread panics with the lock").next();
-        let is_halted = AtomicBool::new(false);
-        let (sender, finished) = mpsc::channel();
-        let (began, total) = (Instant::now(), open.len());
-        let (mut count, mut saved, mut stopped) = (0, Instant::now(), None);
-        std::thread::scope(|scope| -> Result<(), Error> {
-            for _ in 0..self.jobs.min(total) {
-                let (next_cell, is_halted, sender) = (&next_cell, &is_halted, sender.clone());
-                scope.spawn(move || {
-                    // The receiver sets `is_halted` only after this thread has taken its next cell.
-                    while !is_halted.load(Ordering::Relaxed)
-                        && self.reason_to_stop(&[]).is_none()
-                        && let Some(cell) = next_cell()
-                    {
-                        let made = self.make_run(cell);
-                        let has_failed = made.is_err();
-                        // Without a receiver, another run has failed.
-                        if sender.send((cell, made)).is_err() || has_failed {
-                            return;
-                        }
-                    }
-                });
-            }
-            drop(sender);
-            let mut failed = None;
-            for (cell, made) in finished {
-                match made {
-                    Ok(entry) => {
-                        count += 1;
-                        print_progress(count, total, began.elapsed(), cell, &entry);
-                        done.push(entry);
-                    }
-                    Err(error) => failed = failed.or(Some(error)),
-                }
-                stopped = stopped.take().or_else(|| self.reason_to_stop(done));
-                if stopped.is_some() || failed.is_some() {
-                    is_halted.store(true, Ordering::Relaxed);
-                }
-                if saved.elapsed() > Duration::from_secs(1) {
-                    saved = Instant::now();
-                    let spent_s = self.spent().as_secs_f64();
-                    let record = night_folder::Record { spent_s, ..self.folder.record.clone() };
-                    night_folder::write(&self.folder.path.join("night.json"), &record)?;
-                }
-            }
-            failed.map_or(Ok(()), Err)
-        })?;
-        Ok(stopped.or_else(|| self.reason_to_stop(done)).filter(|_| count < total))
-    }
-
-    /// Makes one run and writes its result down.
-    fn make_run(&self, cell: &Cell) -> Result<Entry, Error> {
-        let process = self.process(&cell.arguments, &cell.index.to_string());
+    /// Makes one run or search. `key` is that of the cell, or [`CANARY`].
+    fn run(&self, cell: &Cell, key: &str) -> Result<StoredEntry, Error> {
+        let NightFolder { store, record, .. } = &self.folder;
+        let mut arguments = vec![format!("--store={}", store.display()), format!("--name={}", record.name)];
+        arguments.extend_from_slice(&cell.arguments);
         if self.campaign.kind == Kind::Searches {
-            let entry = searches::make(&process, cell, &self.folder.store)?;
-            if entry.verdict == Verdict::Valid {
-                let _ = std::fs::remove_file(&process.log);
-            }
-            return self.folder.put(&entry, None).map(|()| entry);
+            // One finding is enough for a canary.
+            arguments.extend((key != CANARY).then(|| "--keep-going".to_owned()));
+            let process = child("sim", arguments, self.folder.log(key))?;
+            return Ok(StoredEntry::new(searches::make(&process, cell, store)?, None));
         }
-        let (results, seconds) = process.run()?;
-        match results {
-            Ok(results) => {
-                let folder = RunFolder::open(self.folder.store.join(&results.name).join(&results.run))?;
-                let entry = self.folder.finish(cell, &folder)?;
-                if entry.verdict == Verdict::Valid {
-                    let _ = std::fs::remove_file(&process.log);
-                }
-                Ok(entry)
-            }
-            Err(message) => {
-                let (title, command) = (cell.title.clone(), process.command());
-                let entry = Entry {
-                    seed: Some(cell.seed),
-                    ..Entry::broken(cell.index, title, &cell.system, message, command, seconds)
-                };
-                self.folder.put(&entry, None)?;
-                Ok(entry)
-            }
+        arguments.extend(night_folder::labels(self.campaign, record, key, &self.labels));
+        let process = child("run", arguments, self.folder.log(key))?;
+        match process.run()? {
+            (Ok(results), _) => cell.entry(&RunFolder::open(store.join(&results.name).join(&results.run))?),
+            (Err(message), seconds) => Ok(StoredEntry::new(cell.broken(&process, message, seconds), None)),
         }
     }
-
-    /// Time that was spent on the night, with that before an interruption.
-    fn spent(&self) -> Duration {
-        Duration::from_secs_f64(self.folder.record.spent_s) + self.began.elapsed()
-    }
-
-    /// Why no more runs may start, if so.
-    fn reason_to_stop(&self, done: &[Entry]) -> Option<String> {
-        if *self.stop.borrow() {
-            return Some("It was interrupted; the next start continues it".into());
-        }
-        if let Some(budget) = self.campaign.time_budget.filter(|budget| self.spent() >= *budget) {
-            return Some(format!("The time budget of {} is used up", Span(budget)));
-        }
-        let failures = done.iter().filter(|entry| entry.is_failure()).count();
-        let limit = self.stop_after.filter(|limit| failures >= *limit)?;
-        Some(format!("{failures} runs have failed, and the limit is {limit}"))
-    }
-
-    /// Writes the summaries. The night can continue later only if it was interrupted.
-    fn finish(&mut self, stopped: Option<String>, share: usize) -> Result<StoredNight, Error> {
-        let is_complete = night_folder::entries(&self.folder.path)?.len() >= share;
-        self.folder.record.stopped = stopped.filter(|_| !is_complete);
-        self.folder.record.ended = is_complete || !*self.stop.borrow();
-        self.folder.record.spent_s = self.spent().as_secs_f64();
-        self.folder.save()?;
-        let night = night_folder::night(&self.folder.path, &self.folder.record)?;
-        night_folder::write_summaries(&self.folder.path, &night)?;
-        Ok(night)
-    }
-}
-
-fn print_progress(count: usize, total: usize, elapsed: Duration, cell: &Cell, entry: &Entry) {
-    let left = (elapsed / count as u32) * (total - count) as u32;
-    let left = Span(Duration::from_secs(left.as_secs()));
-    let cause = entry.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
-    let Entry { verdict, seconds, .. } = entry;
-    tracing::info!("{count}/{total} {verdict} {} in {seconds:.1} s{cause}; {left} left", cell.title);
 }

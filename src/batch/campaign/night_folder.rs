@@ -12,22 +12,23 @@
 //! Each run has its night and its cell as labels. So a complete run counts even if the campaign was killed before it wrote the
 //! result down, and an incomplete run is deleted and made again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use nix::fcntl::{Flock, FlockArg};
 use rafture_nemesis::clean;
-use rafture_reports::Results;
 use rafture_reports::campaign::{Canary, Entry, Night, StoredEntry, StoredNight};
-use rafture_reports::store::{RunFolder, UtcTime, check_name, replace};
-use serde::de::DeserializeOwned;
+use rafture_reports::store::{RunFolder, UtcTime, check_name};
 use serde::{Deserialize, Serialize};
 
 use super::campaign_file::{Campaign, Cell, mix_bits};
+use crate::batch::journal::{Journal, Layout, names, read_json, unwritable, write, write_json};
+use crate::batch::runner::Shard;
 use crate::error::{Error, require};
 use crate::run::Plan;
+use crate::run::process::RunProcess;
 
 /// Names of the labels of each run.
 const CAMPAIGN: &str = "campaign";
@@ -38,13 +39,6 @@ pub(super) const CANARY: &str = "canary";
 
 /// How long a run may take to end after its campaign was killed.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// One part of a night, for one machine. The first part is number 1.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Shard {
-    number: usize,
-    of: usize,
-}
 
 /// The content of `night.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -76,25 +70,24 @@ pub(super) struct NightFolder {
     _lock: Flock<File>,
 }
 
-impl Shard {
-    pub(crate) const WHOLE: Shard = Shard { number: 1, of: 1 };
-
-    /// Whether a run belongs to this part.
-    pub(crate) fn has(self, cell: usize) -> bool {
-        cell % self.of == self.number - 1
+impl Cell {
+    /// The name of its result and of its log, and the label of its run.
+    pub(super) fn key(&self) -> String {
+        self.index.to_string()
     }
-}
 
-impl std::str::FromStr for Shard {
-    type Err = String;
+    /// Its result, from the folder of its run.
+    pub(super) fn entry(&self, folder: &RunFolder) -> Result<StoredEntry, Error> {
+        let results = folder.results()?;
+        let entry = Entry::of(self.index, self.title.clone(), &results, &folder.faults()?);
+        Ok(StoredEntry::new(entry, Some(&results)))
+    }
 
-    fn from_str(text: &str) -> Result<Shard, String> {
-        let parts =
-            text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
-        parts
-            .filter(|(number, of)| (1..=*of).contains(number))
-            .map(|(number, of)| Shard { number, of })
-            .ok_or_else(|| format!("invalid shard `{text}` (hint: `1/4` is the first of four)"))
+    /// Its result if its process ended without one.
+    pub(super) fn broken(&self, process: &RunProcess, message: String, seconds: f64) -> Entry {
+        let (title, command) = (self.title.clone(), process.command());
+        let entry = Entry::broken(self.index, title, &self.system, message, command, seconds);
+        Entry { seed: Some(self.seed), ..entry }
     }
 }
 
@@ -115,18 +108,15 @@ impl NightFolder {
         let night = name.map(str::to_owned).or(last.map(|record| record.night)).unwrap_or(new);
         check_name(&night)?;
         let path = nights.join(&night);
-        let unwritable = |source| Error::UnwritableFile(path.clone(), source);
         let folders = ["cells", "logs"].iter().try_for_each(|folder| fs::create_dir_all(path.join(folder)));
-        let lock = folders.and_then(|()| File::create(path.join("lock"))).map_err(unwritable)?;
-        let shown = path.display();
+        let lock = folders.and_then(|()| File::create(path.join("lock"))).map_err(unwritable(&path))?;
+        let (shown, hint) = (path.display(), "(hint: --night NAME starts another night)");
         let lock = Flock::lock(lock, FlockArg::LockExclusiveNonblock).map_err(|_| {
-            let hint = "(hint: --night NAME starts another night)";
             Error::Argument(format!("another campaign is working on the night `{shown}` {hint}"))
         })?;
         let file = path.join("night.json");
         let record = if file.exists() {
             let record = read_json(&file)?;
-            let hint = "(hint: --night NAME starts another night)";
             let message = format!("the night `{shown}` has another campaign file or shard {hint}");
             require(is_same(&record), &message)?;
             record
@@ -143,9 +133,8 @@ impl NightFolder {
                 stopped: None,
             }
         };
-        let folder = NightFolder { path, store: store.to_owned(), record, _lock: lock };
-        folder.save()?;
-        Ok(folder)
+        write_json(&file, &record)?;
+        Ok(NightFolder { path, store: store.to_owned(), record, _lock: lock })
     }
 
     /// The seed from which the seeds of this night's runs are made.
@@ -154,8 +143,10 @@ impl NightFolder {
         campaign.seed.unwrap_or_else(|| text.bytes().fold(0, |hash, byte| mix_bits(hash ^ u64::from(byte))))
     }
 
-    pub(super) fn save(&self) -> Result<(), Error> {
-        write(&self.path.join("night.json"), &self.record)
+    /// Writes the record, with the time that all starts of the night have taken.
+    pub(super) fn save(&self, spent: Duration) -> Result<(), Error> {
+        let record = Record { spent_s: spent.as_secs_f64(), ..self.record.clone() };
+        write_json(&self.path.join("night.json"), &record)
     }
 
     /// The file for the messages of a run.
@@ -163,28 +154,9 @@ impl NightFolder {
         self.path.join("logs").join(format!("{cell}.log"))
     }
 
-    /// Writes the result of a run.
-    pub(super) fn put(&self, entry: &Entry, results: Option<&Results>) -> Result<(), Error> {
-        write(
-            &self.path.join(format!("cells/{}.json", entry.cell)),
-            &StoredEntry::new(entry.clone(), results),
-        )
-    }
-
-    /// The planted bugs that were looked for. None at first.
-    pub(super) fn canaries(&self) -> Vec<Canary> {
-        read_json(&self.path.join("canaries.json")).unwrap_or_default()
-    }
-
-    pub(super) fn put_canary(&self, canary: Canary) -> Result<(), Error> {
-        write(&self.path.join("canaries.json"), &[canary])
-    }
-
     /// Finds runs of this night whose results were not written down, because the campaign was killed. Complete runs count; others
-    /// are deleted. Returns how many counted.
-    pub(super) fn recover_runs(&self, cells: &[Cell]) -> Result<usize, Error> {
-        let done: Vec<usize> = entries(&self.path)?.iter().map(|entry| entry.cell).collect();
-        let mut recovered = 0;
+    /// are deleted.
+    pub(super) fn recover_runs(&self, cells: &[Cell], journal: &Journal<StoredEntry>) -> Result<(), Error> {
         // Folders of runs begin with their time, so runs of earlier nights can be skipped.
         let began: String =
             self.record.started_at.chars().filter(|c| c.is_ascii_digit() || *c == 'T').collect();
@@ -200,27 +172,18 @@ impl NightFolder {
             let is_complete = folder.path().join("results.json").exists();
             let cell = plan.labels.get(CELL);
             // All tries for a canary are made again, unless its result was written down.
-            let is_canary_try = cell.is_some_and(|cell| cell == CANARY) && self.canaries().is_empty();
+            let is_canary_try = cell.is_some_and(|cell| cell == CANARY) && canaries(&self.path).is_empty();
             if !is_complete || is_canary_try {
-                fs::remove_dir_all(folder.path())
-                    .map_err(|source| Error::UnwritableFile(folder.path().to_owned(), source))?;
+                fs::remove_dir_all(folder.path()).map_err(unwritable(folder.path()))?;
                 continue;
             }
             let cell = cell.and_then(|cell| cells.get(cell.parse::<usize>().ok()?));
-            if let Some(cell) = cell.filter(|cell| !done.contains(&cell.index)) {
-                self.finish(cell, &folder)?;
-                recovered += 1;
+            if let Some(cell) = cell.filter(|cell| journal.get(&cell.key()).is_none()) {
+                journal.put(cell.key(), cell.entry(&folder)?)?;
+                tracing::info!("{}: found the complete run of an interrupted campaign", cell.title);
             }
         }
-        Ok(recovered)
-    }
-
-    /// Writes down the result of a run.
-    pub(super) fn finish(&self, cell: &Cell, folder: &RunFolder) -> Result<Entry, Error> {
-        let results = folder.results()?;
-        let entry = Entry::of(cell.index, cell.title.clone(), &results, &folder.faults()?);
-        self.put(&entry, Some(&results))?;
-        Ok(entry)
+        Ok(())
     }
 }
 
@@ -237,20 +200,48 @@ fn wait_for_end(controller: &str) -> Result<(), Error> {
     Ok(())
 }
 
-pub(super) fn night(path: &Path, record: &Record) -> Result<StoredNight, Error> {
-    let share = (0..record.cells).filter(|cell| record.shards.iter().any(|shard| shard.has(*cell))).count();
-    let (entries, before) = (stored_entries(path)?, previous_night(path, record));
+/// The results of the night in this folder.
+pub(super) fn journal(path: &Path) -> Result<Journal<StoredEntry>, Error> {
+    Journal::open(path.join("cells"), Layout::Cells)
+}
+
+pub(super) fn record(path: &Path) -> Result<Record, Error> {
+    read_json(&path.join("night.json"))
+}
+
+/// The planted bugs that were looked for. None at first.
+pub(super) fn canaries(path: &Path) -> Vec<Canary> {
+    read_json(&path.join("canaries.json")).unwrap_or_default()
+}
+
+pub(super) fn put_canaries(path: &Path, canaries: &[Canary]) -> Result<(), Error> {
+    write_json(&path.join("canaries.json"), &canaries)
+}
+
+/// Sums up the night in this folder, and writes that in all formats.
+pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
+    let (record, mut entries) = (record(path)?, journal(path)?.all());
+    entries.sort_by_key(|stored| stored.entry.cell);
+    // Merged shards can overlap, such as 1/2 and 1/4.
+    let share: BTreeSet<_> = record.shards.iter().flat_map(|shard| shard.select(0..record.cells)).collect();
+    let (share, before) = (share.len(), previous_night(path, &record));
     let night = Night {
         name: record.name.clone(),
         night: record.night.clone(),
         cells: record.cells,
         share,
-        canaries: read_json(&path.join("canaries.json")).unwrap_or_default(),
+        canaries: canaries(path),
         stopped: record.stopped.clone().filter(|_| entries.len() < share),
         before: before.as_ref().map(|before| before.night.as_previous()),
         entries: entries.iter().map(|stored| stored.entry.clone()).collect(),
     };
-    Ok(StoredNight::new(night, &entries, before.as_ref()))
+    let stored = StoredNight::new(night, &entries, before.as_ref());
+    write(&path.join("summary.md"), &stored.markdown())?;
+    write(&path.join("junit.xml"), &rafture_reports::campaign::junit(&stored.night))?;
+    // The store is three folders above the folder of a night.
+    write(&path.join("night.html"), &stored.html(&|run| format!("../../../{run}/report.html")))?;
+    write_json(&path.join("summary.json"), &stored)?;
+    Ok(stored)
 }
 
 /// The last earlier night that has a summary.
@@ -263,60 +254,10 @@ fn previous_night(path: &Path, record: &Record) -> Option<StoredNight> {
 
 /// All nights of a campaign, in the order of their start. Users can choose any name, so names do not show the order.
 fn records(nights: &Path) -> Vec<Record> {
-    let read = |name: String| read_json::<Record>(&nights.join(name).join("night.json")).ok();
+    let read = |name: String| record(&nights.join(name)).ok();
     let mut records: Vec<Record> = names(nights).into_iter().filter_map(read).collect();
     records.sort_by(|a, b| a.started_at.cmp(&b.started_at).then_with(|| a.night.cmp(&b.night)));
     records
-}
-
-pub(super) fn write_summaries(path: &Path, stored: &StoredNight) -> Result<(), Error> {
-    // The store is three folders above the folder of a night.
-    let page = stored.html(&|run| format!("../../../{run}/report.html"));
-    for (file, text) in [
-        ("summary.md", stored.markdown()),
-        ("junit.xml", rafture_reports::campaign::junit(&stored.night)),
-        ("night.html", page),
-    ] {
-        let path = path.join(file);
-        replace(&path, text.as_bytes()).map_err(|source| Error::UnwritableFile(path, source))?;
-    }
-    write(&path.join("summary.json"), stored)
-}
-
-/// The results in the folder of a night, in the order of the matrix.
-pub(super) fn entries(path: &Path) -> Result<Vec<Entry>, Error> {
-    Ok(stored_entries(path)?.into_iter().map(|stored| stored.entry).collect())
-}
-
-fn stored_entries(path: &Path) -> Result<Vec<StoredEntry>, Error> {
-    let cells = path.join("cells");
-    let files = names(&cells).into_iter().filter(|name| name.ends_with(".json"));
-    let mut entries: Vec<StoredEntry> =
-        files.map(|name| read_json(&cells.join(name))).collect::<Result<_, _>>()?;
-    entries.sort_by_key(|stored| stored.entry.cell);
-    Ok(entries)
-}
-
-/// Sorted names of the files in a folder, without the link `latest`. Empty if the folder does not exist.
-pub(super) fn names(folder: &Path) -> Vec<String> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut names: Vec<String> = entries
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .filter(|name| name != "latest")
-        .collect();
-    names.sort();
-    names
-}
-
-pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
-    let text = fs::read(path).map_err(|source| Error::UnreadableFile(path.to_owned(), source, ""))?;
-    serde_json::from_slice(&text).map_err(|error| Error::invalid_json(path.to_owned(), &error))
-}
-
-pub(crate) fn write(path: &Path, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-    let mut text = serde_json::to_vec_pretty(value).expect("plain data");
-    text.push(b'\n');
-    replace(path, &text).map_err(|source| Error::UnwritableFile(path.to_owned(), source))
 }
 
 /// The label arguments of a run of this night. Labels in `more` come from the command line and replace those of the campaign file.
@@ -352,7 +293,7 @@ mod tests {
         };
         let mut named = open(&first, Some("zulu"));
         named.record.ended = true;
-        named.save().expect("a record");
+        named.save(Duration::ZERO).expect("a record");
         drop(named);
         let started = open(&first, None).record.night.clone();
         assert_ne!(started, "zulu", "zulu has ended");

@@ -16,11 +16,21 @@ use crate::run::process::RunProcess;
 /// The key that makes a campaign one of searches.
 pub(super) const ADAPTOR: &str = "adaptor";
 /// The keys of such a campaign, and those among them that take a list.
-pub(super) const KEYS: [&str; 11] =
-    [ADAPTOR, "budget", "seeds", "known", "without", "set", "faults", "nodes", "threads", "defect", "strict"];
+const KEYS: [&str; 11] =
+    [ADAPTOR, "budget", "seeds", "known", "without", "option", "faults", "nodes", "jobs", "defect", "strict"];
 pub(super) const REPEATABLE: [&str; 2] = ["without", "set"];
-/// So many further signatures of a search are named.
+/// The most signatures of a search that its entry names beside the first.
 const OTHERS_MAX: usize = 10;
+
+/// The flag that a key stands for. Two flags have two names each, and must count as one in a file that uses both.
+pub(super) fn flag_name(key: &str) -> Result<&str, String> {
+    match key {
+        "option" | "set" => Ok("set"),
+        "jobs" | "threads" => Ok("threads"),
+        _ if KEYS.contains(&key) => Ok(key),
+        _ => Err(format!("unknown key `{key}` (hint: with `adaptor`, the keys are {})", KEYS.join(", "))),
+    }
+}
 
 /// The arguments of a search. Several run at the same time, so each has one thread unless the file says otherwise.
 pub(super) fn words(flags: &[Flag]) -> Vec<String> {
@@ -49,15 +59,7 @@ pub(super) fn check(flags: &[Flag]) -> Result<(), clap::Error> {
 pub(super) fn make(process: &RunProcess, cell: &Cell, store: &Path) -> Result<Entry, Error> {
     let (ended, seconds) = process.output()?;
     let new: Vec<Line> = Line::all(&ended.stdout).filter(|line| line.sought).collect();
-    let broken = Entry::broken(
-        cell.index,
-        cell.title.clone(),
-        &cell.system,
-        process.last_message(),
-        process.command(),
-        seconds,
-    );
-    let entry = Entry { seed: Some(cell.seed), ..broken };
+    let entry = cell.broken(process, process.last_message(), seconds);
     let verdicts = [Verdict::Valid, Verdict::Unknown, Verdict::Vacuous];
     let verdict =
         verdicts.into_iter().find(|verdict| ended.status.code() == Some(verdict.exit_code().into()));

@@ -13,6 +13,7 @@ use rafture_reports::Results;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use crate::batch::runner::{Done, Runner};
 use crate::duration::{Span, time_limit};
 use crate::error::Error;
 use crate::run::{self, Plan, RunArguments};
@@ -54,12 +55,12 @@ pub(super) fn measure(
     }
     run::process::prepare_run(NetworkChoice::Auto);
     let (stop, mut rows) = (stop()?, Vec::new());
+    // The runs are made in this process, so only one at a time.
+    let runner = Runner { interrupt: Some(stop.clone()), ..Runner::new(1) };
     for mix in &arguments.mix {
         let (mut all, mut cells, mut lines) = (Vec::new(), Vec::new(), String::new());
         for defect in defects {
-            let seeds = (1..=arguments.seeds).take_while(|_| !*stop.borrow());
-            let runs: Vec<Results> =
-                seeds.map(|seed| arguments.run(mix, defect, seed, &stop)).collect::<Result<_, _>>()?;
+            let runs = runner.run(1..=arguments.seeds, |seed| arguments.run(mix, defect, seed, &stop))?;
             let (mut cell, line) = figures(&runs);
             cell["id"] = defect.id.into();
             cells.push(cell);
@@ -95,25 +96,15 @@ impl MixArguments {
         })
     }
 
-    fn run(
-        &self,
-        mix: &str,
-        defect: &Defect,
-        seed: u64,
-        stop: &watch::Receiver<bool>,
-    ) -> Result<Results, Error> {
+    fn run(&self, mix: &str, defect: &Defect, seed: u64, stop: &watch::Receiver<bool>) -> Done<Results> {
         let scratch = self.store.join(format!(".defects-{}", std::process::id()));
         let plan = self.plan(mix, defect, seed, if self.keep { &self.store } else { &scratch })?;
         let finished = run::run(&plan, std::env::current_exe()?, stop.clone());
         // With `--keep` it does not exist.
         let _ = fs::remove_dir_all(scratch);
         let results = finished?.into_results()?;
-        tracing::info!(
-            "{mix}: {defect} with seed {seed}: {} after {:.1} s",
-            results.verdict,
-            results.seconds
-        );
-        Ok(results)
+        let Results { verdict, seconds, .. } = results;
+        Ok((results, format!("{mix}: {defect} with seed {seed}: {verdict} after {seconds:.1} s")))
     }
 }
 

@@ -9,9 +9,9 @@ mod outside;
 mod table;
 mod trial;
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use rafture_checker::verdict::Verdict;
@@ -19,6 +19,8 @@ use rafture_node::rules::{Defect, Rules};
 use serde_json::json;
 use tokio::sync::watch;
 
+use super::journal::{Journal, Layout, unwritable};
+use super::runner::Runner;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::{git, workers};
@@ -66,37 +68,38 @@ struct MeasureArguments {
     /// Search for the bugs of these tiers; 0 stands for the legal changes and the correct node
     #[arg(long, value_delimiter = ',', conflicts_with = "ids", value_parser = clap::value_parser!(u8).range(..=5))]
     tier: Vec<u8>,
-    /// Search in simulation (the default)
-    #[arg(long, conflicts_with_all = ["real", "exact", "outside", "bare", "general"])]
+    /// Where and how to search
+    #[arg(long, value_enum, default_value = "sim", group = "methods")]
+    method: Method,
+    /// Short for `--method sim`
+    // It is not in the group, because `--sim --plain` is a released spelling.
+    #[arg(long, conflicts_with_all = ["method", "real", "exact", "outside", "bare", "general"])]
     sim: bool,
-    /// Search in simulation with plain seeds, to compare them with the guided search
-    #[arg(long, group = "method")]
-    plain: bool,
-    /// Search with real processes
-    #[arg(long, group = "method")]
+    /// Short for `--method real`
+    #[arg(long, group = "methods")]
     real: bool,
-    /// Search with real processes in an emulated machine, so that each finding repeats exactly
-    #[arg(long, group = "method")]
+    /// Short for `--method exact`
+    #[arg(long, group = "methods")]
     exact: bool,
-    /// Search as in anybody's program: through `examples/rafture.toml`, without traces and self-checks
-    #[arg(long, group = "method")]
+    /// Short for `--method outside`
+    #[arg(long, group = "methods")]
     outside: bool,
-    /// The same with a description that has only a client and a command
-    #[arg(long, group = "method")]
+    #[arg(long, group = "methods", hide = true)]
+    plain: bool,
+    #[arg(long, group = "methods", hide = true)]
     bare: bool,
-    /// Search in simulation as in anybody's library: through the node's adaptor, with the general checks alone
-    #[arg(long, group = "method")]
+    #[arg(long, group = "methods", hide = true)]
     general: bool,
     /// Searches for each bug
     #[arg(long, default_value_t = 3, value_name = "COUNT")]
     seeds: u64,
-    /// Longest search: processor time in simulation, or the time with faults of all its runs
+    /// Longest search: CPU time in simulation, or the time with faults of all its runs
     #[arg(long, default_value = "1m", value_name = "DURATION", value_parser = time_limit)]
     budget: Span,
-    /// With real processes: search this long for fewer faults that show each finding. Simulation always does
+    /// With real processes: shrink each finding for this long. Simulation always shrinks
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
     shrink: Option<Span>,
-    /// Searches at the same time [default: one for each processor, or 1 with --real, --outside and --bare]
+    /// Searches at the same time [default: one for each CPU; 1 for the methods real, outside and bare]
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
     /// Folder of all runs and results; searches that it already has are not made again
@@ -157,13 +160,8 @@ impl MeasureArguments {
         }
         let is_chosen =
             |defect: &&Defect| self.tier.contains(&defect.tier) || self.tier.is_empty() && defect.is_bug();
-        Ok(Defect::ALL
-            .iter()
-            .chain(Defect::LEGAL)
-            .chain([&Defect::ALL_LEGAL, &CORRECT])
-            .filter(is_chosen)
-            .copied()
-            .collect())
+        let all = Defect::ALL.iter().chain(Defect::LEGAL).chain([&Defect::ALL_LEGAL, &CORRECT]);
+        Ok(all.filter(is_chosen).copied().collect())
     }
 
     fn method(&self) -> Method {
@@ -176,25 +174,35 @@ impl MeasureArguments {
             (self.bare, Method::Bare),
             (self.general, Method::General),
         ];
-        flags.into_iter().find_map(|(is_given, method)| is_given.then_some(method)).unwrap_or(Method::Sim)
+        flags.into_iter().find_map(|(is_given, method)| is_given.then_some(method)).unwrap_or(self.method)
     }
 }
 
 fn measure(arguments: &MeasureArguments, is_json: bool) -> Result<Verdict, Error> {
     let (defects, method, budget) = (arguments.defects()?, arguments.method(), arguments.budget);
     require((1..=10_000).contains(&arguments.seeds), "`--seeds` must be 1 to 10000 (hint: --seeds 3)")?;
+    let task = |defect: &Defect, seed| Task { id: defect.id.into(), method, budget, seed };
+    let round = |seed| defects.iter().map(move |defect| (defect, task(defect, seed)));
     // One search of every bug before the second of any.
-    let tasks: Vec<(&Defect, Task)> = (1..=arguments.seeds)
-        .flat_map(|seed| {
-            defects.iter().map(move |defect| (defect, Task { id: defect.id.into(), method, budget, seed }))
-        })
-        .collect();
-    let file = arguments.store.join(RESULTS);
-    search_missing(&tasks, &file, arguments)?;
-    let trials = read(&file);
+    let tasks: Vec<(&Defect, Task)> = (1..=arguments.seeds).flat_map(round).collect();
+    let store = &arguments.store;
+    fs::create_dir_all(store).map_err(unwritable(store))?;
+    let journal = || Journal::open(store.join(RESULTS), Layout::Lines(|trial: &Trial| trial.task.key()));
+    // Clusters on the real clock would change each other's timing.
+    let is_real_time = matches!(method, Method::Real | Method::Outside | Method::Bare);
+    let jobs = arguments.jobs.unwrap_or(if is_real_time { 1 } else { workers::processors() });
+    let commit = git::commit_before("now");
+    let keyed = tasks.iter().map(|(defect, task)| (task.key(), (defect, task)));
+    Runner::new(jobs).resume(&journal()?, keyed, |(defect, task)| {
+        let trial = Trial::make(defect, task, store, arguments.shrink, commit.clone())?;
+        let found = trial.finding.as_ref().map_or("nothing found", |found| &found.sentence);
+        let line = format!("{defect}, search {}, after {:.2} s: {found}", task.seed, trial.seconds);
+        Ok((trial, line))
+    })?;
+    // Read again, because other measurements may share the store.
+    let trials = journal()?.all();
     if let Some(output) = &arguments.output {
-        fs::write(output, table::page(&trials))
-            .map_err(|source| Error::UnwritableFile(output.clone(), source))?;
+        fs::write(output, table::page(&trials)).map_err(unwritable(output))?;
     }
     let asked = trials.iter().filter(|trial| tasks.iter().any(|(_, task)| *task == trial.task));
     let rows = Row::all(&asked.collect::<Vec<_>>());
@@ -203,35 +211,4 @@ fn measure(arguments: &MeasureArguments, is_json: bool) -> Result<Verdict, Error
         false => print!("{}", table::terminal(&rows)),
     }
     Ok(Verdict::worst(rows.iter().map(Row::verdict)))
-}
-
-/// Makes the searches that `file` does not have yet, and appends their results.
-fn search_missing(tasks: &[(&Defect, Task)], file: &Path, arguments: &MeasureArguments) -> Result<(), Error> {
-    let unwritable = |source| Error::UnwritableFile(file.to_owned(), source);
-    fs::create_dir_all(&arguments.store).map_err(unwritable)?;
-    let known = read(file);
-    let missing = tasks.iter().filter(|(_, task)| known.iter().all(|trial| trial.task != *task));
-    let results = File::options().append(true).create(true).open(file).map_err(unwritable)?;
-    let append = |text: &str| (&results).write_all(text.as_bytes()).map_err(unwritable);
-    if fs::read(file).is_ok_and(|text| text.last().is_some_and(|&last| last != b'\n')) {
-        append("\n")?;
-    }
-    let commit = git::commit_before("now");
-    let jobs = arguments.jobs.unwrap_or(if arguments.real || arguments.outside || arguments.bare {
-        1
-    } else {
-        workers::processors()
-    });
-    workers::for_each(missing, jobs, |(defect, task)| {
-        let trial = Trial::make(defect, task, &arguments.store, arguments.shrink, commit.clone())?;
-        let found = trial.finding.as_ref().map_or("nothing found", |found| &found.sentence);
-        tracing::info!("{defect}, search {}, after {:.2} s: {found}", task.seed, trial.seconds);
-        append(&format!("{}\n", json!(trial)))
-    })
-}
-
-/// The results that are in a file. A line that was cut off is left out.
-fn read(file: &Path) -> Vec<Trial> {
-    let text = fs::read(file).unwrap_or_default();
-    text.split(|&byte| byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect()
 }

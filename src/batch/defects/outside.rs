@@ -1,11 +1,11 @@
 //! The built-in node as a described program, so that a search has no more than it has for anybody's server.
 
-use std::fs;
 use std::path::Path;
 
 use rafture_node::rules::{Defect, Rules};
 
 use super::trial::{Method, RUN_MAX, SEEDS_APART, Task};
+use crate::batch::journal::write;
 use crate::duration::Span;
 use crate::error::Error;
 use crate::run::RunArguments;
@@ -21,11 +21,8 @@ pub(super) fn arguments(defect: &Defect, task: &Task, store: &Path) -> Result<Ru
     let (kind, text) = if task.method == Method::Bare { ("bare", BARE) } else { ("outside", FULL) };
     let name = format!("{kind}-{defect}");
     let file = store.join(format!("{name}.toml"));
-    let text = with_bug(text, defect);
-    // Another search may be reading it.
-    let draft = store.join(format!(".{name}-{}", task.seed));
-    let written = fs::write(&draft, text).and_then(|()| fs::rename(&draft, &file));
-    written.map_err(|source| Error::UnwritableFile(file.clone(), source))?;
+    // Atomically, because another search may be reading it.
+    write(&file, &with_bug(text, defect))?;
     let typed = [
         Flag::new("system", file.display()),
         Flag::new("time-limit", Span(RUN_MAX)),

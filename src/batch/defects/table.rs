@@ -1,8 +1,9 @@
-//! The results of searches for each planted bug: for the terminal, as JSON, and as the page `docs/planted-bugs-results.md`.
+//! The results of searches for each planted bug: for the terminal, as JSON, and as a Markdown page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use clap::ValueEnum;
 use rafture_checker::verdict::Verdict;
 use rafture_node::rules::Defect;
 use rafture_reports::counted;
@@ -10,15 +11,14 @@ use rafture_reports::measure::median;
 use serde_json::{Value, json};
 
 use super::CORRECT;
-use super::trial::{Found, Method, Trial};
+use super::trial::{Found, Trial};
 use crate::command_line::as_started;
 use crate::duration::Span;
 
 const INTRODUCTION: &str = "\
 # How soon planted bugs are found
 
-`rafture defects measure --output docs/planted-bugs-results.md` wrote this page. [The bug benchmark](planted-bugs.md) explains the searches and the columns.
-`rafture defects` describes each bug. Each table is true for the commit that it names; later changes of the node or of the checks can change it.
+`rafture defects measure` wrote this page. `docs/planted-bugs.md` explains the methods and the columns.
 ";
 
 /// All searches for one bug, with the same method and budget.
@@ -39,7 +39,7 @@ impl<'t> Row<'t> {
         Defect::listed().chain([&Defect::ALL_LEGAL, &CORRECT]).filter_map(row).collect()
     }
 
-    /// `invalid` after a false alarm, and `vacuous` if no run proved anything. A bug that was missed is only a figure.
+    /// `invalid` after a false positive, and `vacuous` if no run proved anything. A bug that was missed is only a figure.
     pub(super) fn verdict(&self) -> Verdict {
         match self.findings().count() {
             0 if self.trials.iter().all(|trial| trial.valid_runs == 0) => Verdict::Vacuous,
@@ -75,15 +75,8 @@ impl<'t> Row<'t> {
 
     /// The median of the searches that found something.
     fn median(&self, figure: fn(&Trial) -> f64) -> Option<f64> {
-        median(
-            &self
-                .trials
-                .iter()
-                .copied()
-                .filter(|trial| trial.finding.is_some())
-                .map(figure)
-                .collect::<Vec<_>>(),
-        )
+        let successful = self.trials.iter().copied().filter(|trial| trial.finding.is_some());
+        median(&successful.map(figure).collect::<Vec<_>>())
     }
 
     fn oracles(&self) -> String {
@@ -135,15 +128,8 @@ pub(super) fn page(trials: &[Trial]) -> String {
     }
     let mut page = INTRODUCTION.to_owned();
     for ((method, budget), trials) in groups {
-        let title = match method {
-            Method::Outside => "From outside, with `examples/rafture.toml`",
-            Method::Bare => "From outside, with only a client and a command",
-            Method::General => "Simulation with the general checks alone",
-            Method::Sim => "Simulation",
-            Method::Plain => "Simulation with plain seeds",
-            Method::Real => "Real processes",
-            Method::Exact => "Exact runs",
-        };
+        let method = method.to_possible_value().expect("no method is hidden");
+        let title = method.get_help().expect("each method has a comment");
         let dates = joined(trials.iter().map(|trial| &*trial.date));
         let commits = joined(trials.iter().map(|trial| trial.commit.as_deref().unwrap_or("unknown")));
         let rows = Row::all(&trials);
@@ -183,7 +169,7 @@ fn summary(rows: &[Row<'_>]) -> String {
             trials().fold((0, 0), |(runs, valid), trial| (runs + trial.runs, valid + trial.valid_runs));
         Some(format!(
             "Nodes without a bug: {} in {}; {valid} of {runs} runs were valid.\n",
-            counted(found, "false alarm"),
+            counted(found, "false positive"),
             time(total)
         ))
     };
@@ -205,50 +191,34 @@ fn joined<'w>(words: impl Iterator<Item = &'w str>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use super::super::trial::Task;
     use super::*;
 
-    /// The searches behind a row of the page. Their times are not in it.
-    fn trials_of(row: &str) -> Vec<Trial> {
-        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let (found, searches) = cells[3].split_once(" of ").expect("two counts");
-        let [found, searches] = [found, searches].map(|count| count.parse::<u64>().expect("a count"));
-        let trial = |seed| Trial {
-            task: Task {
-                id: cells[1].replace('`', ""),
-                method: Method::Sim,
-                budget: Span(Duration::ZERO),
-                seed,
-            },
-            date: String::new(),
-            commit: None,
-            seconds: 1.0,
-            operations: 0,
-            runs: 1,
-            valid_runs: 0,
-            finding: (seed < found).then(|| Found {
-                oracle: String::new(),
-                sentence: String::new(),
-                faults: Vec::new(),
-                command: String::new(),
-            }),
-        };
-        (0..searches).map(trial).collect()
-    }
-
+    /// The store behind the manual is not in the repository. So the results are read from its table, and all counts must follow.
     #[test]
-    fn the_page_counts_bugs_and_searches_as_the_program_does() {
-        let tables = include_str!("../../../docs/planted-bugs-results.md").strip_prefix(INTRODUCTION);
-        let tables: Vec<&str> = tables.expect("the introduction").split("\n## ").skip(1).collect();
-        assert!(!tables.is_empty());
-        for table in tables {
-            let trials: Vec<Trial> =
-                table.lines().filter(|line| line.starts_with("| `")).flat_map(trials_of).collect();
-            let summary = summary(&Row::all(&Vec::from_iter(&trials)));
-            let counts = summary.split_once(" They took").expect("a line about the bugs").0;
-            assert!(table.contains(&format!("\n{counts}")), "{counts}");
+    fn the_manual_has_a_row_for_each_bug_and_its_counts_follow_from_the_rows() {
+        let manual = include_str!("../../../docs/planted-bugs.md");
+        let readme = Vec::from_iter(include_str!("../../../README.md").split_whitespace()).join(" ");
+        let methods = [("outside", 3, 2), ("bare", 3, 2), ("general", 5, 1)];
+        for (column, (method, tier_max, seeds)) in methods.into_iter().enumerate() {
+            let finds = |defect: &Defect| {
+                let row = manual.split_once(&format!("\n| `{defect}` |")).expect(defect.id).1;
+                match row.split('|').nth(column).expect("a cell").trim() {
+                    "" => panic!("{defect} was not searched with {method}"),
+                    "–" => 0,
+                    cell if cell.contains('†') => 1,
+                    _ => seeds,
+                }
+            };
+            let searched = Defect::ALL.iter().filter(|defect| defect.tier <= tier_max);
+            let finds: Vec<usize> = searched.map(finds).collect();
+            let (bugs, found) = (finds.len(), finds.iter().filter(|&&count| count > 0).count());
+            let searches = format!("{} of {}", finds.iter().sum::<usize>(), bugs * seeds);
+            let summary = format!("| `{method}` | **{found} of {bugs}** | {searches} |");
+            assert!(manual.contains(&summary), "{summary}");
+            if method != "general" {
+                assert!(readme.contains(&format!("Of {bugs} bugs that we planted")), "{summary}");
+                assert!(readme.contains(&format!("find **{found}**")), "{summary}");
+            }
         }
     }
 }

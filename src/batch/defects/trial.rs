@@ -25,9 +25,9 @@ use crate::duration::Span;
 use crate::error::Error;
 use crate::run::RunArguments;
 
-/// The searches of one bug begin so many seeds apart.
+/// The searches of one bug begin this far apart, so that they share no seed.
 pub(super) const SEEDS_APART: u64 = 1_000_000;
-/// Most runs that make the schedule of a finding smaller.
+/// Most runs that shrink the schedule of a finding.
 const SHRINK_RUNS: usize = 60;
 /// The same for the runs of an adaptor, which are much shorter.
 const LIBRARY_SHRINK_RUNS: usize = 500;
@@ -43,16 +43,23 @@ const EXACT_RATE: f64 = 100.0;
 /// Long enough to see a node that never catches up.
 const RECOVERY_TIME: Duration = Duration::from_secs(6);
 
-/// Where and how a search runs. Each is a flag of `rafture defects measure`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// Where and how a search runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Method {
+    /// From outside, as for any server: with a status, without traces and self-checks
     Outside,
+    /// From outside, with only a client and a command
     Bare,
+    /// Simulation as for any library: with the general checks alone
     General,
+    /// Simulation, coverage-guided
     Sim,
+    /// Simulation with plain seeds
     Plain,
+    /// Real processes
     Real,
+    /// Real processes in a VM, with deterministic replay
     Exact,
 }
 
@@ -93,9 +100,16 @@ pub(super) struct Found {
     pub(super) command: String,
 }
 
+impl Task {
+    /// Its key in the journal. The key is not stored, so its form is free.
+    pub(super) fn key(&self) -> String {
+        format!("{self:?}")
+    }
+}
+
 impl Trial {
     /// Searches until a run is invalid, or the budget is used. Runs with real processes go into `store`, and their finding is
-    /// made smaller for the time `shrink`.
+    /// shrunk for the time `shrink`.
     pub(super) fn make(
         defect: &Defect,
         task: &Task,
@@ -129,24 +143,16 @@ impl Trial {
     }
 
     fn simulate(&mut self, defect: &Defect, strategy: Strategy) {
-        let began = processor_time();
+        let began = cpu_time();
         let search = rafture_sim::Search::new(self.task.seed * SEEDS_APART, strategy);
         for (plan, outcome) in search.runs(|seed| Plan::of_seed(seed, defect.rules)) {
-            self.seconds = (processor_time() - began).as_secs_f64();
+            self.seconds = (cpu_time() - began).as_secs_f64();
             self.count_run(outcome.acknowledged, outcome.finding.is_none());
-            self.finding = outcome.finding.filter(Finding::is_violation).map(|finding| Found {
-                oracle: finding.check().into(),
-                sentence: finding.to_string(),
-                faults: shrink(&plan, &finding, SHRINK_RUNS)
-                    .schedule
-                    .faults
-                    .iter()
-                    .map(sim::describe)
-                    .collect(),
-                command: match defect.rules == Rules::ALL {
-                    true => sim::command_of_seed(&plan),
-                    false => format!("{} --defect {defect}", sim::command_of_seed(&plan)),
-                },
+            self.finding = outcome.finding.filter(Finding::is_violation).map(|finding| {
+                let shrunk = shrink(&plan, &finding, SHRINK_RUNS);
+                let faults = shrunk.schedule.faults.iter().map(sim::describe).collect();
+                let command = sim::command_of_seed(&plan) + &defect_flag(defect);
+                Found { oracle: finding.check().into(), sentence: finding.to_string(), faults, command }
             });
             if self.finding.is_some() || self.left().is_zero() {
                 return;
@@ -156,21 +162,19 @@ impl Trial {
 
     /// Searches as `rafture sim --adaptor --strict` does with one thread, without the self-checks.
     fn search_as_library(&mut self, defect: &Defect) -> Result<(), Trouble> {
-        let (began, nodes) = (processor_time(), &mut Host::new(BuiltIn::new(defect.rules)));
+        let (began, nodes) = (cpu_time(), &mut Host::new(BuiltIn::new(defect.rules)));
         let mut subject = Subject::of(nodes)?.strict();
         subject.fix_setting(SELF_CHECKS, "false").expect("the node has this setting");
         let mut search = rafture_simulator::Search::new(&subject, self.task.seed);
         while self.finding.is_none() && (self.runs == 0 || !self.left().is_zero()) {
             let case = search.next_case();
             let outcome = rafture_simulator::play(nodes, &subject, &case, false)?;
-            self.seconds = (processor_time() - began).as_secs_f64();
+            self.seconds = (cpu_time() - began).as_secs_f64();
             self.count_run(outcome.acknowledged, outcome.violation.is_none());
             let Some(found) = search.add(case, &outcome) else { continue };
             let mut left = 0..LIBRARY_SHRINK_RUNS;
             let found = rafture_simulator::shrink(nodes, &subject, found, &mut || left.next().is_some())?;
-            let planted =
-                if defect.rules == Rules::ALL { String::new() } else { format!(" --defect {defect}") };
-            let (seed, runs) = (self.task.seed, self.runs);
+            let (planted, seed, runs) = (defect_flag(defect), self.task.seed, self.runs);
             self.finding = Some(Found {
                 oracle: found.violation.check().into(),
                 sentence: found.violation.sentence().into(),
@@ -261,14 +265,19 @@ impl Shrunk {
         let shrunk = serde_json::from_slice(&ended.stdout);
         shrunk
             .inspect_err(|_| {
-                tracing::warn!("cannot make the schedule smaller (hint: rafture shrink {})", run.display());
+                tracing::warn!("cannot shrink the schedule (hint: rafture shrink {})", run.display());
             })
             .ok()
     }
 }
 
-/// The processor time of this thread.
-fn processor_time() -> Duration {
+/// The flag that plants the bug, to append to a command. The correct node needs none.
+fn defect_flag(defect: &Defect) -> String {
+    if defect.rules == Rules::ALL { String::new() } else { format!(" --defect {defect}") }
+}
+
+/// The CPU time of this thread.
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).expect("every Linux has this clock").into()
 }
 

@@ -3,19 +3,20 @@
 mod search;
 
 use std::iter::repeat;
-use std::sync::{Mutex, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
-use rafture_reports::Results;
+use serde_json::json;
 
+use super::runner::Runner;
+use crate::command_line::{as_started, quoted};
 use crate::commands::run::print_results;
 use crate::commands::shrink;
 use crate::duration::{Span, time_limit};
 use crate::error::Error;
 use crate::run::{Plan, RunArguments, exact};
-use crate::workers::{self, NO_PANIC};
+use crate::workers;
 
 pub(crate) use search::Search;
 
@@ -25,7 +26,7 @@ pub(crate) struct HuntArguments {
     /// Time limit of the search
     #[arg(long, default_value = "30m", value_name = "DURATION", value_parser = time_limit)]
     budget: Span,
-    /// Runs at the same time [default: one for each processor]
+    /// Runs at the same time [default: one for each CPU]
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
     #[command(flatten)]
@@ -40,31 +41,30 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     let rafture = std::env::current_exe()?;
     // All runs begin with the same machine.
     exact::prepare(&plan, &*run.configured_system()?, &rafture)?;
-    let (began, jobs) = (Instant::now(), arguments.jobs.unwrap_or_else(workers::processors));
-    let (end, search) = (began + arguments.budget.0, Search::new(run));
-    let ended: Mutex<Vec<Verdict>> = Mutex::default();
-    let found: OnceLock<Box<Results>> = OnceLock::new();
-    let turns = repeat(()).take_while(|()| Instant::now() < end && found.get().is_none());
-    workers::for_each(turns, jobs, |()| {
+    let (budget, jobs) = (arguments.budget.0, arguments.jobs.unwrap_or_else(workers::processors));
+    let runner = Runner { budget: Some(budget), failures_max: Some(1), ..Runner::new(jobs) };
+    let search = Search::new(run);
+    let ended = runner.run(repeat(()), |()| {
         let (results, _) = search.run_next(Duration::MAX)?;
-        let situations = match search.situations() {
+        let (seed, verdict, seconds) = (results.seed, results.verdict, results.seconds);
+        let coverage = match search.situations() {
             0 => String::new(),
-            count => format!(", {count} situations so far"),
+            count => format!(", {count} abstract states so far"),
         };
-        tracing::info!("seed {}: {} in {:.1} s{situations}", results.seed, results.verdict, results.seconds);
-        ended.lock().expect(NO_PANIC).push(results.verdict);
-        if results.verdict == Verdict::Invalid {
-            found.get_or_init(|| results);
-        }
-        Ok(())
+        let failure = (verdict == Verdict::Invalid).then_some(results);
+        runner.count(failure.is_some());
+        Ok(((verdict, failure), format!("seed {seed}: {verdict} in {seconds:.1} s{coverage}")))
     })?;
-    let (verdicts, seconds) = (ended.into_inner().expect(NO_PANIC), began.elapsed().as_secs_f64());
-    let runs = verdicts.len();
-    let Some(results) = found.into_inner() else {
+    let (verdicts, failures): (Vec<_>, Vec<_>) = ended.into_iter().unzip();
+    let (runs, seconds) = (verdicts.len(), runner.spent().as_secs_f64());
+    let Some(results) = failures.into_iter().flatten().next() else {
         let valid = verdicts.iter().filter(|&&verdict| verdict == Verdict::Valid).count();
-        println!("no failure in {runs} runs, of which {valid} are valid ({seconds:.0} s)");
         // Runs that prove nothing are no success.
-        return Ok(if valid > 0 { Verdict::Valid } else { Verdict::worst(verdicts) });
+        let verdict = if valid > 0 { Verdict::Valid } else { Verdict::worst(verdicts) };
+        let object = json!({ "verdict": verdict, "runs": runs, "valid_runs": valid, "seconds": seconds });
+        let text = format!("no failure in {runs} runs, of which {valid} are valid ({seconds:.0} s)");
+        println!("{}", if arguments.run.json { object.to_string() } else { text });
+        return Ok(verdict);
     };
     let folder = arguments.run.store.join(&results.name).join(&results.run);
     if arguments.run.pack {
@@ -73,10 +73,15 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     let verdict = print_results(&folder, *results, arguments.run.json);
     if !arguments.run.json {
         println!("found in {runs} runs after {seconds:.0} s");
-        let left = end.saturating_duration_since(Instant::now());
-        if left > Duration::ZERO {
-            shrink::shrink_run(folder, Span(left))?;
-        }
+    }
+    let left = budget.saturating_sub(runner.spent());
+    // Shrinking makes more runs, and moves the link `latest`. A script with `--json` may replay that link next.
+    if arguments.run.json || left.is_zero() {
+        let command = as_started(&format!("rafture shrink {}", quoted(&folder.to_string_lossy())));
+        let reason = if arguments.run.json { "with `--json`" } else { "after the end of `--budget`" };
+        tracing::warn!("warning: the schedule is not shrunk {reason} (hint: {command})");
+    } else {
+        shrink::shrink_run(folder, Span(left))?;
     }
     Ok(verdict)
 }

@@ -18,9 +18,9 @@ use rafture_reports::{Results, RunFolder};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
+use crate::batch::runner::child;
 use crate::duration::Span;
 use crate::error::Error;
-use crate::run::process::RunProcess;
 use crate::run::{Plan, RunArguments, SCHEDULE_FILE, flags, traces};
 use crate::workers::NO_PANIC;
 
@@ -76,13 +76,7 @@ impl Search {
             arguments = RunArguments { seed, audit_disks, late_messages, ..arguments.with_schedule(&file) };
         }
         let words = flags::words(&flags::of(&arguments));
-        let process = RunProcess {
-            rafture: std::env::current_exe()?,
-            subcommand: "run",
-            arguments: words,
-            log: scratch.join("log"),
-        };
-        let ended = process.run();
+        let ended = child("run", words, scratch.join("log"))?.run();
         let _ = std::fs::remove_dir_all(scratch);
         let results = ended?.0.map_err(Error::Cluster)?;
         let folder = RunFolder::open(store.join(&results.name).join(&results.run))?;

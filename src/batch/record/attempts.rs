@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use super::bugs::Row;
-use crate::batch::campaign::merge::ATTEMPTS;
-use crate::batch::campaign::night_folder::{read_json, write};
+use super::ATTEMPTS;
+use super::bugs::{Row, Words};
+use crate::batch::journal::{Journal, Layout, unwritable};
 use crate::error::Error;
 
 /// The name of the benchmark in the store.
 pub(super) const NAME: &str = "bugs";
-const FILE: &str = "attempt.json";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -28,20 +27,27 @@ pub(super) enum Kind {
 }
 
 /// An attempt that may still be to make.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub(super) struct Task<'a> {
     pub(super) row: Row<'a>,
     pub(super) kind: Kind,
     pub(super) signature: &'a Regex,
     pub(super) version: &'a str,
     pub(super) store: &'a Path,
+    pub(super) attempts: &'a Attempts<'a>,
+}
+
+/// The attempts in a store.
+pub(super) struct Attempts<'a> {
+    store: &'a Path,
+    journal: Journal<Attempt>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Attempt {
     /// All that decides it. One with another setup is out of date.
     setup: String,
-    /// What it has used of its budget: processor time in the simulator, and the time on the clock with real processes.
+    /// What it has used of its budget: CPU time in the simulator, and the time on the clock with real processes.
     pub(super) seconds: f64,
     pub(super) processor_seconds: f64,
     /// The runs with real processes, and those among them that were valid or invalid.
@@ -60,18 +66,30 @@ pub(super) struct Find {
     pub(super) case: Option<PathBuf>,
 }
 
-impl<'a> Task<'a> {
+impl<'a> Attempts<'a> {
+    pub(super) fn open(store: &'a Path) -> Result<Attempts<'a>, Error> {
+        Ok(Attempts { store, journal: Journal::open(store.join(NAME).join(ATTEMPTS), Layout::Attempts)? })
+    }
+
     /// `None` if the bug has no such attempt.
-    pub(super) fn new(row: Row<'a>, kind: Kind, store: &'a Path) -> Option<Task<'a>> {
+    pub(super) fn task(&'a self, row: Row<'a>, kind: Kind) -> Option<Task<'a>> {
         let bug = row.bug;
         let version = match kind {
             Kind::Written if bug.case.is_none() && bug.schedule.is_none() => return None,
             Kind::Search(_) | Kind::Written => &bug.bad,
             Kind::GoodSearch | Kind::GoodCase => bug.good.as_ref()?,
         };
-        Some(Task { row, kind, signature: &bug.signature.as_ref()?.0, version, store })
+        let signature = &bug.signature.as_ref()?.0;
+        Some(Task { row, kind, signature, version, store: self.store, attempts: self })
     }
 
+    /// The searches of the bad version.
+    pub(super) fn searches(&'a self, row: Row<'a>) -> Vec<Attempt> {
+        (1..).map_while(|seed| self.task(row, Kind::Search(seed))?.stored()).collect()
+    }
+}
+
+impl Task<'_> {
     pub(super) fn is_search(&self) -> bool {
         self.seed().is_some()
     }
@@ -84,39 +102,42 @@ impl<'a> Task<'a> {
         }
     }
 
-    pub(super) fn folder(&self) -> PathBuf {
+    fn key(&self) -> String {
         let kind = match self.kind {
             Kind::Search(seed) => seed.to_string(),
             Kind::GoodSearch => "good".into(),
             Kind::Written => "written".into(),
             Kind::GoodCase => "good-case".into(),
         };
-        self.store.join(NAME).join(ATTEMPTS).join(format!("{}.{kind}", self.row.bug.id))
+        format!("{}.{kind}", self.row.bug.id)
     }
 
     /// The file for the messages of its process.
     pub(super) fn log(&self) -> Result<PathBuf, Error> {
-        let folder = self.folder();
-        fs::create_dir_all(&folder).map_err(|source| Error::UnwritableFile(folder.clone(), source))?;
+        let folder = self.store.join(NAME).join(ATTEMPTS).join(self.key());
+        fs::create_dir_all(&folder).map_err(unwritable(&folder))?;
         Ok(folder.join("log"))
+    }
+
+    /// The flags of its runs with real processes, which take turns.
+    pub(super) fn runs(&self) -> &[Words] {
+        if self.is_search() { &self.row.system.runs } else { self.row.bug.schedule.as_slice() }
     }
 
     fn setup(&self) -> String {
         let Task { row: Row { system, bug }, signature, version, .. } = self;
-        let flags =
-            if self.is_search() { Vec::from_iter(&system.runs) } else { Vec::from_iter(&bug.schedule) };
-        let flags = flags.into_iter().chain([&system.flags]).map(ToString::to_string);
+        let flags = self.runs().iter().chain([&system.flags]).map(ToString::to_string);
         let parts = [(*version).to_owned(), signature.to_string()].into_iter().chain(flags);
         parts.chain(bug.without.clone()).collect::<Vec<_>>().join(" | ")
     }
 
     /// What the store has of it.
     pub(super) fn stored(&self) -> Option<Attempt> {
-        read_json::<Attempt>(&self.folder().join(FILE)).ok().filter(|attempt| attempt.setup == self.setup())
+        self.attempts.journal.get(&self.key()).filter(|attempt| attempt.setup == self.setup())
     }
 
     pub(super) fn save(&self, attempt: Attempt) -> Result<(), Error> {
-        write(&self.log()?.with_file_name(FILE), &Attempt { setup: self.setup(), ..attempt })
+        self.attempts.journal.put(self.key(), Attempt { setup: self.setup(), ..attempt })
     }
 
     /// Whether the store has it for this budget in seconds.
@@ -135,9 +156,4 @@ impl Attempt {
     pub(super) fn counts(&self) -> bool {
         self.find.is_some() || 2 * self.verdicts >= self.runs
     }
-}
-
-/// The searches of the bad version that the store has.
-pub(super) fn searches(row: Row<'_>, store: &Path) -> Vec<Attempt> {
-    (1..).map_while(|seed| Task::new(row, Kind::Search(seed), store)?.stored()).collect()
 }

@@ -1,8 +1,9 @@
-//! The benchmark as data. Each file has one system, its general configuration and its bugs. `docs/real-bugs.md` has the format.
+//! The benchmark as data. Each file has one system, its general configuration and its bugs. `docs/track-record.md` has the format.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use rafture_nemesis::schedule::file::Position;
 use rafture_reports::store::check_name;
 use rafture_reports::text_drawing::plain;
 use regex::Regex;
@@ -161,10 +162,7 @@ impl System {
     /// An error begins with `line:column: `.
     fn parse(id: &str, text: &str) -> Result<System, String> {
         let text = text.trim_start_matches('\u{feff}');
-        let at = |place: usize, problem: &str| {
-            let (line, last) = text[..place].split('\n').enumerate().last().unwrap_or_default();
-            format!("{}:{}: {}", line + 1, last.chars().count() + 1, plain(problem))
-        };
+        let at = |place: usize, problem: &str| format!("{}: {}", Position::of(text, place), plain(problem));
         let system: System = toml::from_str(text)
             .map_err(|error| at(error.span().map_or(0, |span| span.start), error.message()))?;
         let is_real = system.install.is_some() || !system.runs.is_empty();

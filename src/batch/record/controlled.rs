@@ -3,7 +3,6 @@
 //! Each has a control: a run that must be valid, so that the bug and not the suite is what was found.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -12,21 +11,21 @@ use rafture_reports::measure::median;
 use rafture_reports::{Results, Store};
 use serde::Deserialize;
 
-use super::RecordArguments;
-use crate::command_line::quoted;
+use super::{Part, RecordArguments};
+use crate::batch::journal::{BUILD, check_build, unwritable};
+use crate::batch::runner::{Done, Runner, child};
 use crate::error::Error;
 use crate::git::commit_before;
-use crate::run::process::RunProcess;
-use crate::workers;
 
 const FINDINGS: &str = include_str!("findings.toml");
 /// The folder for drawings, beside the page.
 const IMAGES: &str = "images";
+/// The folders of the runs are the journal here, so each names its build in a label.
+const BUILD_LABEL: &str = "build";
 
 const INTRODUCTION: &str = "\
-Each of these has one command that aims at it, and a control. The control is the same test with one difference, and it must be valid.
-Install the systems first: `rafture systems` says how. A power loss takes what a node has written in the last 30 s and has not synced. Older data is on
-the disk, because a kernel writes it there by itself.
+Each finding has one aimed command. Its control is the same command with other values for some flags, and must be valid. Times are medians of a run.
+`rafture systems` says how to install the systems. A power loss drops unsynced writes of the last 30 s; the kernel has flushed older ones.
 ";
 
 /// A finding in a program that no package has, so that no run repeats it: its id and its text.
@@ -97,11 +96,6 @@ impl Finding {
         flags
     }
 
-    fn command(&self, kind: Kind) -> String {
-        let flags: Vec<String> = self.flags(kind).iter().map(|flag| quoted(flag)).collect();
-        format!("rafture run {}", flags.join(" "))
-    }
-
     /// The drawing of the latest violation, if the page shows it.
     fn drawing(&self, store: &Store) -> Option<PathBuf> {
         let drawings = store.runs_of(&self.name(Kind::Bug)).into_iter().rev();
@@ -113,13 +107,50 @@ impl Finding {
     fn results(&self, kind: Kind, store: &Store) -> Vec<Results> {
         store.runs_of(&self.name(kind)).iter().filter_map(|run| run.results().ok()).collect()
     }
-}
 
-/// A run that is still to be made.
-struct Task<'f> {
-    finding: &'f Finding,
-    kind: Kind,
-    seed: usize,
+    fn make_run(&self, kind: Kind, seed: usize, store: &Path) -> Done<()> {
+        let (name, mut arguments) = (self.name(kind), self.flags(kind));
+        arguments.extend([format!("--name={name}"), format!("--seed={seed}")]);
+        arguments.push(format!("--store={}", store.display()));
+        arguments.extend(BUILD.iter().map(|build| format!("--label={BUILD_LABEL}={build}")));
+        let process = child("run", arguments, store.join(format!("{name}-{seed}.log")))?;
+        let outcome = match process.run()? {
+            (Ok(results), seconds) => {
+                let _ = fs::remove_file(&process.log);
+                format!("{} in {seconds:.0} s", results.verdict)
+            }
+            // The program may not be installed here. The other findings go on.
+            (Err(error), _) => format!("{error} (hint: see `{}`)", process.log.display()),
+        };
+        Ok(((), format!("{name}, seed {seed}: {outcome}")))
+    }
+
+    /// Its section of the page, and its verdict. `None` without runs.
+    fn section(&self, runs: &[Results], store: &Store) -> Option<Part> {
+        let Finding { id, what, run, control, control_is, .. } = self;
+        let version = version(self, runs.last()?);
+        let kind = if self.is_documented { "Documented behaviour" } else { "Bug" };
+        let known = self.known.as_deref().unwrap_or("we know of no report");
+        let mut text = format!("\n### {id}\n\n{version} {what}. {kind}: {known}.\n\n");
+        let found: Vec<&Results> = runs.iter().filter(|run| run.verdict == Verdict::Invalid).collect();
+        text += &format!("```sh\nrafture run {run}\n```\n\nFound in {} of {}", found.len(), runs.len());
+        let seconds: Vec<f64> = found.iter().map(|run| run.seconds).collect();
+        text.extend(median(&seconds).map(|seconds| format!(", {seconds:.0} s")));
+        // The sentence begins with the name of the anomaly.
+        let anomaly = found.last().and_then(|run| run.reasons.first()?.split(':').next());
+        text.extend(anomaly.map(|anomaly| format!(": {anomaly}")));
+        let controls = self.results(Kind::Control, store);
+        let controls_with = |verdict| controls.iter().filter(|run| run.verdict == verdict).count();
+        let valid = format!("{} of {} valid", controls_with(Verdict::Valid), controls.len());
+        text += &format!(". Control `{control}`, {valid}: {control_is}.\n");
+        text.extend(self.drawing(store).map(|_| format!("\n![The violation]({IMAGES}/{id}.svg)\n")));
+        let verdict = match controls_with(Verdict::Invalid) {
+            0 if found.is_empty() => Verdict::Unknown,
+            0 => Verdict::Valid,
+            _ => Verdict::Invalid,
+        };
+        Some((text, verdict))
+    }
 }
 
 fn all() -> Vec<Finding> {
@@ -132,103 +163,40 @@ pub(super) fn ids() -> Vec<String> {
 }
 
 /// Makes the missing runs, and copies the drawings. The verdict is `invalid` if a control failed, and `unknown` if a bug was not found.
-pub(super) fn record(arguments: &RecordArguments, store: &Store) -> Result<(String, Verdict), Error> {
+pub(super) fn record(arguments: &RecordArguments, store: &Store) -> Result<Part, Error> {
     let findings: Vec<Finding> = all().into_iter().filter(|finding| arguments.has(&[&finding.id])).collect();
     let mut missing = Vec::new();
-    for (_, finding) in findings.iter().enumerate().filter(|(number, _)| arguments.shard.has(*number)) {
+    for finding in arguments.shard.select(&findings) {
         for (kind, count) in [(Kind::Bug, arguments.runs), (Kind::Control, arguments.controls)] {
-            let made = finding.results(kind, store).len();
-            missing.extend((made + 1..=count).map(|seed| Task { finding, kind, seed }));
+            let made = finding.results(kind, store);
+            made.iter().for_each(|run| check_build(run.labels.get(BUILD_LABEL), store.path()));
+            missing.extend((made.len() + 1..=count).map(|seed| (finding, kind, seed)));
         }
     }
-    let rafture = std::env::current_exe()?;
-    workers::for_each(missing.into_iter(), arguments.jobs, |task| task.run(&rafture, store.path()))?;
-    if let Some(images) = arguments.output.as_ref().map(|file| file.with_file_name(IMAGES)) {
-        for (finding, drawing) in
-            findings.iter().filter_map(|finding| Some((finding, finding.drawing(store)?)))
-        {
-            let file = images.join(format!("{}.svg", finding.id));
-            let copied = fs::create_dir_all(&images).and_then(|()| fs::copy(drawing, &file));
-            copied.map_err(|source| Error::UnwritableFile(file, source))?;
-        }
+    let runner = Runner::new(arguments.jobs);
+    runner.run(missing.into_iter(), |(finding, kind, seed)| finding.make_run(kind, seed, store.path()))?;
+    for finding in &findings {
+        let (Some(output), Some(drawing)) = (&arguments.output, finding.drawing(store)) else { continue };
+        let images = output.with_file_name(IMAGES);
+        let file = images.join(format!("{}.svg", finding.id));
+        fs::create_dir_all(&images).and_then(|()| fs::copy(drawing, &file)).map_err(unwritable(&file))?;
     }
     Ok(page(&findings, store))
 }
 
-impl Task<'_> {
-    fn run(&self, rafture: &Path, store: &Path) -> Result<(), Error> {
-        let Task { finding, kind, seed } = self;
-        let name = finding.name(*kind);
-        let log = store.join(format!("{name}-{seed}.log"));
-        let own =
-            [format!("--name={name}"), format!("--seed={seed}"), format!("--store={}", store.display())];
-        let arguments = finding.flags(*kind).into_iter().chain(own).collect();
-        let (results, seconds) =
-            RunProcess { rafture: rafture.to_owned(), subcommand: "run", arguments, log: log.clone() }
-                .run()?;
-        match results {
-            Ok(results) => {
-                let _ = fs::remove_file(log);
-                tracing::info!("{name}, seed {seed}: {} in {seconds:.0} s", results.verdict);
-            }
-            // The program may not be installed here. The others go on.
-            Err(error) => tracing::warn!("{name}, seed {seed}: {error} (hint: see `{}`)", log.display()),
-        }
-        Ok(())
-    }
-}
-
 /// Their part of the page, and the verdict about all findings that have runs.
-fn page(findings: &[Finding], store: &Store) -> (String, Verdict) {
-    let (mut table, mut details, mut verdict) = (String::new(), String::new(), Verdict::Valid);
-    let (mut dates, mut commits) = (BTreeSet::new(), BTreeSet::new());
+fn page(findings: &[Finding], store: &Store) -> Part {
+    let (mut sections, mut dates, mut commits) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
     for finding in findings {
-        let [bug, control] = [Kind::Bug, Kind::Control].map(|kind| finding.results(kind, store));
-        let Some(last) = bug.last() else { continue };
+        let runs = finding.results(Kind::Bug, store);
+        let Some(last) = runs.last() else { continue };
         dates.extend(last.started_at.get(..10).map(str::to_owned));
         commits.extend(commit_before(&last.started_at));
-        let found: Vec<&Results> = bug.iter().filter(|run| run.verdict == Verdict::Invalid).collect();
-        let valid = control.iter().filter(|run| run.verdict == Verdict::Valid).count();
-        if control.iter().any(|run| run.verdict == Verdict::Invalid) {
-            verdict = Verdict::Invalid;
-        } else if found.is_empty() {
-            verdict = Verdict::worst([verdict, Verdict::Unknown]);
-        }
-        let seconds: Vec<f64> = found.iter().map(|run| run.seconds).collect();
-        let time = median(&seconds).map_or("–".to_owned(), |seconds| format!("{seconds:.0} s"));
-        let version = version(finding, last);
-        let (id, what) = (&finding.id, &finding.what);
-        let _ = writeln!(
-            table,
-            "| [{id}](#{id}) | {version} | {} | {} of {} | {time} | {valid} of {} |",
-            if finding.is_documented { "documented behaviour" } else { "bug" },
-            found.len(),
-            bug.len(),
-            control.len()
-        );
-        let known = finding.known.as_ref().map(|known| format!("It is described in {known}."));
-        let known = known.as_deref().unwrap_or("We know of no report about it.");
-        let _ = writeln!(details, "\n### {id}\n\n{version} {what}. {known}\n");
-        let _ = writeln!(details, "```sh\n{}\n```\n", finding.command(Kind::Bug));
-        if let Some(run) = found.last() {
-            // The sentence begins with the name of the anomaly.
-            let anomaly = run.reasons.first().and_then(|reason| reason.split(':').next()).unwrap_or_default();
-            let _ = writeln!(details, "The run reports: {anomaly}.\n");
-        }
-        if finding.drawing(store).is_some() {
-            let _ = writeln!(details, "![The violation]({IMAGES}/{id}.svg)\n");
-        }
-        let _ = writeln!(
-            details,
-            "Control, {}:\n\n```sh\n{}\n```",
-            finding.control_is,
-            finding.command(Kind::Control)
-        );
+        sections.extend(finding.section(&runs, store));
     }
-    let head = "| finding | version | kind | found in | median time of a run | control valid |\n|---|---|---|---|---|---|\n";
-    let (id, observation) = OBSERVATION;
-    let measured = measured(dates, commits);
-    (format!("{INTRODUCTION}{measured}\n{head}{table}{details}\n### {id}\n\n{observation}\n"), verdict)
+    let (sections, verdicts): (String, Vec<Verdict>) = sections.into_iter().unzip();
+    let (measured, (id, observation)) = (measured(dates, commits), OBSERVATION);
+    (format!("{INTRODUCTION}{measured}{sections}\n### {id}\n\n{observation}\n"), Verdict::worst(verdicts))
 }
 
 /// The line that says when the runs were made. Outside of a repository there are no commits.
@@ -259,9 +227,20 @@ mod tests {
     use crate::run::{Plan, RunArguments};
 
     #[test]
+    fn the_manual_has_the_command_and_the_control_of_every_finding() {
+        let manual = include_str!("../../../docs/track-record.md");
+        assert!(manual.contains(INTRODUCTION));
+        for Finding { what, run, control, .. } in all() {
+            for text in [what, format!("\nrafture run {run}\n"), format!("Control `{control}`")] {
+                assert!(manual.contains(&text), "{text}");
+            }
+        }
+    }
+
+    #[test]
     fn every_finding_and_every_control_is_a_possible_run() {
         for finding in &all() {
-            assert_ne!(finding.command(Kind::Bug), finding.command(Kind::Control), "{}", finding.id);
+            assert_ne!(finding.flags(Kind::Bug), finding.flags(Kind::Control), "{}", finding.id);
             for kind in [Kind::Bug, Kind::Control] {
                 let line = std::iter::once("run".to_owned()).chain(finding.flags(kind));
                 let mut arguments = RunArguments::try_parse_from(line).expect(&finding.id);

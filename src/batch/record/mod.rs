@@ -20,29 +20,29 @@ mod simulated;
 mod table;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::Store;
-use rafture_reports::store::replace;
 
-use crate::batch::campaign::night_folder::Shard;
+use super::journal::write;
+use super::runner::Shard;
 use crate::duration::{Span, time_limit};
-use crate::error::{Error, require};
+use crate::error::Error;
 
-const INTRODUCTION: &str = "\
-# Track record
-
-What rafture finds in other people's code. `rafture record --output docs/track-record.md` makes the runs and writes this page.
-[The benchmark](real-bugs.md) explains the method. [Findings](findings/README.md) has the bugs of the newest versions that we ran.
-";
-/// The parts of the page.
+/// The folder with the attempts to find each bug, below that of the benchmark in the store.
+pub(super) const ATTEMPTS: &str = "attempts";
+const TITLE: &str = "# Track record\n";
+/// The parts of the page that are measured.
 const HEADINGS: [&str; 2] = ["## Published bugs", "## Findings with a control"];
 /// The heading of the first part in a page that release 0.2.0 wrote.
 const OLD_HEADING: &str = "## Bugs that a general search finds";
 /// The name that chooses all bugs of the benchmark.
 const ALL_BUGS: &str = "bugs";
+
+/// The text of a part of the page, and its verdict.
+type Part = (String, Verdict);
 
 /// Find known bugs of real systems again, and write the page about them
 #[derive(Debug, Args)]
@@ -59,13 +59,13 @@ pub(crate) struct RecordArguments {
     /// Searches for each bug of the benchmark. With 0, the page shows what the store has
     #[arg(long, default_value_t = 3, value_name = "COUNT")]
     searches: u64,
-    /// Processor time of one search in the simulator
+    /// CPU time of one search in the simulator
     #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = time_limit)]
     budget: Span,
     /// Time of one search with real processes
     #[arg(long, default_value = "15m", value_name = "DURATION", value_parser = time_limit)]
     real_budget: Span,
-    /// Take the bugs from this file, and no others (see docs/real-bugs.md); repeatable
+    /// Take the bugs from this file, and no others (see docs/track-record.md); repeatable
     #[arg(long, value_name = "FILE.toml")]
     bugs: Vec<PathBuf>,
     /// Make only the I-th of N parts; `rafture campaign merge` joins the stores
@@ -77,7 +77,7 @@ pub(crate) struct RecordArguments {
     /// Folder of all runs. Those that are there already count
     #[arg(long, default_value = "runs", value_name = "FOLDER")]
     store: PathBuf,
-    /// File for the page; a part of it for which nothing is chosen stays as it is [default: print it]
+    /// File for the page; only the sections that are measured change [default: print it]
     #[arg(long, value_name = "FILE.md")]
     output: Option<PathBuf>,
 }
@@ -98,12 +98,10 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
     let mut rows = bugs::rows(&systems);
     let unknown =
         |name: &&String| !names.contains(&name.as_str()) && rows.iter().all(|row| row.bug.id != **name);
-    let unknown = arguments.only.iter().find(unknown);
-    let hint = format!("one of {}, or a bug of docs/track-record.md", names.join(", "));
-    require(
-        unknown.is_none(),
-        &format!("there is no finding `{}` (hint: {hint})", unknown.map_or("", |id| id)),
-    )?;
+    if let Some(name) = arguments.only.iter().find(unknown) {
+        let hint = format!("one of {}, or a bug of docs/track-record.md", names.join(", "));
+        return Err(Error::Argument(format!("there is no finding `{name}` (hint: {hint})")));
+    }
     rows.retain(|row| arguments.has(&[ALL_BUGS, &row.system.id, &row.bug.id]));
 
     let store = Store::open(&arguments.store)?;
@@ -121,20 +119,17 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
     Ok(verdict)
 }
 
-/// The page with these parts. One that is missing is taken from the `earlier` page.
+/// The `earlier` page with these parts. Its other sections stay, because people write the method there.
 fn page(parts: &[Option<String>; 2], earlier: &str) -> String {
-    let (mut page, earlier) = (INTRODUCTION.to_owned(), earlier.replace(OLD_HEADING, HEADINGS[0]));
+    let mut page = if earlier.is_empty() { TITLE.into() } else { earlier.replace(OLD_HEADING, HEADINGS[0]) };
     for (heading, part) in HEADINGS.iter().zip(parts) {
-        let kept =
-            earlier.split_once(&format!("\n{heading}\n\n")).and_then(|(_, rest)| rest.split("\n## ").next());
-        page.extend(part.as_deref().or(kept).map(|text| format!("\n{heading}\n\n{text}")));
+        let Some(text) = part else { continue };
+        let heading = format!("\n{heading}\n\n");
+        let (before, rest) = page.split_once(&heading).unwrap_or((&page, ""));
+        let after = rest.find("\n## ").map_or("", |next| &rest[next..]);
+        page = format!("{before}{heading}{text}{after}");
     }
     page
-}
-
-fn write(file: &Path, text: &str) -> Result<(), Error> {
-    let written = fs::create_dir_all(file.with_file_name("")).and_then(|()| replace(file, text.as_bytes()));
-    written.map_err(|source| Error::UnwritableFile(file.to_owned(), source))
 }
 
 #[cfg(test)]
@@ -151,8 +146,11 @@ mod tests {
     }
 
     #[test]
-    fn the_page_in_the_manual_has_this_introduction_and_these_parts() {
+    fn a_measurement_replaces_the_results_in_the_manual_and_keeps_the_method() {
         let manual = include_str!("../../../docs/track-record.md");
-        assert_eq!(page(&[None, None], manual), manual);
+        let new = page(&[Some("one\n".into()), Some("two\n".into())], manual);
+        let headings = |page: &str| page.matches("\n## ").count();
+        assert_eq!(headings(&new), headings(manual));
+        assert!(!new.contains("### etcd-leases") && !new.contains("**found**"), "{new}");
     }
 }

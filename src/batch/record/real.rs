@@ -12,6 +12,7 @@ use rafture_reports::Results;
 use super::attempts::{Find, Task};
 use super::benchmark::Made;
 use super::packages;
+use crate::batch::runner::child;
 use crate::error::Error;
 use crate::run::process::RunProcess;
 
@@ -23,19 +24,14 @@ const SEEDS: u64 = 100_000;
 /// Makes attempts that differ only in their signatures. The budget is in seconds.
 pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
     let first = &group[0];
-    let (system, bug) = (first.row.system, first.row.bug);
+    let (system, runs) = (first.row.system, first.runs());
     let package = system.install.as_ref().expect("a system with a signature and no adaptor has a package");
     let program = match packages::install(package, first.version, first.store) {
         Ok(program) => program,
         Err(reason) => return Ok(Err(reason)),
     };
-    let runs = if first.is_search() { Vec::from_iter(&system.runs) } else { Vec::from_iter(&bug.schedule) };
-    let open = || {
-        group
-            .iter()
-            .filter(|task| !task.is_done(budget))
-            .map(|task| (task, task.stored().unwrap_or_default()))
-    };
+    let unfinished = || group.iter().filter(|task| !task.is_done(budget));
+    let open = || unfinished().map(|task| (task, task.stored().unwrap_or_default()));
     let mut failures = 0;
     while let Some(number) = open().map(|(_, attempt)| attempt.runs).min() {
         let mut arguments = runs[number as usize % runs.len()].0.clone();
@@ -46,8 +42,7 @@ pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
             format!("--name={}-{}", package.program, first.version.replace('+', "-")),
             "--keep=results".into(),
         ]);
-        let process =
-            RunProcess { rafture: std::env::current_exe()?, subcommand: "run", arguments, log: first.log()? };
+        let process = child("run", arguments, first.log()?)?;
         let began = Instant::now();
         let (results, processor_seconds) = run(&process, &program)?;
         let has_worked = results.as_ref().is_some_and(|results| results.verdict != Verdict::Harness);
@@ -69,7 +64,7 @@ pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
     Ok(Ok(()))
 }
 
-/// Makes a run. Returns its results, and the processor time of the run and its nodes in seconds.
+/// Makes a run. Returns its results, and the CPU time of the run and its nodes in seconds.
 fn run(process: &RunProcess, program: &Path) -> io::Result<(Option<Results>, f64)> {
     // The commands of a description must come from the same version.
     let path = std::env::var_os("PATH").unwrap_or_default();

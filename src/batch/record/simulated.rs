@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 
 use rafture_checker::verdict::Verdict;
 
-use super::attempts::{Attempt, Find, Kind, NAME, Task, searches};
+use super::attempts::{Attempt, Find, Kind, NAME, Task};
 use super::benchmark::Made;
 use crate::adaptor::findings::Line;
+use crate::batch::runner::child;
 use crate::command_line::quoted;
 use crate::error::Error;
-use crate::run::process::RunProcess;
 
-/// Makes attempts that differ only in their signatures. The budget is processor time in seconds.
+/// Makes attempts that differ only in their signatures. The budget is CPU time in seconds.
 pub(super) fn make(adaptor: &Path, group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
     if !adaptor.is_file() {
         return Ok(Err(format!(
@@ -38,8 +38,7 @@ pub(super) fn make(adaptor: &Path, group: &[Task<'_>], budget: f64) -> Result<Ma
         arguments.extend_from_slice(&first.row.system.flags.0);
     }
     arguments.extend(case(first).map(|case| format!("--case={}", case.display())));
-    let process =
-        RunProcess { rafture: std::env::current_exe()?, subcommand: "sim", arguments, log: first.log()? };
+    let process = child("sim", arguments, first.log()?)?;
     let (ended, _) = process.output()?;
     let is_whole = [Verdict::Valid, Verdict::Invalid]
         .iter()
@@ -59,7 +58,7 @@ pub(super) fn make(adaptor: &Path, group: &[Task<'_>], budget: f64) -> Result<Ma
 
 /// The case of an attempt that is no search.
 fn case(task: &Task<'_>) -> Option<PathBuf> {
-    let found = || searches(task.row, task.store).into_iter().find_map(|search| search.find?.case);
+    let found = || task.attempts.searches(task.row).into_iter().find_map(|search| search.find?.case);
     match task.kind {
         Kind::Search(_) | Kind::GoodSearch => None,
         Kind::Written => task.row.bug.case.clone(),

@@ -1,16 +1,17 @@
 //! Judges the attempts of the benchmark, and writes their part of the page.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::path::Path;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::counted;
 use rafture_reports::measure::median;
 use rafture_reports::text_drawing::plain;
 
-use super::attempts::{Attempt, Kind, Task, searches};
-use super::bugs::{Aim, Row, System};
+use super::Part;
+use super::attempts::{Attempt, Attempts, Kind};
+use super::benchmark::Skipped;
+use super::bugs::{Aim, Row};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
@@ -36,10 +37,10 @@ struct Evidence {
 }
 
 impl Evidence {
-    fn of(row: Row<'_>, store: &Path) -> Evidence {
-        let stored = |kind| Task::new(row, kind, store)?.stored().filter(Attempt::counts);
+    fn of(row: Row<'_>, attempts: &Attempts<'_>) -> Evidence {
+        let stored = |kind| attempts.task(row, kind)?.stored().filter(Attempt::counts);
         Evidence {
-            searches: searches(row, store),
+            searches: attempts.searches(row),
             good_search: stored(Kind::GoodSearch),
             written: stored(Kind::Written),
             good_case: stored(Kind::GoodCase),
@@ -75,27 +76,27 @@ impl Evidence {
         }
     }
 
-    /// The cells `result`, `CPU time`, `check` and `good version`.
-    fn cells(&self) -> [String; 4] {
-        let (outcome, none) = (self.outcome(), || "–".to_owned());
+    /// The cells `result` and `good version clean for`.
+    fn cells(&self) -> [String; 2] {
+        let outcome = self.outcome();
         let seconds: Vec<f64> = self.finds().map(|search| search.processor_seconds).collect();
-        let result = match outcome {
-            Outcome::Found => format!("**found** in {} of {}", seconds.len(), self.searches.len()),
+        let mut result = vec![match outcome {
+            Outcome::Found => format!("**found** {} of {}", seconds.len(), self.searches.len()),
             Outcome::Reproduced => "reproduced".into(),
             Outcome::Unconfirmed => "not confirmed".into(),
             Outcome::Mistaken | Outcome::Missed => "missed".into(),
             Outcome::NotSearched => "not searched".into(),
-        };
-        let good = match (outcome, &self.good_search) {
-            (Outcome::Mistaken, _) => "has the signature too".into(),
-            (Outcome::Reproduced, _) if self.has_good => "passes".into(),
-            (_, Some(good)) => format!("clean for {}", length(good)),
-            _ => none(),
-        };
-        let check = self.searches.iter().chain(&self.written).find_map(|attempt| attempt.find.as_ref());
+        }];
         let time = median(&seconds).filter(|_| outcome == Outcome::Found).map(time);
-        let time = time.map(|time| if seconds.len() > 1 { time + " (median)" } else { time });
-        [result, time.unwrap_or_else(none), check.map_or_else(none, |find| cell(&find.check)), good]
+        result.extend(time.map(|time| if seconds.len() > 1 { time + " (median)" } else { time }));
+        let find = self.searches.iter().chain(&self.written).find_map(|attempt| attempt.find.as_ref());
+        result.extend(find.map(|find| cell(&find.check)));
+        let good = match outcome {
+            Outcome::Mistaken => "has the signature too".into(),
+            Outcome::Reproduced if self.has_good => "the case".into(),
+            _ => self.good_search.as_ref().map(length).unwrap_or_default(),
+        };
+        [result.join(", "), good]
     }
 
     /// What was tried in vain.
@@ -116,12 +117,11 @@ fn time(seconds: f64) -> String {
 
 fn length(attempt: &Attempt) -> String {
     let Attempt { seconds, runs, verdicts, .. } = *attempt;
-    let runs = if runs == 0 {
-        String::new()
-    } else {
-        format!(" ({verdicts} of {} with a verdict)", counted(runs, "run"))
-    };
-    time(seconds) + &runs
+    match runs {
+        0 => time(seconds),
+        _ if verdicts == runs => format!("{} ({})", time(seconds), counted(runs, "run")),
+        _ => format!("{} ({verdicts} of {} with a verdict)", time(seconds), counted(runs, "run")),
+    }
 }
 
 /// Text that stays text in a table.
@@ -130,8 +130,9 @@ fn cell(text: &str) -> String {
 }
 
 /// The part of the page, and the verdict. `skipped` has the reason for each bug that this machine could not try.
-pub(super) fn table(rows: &[Row<'_>], store: &Path, skipped: &BTreeMap<&str, String>) -> (String, Verdict) {
-    let judged: Vec<(Row<'_>, Evidence)> = rows.iter().map(|&row| (row, Evidence::of(row, store))).collect();
+pub(super) fn table(rows: &[Row<'_>], attempts: &Attempts<'_>, skipped: &Skipped) -> Part {
+    let judged: Vec<(Row<'_>, Evidence)> =
+        rows.iter().map(|&row| (row, Evidence::of(row, attempts))).collect();
     let mut page = String::new();
     for has_good in [true, false] {
         let part: Vec<_> = judged.iter().filter(|(_, evidence)| evidence.has_good == has_good).collect();
@@ -143,11 +144,7 @@ pub(super) fn table(rows: &[Row<'_>], store: &Path, skipped: &BTreeMap<&str, Str
         part.iter().for_each(|(row, evidence)| page.push_str(&line(*row, evidence)));
         page.push('\n');
     }
-    page.push_str("`rafture record BUG` measures one row. Its searches are these commands:\n\n```sh\n");
-    for rows in rows.chunk_by(|one, other| one.system.id == other.system.id) {
-        page.push_str(&commands(rows[0].system));
-    }
-    page.push_str("```\n");
+    page.push_str("`rafture record BUG` measures one row.\n");
     let notes: String = judged.iter().filter_map(|(row, evidence)| note(*row, evidence, skipped)).collect();
     if !notes.is_empty() {
         let _ = write!(page, "\n### Misses and remarks\n\n{notes}");
@@ -168,8 +165,8 @@ fn head(has_good: bool, outcomes: &[(Row<'_>, Outcome)]) -> String {
     format!(
         "Of the bugs that have {} fixed version, rafture finds **{} of {}**, in {}: **{default} with default flags**, {masked} with other bugs masked,\n\
          and {aimed} with aimed runs.{warnings} A written schedule reproduces {} more. Not searched for, but part of the total: {}.\n\n\
-         | bug | system | versions | what goes wrong | where | search | result | CPU time | check | good version |\n\
-         |---|---|---|---|---|---|---|---|---|---|\n",
+         | bug | versions | what goes wrong | search | result, CPU time, check | good version clean for |\n\
+         |---|---|---|---|---|---|\n",
         if has_good { "a" } else { "no" },
         with(Outcome::Found).count(),
         outcomes.len(),
@@ -185,9 +182,8 @@ fn line(row: Row<'_>, evidence: &Evidence) -> String {
 
 /// The cells that do not depend on the attempts.
 fn first_cells(row: Row<'_>) -> String {
-    let Row { system, bug } = row;
+    let bug = row.bug;
     let versions = bug.good.as_ref().map_or_else(|| bug.bad.clone(), |good| format!("{} → {good}", bug.bad));
-    let place = if system.adaptor().is_some() { "simulation" } else { "processes" };
     let aim = match row.aim() {
         _ if bug.signature.is_none() => "–",
         Aim::Default => "default",
@@ -196,23 +192,10 @@ fn first_cells(row: Row<'_>) -> String {
     };
     let mark = if bug.warning { ", warning" } else { "" };
     let source = plain(&bug.source).replace(')', "%29").replace('|', "%7C").replace(' ', "%20");
-    let (name, what) = (cell(&system.name), cell(&bug.what));
-    format!("| `{}` | {name} | {versions} | [{what}]({source}) | {place} | {aim}{mark}", bug.id)
+    format!("| `{}` | {versions} | [{}]({source}) | {aim}{mark}", bug.id, cell(&bug.what))
 }
 
-fn commands(system: &System) -> String {
-    let simulated = system.adaptor().map(|adaptor| {
-        format!(
-            "VERSION=… rafture sim --adaptor {} --keep-going --strict {}",
-            adaptor.display(),
-            system.flags
-        )
-    });
-    let real = system.runs.iter().map(|flags| format!("rafture run --program … {flags}"));
-    simulated.into_iter().chain(real).map(|command| plain(command.trim_end()) + "\n").collect()
-}
-
-fn note(Row { bug, .. }: Row<'_>, evidence: &Evidence, skipped: &BTreeMap<&str, String>) -> Option<String> {
+fn note(Row { bug, .. }: Row<'_>, evidence: &Evidence, skipped: &Skipped) -> Option<String> {
     let mut note = String::new();
     if evidence.outcome() != Outcome::Found {
         note.extend(
@@ -274,7 +257,7 @@ mod tests {
             .into_iter()
             .map(|row| (row, outcome(row)))
             .partition(|(row, _)| row.bug.good.is_some());
-        for text in [head(true, &fixed), head(false, &open)].into_iter().chain(systems.iter().map(commands)) {
+        for text in [head(true, &fixed), head(false, &open)] {
             assert!(page.contains(&text), "{text}");
         }
 
