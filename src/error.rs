@@ -10,6 +10,7 @@ use rafture_nemesis::injector::InjectorError;
 use rafture_reports::ReportError;
 use rafture_reports::store::StoreError;
 use rafture_reports::web::ServeError;
+use rafture_tune::Error as TuneError;
 use thiserror::Error;
 
 /// Exit code for bad arguments and bad input files.
@@ -86,6 +87,27 @@ impl Error {
             error.column()
         );
         Error::InvalidFile(path, message.into())
+    }
+}
+
+#[doc(hidden)]
+impl From<rafture_launcher::StartFailure> for Error {
+    fn from(failure: rafture_launcher::StartFailure) -> Error {
+        Error::Cluster(failure.0)
+    }
+}
+
+#[doc(hidden)]
+impl From<TuneError> for Error {
+    fn from(error: TuneError) -> Error {
+        match error {
+            TuneError::Argument(message) => Error::Argument(message),
+            TuneError::InvalidFile(path, message) => Error::InvalidFile(path, message.into()),
+            TuneError::UnreadableFile(path, source) => Error::UnreadableFile(path, source, ""),
+            TuneError::Cluster(message) => Error::Cluster(message),
+            TuneError::Nodes(source) => Error::Nodes(source),
+            TuneError::System(source) => Error::System(source),
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 12] = [
+const PARTS: [(&str, &[&str]); 14] = [
     ("node/trace", &[]),
     ("nemesis/duration", &[]),
     ("node/decision", &[]),
@@ -18,6 +18,8 @@ const PARTS: [(&str, &[&str]); 12] = [
     ("simulator", &["adaptor", "checker"]),
     ("simulator/builtin", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
     ("nemesis/exact", &[]),
+    ("nemesis/launcher", &["nemesis", "workloads", "reports"]),
+    ("tune", &["adaptor", "checker", "launcher", "nemesis", "reports", "sim", "simulator", "workloads"]),
 ];
 
 /// The source folders whose top-level modules must not import each other in a circle.
@@ -145,7 +147,7 @@ fn every_part_is_listed_here_and_in_the_architecture() {
     }
 }
 
-/// The Raft core uses no socket, file, clock or thread, and the checkers do no IO.
+/// The Raft core, the checkers and the simulations use no socket, file or clock.
 #[test]
 fn pure_parts_do_no_io() {
     let forbidden = [

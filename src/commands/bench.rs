@@ -7,28 +7,26 @@ use std::fmt::Write as _;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use procfs::ProcResult;
 use rafture_checker::verdict::Verdict;
+use rafture_launcher::{self as launcher, layout, node_spec};
 use rafture_nemesis::disk::{self, Disks};
 use rafture_nemesis::hosts::ports;
 use rafture_nemesis::process::{Process, Spawner};
 use rafture_reports::measure::median;
 use rafture_workloads::bench::{BenchConnection, BenchLoad, Mix, Slice, connect, drive, fill};
-use rafture_workloads::systems::{self, Layout, Options, Settings, System};
+use rafture_workloads::systems::{self, Layout, Options, Status, System};
 use serde_json::{Map, Value, json};
 
 use crate::duration::{Range, Span};
 use crate::error::{Error, require};
 use crate::interrupt;
-use crate::run::cluster::{layout, node_spec};
 
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a node may take to answer whether it leads.
-const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Share of each turn that is not measured, at its start.
 const WARM_UP: f64 = 0.1;
 const WARM_UP_MIN: Duration = Duration::from_millis(200);
@@ -59,8 +57,8 @@ pub struct BenchArguments {
     #[arg(long, default_value_t = 10_000, value_name = "COUNT")]
     keys: usize,
     /// Measured time for each system
-    #[arg(long, default_value = "10s")]
-    duration: Span,
+    #[arg(long, visible_alias = "duration", default_value = "10s", value_name = "DURATION")]
+    time_limit: Span,
     /// Number of turns into which this time is divided
     #[arg(long, default_value_t = 5, value_name = "COUNT")]
     rounds: u32,
@@ -147,8 +145,8 @@ fn check(arguments: &BenchArguments) -> Result<(), Error> {
     in_range("nodes", arguments.nodes, 50, "3")?;
     let rate = arguments.rate.unwrap_or(1.0);
     require(rate > 0.0 && rate.is_finite(), "`--rate` must be more than 0 (hint: --rate 1000)")?;
-    let is_long_enough = arguments.duration.0 >= Duration::from_millis(100);
-    require(is_long_enough, "`--duration` must be at least 100ms (hint: --duration 10s)")?;
+    let is_long_enough = arguments.time_limit.0 >= Duration::from_millis(100);
+    require(is_long_enough, "`--time-limit` must be at least 100ms (hint: --time-limit 10s)")?;
     require(
         !arguments.heartbeat.0.is_zero() && arguments.heartbeat.0 < arguments.election_timeout.low,
         "`--heartbeat` must be shorter than the election timeout (hint: a tenth of it)",
@@ -187,7 +185,7 @@ async fn measure(arguments: &BenchArguments, folder: &Path) -> Result<Vec<BenchC
     for cluster in &mut clusters {
         cluster.prepare(arguments, &load).await?;
     }
-    let turn = arguments.duration.0 / arguments.rounds;
+    let turn = arguments.time_limit.0 / arguments.rounds;
     let warm_up = turn.mul_f64(WARM_UP).max(WARM_UP_MIN);
     for round in 1..=arguments.rounds {
         for cluster in &mut clusters {
@@ -237,48 +235,24 @@ fn loopback_layout(nodes: usize, folder: &Path) -> std::io::Result<Layout> {
 
 impl BenchCluster {
     async fn start(&mut self, arguments: &BenchArguments, spawner: &Spawner) -> Result<(), Error> {
-        let settings = Settings {
-            rafture: std::env::current_exe()?,
-            election_timeout: (arguments.election_timeout.low, arguments.election_timeout.high),
-            heartbeat: arguments.heartbeat.0,
-            pre_vote: None,
-            seed: arguments.seed,
-            defect: None,
-            workload: String::new(),
-            traced: false,
-            changes_members: false,
-            joins: false,
-            restarts: None,
-            is_emulated: false,
-            varies: false,
-            has_correct_clocks: true,
-            audits_disks: false,
-            has_late_messages: false,
-        };
+        let timeout = (arguments.election_timeout.low, arguments.election_timeout.high);
+        let rafture = std::env::current_exe()?;
+        let settings = launcher::settings(&rafture, timeout, arguments.heartbeat.0, arguments.seed);
         let start = |node| {
             let spec = node_spec(&*self.system, node, &self.layout, &settings);
             self.processes.push(Process::start(&spec, "", None, None, spawner)?);
             Ok(())
         };
-        systems::start_cluster(&*self.system, &self.layout, start).await
+        launcher::start_nodes(&*self.system, &self.layout, start).await
     }
 
     /// Waits for a leader, writes every key, and connects the clients to the leader.
     async fn prepare(&mut self, arguments: &BenchArguments, load: &BenchLoad) -> Result<(), Error> {
-        let deadline = Instant::now() + LEADER_TIMEOUT;
-        let leader = loop {
-            self.check_processes()?;
-            match systems::leader(&*self.system, &self.layout, STATUS_TIMEOUT).await {
-                Some((leader, _)) => break leader,
-                None if Instant::now() > deadline => {
-                    let log = self.processes[0].log_tail();
-                    let message =
-                        format!("no leader after {LEADER_TIMEOUT:?}; the log of n1 ends with: {log}");
-                    return Err(self.failure(&message));
-                }
-                None => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
+        let find_leader = |statuses: &[Option<Status>]| {
+            check_alive(&mut self.processes).map(|()| systems::leader_of(statuses))
         };
+        let ready = launcher::await_ready(&*self.system, &self.layout, None, LEADER_TIMEOUT, find_leader);
+        let (leader, _) = ready.await.map_err(|error| self.failure(&error.to_string()))?;
         let place = &self.layout.nodes[leader];
         let connect = async |clients| {
             let connected = connect(&*self.system, place, clients).await;
@@ -306,7 +280,7 @@ impl BenchCluster {
         let measured_share = duration.as_secs_f64() / (warm_up + duration).as_secs_f64();
         self.nodes_cpu_s += (self.read_nodes_cpu_s() - before.0) * measured_share;
         self.clients_cpu_s += (cpu_seconds(procfs::process::Process::myself()) - before.1) * measured_share;
-        self.check_processes()?;
+        check_alive(&mut self.processes).map_err(|error| self.failure(&error.to_string()))?;
         if slice.ok == 0 {
             let error = slice.error.as_deref().unwrap_or("no answer");
             return Err(self.failure(&format!("no operation succeeded: {error}")));
@@ -314,14 +288,6 @@ impl BenchCluster {
         let throughput = slice.throughput();
         self.slices.push(slice);
         Ok(throughput)
-    }
-
-    fn check_processes(&mut self) -> Result<(), Error> {
-        let ended = self.processes.iter_mut().position(|process| process.ended().is_some());
-        ended.map_or(Ok(()), |node| {
-            let (name, log) = (&self.layout.nodes[node].name, self.processes[node].log_tail());
-            Err(self.failure(&format!("{name} ended by itself: {log}")))
-        })
     }
 
     fn failure(&self, message: &str) -> Error {
@@ -348,6 +314,11 @@ impl BenchCluster {
     fn ratios(&self, other: &BenchCluster) -> Vec<f64> {
         self.throughputs().iter().zip(other.throughputs()).map(|(own, other)| own / other).collect()
     }
+}
+
+fn check_alive(nodes: &mut [Process]) -> Result<(), Error> {
+    let Some(node) = nodes.iter_mut().position(|node| node.ended().is_some()) else { return Ok(()) };
+    Err(Error::Cluster(format!("n{} exited unexpectedly: {}", node + 1, nodes[node].log_tail())))
 }
 
 /// CPU seconds that a process has used; 0 if it has ended.

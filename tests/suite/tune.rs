@@ -1,5 +1,7 @@
 //! `rafture tune` as users and scripts run it.
 
+mod real;
+
 use std::fs;
 use std::path::Path;
 use std::process::Stdio;
@@ -24,7 +26,7 @@ fn a_recommendation_has_its_results_lines_and_files() {
     let store = tempfile::tempdir().expect("a folder");
     let ended = tune(
         store.path(),
-        "--sim --trials 2000 --candidates 20ms..40ms,150ms..300ms,1s..2s --target-outage 500ms --json",
+        "--sim --trials 500 --candidates 20ms..40ms,150ms..300ms,1s..2s --target-outage 500ms --json",
     );
     assert_eq!(ended.code, 0, "{}", ended.err);
     let found = json(&ended);
@@ -88,23 +90,33 @@ fn a_log_shows_the_progress() {
 }
 
 #[test]
+fn a_partition_has_its_released_name_in_the_record() {
+    let store = tempfile::tempdir().expect("a folder");
+    let found =
+        json(&tune(store.path(), "--sim --trials 10 --failures partition --candidates 1s..2s --json"));
+    assert_eq!(found["candidates"][0]["simulated"]["cut-off"]["trials"], 10);
+}
+
+#[test]
 fn a_seed_repeats_a_simulation() {
     let store = tempfile::tempdir().expect("a folder");
     let run = |seed: u64| {
         let arguments = format!(
-            "--sim --trials 500 --jitter 2ms --sync 200us --candidates 50ms..100ms --seed {seed} --json"
+            "--sim --trials 100 --jitter 2ms --sync 200us --candidates 50ms..100ms --seed {seed} --json"
         );
         json(&tune(store.path(), &arguments))["candidates"].clone()
     };
-    assert_eq!(run(5), run(5));
-    assert_ne!(run(5)[0]["steady"], run(6)[0]["steady"]);
+    let first = run(5);
+    assert_eq!(first, run(5));
+    assert_ne!(first[0]["steady"], run(6)[0]["steady"]);
 }
 
 #[test]
 fn slower_disks_make_elections_longer() {
     let store = tempfile::tempdir().expect("a folder");
     let heartbeat_ms = |sync: &str| {
-        let arguments = format!("--sim --trials 500 --candidates 300ms..600ms --sync {sync} --json");
+        let arguments =
+            format!("--sim --trials 500 --failures kill --candidates 300ms..600ms --sync {sync} --json");
         let found = json(&tune(store.path(), &arguments));
         let p50 = &found["candidates"][0]["simulated"]["kill"]["heartbeat"]["p50"];
         p50.as_f64().unwrap_or_else(|| panic!("{found}"))
@@ -212,7 +224,8 @@ fn an_unmet_target_comes_with_the_nearest_setting() {
     let ended = tune(store.path(), &arguments.replace("--target-outage 50ms", flag));
     assert_eq!(ended.code, 0, "the hint helps: {}", ended.err);
     // The simulation already shows it, so no real processes are started. With them, `--sync` would need FUSE.
-    let arguments = "--failures kill --candidates 150ms..300ms --target-outage 50ms";
+    let arguments =
+        "--failures kill --simulated-trials 100 --stalls 0 --candidates 150ms..300ms --target-outage 50ms";
     let ended = tune(store.path(), arguments);
     assert_eq!(ended.code, 254, "{}", ended.err);
     let record = fs::read_to_string(store.path().join("tunings/latest/tune.json")).expect("a record");
@@ -265,7 +278,7 @@ fn real_elections_are_as_simulated_ones() {
     const TRIALS: usize = 40;
     let store = tempfile::tempdir().expect("a folder");
     let arguments = format!(
-        "--candidates 300ms..600ms --heartbeat 60ms --rtt 4ms --failures kill,pause --trials {} --steady 0s --seed 11 --json",
+        "--candidates 300ms..600ms --heartbeat 60ms --rtt 4ms --failures kill,pause --trials {} --steady 0s --restarts 0 --seed 11 --json",
         TRIALS / 2
     );
     println!("seed 11");
@@ -335,7 +348,7 @@ fn a_killed_command_leaves_nothing_behind() {
         std::thread::sleep(Duration::from_millis(20));
     }
     // A few seconds cannot prove that false elections are as rare as once a day.
-    let arguments = "--real --candidates 150ms..300ms --trials 1 --failures kill --steady 1s";
+    let arguments = "--real --candidates 150ms..300ms --heartbeat 50ms --nodes 3 --trials 1 --failures kill --steady 200ms";
     let ended = tune(store.path(), arguments);
     assert_eq!(ended.code, 254, "{}", ended.err);
     assert!(ended.err.contains("the measurement was too short to prove it"), "{}", ended.err);

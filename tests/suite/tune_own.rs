@@ -131,7 +131,7 @@ fn files_as_people_save_them_give_the_same_result_or_a_cause() {
     save(folder, "column", b"sync (ms)\n2\n3,5\n", 1);
     save(folder, "ping", b"64 bytes from a: icmp_seq=1 ttl=64 time=40 ms\n", 1);
     for (files, code, text) in [
-        ("--metrics m restarted", 254, "not of one life of one node"),
+        ("--metrics m restarted", 254, "not of one incarnation of one node"),
         ("--metrics m m", 254, "have the same counts"),
         ("--metrics copied", 254, "(hint: --interval 10m)"),
         ("--metrics copied --interval 1h", 0, "syncs"),

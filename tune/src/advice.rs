@@ -1,0 +1,266 @@
+//! From the plan to a recommendation: simulates all settings, tries the best ones with real clusters, and says what the advice depends on.
+
+use rafture_reports::tune::recommend::{self, Choice};
+use rafture_reports::tune::{
+    Check, Configuration, Elections, LongerStalls, Recommendation, Setting, Source, Steady, Target, Timing,
+    Trial, Tuning,
+};
+use rafture_workloads::systems::{self, timing};
+
+use super::measured::report::{self, Longer};
+use super::progress::Progress;
+use super::results::{Results, outage};
+use super::simulated::{Simulator, split_votes};
+use super::timing::{milliseconds, reported_timing, system_timing};
+use super::work::{Found, Work};
+use super::{Error, TrialPlan, real, remote_site};
+
+impl Work<'_> {
+    /// Tries all settings and recommends one.
+    pub(super) fn recommend(&self, tuning: &mut Tuning) -> Result<Found, Error> {
+        let mut results: Vec<Results> = self.plan.timings.iter().map(|_| Results::default()).collect();
+        (tuning.settings, tuning.default) = (self.try_all(&mut results)?, self.plan.default);
+        match recommend::recommend(&tuning.settings, self.plan.target) {
+            Choice::Unmet(why) => {
+                tuning.unmet = Some(why);
+                let assumes_stalls = !self.arguments.real && self.plan.stalls.per_hour > 0.0;
+                tuning.warnings.extend(assumes_stalls.then(|| self.plan.stalls.assumption()));
+            }
+            Choice::Best(index, reason) => {
+                let setting = &tuning.settings[index];
+                tuning.recommendation = Some(Recommendation {
+                    timing: setting.timing,
+                    outage_p50_ms: setting.outage_p50_ms,
+                    outage_p99_ms: setting.outage_p99_ms,
+                    false_elections_per_hour: setting.false_elections_per_hour,
+                    setting: index,
+                    reason,
+                    longer_stalls: self.longer_stalls(index, &tuning.settings, &results),
+                    configuration: self.configuration(&setting.timing),
+                });
+                tuning.checks = self.checks(&tuning.settings[index].timing)?;
+            }
+        }
+        tuning.warnings.extend(self.model_warning(tuning));
+        if let (Some(measurements), Some(best)) = (&self.plan.measurements, &tuning.recommendation) {
+            tuning.warnings.extend(report::too_short(measurements, best.false_elections_per_hour));
+        }
+        let mut found = self.sections(tuning, &results)?;
+        found.record.push(("split_votes", split_votes(self).into()));
+        let trials = results.into_iter().flat_map(|one| one.measured.trials.into_iter().chain(one.simulated));
+        Ok(Found { trials: trials.collect(), ..found })
+    }
+
+    /// The simulation has two kinds of elections, and a described system may have a third.
+    fn model_warning(&self, tuning: &Tuning) -> Option<String> {
+        let is_simulated = tuning.settings.iter().any(|setting| setting.source == Source::Simulated);
+        let is_modelled = self.plan.system.timing_limits().is_none_or(|system| system.elects_like_hashicorp);
+        (is_simulated && !is_modelled).then(|| {
+            format!(
+                "simulated figures come from the Raft of rafture with the timeouts of {}; that model was compared only with rafture and etcd, and \
+                 real outages can be much longer",
+                self.plan.system_name
+            )
+        })
+    }
+
+    /// What follows the recommendation, in the reports and in the record.
+    fn sections(&self, tuning: &Tuning, results: &[Results]) -> Result<Found, Error> {
+        let (mut found, recommendation) = (Found::default(), tuning.recommendation.as_ref());
+        let mut add = |key, (section, value)| {
+            found.sections.push(section);
+            found.record.push((key, value));
+        };
+        if let Some(measurements) = &self.plan.measurements {
+            let longer = recommendation.and_then(|best| {
+                let (per_hour, recommended) =
+                    self.with_other(best.setting, &tuning.settings, results, |one| &one.longer_open)?;
+                Some((&best.timing, Longer { per_hour, recommended }))
+            });
+            let current =
+                self.plan.current.filter(|_| !self.arguments.real).map(|index| &tuning.settings[index]);
+            add("measurements", report::report(measurements, current, longer));
+        }
+        let Some(Recommendation { timing, .. }) = recommendation else { return Ok(found) };
+        if !self.plan.remote.is_empty() {
+            let simulator = self.simulator(timing, 0, self.arguments.seed)?;
+            add(
+                "remote_site",
+                remote_site::report(&simulator, &self.real_timing(timing)?, &self.plan.remote),
+            );
+        }
+        let rounds = self.arguments.restarts.unwrap_or(1);
+        if rounds > 0 && !self.arguments.is_simulated_only() {
+            let _progress = Progress::start("restarts");
+            let restarts = real::measure_restarts(&self.trial_plan(&[*timing])?, rounds, &self.stop)?;
+            add("restarts", restarts.report());
+        }
+        Ok(found)
+    }
+
+    /// What would be recommended if stalls took longer; `None` if none were simulated.
+    fn longer_stalls(
+        &self,
+        recommended: usize,
+        settings: &[Setting],
+        results: &[Results],
+    ) -> Option<LongerStalls> {
+        let (false_elections_per_hour, timing) =
+            self.with_other(recommended, settings, results, |one| &one.longer_stalls)?;
+        let longer = self.plan.stalls.longer();
+        Some(LongerStalls {
+            per_hour: longer.per_hour,
+            assumed_ms: milliseconds(self.plan.stalls.mean),
+            longer_ms: milliseconds(longer.mean),
+            false_elections_per_hour,
+            timing,
+        })
+    }
+
+    /// With `other` rates of false elections: the rate of the recommended setting, and what would be recommended. `None` without such rates.
+    fn with_other(
+        &self,
+        recommended: usize,
+        settings: &[Setting],
+        results: &[Results],
+        other: fn(&Results) -> &[Steady],
+    ) -> Option<(f64, Option<Timing>)> {
+        let changed = settings
+            .iter()
+            .zip(results)
+            .map(|(setting, results)| results.with_other(setting, other(results)));
+        let changed: Vec<Setting> = changed.collect::<Option<_>>()?;
+        let timing = match recommend::recommend(&changed, self.plan.target) {
+            Choice::Best(index, _) => Some(changed[index].timing),
+            Choice::Unmet(_) => None,
+        };
+        Some((changed[recommended].false_elections_per_hour, timing))
+    }
+
+    fn checks(&self, timing: &Timing) -> Result<Vec<Check>, Error> {
+        let count = self.arguments.checks;
+        let progress = (count > 0).then(|| Progress::start("checks"));
+        let check = |number: u64| {
+            let check = self.check(timing, self.arguments.seed.wrapping_add(1000 * number));
+            progress.iter().for_each(|progress| progress.show(number, count));
+            check
+        };
+        (1..=count).map(check).collect()
+    }
+
+    /// Measures the recommended setting with another seed, to see whether it meets the target again. Outages are measured with real
+    /// processes unless only simulation is allowed; false elections are too rare for that and are simulated.
+    fn check(&self, timing: &Timing, seed: u64) -> Result<Check, Error> {
+        let simulator = self.simulator(timing, 0, seed)?;
+        let (source, measured, target) = match self.plan.target {
+            Target::OutageMs(target) if self.arguments.is_simulated_only() => {
+                let trials = self.plan.failures.iter().map(|&failure| simulator.fail(failure));
+                let trials: Vec<Vec<Trial>> = trials.collect::<Result<_, _>>()?;
+                (Source::Simulated, outage(Some(&Elections::of(trials.iter().flatten())))[1], target)
+            }
+            Target::OutageMs(target) => {
+                let plan = TrialPlan { seed, ..self.trial_plan(&[*timing])? };
+                let measured = real::measure(&plan, &self.stop, &|_, _| {})?;
+                let trials = measured.iter().flat_map(|measured| &measured.trials);
+                (Source::Real, outage(Some(&Elections::of(trials)))[1], target)
+            }
+            Target::FalseElectionsPerHour(target) => {
+                let steady = simulator.steady()?;
+                (Source::Simulated, steady.iter().map(|steady| steady.per_hour).sum(), target)
+            }
+        };
+        Ok(Check { seed, source, measured, met: measured <= target })
+    }
+
+    /// Simulates first. Real trials can only make a setting look worse. So a setting that is not the best without them needs none, unless the
+    /// user has named it.
+    fn try_all(&self, results: &mut [Results]) -> Result<Vec<Setting>, Error> {
+        if !self.arguments.real {
+            self.simulate(results)?;
+        }
+        let round_trip_ms = self.plan.network.round_trip_ms_max();
+        let setting = |index: usize, results: &[Results]| {
+            results[index].setting(&self.plan.timings[index], round_trip_ms)
+        };
+        let mut settings: Vec<Setting> = (0..results.len()).map(|index| setting(index, results)).collect();
+        while !self.arguments.is_simulated_only() {
+            let mut wanted: Vec<usize> = match recommend::recommend(&settings, self.plan.target) {
+                Choice::Unmet(_) if !self.arguments.real => Vec::new(),
+                Choice::Best(best, _) if self.arguments.candidates.is_empty() => vec![best],
+                Choice::Best(..) | Choice::Unmet(_) => (0..settings.len()).collect(),
+            };
+            wanted.retain(|&index| !results[index].is_measured);
+            if wanted.is_empty() {
+                break;
+            }
+            let progress = Progress::start("real clusters");
+            let timings: Vec<Timing> = wanted.iter().map(|&index| self.plan.timings[index]).collect();
+            let plan = TrialPlan { steady: self.arguments.steady.0, ..self.trial_plan(&timings)? };
+            let measured = real::measure(&plan, &self.stop, &|done, total| progress.show(done, total))?;
+            for (index, mut measured) in wanted.into_iter().zip(measured) {
+                measured.trials.iter_mut().for_each(|trial| trial.setting = index);
+                (results[index].measured, results[index].is_measured) = (measured, true);
+                settings[index] = setting(index, results);
+            }
+        }
+        Ok(settings)
+    }
+
+    fn simulate(&self, results: &mut [Results]) -> Result<(), Error> {
+        let progress = Progress::start("simulation");
+        // Each kind of failure, and the time without failures.
+        let steps = self.plan.failures.len() + 1;
+        let mut done = 0;
+        let mut step_ended = || {
+            done += 1;
+            progress.show(done, (self.plan.timings.len() * steps) as u64);
+            self.check_stop()
+        };
+        for (index, (timing, results)) in self.plan.timings.iter().zip(results).enumerate() {
+            let simulator = self.simulator(timing, index, self.arguments.seed)?;
+            for &failure in &self.plan.failures {
+                results.add_simulated(simulator.fail(failure)?, self.plan.simulated_trials);
+                step_ended()?;
+            }
+            results.simulated_steady = simulator.steady()?;
+            results.longer_stalls = simulator.longer_stalls()?;
+            results.longer_open = simulator.longer_open()?;
+            step_ended()?;
+        }
+        Ok(())
+    }
+
+    fn simulator(&self, timing: &Timing, setting: usize, seed: u64) -> Result<Simulator<'_>, Error> {
+        Ok(Simulator::new(self, &self.real_timing(timing)?, setting, seed))
+    }
+
+    /// The timing that the system really has if it is configured with this one.
+    fn real_timing(&self, timing: &Timing) -> Result<Timing, Error> {
+        if self.library.is_some() {
+            return Ok(*timing);
+        }
+        let config = self.plan.system.timing_config(&system_timing(timing)).map_err(Error::Argument)?;
+        Ok(reported_timing(&config.effective))
+    }
+
+    /// How to configure the timing: first in the measured system, then in others.
+    fn configuration(&self, timing: &Timing) -> Vec<Configuration> {
+        if let Some(library) = &self.library {
+            return vec![library.borrow().configuration(timing)];
+        }
+        let timing = system_timing(timing);
+        let others = systems::all();
+        let others = others.iter().filter(|other| other.name() != self.plan.system.name());
+        let all = std::iter::once(&self.plan.system)
+            .chain(others)
+            .map(|system| (system.name(), system.timing_config(&timing)));
+        // The timing of a described system is its own, and says nothing about others.
+        all.chain(timing::others(&timing))
+            .take(if self.plan.system.timing_limits().is_some() { 1 } else { usize::MAX })
+            .map(|(system, told)| match told {
+                Ok(told) => Configuration { system: system.into(), lines: told.lines, note: told.note },
+                Err(why) => Configuration { system: system.into(), lines: Vec::new(), note: Some(why) },
+            })
+            .collect()
+    }
+}

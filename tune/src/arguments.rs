@@ -1,0 +1,502 @@
+//! The arguments of `rafture tune`, and the plan that they make. Everything is checked before anything starts.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::{BoolishValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
+use rafture_nemesis::duration::{Range, Span};
+use rafture_nemesis::hosts::NetworkChoice;
+use rafture_reports::tune::{Failure, Target, Timing};
+use rafture_workloads::systems::{self, Options, System};
+
+use super::measured::{MeasuredArguments, Measurements, OPEN_FACTORS};
+use super::network::Network;
+use super::simulated::Stalls;
+use super::timing::{milliseconds, reported_timing, system_timing};
+use super::{figure16, studies};
+use crate::error::{Error, require};
+
+const RTT: Duration = Duration::from_millis(1);
+const NODES: usize = 5;
+/// Real trials for each setting and kind of failure.
+const TRIALS: u64 = 50;
+/// The same in simulation.
+const SIMULATED_TRIALS: u64 = 25_000;
+/// Fewer are enough where the measurements are the larger error, and fewer are affordable for a described system or an adaptor.
+const MEASURED_TRIALS: u64 = 4000;
+const DESCRIBED_TRIALS: u64 = 8;
+const ADAPTOR_TRIALS: u64 = 150;
+/// Stalls of each process per hour.
+const STALLS: f64 = 60.0;
+/// The longest default range begins at this many times the longest measured duration, but at no more than `MEASURED_MS_MAX`.
+const MEASURED_FACTOR: f64 = 1.5;
+const MEASURED_MS_MAX: f64 = 40_000.0;
+/// Each default range begins at this many times the one before.
+const RANGE_STEP: f64 = 1.5;
+/// Flags that mean nothing for Figure 16 and for studies, which bring their own clusters.
+const FOR_RECOMMENDATIONS: [&str; 19] = [
+    "measurements",
+    "adaptor",
+    "restarts",
+    "remote",
+    "system",
+    "option",
+    "nodes",
+    "loss",
+    "matrix",
+    "hosts",
+    "heartbeat",
+    "failures",
+    "steady",
+    "stalls",
+    "stall",
+    "target_outage",
+    "target_false_elections",
+    "checks",
+    "pre_vote",
+];
+
+/// Measure election timeouts and recommend one
+///
+/// Leaders fail again and again, in real clusters and in simulation. For each candidate setting this shows how long outages last (shorter timeouts
+/// are better) and how often healthy leaders are replaced (longer timeouts are better). The results are in the folder that is printed at the end.
+#[derive(Debug, Args)]
+pub struct TuneArguments {
+    /// System to measure, or a description with `[timing]` [default: that of the metrics, or rafture]
+    #[arg(long)]
+    system: Option<String>,
+    /// Simulate the Raft of this adaptor, and start no real clusters
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["system", "option", "real", "matrix", "hosts", "loss", "heartbeat", "pre_vote", "remote", "restarts"])]
+    pub adaptor: Option<String>,
+    /// Option of the system (see `rafture systems`); may be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub option: Vec<String>,
+    /// Number of nodes [default: 5, or as many as the network has]
+    #[arg(long)]
+    pub(super) nodes: Option<usize>,
+    /// Round trip between any two nodes [default: 1ms]
+    #[arg(long)]
+    pub(super) rtt: Option<Span>,
+    /// Mean random delay of one way, with an exponential distribution [default: 0ms]
+    #[arg(long)]
+    pub(super) jitter: Option<Span>,
+    /// Share of lost packets: `1%` or 0.01
+    #[arg(long, default_value = "0", value_parser = share)]
+    pub(super) loss: f64,
+    /// Duration of a disk sync [default: measured on the disk of --store]
+    #[arg(long)]
+    pub(super) sync: Option<Span>,
+    /// Mean random addition to a disk sync, with an exponential distribution
+    #[arg(long)]
+    pub(super) sync_jitter: Option<Span>,
+    /// Round trips between nodes: a file with a matrix in milliseconds, or us-eu, us-eu-5, availsim
+    #[arg(long, value_name = "FILE|NAME", conflicts_with_all = ["rtt", "hosts"])]
+    pub(super) matrix: Option<String>,
+    /// Measure round trips from this machine to these servers, one for each node
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT", conflicts_with = "rtt")]
+    pub(super) hosts: Vec<String>,
+    /// Ranges of election timeouts to try, besides the system's default; all get real trials [default: 12 ranges that suit the network, with real trials for the best]
+    #[arg(long, value_delimiter = ',', value_name = "LOW..HIGH")]
+    pub(super) candidates: Vec<Range>,
+    /// Time between heartbeats [default: a fifth of the shortest timeout]
+    #[arg(long)]
+    pub(super) heartbeat: Option<Span>,
+    /// How leaders fail
+    #[arg(long, value_delimiter = ',', default_value = "kill,pause,partition,slow", value_parser = failure())]
+    pub(super) failures: Vec<Failure>,
+    /// Leader failures of each kind, for each candidate [default: 50 real ones, or 25000 with --sim; fewer for descriptions, measurements and adaptors]
+    #[arg(long)]
+    pub(super) trials: Option<u64>,
+    /// Simulated failures for each candidate, of all kinds together; a fifth of it for each curve or point of a study [default: 100000]
+    #[arg(long, value_name = "COUNT")]
+    pub(super) simulated_trials: Option<u64>,
+    /// How long to observe real clusters without failures, under each kind of disturbance
+    #[arg(long, default_value = "3s")]
+    pub(super) steady: Span,
+    /// In simulation: how often per hour each process stalls, because of its machine, garbage collection or disk [default: 60, or 0 if measured syncs stall the leader]
+    #[arg(long, value_name = "PER HOUR")]
+    stalls: Option<f64>,
+    /// In simulation: mean duration of a stall, with an exponential distribution
+    #[arg(long, default_value = "20ms")]
+    pub(super) stall: Span,
+    /// Recommend the fewest false elections with a p99 outage below this
+    #[arg(long, conflicts_with = "target_false_elections")]
+    pub(super) target_outage: Option<Span>,
+    /// Recommend the shortest outages with at most this many false elections [default: 1/day]
+    #[arg(long, value_name = "COUNT/TIME", value_parser = per_hour)]
+    pub(super) target_false_elections: Option<f64>,
+    /// Repeat the measurement of the recommended setting this often, with other seeds
+    #[arg(long, default_value_t = 0)]
+    pub(super) checks: u64,
+    /// Rounds in which each real node is restarted, with the recommended setting [default: 1]
+    #[arg(long, value_name = "COUNT", conflicts_with = "sim")]
+    pub(super) restarts: Option<u64>,
+    /// The nodes of a remote site, such as `n4,n5`: simulate what longer timeouts there would change
+    #[arg(long, value_delimiter = ',', value_name = "NODES", conflicts_with = "real")]
+    remote: Vec<String>,
+    /// Only measure real clusters
+    #[arg(long, conflicts_with = "sim")]
+    pub(super) real: bool,
+    /// Only simulate
+    #[arg(long)]
+    pub(super) sim: bool,
+    /// Reproduce Figure 16 of the Raft paper instead; --candidates chooses some of its curves
+    #[arg(long, conflicts_with_all = FOR_RECOMMENDATIONS, conflicts_with = "study")]
+    pub(super) figure16: bool,
+    /// Simulate questions that the Raft dissertation leaves open instead: their names, or `all`
+    #[arg(long, value_delimiter = ',', value_name = "NAME", conflicts_with_all = FOR_RECOMMENDATIONS,
+        conflicts_with_all = ["rtt", "jitter", "sync", "sync_jitter", "candidates", "trials", "real", "jobs", "network"])]
+    pub study: Vec<String>,
+    /// Where real nodes run: auto, netns or proxy
+    #[arg(long, default_value = "auto")]
+    pub network: NetworkChoice,
+    /// Whether nodes use PreVote [default: as in the system; in simulation on, unless a description or the metrics say otherwise]
+    #[arg(long, value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub(super) pre_vote: Option<bool>,
+    /// Real clusters at a time; fewer if timeouts are below 150ms, more from 300ms on
+    #[arg(long, default_value_t = 4)]
+    pub(super) jobs: usize,
+    /// Seed of all random choices
+    #[arg(long, default_value_t = 1)]
+    pub(super) seed: u64,
+    /// Folder of all runs; the results go into its subfolder `tunings`
+    #[arg(long, default_value = "runs")]
+    pub store: PathBuf,
+    /// Print the results as one JSON object on one line
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    measured: MeasuredArguments,
+}
+
+/// What the arguments mean.
+pub struct Plan {
+    /// The system, with its options.
+    pub system: Box<dyn System>,
+    /// As `--system` has it, which may be a path.
+    pub(super) system_name: String,
+    pub(super) measurements: Option<Measurements>,
+    /// The index in `timings` of the setting with which the measurements were made.
+    pub(super) current: Option<usize>,
+    /// The numbers of the nodes at a remote site, from 0.
+    pub(super) remote: Vec<usize>,
+    pub(super) network: Network,
+    pub(super) timings: Vec<Timing>,
+    /// The index of the system's default in `timings`.
+    pub(super) default: Option<usize>,
+    pub(super) failures: Vec<Failure>,
+    pub(super) target: Target,
+    pub(super) stalls: Stalls,
+    pub(super) trials: u64,
+    /// Simulated leader failures of each kind.
+    pub(super) simulated_trials: u64,
+    /// Simulated stalls.
+    pub(super) steady_trials: u64,
+    pub(super) options: Options,
+}
+
+impl TuneArguments {
+    fn check_ranges(&self) -> Result<(), Error> {
+        let at_most =
+            |span: Option<Span>, seconds| span.is_none_or(|span| span.0 <= Duration::from_secs(seconds));
+        require(
+            self.trials.is_none_or(|trials| (1..=1_000_000).contains(&trials)),
+            "--trials must be between 1 and 1000000 (hint: --trials 50)",
+        )?;
+        require(
+            self.simulated_trials.is_none_or(|trials| (100..=10_000_000).contains(&trials)),
+            "--simulated-trials must be between 100 and 10000000 (hint: --simulated-trials 100000)",
+        )?;
+        require((1..=64).contains(&self.jobs), "--jobs must be between 1 and 64 (hint: --jobs 4)")?;
+        require(
+            !(self.real && self.steady.0.is_zero()),
+            "--real needs time without failures to find false elections (hint: --steady 3s)",
+        )?;
+        require(self.restarts <= Some(100), "--restarts must be at most 100 (hint: --restarts 5)")?;
+        require(self.checks <= 100, "--checks must be at most 100 (hint: --checks 10)")?;
+        require(
+            self.stalls.is_none_or(|stalls| (0.0..=1e6).contains(&stalls)) && !self.stall.0.is_zero(),
+            "--stalls must be between 0 and 1000000, and --stall above 0 (hint: --stalls 60 --stall 20ms)",
+        )?;
+        require(at_most(self.jitter, 10), "--jitter must be at most 10s (hint: --jitter 1ms)")?;
+        let usual = "--sync must be at most 1s, because it is the usual duration of a sync";
+        let long = self.sync.unwrap_or(Span(Duration::ZERO));
+        require(
+            at_most(self.sync, 1),
+            &format!("{usual} (hint: for rare long ones, --stall {long} --stalls 1, or --metrics)"),
+        )?;
+        require(at_most(self.sync_jitter, 1), "--sync-jitter must be at most 1s (hint: --sync-jitter 1ms)")?;
+        require(at_most(self.rtt, 60), "--rtt must be at most 60s (hint: --rtt 1ms)")?;
+        require(
+            self.target_outage.is_none_or(|target| !target.0.is_zero()),
+            "--target-outage must be above 0 (hint: --target-outage 500ms)",
+        )
+    }
+
+    /// Checks the arguments and reads their files. `options` are those of `--option`.
+    pub fn plan(&self, options: Options) -> Result<Plan, Error> {
+        self.check_ranges()?;
+        let measurements = self.measured.read()?;
+        let has_syncs = measurements.as_ref().is_some_and(|all| all.syncs.count() > 0.0);
+        require(
+            !has_syncs || self.sync.or(self.sync_jitter).is_none(),
+            "the files have syncs (hint: omit --sync and --sync-jitter)",
+        )?;
+        let network = self.network(measurements.as_ref())?;
+        studies::named(&self.study)?;
+        let measured_system =
+            measurements.as_ref().and_then(Measurements::system).filter(|_| self.adaptor.is_none());
+        let name = self.system.as_deref().or(measured_system).unwrap_or("rafture");
+        let system = systems::configured(name, &options).map_err(Error::Argument)?;
+        let mut timings = if self.figure16 {
+            figure16::chosen(&self.candidates).map(|_| Vec::new())?
+        } else {
+            self.timings(&network, measurements.as_ref(), &*system)?
+        };
+        let mut place = |timing: Timing| {
+            timings.iter().position(|other| *other == timing).unwrap_or_else(|| {
+                timings.push(timing);
+                timings.len() - 1
+            })
+        };
+        let default = system.default_timing().filter(|_| self.adaptor.is_none());
+        let default = default.map(|timing| place(reported_timing(&timing)));
+        let current = self.measured.current.map(|range| self.timing(range, &*system)).transpose()?.map(place);
+        for timing in &timings {
+            let impossible =
+                |why| Error::Argument(format!("{why} (hint: other --candidates, or another --heartbeat)"));
+            system.timing_config(&system_timing(timing)).map_err(impossible)?;
+        }
+        let failures: Vec<Failure> =
+            Failure::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect();
+        let each = self.simulated_trials.map(|all| all.div_ceil(failures.len() as u64));
+        let usual = match (&self.adaptor, &measurements) {
+            (Some(_), _) => ADAPTOR_TRIALS,
+            (None, Some(_)) => MEASURED_TRIALS,
+            (None, None) => SIMULATED_TRIALS,
+        };
+        let steady_trials = self.trials.filter(|_| self.is_simulated_only()).unwrap_or(usual);
+        // A process that stands still during a sync shows in the measured syncs.
+        let has_measured_stalls = measurements.as_ref().is_some_and(Measurements::stall_leader);
+        let stalls = self.stalls.unwrap_or(if has_measured_stalls { 0.0 } else { STALLS });
+        let usual_trials = if system.timing_limits().is_some() { DESCRIBED_TRIALS } else { TRIALS };
+        Ok(Plan {
+            system_name: name.to_owned(),
+            current: current.or(default),
+            remote: self.remote(network.nodes())?,
+            measurements,
+            timings,
+            default,
+            network,
+            failures,
+            target: match (self.target_outage, self.target_false_elections) {
+                (Some(Span(outage)), _) => Target::OutageMs(milliseconds(outage)),
+                (None, rate) => Target::FalseElectionsPerHour(rate.unwrap_or(1.0 / 24.0)),
+            },
+            stalls: Stalls { per_hour: stalls, mean: self.stall.0 },
+            trials: self.trials.unwrap_or(usual_trials),
+            simulated_trials: each.unwrap_or(steady_trials),
+            steady_trials,
+            options,
+            system,
+        })
+    }
+
+    /// Simulated failures for each curve of Figure 16, and for each point of a study.
+    pub(super) fn trials_per_point(&self) -> u64 {
+        self.simulated_trials.map_or(figure16::TRIALS, |all| (all / 5).max(100))
+    }
+
+    /// Whether no real clusters are started.
+    pub fn is_simulated_only(&self) -> bool {
+        self.sim || self.adaptor.is_some()
+    }
+
+    fn remote(&self, nodes: usize) -> Result<Vec<usize>, Error> {
+        let number = |name: &String| {
+            let number: usize = name.trim().trim_start_matches('n').parse().unwrap_or(0);
+            let hint = format!("n2 to n{nodes}; n1 is the leader that fails");
+            require((2..=nodes).contains(&number), &format!("`{name}` cannot be remote (hint: {hint})"))?;
+            Ok(number - 1)
+        };
+        self.remote.iter().map(number).collect()
+    }
+
+    fn network(&self, measurements: Option<&Measurements>) -> Result<Network, Error> {
+        let jitter = self.jitter.map(|jitter| jitter.0);
+        let measured =
+            measurements.and_then(|all| Some((all.round_trips.distribution(OPEN_FACTORS[0])?, all.loss)));
+        let is_given = self.rtt.or(self.jitter).is_some() || self.matrix.is_some() || !self.hosts.is_empty();
+        require(
+            measured.is_none() || !is_given,
+            "the files have round trips (hint: omit --rtt, --jitter, --matrix and --hosts)",
+        )?;
+        let nodes = self.nodes.unwrap_or(NODES);
+        let network = if let Some((round_trips, loss)) = &measured {
+            Network::like(nodes, round_trips, self.loss.max(loss.min(0.9)))
+        } else if let Some(matrix) = &self.matrix {
+            Network::matrix(matrix, jitter.unwrap_or_default(), self.loss)?
+        } else if self.hosts.is_empty() {
+            Network::uniform(nodes, self.rtt.map_or(RTT, |rtt| rtt.0), jitter.unwrap_or_default(), self.loss)
+        } else {
+            let count = self.hosts.len();
+            let too_few = format!("--hosts has {count} servers (hint: one for each node, at least 3)");
+            require(count >= 3, &too_few)?;
+            Network::measured(&self.hosts, jitter, self.loss)?
+        };
+        let count = network.nodes();
+        require(
+            self.nodes.is_none() || nodes == count,
+            &format!("--nodes {nodes} does not fit: the network has {count} nodes (hint: omit --nodes)"),
+        )?;
+        require(
+            (3..=50).contains(&count),
+            &format!("a cluster of {count} nodes is not possible here: 3 to 50 (hint: --nodes 5)"),
+        )?;
+        Ok(network)
+    }
+
+    fn timings(
+        &self,
+        network: &Network,
+        measurements: Option<&Measurements>,
+        system: &dyn System,
+    ) -> Result<Vec<Timing>, Error> {
+        let limits = system.timing_limits().map(|limits| limits.shortest);
+        require(
+            limits.is_none() || self.heartbeat.is_none(),
+            "the heartbeat of this system follows from its timeout (hint: omit --heartbeat)",
+        )?;
+        let longest_ms =
+            (MEASURED_FACTOR * measurements.map_or(0.0, Measurements::longest_ms)).min(MEASURED_MS_MAX);
+        let lowest_ms = limits.map_or(0.0, |(lowest, _)| milliseconds(lowest));
+        let first_ms =
+            (5.0 * network.round_trip_ms_max()).max(longest_ms / RANGE_STEP.powi(11)).max(lowest_ms);
+        let within =
+            |range: Range| limits.map_or(range.low, |(lowest, highest)| range.low.clamp(lowest, highest));
+        let ranges = match &self.candidates[..] {
+            [] => default_ranges(first_ms)
+                .into_iter()
+                .map(within)
+                .map(|low| Range { low, high: 2 * low })
+                .collect(),
+            ranges => ranges.to_vec(),
+        };
+        let mut timings: Vec<Timing> =
+            ranges.iter().map(|range| self.timing(*range, system)).collect::<Result<_, _>>()?;
+        if limits.is_some() {
+            timings.dedup();
+        }
+        Ok(timings)
+    }
+
+    /// For a described system it is the nearest one that the system has.
+    fn timing(&self, range: Range, system: &dyn System) -> Result<Timing, Error> {
+        let with_heartbeat =
+            |heartbeat| systems::timing::Timing { election_timeout: (range.low, range.high), heartbeat };
+        if system.timing_limits().is_some() {
+            let config = system
+                .timing_config(&with_heartbeat(range.low))
+                .map_err(|why| Error::Argument(format!("{why} (hint: other --candidates)")))?;
+            return Ok(reported_timing(&config.effective));
+        }
+        if range.low == range.high {
+            return Err(Error::Argument(format!(
+                "the range `{range}` is empty, so all nodes would time out together again and again (hint: {}..{})",
+                Span(range.low),
+                Span(2 * range.low)
+            )));
+        }
+        if range.low < Duration::from_millis(1) || range.high > Duration::from_secs(600) {
+            return Err(Error::Argument(format!(
+                "the range `{range}` is not between 1ms and 10m (hint: 150ms..300ms)"
+            )));
+        }
+        let heartbeat = self.heartbeat.map_or(range.low / 5, |heartbeat| heartbeat.0);
+        if heartbeat.is_zero() || heartbeat >= range.low {
+            return Err(Error::Argument(format!(
+                "a heartbeat of {} is not shorter than the election timeout of {range} (hint: --heartbeat {})",
+                Span(heartbeat),
+                Span(range.low / 5)
+            )));
+        }
+        Ok(reported_timing(&with_heartbeat(heartbeat)))
+    }
+}
+
+/// Twelve ranges [T, 2T], from `first_ms` on. The last one is nearly a hundred times as long as the first. For a local cluster it is about the
+/// default of etcd.
+fn default_ranges(first_ms: f64) -> Vec<Range> {
+    let low = |step: i32| {
+        let exact = first_ms.max(12.0) * RANGE_STEP.powi(step);
+        // Two digits are easier to remember.
+        let unit = 10_f64.powf(exact.log10().floor() - 1.0);
+        Duration::from_millis(((exact / unit).round() * unit) as u64)
+    };
+    (0..12).map(low).map(|low| Range { low, high: 2 * low }).collect()
+}
+
+/// Accepts the names of all kinds of failures.
+fn failure() -> impl TypedValueParser<Value = Failure> {
+    // The JSON record keeps the released name `cut-off`, so the flag accepts it too.
+    let value = |failure: Failure| match failure {
+        Failure::CutOff => PossibleValue::new("partition").alias(failure.name()),
+        Failure::Kill | Failure::Pause | Failure::Slow => PossibleValue::new(failure.name()),
+    };
+    let find = move |name: String| Failure::ALL.into_iter().find(|&one| value(one).matches(&name, false));
+    PossibleValuesParser::new(Failure::ALL.map(value)).try_map(move |name| find(name).ok_or("unknown"))
+}
+
+fn share(text: &str) -> Result<f64, String> {
+    let (number, per) = text.strip_suffix('%').map_or((text, 1.0), |number| (number, 100.0));
+    let share = number.trim().parse::<f64>().ok().map(|number| number / per);
+    share
+        .filter(|share| (0.0..=0.9).contains(share))
+        .ok_or_else(|| format!("`{text}` is not a share of packets (hint: 1% or 0.01, at most 90%)"))
+}
+
+fn per_hour(text: &str) -> Result<f64, String> {
+    let invalid =
+        || format!("`{text}` is not a rate (hint: a count and a time, such as 1/day, 0.5/h, 10/year)");
+    let (count, time) = text.split_once('/').ok_or_else(invalid)?;
+    let hours = match time.trim() {
+        "m" | "minute" => 1.0 / 60.0,
+        "h" | "hour" => 1.0,
+        "d" | "day" => 24.0,
+        "w" | "week" => 168.0,
+        "month" => 730.0,
+        "y" | "year" => 8760.0,
+        _ => return Err(invalid()),
+    };
+    let count = count.trim().parse::<f64>().map_err(|_| invalid())?;
+    if (0.0..=1e9).contains(&count) { Ok(count / hours) } else { Err(invalid()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_and_shares_are_parsed() {
+        assert_eq!(per_hour("1/day"), Ok(1.0 / 24.0));
+        assert_eq!(per_hour("0.5 / h"), Ok(0.5));
+        for bad in ["1", "1/fortnight", "x/h", "-1/h", "NaN/h"] {
+            assert!(per_hour(bad).expect_err(bad).contains("hint"), "{bad}");
+        }
+        assert_eq!((share("1%"), share("0.01"), share("0")), (Ok(0.01), Ok(0.01), Ok(0.0)));
+        assert!(share("95%").is_err() && share("-1%").is_err() && share("x").is_err());
+    }
+
+    #[test]
+    fn there_are_twelve_default_ranges_for_any_network() {
+        for round_trip_ms in [0.0, 1.0, 70.0, 400.0] {
+            let ranges = default_ranges(5.0 * round_trip_ms);
+            assert_eq!(ranges.len(), 12);
+            assert!(ranges.windows(2).all(|pair| pair[0].low < pair[1].low), "{ranges:?}");
+            assert!(ranges[0].low.as_secs_f64() * 1e3 >= 4.9 * round_trip_ms);
+        }
+        let first: Vec<String> = default_ranges(1.0).iter().take(4).map(ToString::to_string).collect();
+        assert_eq!(first, ["12ms..24ms", "18ms..36ms", "27ms..54ms", "41ms..82ms"]);
+    }
+}

@@ -1,0 +1,39 @@
+//! Measures election timeouts and recommends one, for `rafture tune`. This crate is internal; programs use `rafture::tune`.
+//!
+//! | module | content |
+//! |---|---|
+//! | `arguments` | the flags, and the plan that they make |
+//! | `network`, `sync`, `measured` | the network and the disks: from flags, or from an operator's metrics |
+//! | `work` | carries out a plan |
+//! | `real`, `simulated`, `library` | trials with real processes, in simulation, and through an adaptor |
+//! | `results`, `advice`, `remote_site` | from the trials to a recommendation; `rafture_reports::tune` chooses the setting |
+//! | `figure16`, `studies` | experiments without a recommendation |
+//! | `parallel`, `progress`, `timing`, `error` | the thread pool, the progress bar, conversions and errors |
+
+mod advice;
+mod arguments;
+mod error;
+mod figure16;
+mod library;
+mod measured;
+mod network;
+mod parallel;
+mod progress;
+mod real;
+mod remote_site;
+mod results;
+mod simulated;
+mod studies;
+mod sync;
+mod timing;
+mod work;
+
+#[doc(hidden)]
+pub use {
+    arguments::{Plan, TuneArguments},
+    error::Error,
+    library::Library,
+    real::{Measured, TrialPlan, measure},
+    simulated::{seed, simulate},
+    work::{Found, tune},
+};

@@ -1,0 +1,306 @@
+//! The network between the nodes: equal round trips, a matrix from a file, a well-known network, or measured round trips.
+//!
+//! A matrix contains round trips in milliseconds, as `ping` shows them. Each direction takes half of one.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use rafture_nemesis::hosts::{Condition, Link};
+use rafture_reports::tune::NetworkFacts;
+use rafture_sim::elections::{Delay, Distribution, LinkSpec};
+
+use crate::error::Error;
+use crate::timing::milliseconds;
+
+/// A network with published round trips.
+struct Known {
+    name: &'static str,
+    nodes: &'static [&'static str],
+    source: &'static str,
+    /// The upper half of the matrix, in milliseconds.
+    upper_half: &'static [f64],
+}
+
+const KNOWN: [Known; 3] = [
+    Known {
+        name: "us-eu",
+        nodes: &["us-east1", "us-west1", "europe-west1"],
+        source: "the latencies that `cockroach demo --global` simulates",
+        upper_half: &[66.0, 64.0, 146.0],
+    },
+    Known {
+        name: "us-eu-5",
+        nodes: &["us-east1", "us-east1", "us-west1", "europe-west1", "europe-west1"],
+        source: "the latencies that `cockroach demo --global` simulates, and 1 ms inside a region",
+        upper_half: &[1.0, 66.0, 64.0, 64.0, 66.0, 64.0, 64.0, 146.0, 146.0, 1.0],
+    },
+    Known {
+        name: "availsim",
+        nodes: &["1", "2", "3", "4", "5"],
+        source: "the wide-area cluster of the Raft dissertation: 30 to 40 ms one way, here round trips of 70 ms",
+        upper_half: &[70.0; 10],
+    },
+];
+
+/// Connections to each host, and how long to wait for one.
+const PROBES: usize = 20;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_millis(25);
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Network {
+    /// Round trips in milliseconds, row by row.
+    pub(super) round_trip_ms: Vec<Vec<f64>>,
+    /// Mean random delay of one way.
+    pub(super) jitter: Duration,
+    /// Share of packets that are lost.
+    pub(super) loss: f64,
+    /// Where the round trips come from, if not from `--rtt`.
+    source: Option<String>,
+}
+
+impl Network {
+    /// A network in which all round trips are equal.
+    pub(super) fn uniform(nodes: usize, round_trip: Duration, jitter: Duration, loss: f64) -> Network {
+        let row = |from: usize| {
+            (0..nodes).map(|to| if from == to { 0.0 } else { milliseconds(round_trip) }).collect()
+        };
+        Network { round_trip_ms: (0..nodes).map(row).collect(), jitter, loss, source: None }
+    }
+
+    /// A network with the median of these round trips, and with their usual spread as jitter.
+    pub(super) fn like(nodes: usize, round_trips: &Distribution, loss: f64) -> Network {
+        let [median, slow] =
+            [0.5, 0.1].map(|share| Duration::from_nanos(round_trips.exceeded_by(share) as u64));
+        Network {
+            source: Some("the median of the files".into()),
+            ..Network::uniform(nodes, median, (slow - median) / 4, loss)
+        }
+    }
+
+    /// A well-known network, or a matrix in a file.
+    pub(super) fn matrix(text: &str, jitter: Duration, loss: f64) -> Result<Network, Error> {
+        let (round_trip_ms, source) = match KNOWN.iter().find(|known| known.name == text) {
+            Some(known) => (known.matrix(), format!("{}: {}", known.nodes.join(", "), known.source)),
+            None => (read(Path::new(text))?, format!("`{text}`")),
+        };
+        Ok(Network { round_trip_ms, jitter, loss, source: Some(source) })
+    }
+
+    /// Measures round trips from this machine, which is assumed to be near the closest host. The round trip between two other hosts is estimated as
+    /// the sum of both, an upper bound. Jitter is measured too unless it is given; loss cannot be measured by connecting.
+    pub(super) fn measured(hosts: &[String], jitter: Option<Duration>, loss: f64) -> Result<Network, Error> {
+        let times: Vec<Vec<f64>> = hosts.iter().map(|host| probe(host)).collect::<Result<_, _>>()?;
+        let median = |times: &Vec<f64>| times[times.len() / 2];
+        let least = times.iter().map(median).fold(f64::MAX, f64::min);
+        let between = |from: usize, to: usize| match from == to {
+            true => 0.0,
+            // The closest host counts as this machine.
+            false => (median(&times[from]) + median(&times[to]) - least).max(least),
+        };
+        let nodes = 0..hosts.len();
+        let round_trip_ms =
+            nodes.clone().map(|from| nodes.clone().map(|to| between(from, to)).collect()).collect();
+        let excess =
+            |times: &Vec<f64>| times.iter().map(|ms| ms - times[0]).sum::<f64>() / times.len() as f64 / 2.0;
+        let jitter_ms = times.iter().map(excess).fold(0.0, f64::max);
+        let source =
+            format!("measured from this machine to {}, with {PROBES} connections each", hosts.join(", "));
+        let jitter = jitter.unwrap_or(Duration::from_secs_f64(jitter_ms / 1e3));
+        Ok(Network { round_trip_ms, jitter, loss, source: Some(source) })
+    }
+
+    pub(super) fn nodes(&self) -> usize {
+        self.round_trip_ms.len()
+    }
+
+    pub(super) fn round_trip_ms_max(&self) -> f64 {
+        self.round_trip_ms.iter().flatten().copied().fold(0.0, f64::max)
+    }
+
+    pub(super) fn one_way_ms_mean(&self) -> f64 {
+        let links = self.nodes() * (self.nodes() - 1);
+        self.round_trip_ms.iter().flatten().sum::<f64>() / links as f64 / 2.0 + milliseconds(self.jitter)
+    }
+
+    /// The network as a record.
+    pub(super) fn facts(&self) -> NetworkFacts {
+        let jitter_ms = milliseconds(self.jitter);
+        let loss = match self.loss {
+            0.0 => "no loss".to_owned(),
+            loss => format!("{} % lost", rounded(100.0 * loss)),
+        };
+        let jitter = if jitter_ms == 0.0 {
+            "no jitter".into()
+        } else {
+            format!("{} ms of jitter", rounded(jitter_ms))
+        };
+        let longest = rounded(self.round_trip_ms_max());
+        let round_trips = match &self.source {
+            Some(source) => format!("round trips of up to {longest} ms ({source})"),
+            None => format!("round trips of {longest} ms"),
+        };
+        NetworkFacts {
+            description: format!("{round_trips}, {jitter}, {loss}"),
+            round_trip_ms: self.round_trip_ms.clone(),
+            jitter_ms,
+            loss: self.loss,
+        }
+    }
+
+    pub(super) fn links(&self) -> Vec<Vec<LinkSpec>> {
+        let tail_ns = self.jitter.as_nanos() as u64;
+        let link =
+            |ms: &f64| LinkSpec { delay: Delay { base_ns: (ms * 5e5) as u64, tail_ns }, loss: self.loss };
+        self.round_trip_ms.iter().map(|row| row.iter().map(link).collect()).collect()
+    }
+
+    /// Delays of the links between real hosts. Links without a delay are left out.
+    pub(super) fn conditions(&self) -> BTreeMap<Link, Condition> {
+        let condition = |link: &Link| Condition {
+            delay: Duration::from_secs_f64(self.round_trip_ms[link.from][link.to] / 2e3),
+            jitter: self.jitter,
+            loss: self.loss,
+            ..Condition::default()
+        };
+        let links = Link::all(self.nodes()).map(|link| (link, condition(&link)));
+        links.filter(|(_, condition)| *condition != Condition::default()).collect()
+    }
+}
+
+impl Known {
+    fn matrix(&self) -> Vec<Vec<f64>> {
+        let nodes = self.nodes.len();
+        let mut matrix = vec![vec![0.0; nodes]; nodes];
+        let pairs = (0..nodes).flat_map(|from| (from + 1..nodes).map(move |to| (from, to)));
+        for ((from, to), &ms) in pairs.zip(self.upper_half) {
+            (matrix[from][to], matrix[to][from]) = (ms, ms);
+        }
+        matrix
+    }
+}
+
+/// Reads rows of milliseconds, separated by spaces or commas; `#` starts a comment.
+fn read(path: &Path) -> Result<Vec<Vec<f64>>, Error> {
+    let name = path.display();
+    let text = fs::read_to_string(path).map_err(|error| {
+        let known = KNOWN.map(|known| known.name).join(", ");
+        Error::Argument(format!("cannot read the matrix `{name}`: {error} (hint: a file, or one of {known})"))
+    })?;
+    parse(&text).map_err(|(line, complaint)| Error::Argument(format!("{name}:{line}: {complaint}")))
+}
+
+fn parse(text: &str) -> Result<Vec<Vec<f64>>, (usize, String)> {
+    let mut rows: Vec<(usize, Vec<f64>)> = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let content = line.split('#').next().unwrap_or_default();
+        let words = content.split([' ', '\t', ',', ';']).filter(|word| !word.is_empty());
+        let row: Result<Vec<f64>, String> = words.map(round_trip_ms).collect();
+        let row = row.map_err(|complaint| (number, complaint))?;
+        if !row.is_empty() {
+            rows.push((number, row));
+        }
+    }
+    let count = rows.len();
+    if let Some((number, row)) = rows.iter().find(|(_, row)| row.len() != count) {
+        let complaint = format!(
+            "the matrix is not square: this row has {} of {count} columns (hint: one row and one column for each node)",
+            row.len()
+        );
+        return Err((*number, complaint));
+    }
+    if count < 3 {
+        return Err((1, format!("a matrix for {count} nodes (hint: at least 3, with one row each)")));
+    }
+    let wrong = rows.iter().enumerate().find(|(place, (_, row))| row[*place] != 0.0);
+    if let Some((place, (number, row))) = wrong {
+        let (ms, column) = (row[place], place + 1);
+        let complaint =
+            format!("the round trip of a node to itself is {ms} ms (hint: column {column} must be 0)");
+        return Err((*number, complaint));
+    }
+    Ok(rows.into_iter().map(|(_, row)| row).collect())
+}
+
+fn round_trip_ms(word: &str) -> Result<f64, String> {
+    let ms = word.trim_end_matches("ms").parse().ok().filter(|ms| (0.0..=60_000.0).contains(ms));
+    ms.ok_or_else(|| format!("`{word}` is not a round trip (hint: milliseconds, 0 to 60000)"))
+}
+
+/// Connects to a host several times, which takes one round trip each. Returns the times in milliseconds, sorted.
+fn probe(host: &str) -> Result<Vec<f64>, Error> {
+    let failed = |error: String| {
+        Error::Argument(format!(
+            "cannot measure the round trip to `{host}`: {error} (hint: HOST:PORT of a running server)"
+        ))
+    };
+    let mut addresses = host.to_socket_addrs().map_err(|error| failed(error.to_string()))?;
+    let address: SocketAddr = addresses.next().ok_or_else(|| failed("it has no address".into()))?;
+    let mut found = Vec::new();
+    for _ in 0..PROBES {
+        let began = Instant::now();
+        TcpStream::connect_timeout(&address, PROBE_TIMEOUT).map_err(|error| failed(error.to_string()))?;
+        found.push(milliseconds(began.elapsed()));
+        // Many connections at once could look like an attack.
+        std::thread::sleep(PROBE_INTERVAL);
+    }
+    found.sort_by(f64::total_cmp);
+    Ok(found)
+}
+
+fn rounded(value: f64) -> f64 {
+    (value * 1000.0).round() / 1000.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_in_a_matrix_name_the_line() {
+        let good = "# three\n0 10 20\n10, 0, 30ms\n20 30 0 # the last\n";
+        assert_eq!(
+            parse(good),
+            Ok(vec![vec![0.0, 10.0, 20.0], vec![10.0, 0.0, 30.0], vec![20.0, 30.0, 0.0]])
+        );
+        let complaint = |text: &str| parse(text).expect_err("it has an error");
+        assert_eq!(complaint("0 1 2\n1 0\n2 1 0\n").0, 2);
+        assert!(complaint("0 1 2\n1 0\n2 1 0\n").1.contains("this row has 2 of 3 columns"));
+        assert!(complaint("0 1 2\n1 0 1\n").1.contains("not square"));
+        assert_eq!(
+            complaint("0 1 2\n1 0 x\n2 1 0\n"),
+            (2, "`x` is not a round trip (hint: milliseconds, 0 to 60000)".into())
+        );
+        assert_eq!(complaint("0 1 2\n1 5 1\n2 1 0\n").0, 2);
+        assert!(complaint("").1.contains("0 nodes"));
+        assert!(complaint("0 -1 2\n1 0 1\n2 1 0\n").1.contains("`-1`"));
+    }
+
+    #[test]
+    fn well_known_networks_are_square_and_symmetric() {
+        for known in KNOWN {
+            let matrix = known.matrix();
+            assert_eq!(known.upper_half.len(), known.nodes.len() * (known.nodes.len() - 1) / 2);
+            for (from, row) in matrix.iter().enumerate() {
+                for (to, ms) in row.iter().enumerate() {
+                    assert_eq!((*ms, *ms == 0.0), (matrix[to][from], from == to));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_network_has_a_description_and_links() {
+        let network = Network::uniform(3, Duration::from_millis(2), Duration::from_micros(300), 0.01);
+        assert_eq!(network.facts().description, "round trips of 2 ms, 0.3 ms of jitter, 1 % lost");
+        assert_eq!(
+            network.links()[0][1],
+            LinkSpec { delay: Delay { base_ns: 1_000_000, tail_ns: 300_000 }, loss: 0.01 }
+        );
+        assert_eq!(network.conditions().len(), 6);
+        assert!(Network::uniform(3, Duration::ZERO, Duration::ZERO, 0.0).conditions().is_empty());
+    }
+}

@@ -1,0 +1,129 @@
+//! Carries out a plan: measures the disk, and then makes a recommendation or an experiment.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::time::Duration;
+
+use rafture_nemesis::disk;
+use rafture_reports::tune::{Experiment, Section, Timing, Trial, Tuning};
+use serde_json::Value;
+use tokio::sync::watch;
+
+use crate::error::{Error, stopped};
+use crate::measured::OPEN_FACTORS;
+use crate::sync::{self, Syncs};
+use crate::{Library, Plan, TrialPlan, TuneArguments, figure16, studies};
+
+/// What all steps need.
+pub(crate) struct Work<'a> {
+    pub(crate) arguments: &'a TuneArguments,
+    pub(crate) plan: Plan,
+    /// The Raft that is simulated in place of our own.
+    pub(crate) library: Option<RefCell<Library>>,
+    /// The folder for temporary data of nodes.
+    workplace: &'a Path,
+    pub(crate) syncs: Syncs,
+    pub(crate) stop: watch::Receiver<bool>,
+}
+
+/// The results that are not part of a [`Tuning`], which is released and cannot get new fields.
+#[derive(Default)]
+pub struct Found {
+    /// All trials, real and simulated.
+    pub trials: Vec<Trial>,
+    /// Further keys of the JSON record, with their values.
+    pub record: Vec<(&'static str, Value)>,
+    /// What the reports show instead of a recommendation.
+    pub experiment: Option<Experiment>,
+    /// What the reports show after the recommendation.
+    pub sections: Vec<Section>,
+}
+
+/// Makes all trials. Nodes have their data in `workplace`. The caller adds the command line and its times to the result.
+pub fn tune(
+    arguments: &TuneArguments,
+    mut plan: Plan,
+    library: Option<Library>,
+    workplace: &Path,
+    stop: watch::Receiver<bool>,
+) -> Result<(Tuning, Found), Error> {
+    let mut syncs = Syncs::measure(workplace, [arguments.sync, arguments.sync_jitter])?;
+    if let Some(measurements) = &plan.measurements
+        && let Some(measured) = measurements.syncs.distribution(OPEN_FACTORS[0])
+    {
+        syncs = syncs.like(&measured, measurements.syncs_each());
+    }
+    let needs_fuse = !arguments.is_simulated_only() && syncs.disk_condition().is_some();
+    if let Some(missing) = disk::missing_requirement().filter(|_| needs_fuse) {
+        let message = format!("other disks are not possible here: {missing} (hint: --sim, or omit --sync)");
+        return Err(Error::Cluster(message));
+    }
+    if let Some(library) = &library {
+        plan.timings.iter_mut().for_each(|timing| *timing = library.scaled(timing));
+        plan.default = Some(plan.timings.len());
+        plan.timings.push(library.timing);
+        plan.current = plan.current.or(plan.default);
+        plan.system_name = library.name().to_owned();
+    }
+    let work = Work { arguments, plan, library: library.map(RefCell::new), workplace, syncs, stop };
+    let mut tuning = work.without_results();
+    let found = if arguments.figure16 {
+        figure16::run(&work, &mut tuning)?
+    } else if arguments.study.is_empty() {
+        work.recommend(&mut tuning)?
+    } else {
+        studies::run(&work, &mut tuning)?
+    };
+    Ok((tuning, found))
+}
+
+impl Work<'_> {
+    fn without_results(&self) -> Tuning {
+        let mut network = self.plan.network.facts();
+        network.description += &format!(", {}", sync::description(self.syncs.wanted));
+        let slow_disk = self.syncs.warning().filter(|_| !self.arguments.is_simulated_only());
+        Tuning {
+            command: String::new(),
+            seed: self.arguments.seed,
+            started: String::new(),
+            seconds: 0.0,
+            system: self.plan.system_name.clone(),
+            nodes: self.plan.network.nodes(),
+            network,
+            target: self.plan.target,
+            recommendation: None,
+            unmet: None,
+            warnings: Vec::from_iter(slow_disk),
+            settings: Vec::new(),
+            default: None,
+            checks: Vec::new(),
+        }
+    }
+
+    /// An error if the user has interrupted the command.
+    pub(crate) fn check_stop(&self) -> Result<(), Error> {
+        if *self.stop.borrow() { Err(stopped()) } else { Ok(()) }
+    }
+
+    /// Trials as the arguments describe them, without time in which nothing fails.
+    pub(crate) fn trial_plan(&self, timings: &[Timing]) -> Result<TrialPlan, Error> {
+        Ok(TrialPlan {
+            system: self.plan.system_name.clone(),
+            nodes: self.plan.network.nodes(),
+            timings: timings.to_vec(),
+            failures: self.plan.failures.clone(),
+            trials: self.plan.trials,
+            steady: Duration::ZERO,
+            seed: self.arguments.seed,
+            disks: self.syncs.disk_condition(),
+            links: self.plan.network.conditions(),
+            jobs: self.arguments.jobs,
+            folder: self.workplace.to_path_buf(),
+            program: std::env::current_exe()?,
+            pre_vote: self.arguments.pre_vote,
+            short_logs: 0,
+            options: self.plan.options.clone(),
+            network: self.arguments.network,
+        })
+    }
+}
