@@ -7,38 +7,24 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, Signal};
 use rafture_checker::verdict::Verdict;
 
-use crate::batch::campaign::{self, CampaignArguments};
-use crate::batch::defects::{self, DefectsArguments};
-use crate::batch::hunt::{self, HuntArguments};
-use crate::batch::record::{self, RecordArguments};
-use crate::commands::bench::{self, BenchArguments};
-use crate::commands::check::{self, CheckArguments};
-use crate::commands::history::{self, HistoryArguments};
-use crate::commands::init::{self, InitArguments};
-use crate::commands::machine::{self, DoctorArguments, StoreArguments};
-use crate::commands::prune::{self, PruneArguments};
-use crate::commands::replay::{self, ReplayArguments};
-use crate::commands::report::{self, ReportArguments};
-use crate::commands::run;
-use crate::commands::serve::{self, ServeArguments};
-use crate::commands::shell::{self, CompletionsArguments, ManArguments};
-use crate::commands::shrink::{self, ShrinkArguments};
-use crate::commands::sim::{self, SimArguments};
+use crate::batch::{campaign, defects, hunt, record};
+use crate::commands::{
+    bench, check, history, init, machine, prune, replay, report, run, serve, shell, shrink, sim,
+};
 use crate::error::Error;
-use crate::interrupt;
-use crate::maelstrom_node::{self, MaelstromNodeArguments};
-use crate::node::{self, NodeArguments};
-use crate::run::{RunArguments, exact, flags};
-use crate::tune::{self, TuneArguments};
+use crate::run::flags::{self, Flag, OnOrOff};
+use crate::run::{RunArguments, exact, warn};
+use crate::{interrupt, maelstrom_node, node, tune};
 
 mod help;
+mod ignored;
 #[cfg(test)]
 #[path = "../tests/releases/command_lines.rs"]
 mod releases;
 
 /// Chaos tests for consensus systems: inject faults, record operations, check the history
 #[derive(Debug, Parser)]
-#[command(name = "rafture", version, after_help = help::EXIT_CODES)]
+#[command(name = "rafture", version, after_long_help = help::EXIT_CODES)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -47,37 +33,53 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     #[command(args = flags::short_forms())]
-    Run(Box<RunArguments>),
-    Campaign(CampaignArguments),
-    Shrink(ShrinkArguments),
-    Replay(ReplayArguments),
+    Run {
+        #[command(flatten)]
+        arguments: Box<RunArguments>,
+        /// Print the plan; start nothing and write nothing
+        #[arg(long)]
+        dry_run: bool,
+    },
+    Campaign(campaign::CampaignArguments),
+    Shrink(shrink::ShrinkArguments),
+    Replay(replay::ReplayArguments),
     #[command(args = flags::short_forms())]
-    Hunt(Box<HuntArguments>),
-    Record(RecordArguments),
-    Check(CheckArguments),
-    History(HistoryArguments),
-    Report(ReportArguments),
-    Serve(ServeArguments),
-    Prune(PruneArguments),
+    Hunt(Box<hunt::HuntArguments>),
+    Record(record::RecordArguments),
+    Check(check::CheckArguments),
+    History(history::HistoryArguments),
+    Report(report::ReportArguments),
+    Serve(serve::ServeArguments),
+    Prune(prune::PruneArguments),
     /// List the systems and workloads, and whether each system can run on this machine
     Systems,
-    Defects(DefectsArguments),
+    Defects(defects::DefectsArguments),
     /// Show what this machine allows, and which faults need more. With a description or an adaptor, try each of its parts
-    Doctor(DoctorArguments),
+    Doctor(machine::DoctorArguments),
     /// Remove what a killed run left behind, as every run does at its start
-    Clean(StoreArguments),
-    Tune(TuneArguments),
-    Sim(Box<SimArguments>),
-    Bench(BenchArguments),
-    Init(InitArguments),
-    Node(NodeArguments),
+    Clean(machine::StoreArguments),
+    Tune(tune::TuneArguments),
+    Sim(Box<sim::SimArguments>),
+    Bench(bench::BenchArguments),
+    Init(init::InitArguments),
+    Node(node::NodeArguments),
     #[command(hide = true)]
-    MaelstromNode(MaelstromNodeArguments),
-    /// Make the run that the host has requested, inside of an emulated machine
+    MaelstromNode(maelstrom_node::MaelstromNodeArguments),
+    /// Make the run that the host has requested, inside of the VM
     #[command(hide = true)]
     InMachine,
-    Completions(CompletionsArguments),
-    Man(ManArguments),
+    Completions(shell::CompletionsArguments),
+    Man(shell::ManArguments),
+}
+
+/// A command line that was understood.
+#[derive(Debug)]
+struct Parsed {
+    command: Command,
+    /// The flags of `run` or `hunt` as they were typed.
+    typed: Vec<Flag>,
+    /// One line for each flag that the mode of the command ignores.
+    warnings: Vec<String>,
 }
 
 /// Runs the command that the arguments name, and returns its exit code.
@@ -85,8 +87,8 @@ pub fn main() -> ExitCode {
     if exact::is_first_process() {
         return ExitCode::from(u8::from(exact::serve().is_err()));
     }
-    let command = match parse(std::env::args_os()) {
-        Ok(command) => command,
+    let Parsed { command, typed, warnings } = match parse(std::env::args_os()) {
+        Ok(parsed) => parsed,
         Err(error) => {
             // `--help` and `--version` arrive here too. They are not errors.
             let code = if error.use_stderr() { 254 } else { 0 };
@@ -95,7 +97,8 @@ pub fn main() -> ExitCode {
         }
     };
     show_messages();
-    match std::panic::catch_unwind(|| execute(command)) {
+    warn(warnings);
+    match std::panic::catch_unwind(|| execute(command, &typed)) {
         Ok(Ok(verdict)) => ExitCode::from(verdict.exit_code()),
         Ok(Err(error)) => {
             eprintln!("rafture: {error}");
@@ -106,17 +109,29 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn parse(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Command, clap::Error> {
-    let matches = help::with_groups(Cli::command()).try_get_matches_from(line)?;
+/// All commands. Each flag whose value is named `on|off` gets the same spellings.
+fn program() -> clap::Command {
+    let spell = |flag: clap::Arg| match flag.get_value_names() {
+        Some([name]) if name == "on|off" => flag.on_or_off(),
+        _ => flag,
+    };
+    Cli::command().mut_subcommands(|command| command.mut_args(spell))
+}
+
+fn parse(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Parsed, clap::Error> {
+    let mut program = help::arrange(program());
+    let matches = program.try_get_matches_from_mut(line)?;
     let mut command = Cli::from_arg_matches(&matches)?.command;
+    let warnings = ignored::warnings(&command, &program, &matches);
     let run = match &mut command {
-        Command::Run(run) => &mut **run,
+        Command::Run { arguments, .. } => &mut **arguments,
         Command::Hunt(hunt) => &mut hunt.run,
-        _ => return Ok(command),
+        _ => return Ok(Parsed { command, typed: Vec::new(), warnings }),
     };
     let (_, line) = matches.subcommand().expect("it has one");
-    *run = flags::meaning(&flags::typed(line)?)?;
-    Ok(command)
+    let typed = flags::typed(line)?;
+    *run = flags::meaning(&typed)?;
+    Ok(Parsed { command, typed, warnings })
 }
 
 /// Prints what the libraries report through `tracing` to standard error, the message alone.
@@ -130,18 +145,23 @@ fn show_messages() {
     messages.init();
 }
 
-fn execute(command: Command) -> Result<Verdict, Error> {
-    if matches!(command, Command::Check(_) | Command::History(_) | Command::Sim(_) | Command::Systems) {
+fn execute(command: Command, typed: &[Flag]) -> Result<Verdict, Error> {
+    let only_prints = matches!(command, Command::Systems | Command::Run { dry_run: true, .. });
+    if only_prints || matches!(command, Command::Check(_) | Command::History(_) | Command::Sim(_)) {
         end_on_closed_pipe();
     }
     match command {
-        Command::Run(arguments) => run::run(&arguments),
+        Command::Run { arguments, dry_run } => run::run(&arguments, typed, dry_run),
         Command::Campaign(arguments) => campaign::campaign(&arguments, || {
             interrupt::watch("no new run starts, and the current runs are finished")
         }),
         Command::Shrink(arguments) => shrink::shrink(&arguments, shrink::watch_interrupt),
         Command::Replay(arguments) => replay::replay(&arguments),
-        Command::Hunt(arguments) => hunt::hunt(&arguments),
+        Command::Hunt(arguments) => {
+            // Its runs write their warnings only into logs that are deleted.
+            run::plan(&RunArguments { exact: true, ..arguments.run.clone() }, typed)?;
+            hunt::hunt(&arguments)
+        }
         Command::Record(arguments) => record::record(&arguments),
         Command::Check(arguments) => check::check(&arguments),
         Command::History(arguments) => history::history(&arguments),
@@ -160,8 +180,8 @@ fn execute(command: Command) -> Result<Verdict, Error> {
         Command::Bench(arguments) => bench::bench(&arguments),
         Command::Tune(arguments) => tune::tune(&arguments),
         Command::Sim(arguments) => sim::sim(&arguments),
-        Command::Completions(arguments) => Ok(shell::completions(&arguments, Cli::command())),
-        Command::Man(arguments) => shell::man(&arguments, Cli::command()),
+        Command::Completions(arguments) => Ok(shell::completions(&arguments, program())),
+        Command::Man(arguments) => shell::man(&arguments, program()),
         Command::Init(arguments) => init::init(arguments),
         Command::Node(arguments) => node::node(arguments).map(|()| Verdict::Valid),
         Command::MaelstromNode(arguments) => maelstrom_node::run(arguments),

@@ -1,6 +1,8 @@
-//! The page of `rafture --help`: the commands in groups, and the exit codes.
+//! The help. `-h` fits one screen: the main commands, or the frequent flags of a command. `--help` has everything.
 
-use clap::Command;
+use clap::{Arg, Command};
+
+use super::ignored::is_among;
 
 /// The main jobs come first.
 const GROUPS: [(&str, &[&str]); 6] = [
@@ -10,6 +12,20 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Stored runs", &["serve", "report", "prune", "clean"]),
     ("The built-in node", &["node", "defects"]),
     ("Benchmarks", &["bench", "record"]),
+];
+
+/// The flags in `-h` of the commands and subcommands that have too many for one screen.
+const FREQUENT_FLAGS: [(&str, &str); 10] = [
+    ("run", "system nodes workload faults time-limit rate seed defect dry-run json"),
+    ("hunt", "budget jobs system nodes workload faults time-limit defect json"),
+    ("campaign", "shard jobs store json"),
+    ("check", "format model consistency time-limit html json"),
+    ("tune", "system nodes rtt target-outage real sim metrics"),
+    ("sim", "seeds seed defect scenario adaptor budget"),
+    ("bench", "system f concurrency rate duration nodes json"),
+    ("record", "searches budget shard jobs store output"),
+    ("measure", "method seeds budget jobs store"),
+    ("node", "id client peer members data join"),
 ];
 
 /// No line has more than 80 characters, because clap would wrap it without the indentation of its column.
@@ -23,8 +39,8 @@ Exit codes:
   254            bad arguments or a bad input file
   255            a bug in rafture";
 
-/// clap has only one heading for all subcommands. So each group is rendered as a command of its own, and put into the template.
-pub(super) fn with_groups(program: Command) -> Command {
+/// clap has only one heading for all subcommands. So each group is rendered as a command of its own, and put before the flags.
+pub(super) fn arrange(program: Command) -> Command {
     let entry = |name: &&'static str| {
         let about = program.find_subcommand(name).and_then(Command::get_about);
         Command::new(*name).about(about.expect("each command has a description").clone())
@@ -33,25 +49,55 @@ pub(super) fn with_groups(program: Command) -> Command {
         let group = Command::new(heading).subcommands(names.iter().map(entry)).disable_help_subcommand(true);
         group.help_template("{name}:\n{subcommands}").render_help().to_string()
     });
-    let groups = groups.join("\n");
-    program.help_template(format!(
-        "{{about}}\n\nUsage: {{usage}}\n\n{groups}\nOptions:\n{{options}}{{after-help}}"
-    ))
+    let others = GROUPS[1..].iter().map(|(heading, names)| format!("\n{heading}: {}", names.join(", ")));
+    program
+        .before_help(format!("{}{}", groups[0], others.collect::<String>()))
+        .before_long_help(groups.join("\n").trim_end().to_owned())
+        .help_template("{about}\n\nUsage: {usage}\n\n{before-help}Options:\n{options}{after-help}")
+        .mut_subcommands(shorten)
+}
+
+/// Hides the rare flags from `-h`. clap then says there that `--help` has more.
+fn shorten(command: Command) -> Command {
+    let frequent = FREQUENT_FLAGS.iter().find(|(name, _)| *name == command.get_name());
+    let hide_if_rare = |flag: Arg| {
+        let is_rare = !flag.is_positional() && frequent.is_some_and(|(_, names)| !is_among(&flag, names));
+        flag.hide_short_help(is_rare)
+    };
+    command.mut_args(hide_if_rare).mut_subcommands(shorten)
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
+    use crate::cli::program;
+    use crate::cli::tests::visible_commands;
+
+    fn help(line: &str) -> String {
+        let parsed = arrange(program()).term_width(100).try_get_matches_from(line.split(' '));
+        parsed.expect_err("the help").to_string()
+    }
 
     #[test]
     fn the_help_lists_each_visible_command_once() {
-        let program = crate::cli::Cli::command();
-        let help = with_groups(program.clone()).render_help().to_string();
-        for command in program.get_subcommands() {
+        let help = help("rafture --help");
+        for command in program().get_subcommands() {
             let listed = help.matches(&format!("\n  {} ", command.get_name())).count();
             assert_eq!(listed, usize::from(!command.is_hide_set()), "{}: {help}", command.get_name());
+        }
+    }
+
+    #[test]
+    fn each_short_help_fits_one_screen_and_the_long_one_has_the_rest() {
+        for (line, command) in visible_commands("rafture", &program()) {
+            let (short, long) = (help(&format!("{line} -h")), help(&format!("{line} --help")));
+            let rows: usize = short.lines().map(|line| line.chars().count().div_ceil(100).max(1)).sum();
+            assert!(rows <= 24, "{rows} rows: {short}");
+            assert!(short == long || short.contains("see more with '--help'"), "{short}");
+            let visible = command.get_arguments().filter(|flag| !flag.is_hide_set());
+            for flag in visible.filter_map(Arg::get_long) {
+                assert!(long.contains(&format!(" --{flag}")), "{flag}: {long}");
+            }
         }
     }
 }

@@ -61,6 +61,13 @@ const NOT_IN_CAMPAIGNS: [&str; 5] = ["seed", "store", "name", "label", "json"];
 /// These say nothing about the test, so the line that repeats it leaves them out.
 const NOT_REPEATED: [&str; 2] = ["label", "json"];
 
+/// `command` and all below it that the help lists, each with the line that starts it.
+pub(super) fn visible_commands(line: &str, command: &clap::Command) -> Vec<(String, clap::Command)> {
+    let below = command.get_subcommands().filter(|inner| !inner.is_hide_set());
+    let below = below.flat_map(|inner| visible_commands(&format!("{line} {}", inner.get_name()), inner));
+    below.chain([(line.to_owned(), command.clone())]).collect()
+}
+
 fn name(example: &str) -> &str {
     example.split(' ').next().expect("a name")
 }
@@ -85,8 +92,10 @@ fn words(keys: &str) -> Vec<String> {
 
 /// What a subcommand gets from these arguments.
 fn arguments(subcommand: &str, words: &[String]) -> RunArguments {
-    match parse(["rafture", subcommand].into_iter().chain(words.iter().map(String::as_str))) {
-        Ok(Command::Run(run)) => *run,
+    match parse(["rafture", subcommand].into_iter().chain(words.iter().map(String::as_str)))
+        .map(|parsed| parsed.command)
+    {
+        Ok(Command::Run { arguments, .. }) => *arguments,
         Ok(Command::Hunt(hunt)) => hunt.run,
         other => panic!("{words:?}: {other:?}"),
     }
@@ -173,6 +182,44 @@ fn a_campaign_varies_switches_and_adds_to_lists() {
         Vec::from_iter(runs.map(|run| (run.fail_fast, run.with))),
         [(true, with.clone()), (false, with)]
     );
+}
+
+#[test]
+fn all_booleans_have_the_same_spellings() {
+    let mut tried = BTreeSet::new();
+    for (_, mut command) in visible_commands("rafture", &program()) {
+        command.build();
+        let is_boolean = |flag: &&clap::Arg| {
+            let takes_value = flag.get_num_args().is_some_and(|count| count.takes_values());
+            takes_value && flag.get_value_parser().type_id() == clap::value_parser!(bool).type_id()
+        };
+        for flag in command.get_arguments().filter(is_boolean) {
+            let name = flag.get_long().expect("a name");
+            for (expected, values) in
+                [(true, ["", " on", "=true", " YES"]), (false, [" off", "=false", "=no", " 0"])]
+            {
+                for value in values {
+                    // The flags that a command requires are missing.
+                    let line = format!("command --{name}{value}");
+                    let matches = command.clone().ignore_errors(true).get_matches_from(line.split(' '));
+                    let id = flag.get_id().as_str();
+                    assert_eq!(
+                        matches.value_source(id),
+                        Some(clap::parser::ValueSource::CommandLine),
+                        "{line}"
+                    );
+                    assert_eq!(matches.get_one(id), Some(&expected), "{line}");
+                }
+            }
+            tried.insert(name.to_owned());
+        }
+    }
+    let all = "exact fail-fast late-messages observer pack pre-vote self-checks trial-crashes";
+    assert_eq!(Vec::from_iter(tried).join(" "), all);
+    let run =
+        arguments("run", &["--observer=no", "--self-checks", "--pack=off", "--exact=1"].map(String::from));
+    assert_eq!((run.oracles().observer, run.oracles().self_checks), (Some(false), Some(true)));
+    assert_eq!((run.pack, run.exact), (false, true));
 }
 
 #[test]

@@ -20,7 +20,7 @@ pub(crate) struct PruneArguments {
     /// Delete runs that started longer ago, such as `14d`
     #[arg(long, value_name = "DURATION")]
     older_than: Option<Span>,
-    /// Keep only so many runs of each name, the latest
+    /// Keep only this many runs of each name, the latest
     #[arg(long, value_name = "COUNT")]
     keep_last: Option<usize>,
     /// Delete the oldest runs until the store is not larger, in megabytes

@@ -20,7 +20,7 @@ use crate::run::exact::{self, Recorded};
 use crate::run::history::read_history;
 use crate::run::{Plan, RunArguments};
 
-/// Repeat an exact run (see docs/exact.md)
+/// Replay a run that `--exact` has recorded in a deterministic VM
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArguments {
     /// Folder of the run, a link to it, or a file that `--pack` wrote
@@ -29,10 +29,10 @@ pub(crate) struct ReplayArguments {
     /// Stop at this time of the run, such as `12.3s`, or just before the operation that completes the `violation`
     #[arg(long, alias = "at", value_name = "TIME|violation")]
     until: Option<Until>,
-    /// Stop all processes there, and open a shell in the machine
+    /// Stop all processes there, and open a shell in the VM
     #[arg(long, requires = "until", conflicts_with = "fork")]
     shell: bool,
-    /// Go on from there so many times, each time with other priorities of the threads
+    /// Go on from there this many times, each time with other priorities of the threads
     #[arg(long, requires = "until", value_name = "COUNT")]
     fork: Option<u64>,
     /// Print one JSON object on one line

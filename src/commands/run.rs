@@ -8,15 +8,27 @@ use rafture_reports::{Results, terminal};
 use crate::command_line::as_started;
 use crate::error::Error;
 use crate::interrupt;
+use crate::run::flags::Flag;
 use crate::run::{self, Finished, Plan, RunArguments};
 use crate::screen::screen;
 
-/// Makes one run and prints its results.
-pub(crate) fn run(arguments: &RunArguments) -> Result<Verdict, Error> {
+/// Makes the plan, and warns about the `typed` flags that it ignores.
+pub(crate) fn plan(arguments: &RunArguments, typed: &[Flag]) -> Result<Plan, Error> {
     let plan = Plan::new(arguments)?;
+    run::warn(plan.warnings_for(typed, &*arguments.configured_system()?));
+    Ok(plan)
+}
+
+/// Makes one run and prints its results. A dry run only prints its plan.
+pub(crate) fn run(arguments: &RunArguments, typed: &[Flag], is_dry: bool) -> Result<Verdict, Error> {
+    let plan = plan(arguments, typed)?;
+    if is_dry {
+        print!("{}", plan.summary(&*arguments.configured_system()?)?);
+        return Ok(Verdict::Valid);
+    }
     run::process::prepare_run(plan.arguments.local_network()?);
     let stop = interrupt::watch(match arguments.exact {
-        true => "the machine is switched off, and the run has no result",
+        true => "the VM is switched off, and the run has no result",
         false => "all faults are healed, then the run is checked and reported",
     })?;
     let Finished { results, folder } = run::run(&plan, std::env::current_exe()?, stop)?;

@@ -7,15 +7,16 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::builder::PossibleValue;
 use clap::{Parser, ValueEnum};
 use rafture_checker::consistency::Consistency;
 use rafture_checker::models::ModelKind;
 use rafture_nemesis::hosts::NetworkChoice;
 use rafture_workloads::load::CLIENTS_MAX;
 use rafture_workloads::systems::{self, System};
+use rafture_workloads::workload::{self, Workload};
 use serde::{Deserialize, Serialize};
 
+use super::flags::OnOrOff;
 use crate::duration::{Range, Span, time_limit};
 use crate::error::{Error, require};
 
@@ -23,12 +24,6 @@ use crate::error::{Error, require};
 const SERVE_WITHIN: Duration = Duration::from_secs(10);
 /// The default of `--time-limit`, if there is no schedule.
 pub(super) const TIME_LIMIT: Span = Span(Duration::from_secs(30));
-/// The option that `--model` is short for.
-pub(super) const MODEL: &str = "model";
-/// The option that `--observer` is short for.
-pub(crate) const OBSERVER: &str = "observer";
-/// The option that `--self-checks` is short for.
-pub(crate) const SELF_CHECKS: &str = "self-checks";
 /// A larger file is neither a schedule nor a campaign.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -56,7 +51,7 @@ pub struct RunArguments {
     /// Faults, such as `kill@leader,partition`, or `none` [default: kill,pause,partition, power-loss if possible, and more in runs of 45s]
     #[arg(long)]
     pub faults: Option<String>,
-    /// Take the faults from this file (see docs/schedules.md)
+    /// Take the faults from this file; each run stores its own as `schedule.toml`
     #[arg(long = "schedule", value_name = "FILE.toml")]
     pub schedule_file: Option<PathBuf>,
     /// Mean time between faults
@@ -77,10 +72,10 @@ pub struct RunArguments {
     /// Time until an operation without answer is `info` [default: 200ms, or more while answers are slow]
     #[arg(long, value_name = "DURATION", alias = "patience")]
     pub operation_timeout: Option<Span>,
-    /// File with the machines for the nodes, one in each line as for ssh (see docs/hosts.md)
+    /// File with the machines for the nodes, one in each line as for ssh: `root@node1`
     #[arg(long, value_name = "FILE")]
     pub hosts: Option<PathBuf>,
-    /// Folder with checks of your own (see docs/own-system.md)
+    /// Folder with checks of your own: programs named `anytime_*`, `eventually_*` or `finally_*`, which exit with 1 for a violation
     #[arg(long, value_name = "FOLDER")]
     pub checks: Option<PathBuf>,
     /// Seed of operations, schedule and targets [default: random]
@@ -92,19 +87,19 @@ pub struct RunArguments {
     /// Folder of all runs
     #[arg(long, default_value = "runs", value_name = "FOLDER")]
     pub store: PathBuf,
-    /// Run in an emulated machine, so that the run repeats exactly (see docs/exact.md)
-    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_value_t, default_missing_value = "true", hide_default_value = true)]
+    /// Record the run in a deterministic VM, so that `rafture replay` repeats it exactly
+    #[arg(long, on_or_off(), action = clap::ArgAction::Set, default_value_t, hide_default_value = true)]
     pub exact: bool,
-    /// Give the threads of that machine random priorities, which explores more interleavings
+    /// Give the threads of that VM random priorities, which explores more interleavings
     #[arg(long, value_name = "SEED", value_parser = clap::value_parser!(u64).range(1..))]
     pub disturb: Option<u64>,
     /// Write a file that repeats the run on any machine with QEMU: `rafture replay FILE`
-    #[arg(long)]
+    #[arg(long, on_or_off())]
     pub pack: bool,
-    /// Further file or folder for that machine; repeatable
+    /// Further file or folder for that VM; repeatable
     #[arg(long, value_name = "PATH")]
     pub with: Vec<PathBuf>,
-    /// Linux kernel of that machine [default: the installed one, or that of the distribution]
+    /// Linux kernel of that VM [default: the installed one, or that of the distribution]
     #[arg(long, value_name = "PATH")]
     pub kernel: Option<PathBuf>,
     /// Name of the run in the store [default: system and workload]
@@ -126,13 +121,13 @@ pub struct RunArguments {
     #[arg(long, value_name = "ID")]
     pub defect: Option<String>,
     /// End the run as soon as a node crashes, or its trace says that it broke a rule
-    #[arg(long)]
+    #[arg(long, on_or_off())]
     pub fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
-    #[arg(long = "trial-crashes", alias = "audit-disks", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(long = "trial-crashes", alias = "audit-disks", on_or_off())]
     pub audit_disks: Option<bool>,
     /// The built-in nodes get some messages late or twice [default: with `loss`, `duplicate` or `reorder` in --faults]
-    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(long, on_or_off())]
     pub late_messages: Option<bool>,
     /// Longest outage while a majority is healthy [default: 10s; less for a system that promises `quick-recovery`]
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
@@ -200,29 +195,20 @@ impl RunArguments {
 
     /// The system under test, with its options.
     pub(crate) fn configured_system(&self) -> Result<Box<dyn System>, Error> {
-        let mut options = pairs("option", &self.options)?;
-        options.remove(MODEL);
-        for name in [OBSERVER, SELF_CHECKS] {
-            require(
-                options.remove(name).is_none_or(|value| ["on", "off"].contains(&&*value)),
-                &format!("`--{name}` is `on` or `off` (hint: leave it out)"),
-            )?;
-        }
-        systems::configured(&self.system, &options).map_err(Error::Argument)
+        systems::configured(&self.system, &self.system_options()?).map_err(Error::Argument)
+    }
+
+    pub(super) fn workloads(&self) -> Result<Vec<Box<dyn Workload>>, Error> {
+        workload::named(&self.workload).map_err(Error::Argument)
+    }
+
+    pub(super) fn has_default_interval(&self) -> bool {
+        self.interval.0 == RunArguments::default().interval.0
     }
 
     /// Whether the nodes are asked for their state, if the system can tell it.
     pub(crate) fn has_observer(&self) -> bool {
-        self.switch(OBSERVER) != Some(false)
-    }
-
-    /// Whether the flag `name` is `on`. `None` if it was not given.
-    pub(crate) fn switch(&self, name: &str) -> Option<bool> {
-        self.option(name).map(|value| value == "on")
-    }
-
-    fn option(&self, name: &str) -> Option<&str> {
-        self.options.iter().find_map(|option| option.strip_prefix(name)?.strip_prefix('='))
+        self.oracles().observer != Some(false)
     }
 
     /// Whether the nodes write traces that are read during the run. Those of other machines would have to be copied here.
@@ -233,11 +219,6 @@ impl RunArguments {
     /// The longest election timeout of the system in this run, if it is known.
     pub(super) fn election_timeout_of(&self, system: &dyn System) -> Option<Duration> {
         system.election_timeout(self.election_timeout.high)
-    }
-
-    /// The program of `--model`.
-    pub(super) fn model_program(&self) -> Option<&str> {
-        self.option(MODEL)
     }
 
     /// The network that this process needs privileges for. With `--hosts` it needs none, and must stay the user who started it: in a user
@@ -290,57 +271,6 @@ impl RunArguments {
         let (schedule_file, interval) = (Some(file.to_owned()), RunArguments::default().interval);
         RunArguments { schedule_file, faults: None, time_limit: None, interval, ..self.clone() }
     }
-
-    /// The values of each flag as text. `--json` is missing: it belongs to the command that prints the results.
-    pub(super) fn values(&self) -> Vec<(&'static str, Vec<String>)> {
-        vec![
-            ("system", texts([&self.system])),
-            ("option", texts(&self.options)),
-            ("program", paths(&self.program)),
-            ("nodes", texts([self.nodes])),
-            ("workload", texts([&self.workload])),
-            ("consistency", texts(&self.consistency)),
-            ("faults", texts(&self.faults)),
-            ("schedule", paths(&self.schedule_file)),
-            ("interval", texts([self.interval])),
-            ("time-limit", texts(self.time_limit)),
-            ("recovery-time", texts([self.recovery_time])),
-            ("concurrency", texts([&self.concurrency])),
-            ("rate", texts(self.rate)),
-            ("operation-timeout", texts(self.operation_timeout)),
-            ("hosts", paths(&self.hosts)),
-            ("checks", paths(&self.checks)),
-            ("seed", texts([self.seed])),
-            ("network", texts([&self.network])),
-            ("store", paths([&self.store])),
-            ("exact", texts([self.exact])),
-            ("disturb", texts(self.disturb)),
-            ("pack", texts([self.pack])),
-            ("with", paths(&self.with)),
-            ("kernel", paths(&self.kernel)),
-            ("name", texts(&self.name)),
-            ("keep", texts(self.keep.to_possible_value().as_ref().map(PossibleValue::get_name))),
-            ("label", texts(&self.labels)),
-            ("election-timeout", texts([self.election_timeout])),
-            ("heartbeat", texts([self.heartbeat])),
-            ("defect", texts(&self.defect)),
-            ("fail-fast", texts([self.fail_fast])),
-            ("trial-crashes", texts(self.audit_disks)),
-            ("late-messages", texts(self.late_messages)),
-            ("serve-within", texts(self.serve_within)),
-            ("files", texts([&self.files])),
-            ("upgrade-to", paths(&self.upgrade_to)),
-            ("check-time-limit", texts([self.check_time_limit])),
-        ]
-    }
-}
-
-fn texts(values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
-    values.into_iter().map(|value| value.to_string()).collect()
-}
-
-fn paths<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> Vec<String> {
-    texts(paths.into_iter().map(|path| path.display()))
 }
 
 /// A seed of at most nine digits: short enough to type, and unlikely to come twice.

@@ -23,10 +23,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::arguments::RunArguments;
-use super::cluster::{layout, settings};
 use super::execution::Record;
 use super::history::read_history;
-use super::{Plan, check_requirements, own_checks};
+use super::{Plan, check_requirements, own_checks, preview_launch};
 use crate::error::{Error, require};
 
 /// Files of an exact run, in its folder.
@@ -117,10 +116,7 @@ pub(crate) fn prepare(plan: &Plan, system: &dyn System, rafture: &Path) -> Resul
 /// The programs and scripts that nodes, clients and checks run.
 fn programs(plan: &Plan, system: &dyn System, rafture: &Path) -> Result<Vec<PathBuf>, Error> {
     let arguments = &plan.arguments;
-    let nowhere = ([127, 0, 0, 1], 1).into();
-    let layout =
-        layout(arguments.nodes, Path::new("/"), |_| (nowhere, nowhere, vec![nowhere; arguments.nodes]));
-    let launch = system.launch(0, &layout, &settings(plan, rafture));
+    let launch = preview_launch(plan, system, rafture);
     let scripted = launch.setup.split_whitespace().map(str::to_owned);
     let words = launch.arguments.into_iter().chain(system.client_command().iter().cloned()).chain(scripted);
     let mut programs: Vec<PathBuf> =

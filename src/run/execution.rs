@@ -78,7 +78,7 @@ pub(crate) struct Record {
     pub(super) replicas: Option<Replicas>,
     /// The checks of the owner.
     pub(super) own_checks: Vec<Ended>,
-    /// One sentence for each node that ended by itself.
+    /// One sentence for each node that exited unexpectedly.
     pub(super) crashes: Vec<String>,
     #[serde(default)]
     pub(super) downtime: Downtime,
@@ -177,11 +177,8 @@ async fn execute_load(
         let model = workload.model();
         // Weaker consistency and a model of the user are checked at the end.
         let is_strongest = plan.arguments.consistency_of(model) == Consistency::strongest(model);
-        (
-            workload.name(),
-            OnlineChecker::for_model(model)
-                .filter(|_| is_strongest && plan.arguments.model_program().is_none()),
-        )
+        let is_online = is_strongest && plan.arguments.oracles().model.is_none();
+        (workload.name(), OnlineChecker::for_model(model).filter(|_| is_online))
     });
     let online = checks.collect();
     let recorder = Recorder::new(Arc::new(move || clock.now()));

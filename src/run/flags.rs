@@ -3,7 +3,7 @@
 //! Flags from these sources are joined as text, and then parsed once. So no code here knows what a flag means, and none can lose one.
 //!
 //! Some flags are short for an option of the system: `--topology line` is `--option topology=line`. `--model`, `--observer` and
-//! `--self-checks` are carried in the same way, but no system gets them.
+//! `--self-checks` are stored in the same way; `oracles` says why.
 
 use std::iter::once;
 
@@ -11,10 +11,12 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, Parser};
 use rafture_checker::consistency::Consistency;
+use rafture_workloads::systems;
 use rafture_workloads::systems::maelstrom::OPTIONS;
-use rafture_workloads::{systems, workload};
+use serde_json::{Value, json};
 
-use super::arguments::{MODEL, OBSERVER, RunArguments, SELF_CHECKS, TIME_LIMIT};
+use super::arguments::{RunArguments, TIME_LIMIT};
+use super::oracles::{MODEL, OBSERVER, SELF_CHECKS};
 use crate::command_line::quoted;
 
 /// A schedule decides these itself.
@@ -34,23 +36,47 @@ impl Flag {
     }
 }
 
+/// Gives all booleans the same spellings. It is a trait so that `#[arg(on_or_off())]` can call it.
+pub(crate) trait OnOrOff {
+    fn on_or_off(self) -> Arg;
+}
+
+impl OnOrOff for Arg {
+    fn on_or_off(self) -> Arg {
+        self.value_name("on|off").value_parser(boolean).num_args(0..=1).default_missing_value("on")
+    }
+}
+
+pub(crate) fn boolean(text: &str) -> Result<bool, &'static str> {
+    match &*text.to_lowercase() {
+        "on" | "true" | "t" | "yes" | "y" | "1" => Ok(true),
+        "off" | "false" | "f" | "no" | "n" | "0" => Ok(false),
+        _ => Err("it is not a boolean (hint: `on` or `off`)"),
+    }
+}
+
+/// The warning for a flag of any command that is ignored in this `circumstance`.
+pub(crate) fn no_effect(flag: &str, circumstance: &str) -> String {
+    format!("`--{flag}` has no effect {circumstance} (hint: leave it out)")
+}
+
 /// The flags that are short for an option.
 pub(crate) fn short_forms() -> [Arg; 6] {
-    let [topology, latency, availability] = OPTIONS
-        .map(|name| Arg::new(name).long(name).help_heading("Programs for Maelstrom (see docs/maelstrom.md)"));
+    let [topology, latency, availability] =
+        OPTIONS.map(|name| Arg::new(name).long(name).help_heading("Programs for Maelstrom"));
     [
         Arg::new(MODEL)
             .long(MODEL)
             .value_name("PROGRAM")
-            .help("A model of your own that must explain the history (see docs/own-model.md)"),
+            .help("A program with your own model, which must explain the history"),
         Arg::new(OBSERVER)
             .long(OBSERVER)
-            .value_name("on|off")
-            .help("Ask each node for its state during the run, and check the answers (see docs/observer.md) [default: on]"),
+            .on_or_off()
+            .help("Ask each node for its state during the run, and check the answers [default: on]"),
         Arg::new(SELF_CHECKS)
             .long(SELF_CHECKS)
-            .value_name("on|off")
-            .help("Built-in nodes check each of their steps, which adds latency (see docs/node.md) [default: on; with --rate, on only if another flag needs them]"),
+            .on_or_off()
+            .help("Built-in nodes check each of their steps, which adds latency [default: on; with --rate, on only if another flag needs them]"),
         topology
             .value_name("NAME")
             .help("Neighbours for `broadcast`: grid, line, tree2, tree3, tree4 or total [default: grid]"),
@@ -104,15 +130,40 @@ pub(crate) fn of(arguments: &RunArguments) -> Vec<Flag> {
     let usual = usual(arguments, true).and_then(|flags| parse(&flags)).unwrap_or_default();
     // A program may have left out the time limit, for which the system has another default.
     let time_limit = arguments.time_limit.or(usual.time_limit.and(Some(TIME_LIMIT)));
-    let both = RunArguments { time_limit, ..arguments.clone() }.values().into_iter().zip(usual.values());
-    let differing = both.filter(|(given, usual)| given != usual || given.0 == "seed");
-    differing
-        .flat_map(|((name, values), _)| values.into_iter().map(move |value| Flag::new(name, value)))
-        .map(|flag| match flag.value.split_once('=') {
-            Some((name, value)) if flag.name == "option" && is_short_form(name) => Flag::new(name, value),
-            _ => flag,
-        })
-        .collect()
+    let (given, usual) = (fields(&RunArguments { time_limit, ..arguments.clone() }), fields(&usual));
+    let mut flags = Vec::new();
+    for known in RunArguments::command().get_arguments() {
+        let (field, name) = (known.get_id().as_str(), known.get_long().unwrap_or_default());
+        if given[field] != usual[field] || name == "seed" {
+            flags.extend(texts(&given[field]).into_iter().map(|text| match text.split_once('=') {
+                Some((option, value)) if name == "option" && is_short_form(option) => {
+                    Flag::new(option, value)
+                }
+                _ => Flag::new(name, text),
+            }));
+        }
+    }
+    flags
+}
+
+/// Each field by its name, as in `plan.json`. `json` is missing: it belongs to the command that prints the results.
+fn fields(arguments: &RunArguments) -> Value {
+    // JSON cannot hold a path that is not UTF-8. `Plan::new` refuses such arguments.
+    let mut fields = serde_json::to_value(arguments).unwrap_or_default();
+    fields["labels"] = json!(arguments.labels);
+    fields["pack"] = json!(arguments.pack);
+    fields
+}
+
+/// The values of a field as a user types them.
+fn texts(field: &Value) -> Vec<String> {
+    match field {
+        Value::Null => Vec::new(),
+        Value::Array(values) => values.iter().flat_map(texts).collect(),
+        Value::String(text) => vec![text.clone()],
+        // JSON has `500.0` for a rate of 500.
+        other => vec![other.to_string().trim_end_matches(".0").to_owned()],
+    }
 }
 
 /// The flags as arguments of a process. Each is one argument, so that a value which begins with `--` cannot become a flag.
@@ -162,10 +213,10 @@ fn usual(given: &RunArguments, has_workload: bool) -> Result<Vec<Flag>, clap::Er
         let message = format!("`flags` in `{}`: {reason} (hint: see `rafture run --help`)\n", given.system);
         clap::Error::raw(ErrorKind::InvalidValue, message)
     })?;
-    let workloads = workload::named(&given.workload).unwrap_or_default();
+    let workloads = given.workloads().unwrap_or_default();
     let fits = |asked: Consistency| workloads.iter().any(|workload| asked.fits(workload.model()));
     flags.retain(|flag| match &*flag.name {
-        "consistency" if given.model_program().is_some() => false,
+        "consistency" if given.oracles().model.is_some() => false,
         "consistency" => !has_workload || flag.value.parse().is_ok_and(fits),
         name => given.schedule_file.is_none() || !SCHEDULED.contains(&name),
     });

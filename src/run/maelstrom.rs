@@ -11,7 +11,7 @@ use rafture_workloads::systems::maelstrom::{self, MaelstromOptions, OPTIONS};
 use rafture_workloads::workload::Workload;
 use serde_json::{Map, json};
 
-use super::arguments::{RunArguments, pairs};
+use super::arguments::RunArguments;
 use super::traces::node_names;
 use crate::error::{Error, require};
 
@@ -20,7 +20,7 @@ use crate::error::{Error, require};
 /// # Errors
 /// If one of them has a wrong value, or can have no effect.
 pub(super) fn options(arguments: &RunArguments) -> Result<Option<MaelstromOptions>, Error> {
-    let options = pairs("option", &arguments.options)?;
+    let options = arguments.system_options()?;
     if !is_program(arguments) {
         let Some(flag) = OPTIONS.iter().find(|&&name| options.contains_key(name)) else { return Ok(None) };
         let hint = if *flag == "latency" { "--faults delay" } else { "leave it out" };

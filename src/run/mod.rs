@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `flags` | what was typed, and the command that repeats a run |
 //! | `arguments` | the flags of `rafture run`, each with its value |
+//! | `oracles` | `--model`, `--observer` and `--self-checks` as types |
 //! | `plan` | what the flags mean, checked before anything starts |
 //! | `plan_file` | how `plan.json` stores them |
 //! | `cluster`, `start_failure` | the nodes, how they are started, and why they did not start |
@@ -12,7 +13,7 @@
 //! | `exact` | the same in an emulated machine, where it repeats exactly |
 //! | `history` | reads the history back from its file |
 //! | `own_checks` | the programs of `--checks` |
-//! | `cluster_admin` | what faults ask the system for: its leader, a change of members |
+//! | `cluster_admin` | what faults ask the system for: its leader, a membership change |
 //! | `progress`, `fault_activity` | the progress line, and whether faults are active |
 //! | `machine_monitor`, `lateness`, `starvation` | what the machine does to the run, and which slowness that explains |
 //! | `recovery` | probe writes, and what else recovery times are made of |
@@ -39,6 +40,7 @@ mod machine_monitor;
 mod maelstrom;
 mod observation;
 mod old_names;
+mod oracles;
 mod own_checks;
 mod plan;
 mod plan_file;
@@ -54,9 +56,11 @@ pub(crate) mod traces;
 pub(crate) mod trial;
 mod verdict;
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rafture_checker::samples::Promise;
@@ -70,14 +74,14 @@ use rafture_reports::measure::measure;
 use rafture_reports::results::{CheckerResult, Results};
 use rafture_reports::store::{RunFolder, Store, UtcTime};
 use rafture_reports::{Index, RunView, answer, counted, write_reports, write_results};
-use rafture_workloads::systems::{self, System};
-use rafture_workloads::workload;
+use rafture_workloads::systems::{self, Launch, Layout, System};
 use tokio::sync::watch;
 
 pub use arguments::RunArguments;
-pub(crate) use arguments::{Keep, OBSERVER, SELF_CHECKS, pairs, read_text};
+pub(crate) use arguments::{Keep, pairs, read_text};
 #[expect(deprecated, reason = "programs for the first release use it")]
 pub use old_names::judge;
+pub(crate) use oracles::{OBSERVER, SELF_CHECKS};
 pub use plan::Plan;
 pub(crate) use plan::SCHEDULE_FILE;
 
@@ -150,11 +154,24 @@ pub fn assert_valid(arguments: &RunArguments) -> Results {
     results
 }
 
-/// Shows the warnings of a plan or a system.
+/// Shows each warning once, also if this process makes many runs.
 pub(crate) fn warn(warnings: impl IntoIterator<Item = String>) {
-    for warning in warnings {
+    static SHOWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut shown = SHOWN.lock().expect("no panic with the lock");
+    for warning in warnings.into_iter().filter(|warning| shown.insert(warning.clone())) {
         tracing::warn!("warning: {warning}");
     }
+}
+
+/// A layout for questions to a system before its cluster exists. Nothing connects to its addresses.
+fn preview_layout(nodes: usize) -> Arc<Layout> {
+    let nowhere = ([127, 0, 0, 1], 1).into();
+    Arc::new(cluster::layout(nodes, Path::new("/"), |_| (nowhere, nowhere, vec![nowhere; nodes])))
+}
+
+/// How the first node of `plan` would be started.
+pub(crate) fn preview_launch(plan: &Plan, system: &dyn System, rafture: &Path) -> Launch {
+    system.launch(0, &preview_layout(plan.arguments.nodes), &cluster::settings(plan, rafture))
 }
 
 fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
@@ -162,7 +179,7 @@ fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Resul
     let started = SystemTime::now();
     let system = plan.arguments.configured_system()?;
     warn(plan.warnings(&*system));
-    if let Some(program) = plan.arguments.model_program() {
+    if let Some(program) = plan.arguments.oracles().model {
         // A model that does not even start should not cost a whole run.
         RunningModel::start(program, plan.arguments.check_time_limit.0)?;
     }
@@ -223,7 +240,7 @@ fn record(
     rafture: PathBuf,
     stop: watch::Receiver<bool>,
 ) -> Result<Record, Error> {
-    let workloads = workload::named(&plan.arguments.workload).map_err(Error::Argument)?;
+    let workloads = plan.arguments.workloads()?;
     let control = control_runtime(&hosts)?;
     let cluster = TestCluster::new(plan, folder, hosts, system.into(), rafture, control.handle().clone());
     let record = match cluster {
@@ -343,14 +360,12 @@ fn conclude(
     began: Instant,
 ) -> Result<Results, Error> {
     let system = plan.arguments.configured_system()?;
-    let workloads = workload::named(&plan.arguments.workload).map_err(Error::Argument)?;
+    let workloads = plan.arguments.workloads()?;
     let traces = traces::of_run(folder.path(), plan.arguments.nodes);
     let leaders = traces::leader_changes(&traces, record.clock.start_ns());
     let faults = folder.faults()?;
-    let mut fault_kinds: Vec<String> =
-        plan.schedule.faults.iter().map(|planned| planned.fault.kind.to_string()).collect();
-    fault_kinds.sort();
-    fault_kinds.dedup();
+    let kinds = plan.schedule.faults.iter().map(|planned| planned.fault.kind.to_string());
+    let fault_kinds = Vec::from_iter(BTreeSet::from_iter(kinds));
     let history_file = folder.path().join("history.jsonl");
     let shown_leaders = seen_leaders::shown(folder.path(), leaders.clone());
     // A leader that was only inferred may be none.
@@ -374,7 +389,7 @@ fn conclude(
         consistency_of: &|model| plan.arguments.consistency_of(model),
         gaps: &record.gaps,
         maelstrom: maelstrom::options(&plan.arguments)?,
-        model_program: plan.arguments.model_program(),
+        model_program: plan.arguments.oracles().model,
         own_checks: &record.own_checks,
         assertions: &traces::assertions(folder.path(), plan.arguments.nodes),
         traces: plan.arguments.reads_traces(&*system).then_some(&traces),
@@ -393,9 +408,7 @@ fn conclude(
         usual_failover: usual_failover(plan, &*system, record),
         machine: &record.machine,
         absent: record.absent.as_deref(),
-        has_default_faults: &|| {
-            plan.arguments.configured_system().is_ok_and(|system| plan.has_default_faults(&*system))
-        },
+        has_default_faults: &|| plan.has_default_faults(&*system),
         rate: plan.arguments.rate,
         time_limit: plan.arguments.check_time_limit.0,
         interruption: record.stopped_ns.map(|stopped_ns| describe_interruption(plan, stopped_ns)),

@@ -10,12 +10,12 @@ use rafture_checker::samples::{Answer, Promise};
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::trigger::OBSERVED;
 use rafture_workloads::observer::{Observer, SAMPLES, Surroundings};
-use rafture_workloads::systems::{Layout, NodeLayout, System};
+use rafture_workloads::systems::System;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::TestCluster;
-use super::{Plan, RunArguments};
+use super::{Plan, RunArguments, preview_layout};
 use crate::error::Error;
 
 /// All nodes of an emulated machine share one slow processor, so they are asked so many times less often.
@@ -27,16 +27,13 @@ const QUICK_MIN: Duration = Duration::from_secs(3);
 
 /// Whether the nodes of a run with these arguments are asked for their state.
 pub(super) fn is_observed(arguments: &RunArguments, system: &dyn System) -> bool {
-    let nowhere = ([127, 0, 0, 1], 0).into();
-    let node = NodeLayout {
-        name: "n1".into(),
-        client: nowhere,
-        peer: nowhere,
-        peers: vec![nowhere],
-        folder: "".into(),
-    };
     // A sampler connects only when it is asked.
-    arguments.has_observer() && system.sampler(Arc::new(Layout { nodes: vec![node] }), 0).is_some()
+    arguments.has_observer() && system.sampler(preview_layout(1), 0).is_some()
+}
+
+/// Whether the data of the nodes can be compared at the end. `--observer off` turns that off, too.
+pub(super) fn can_compare_replicas(system: &dyn System) -> bool {
+    system.promises().has(Promise::State) && system.local_reader(preview_layout(1), 0).is_some()
 }
 
 /// Starts the observer on the host of the controller, if the run has one. It sets `halt` at the first violation.

@@ -18,7 +18,7 @@ impl std::ops::Deref for Plan {
 pub mod judge {
     use std::collections::BTreeMap;
 
-    use rafture_checker::{Event, invariants, trace::TraceEvent};
+    use rafture_checker::{Event, trace::TraceEvent};
     use rafture_reports::fault::{FaultSpan, LeaderChange};
     use rafture_reports::measure::{Measures, RunHistory, measure};
 
@@ -35,11 +35,6 @@ pub mod judge {
     }
 
     pub fn leader_changes(traces: &BTreeMap<String, Vec<TraceEvent>>, start_ns: u64) -> Vec<LeaderChange> {
-        let change = |(time, node, term): (u64, &str, u64)| LeaderChange {
-            time_ns: time.cast_signed() - start_ns.cast_signed(),
-            node: node.into(),
-            term,
-        };
-        invariants::leader_changes(traces).into_iter().map(change).collect()
+        crate::run::traces::leaders_in(traces, start_ns)
     }
 }

@@ -72,6 +72,13 @@ pub(crate) fn of_run(run: &Path, nodes: usize) -> Traces {
         .collect()
 }
 
+impl TraceFile {
+    /// The same trace with only the lines that have this text.
+    fn only(&self, text: &'static [u8]) -> TraceFile {
+        TraceFile { file: self.file.clone(), only: Some(text), error: OnceLock::new() }
+    }
+}
+
 impl Trace for TraceFile {
     /// Ends with the first line that cannot be read, and reports it.
     fn events(&self) -> impl Iterator<Item = TraceEvent> {
@@ -107,11 +114,7 @@ impl Trace for TraceFile {
 
 /// The time of the last `apply` in any trace. `None` if they have no such events.
 pub(super) fn last_apply(traces: &Traces) -> Option<u64> {
-    let of_trace = |trace: &TraceFile| {
-        let applies =
-            TraceFile { file: trace.file.clone(), only: Some(b"\"apply\""), error: OnceLock::new() };
-        applies.events().map(|event| event.time).max()
-    };
+    let of_trace = |trace: &TraceFile| trace.only(br#""apply""#).events().map(|event| event.time).max();
     traces.values().filter_map(of_trace).max()
 }
 
@@ -123,8 +126,7 @@ pub(super) fn statuses(run: &Path, traces: Option<&Traces>, start_ns: u64) -> St
     let mut statuses = Statuses::default();
     for (name, trace) in traces.into_iter().flatten() {
         // The long events, `append` and `apply`, have no such key.
-        let short = TraceFile { file: trace.file.clone(), only: Some(br#""term""#), error: OnceLock::new() };
-        statuses.add_trace(node_of(name), &mut short.events(), start_ns);
+        statuses.add_trace(node_of(name), &mut trace.only(br#""term""#).events(), start_ns);
     }
     statuses
 }
@@ -148,7 +150,7 @@ pub(crate) fn situations(run: &Path, nodes: usize, start_ns: u64) -> Situations 
     if let Some(mut answers) = observation::answers(run).filter(|_| traces.is_empty()) {
         return samples::situations(&mut answers, &names);
     }
-    let number = |name: &str| names.iter().position(|node| name.split('\'').next() == Some(node));
+    let number = |name: &str| names.iter().position(|node| node_of(name) == node);
     Situations::of_traces(traces.iter().filter_map(|(name, trace)| Some((number(name)?, trace))), start_ns)
 }
 
@@ -172,18 +174,17 @@ pub(super) fn assertions(run: &Path, nodes: usize) -> Assertions {
 /// The changes of leader in the traces. Times are relative to `start_ns`, the start of the run on the machine's monotonic
 /// clock.
 pub(crate) fn leader_changes(traces: &Traces, start_ns: u64) -> Vec<LeaderChange> {
-    let roles = |(name, trace): (&String, &TraceFile)| {
-        (
-            name.clone(),
-            TraceFile { file: trace.file.clone(), only: Some(br#""role""#), error: OnceLock::new() },
-        )
-    };
-    let traces: Traces = traces.iter().map(roles).collect();
+    let roles = |(name, trace): (&String, &TraceFile)| (name.clone(), trace.only(br#""role""#));
+    leaders_in(&traces.iter().map(roles).collect(), start_ns)
+}
+
+/// The same for traces of any kind.
+pub(super) fn leaders_in(traces: &BTreeMap<String, impl Trace>, start_ns: u64) -> Vec<LeaderChange> {
     let relative = |time: u64| time.cast_signed() - start_ns.cast_signed();
     let change = |(time, node, term): (u64, &str, u64)| LeaderChange {
         time_ns: relative(time),
         node: node.to_owned(),
         term,
     };
-    invariants::leader_changes(&traces).into_iter().map(change).collect()
+    invariants::leader_changes(traces).into_iter().map(change).collect()
 }

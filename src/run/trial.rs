@@ -9,7 +9,6 @@ use rafture_checker::trace::Trace;
 use rafture_checker::verdict::Verdict;
 use rafture_workloads::systems::described::trial::{Finding, Trial};
 use rafture_workloads::systems::{self, AdminCommand, System};
-use rafture_workloads::workload;
 use tokio::time::sleep;
 
 use super::cluster::TestCluster;
@@ -125,7 +124,7 @@ impl Examination<'_> {
         for node in 0..layout.nodes.len() {
             self.show(trial.status(&layout, node).await);
         }
-        for workload in workload::named(&self.plan.arguments.workload).map_err(Error::Argument)? {
+        for workload in self.plan.arguments.workloads()? {
             trial.operations(&layout, &*workload, |finding| self.show(finding)).await;
         }
         self.try_commands(cluster).await?;

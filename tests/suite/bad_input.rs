@@ -35,6 +35,46 @@ fn bad_arguments_of_a_run() {
 }
 
 #[test]
+fn a_dry_run_prints_the_plan_and_its_warnings_and_writes_nothing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let line = "run --dry-run --system nats --faults kill --seed 7 --heartbeat 50ms";
+    let text = end(rafture(line).current_dir(&folder));
+    assert_eq!(text.err, "warning: `--heartbeat` has no effect on this system (hint: leave it out)\n");
+    for row in
+        ["system    nats\nnodes     3\nworkload  set\n", "(set), crashes", "seed      7\n", "fault-0: kill"]
+    {
+        assert!(text.out.contains(row), "{row}: {}", text.out);
+    }
+    let json = end(rafture(line).arg("--json").current_dir(&folder));
+    let plan: rafture::run::Plan = serde_json::from_str(&json.out).expect("a plan");
+    assert!(plan.schedule.faults.iter().all(|fault| text.out.contains(&fault.describe())), "{}", text.out);
+    for ended in [text, json] {
+        assert!(
+            ended.code == 0 && !ended.out.contains("valid") && !ended.out.contains("dry-run"),
+            "{}",
+            ended.out
+        );
+    }
+    assert_eq!(fs::read_dir(&folder).expect("a folder").count(), 0);
+    refused("run --dry-run --faults meteor", &["unknown fault `meteor`"]);
+}
+
+#[test]
+fn flags_that_a_scenario_ignores_get_a_warning_each() {
+    let simulate = |flags: &str| {
+        let ended = end(&mut rafture(&format!("sim --scenario minority-leader --json {flags}")));
+        let results: serde_json::Value = serde_json::from_str(&ended.out).expect("an object");
+        (
+            results["scenarios"][0]["bytes"].as_u64().expect("a count"),
+            ended.err.matches("has no effect").count(),
+        )
+    };
+    let (bytes, warnings) = simulate("");
+    assert_eq!(warnings, 0);
+    assert_eq!(simulate("--nodes 99 --faults nonsense --workload nonsense --heartbeat 9s"), (bytes, 4));
+}
+
+#[test]
 fn bad_campaigns() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("night.toml");
@@ -79,7 +119,7 @@ fn bad_campaigns() {
     );
     check("name = \"n\"\n[canary]\ndefect = \"typo\"", &[&named("2:1: unknown defect `typo`")]);
     check("name = \"n\"\n[run]\nkeep = \"some\"", &[&named("3:8: invalid value 'some' for '--keep <KEEP>'")]);
-    check("name = \"n\"\n[run]\nfail-fast = \"yes\"", &[&named("3:13: "), "'yes' for '--fail-fast'"]);
+    check("name = \"n\"\n[run]\nfail-fast = \"maybe\"", &[&named("3:13: "), "'maybe' for '--fail-fast"]);
     check("name = \"n\"\n[run]\nnodes = [3]", &[&named("3:9: `nodes` in [run] must be one value")]);
     check(
         "name = \"n\"\n[run]\nquiet = \"1s\"\nrecovery-time = \"2s\"",
@@ -178,6 +218,17 @@ fn bad_histories() {
     refused(&format!("check --format pdf {file}"), &["unknown format `pdf`", "jsonl, edn"]);
     refused(&format!("check --initial x {file}"), &["`--initial` is not JSON"]);
     refused(&format!("check --witness w {file} {file}"), &["needs a single history"]);
+}
+
+#[test]
+fn an_initial_value_that_the_model_ignores_gets_a_warning() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let event = |kind| format!(r#"{{"process":0,"type":"{kind}","f":"read","value":5}}"#);
+    fs::write(&file, ["invoke", "ok"].map(event).join("\n")).expect("a history");
+    for (model, expected) in [("register", (0, false)), ("counter", (1, true))] {
+        let ended = end(rafture("check --initial 5 --model").arg(model).arg(file.path()));
+        assert_eq!((ended.code, ended.err.contains("`--initial` has no effect")), expected, "{}", ended.err);
+    }
 }
 
 #[test]

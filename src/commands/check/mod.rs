@@ -28,6 +28,7 @@ use crate::duration::{Span, time_limit};
 use crate::error::{Error, require, shown};
 use crate::history_reader::{self, ReadingLimits, Stopped};
 use crate::model_program::{SharedModel, is_program};
+use crate::run::{self, flags};
 use crate::screen::screen;
 use budget::{Budget, Worker};
 use own_model::OwnModel;
@@ -37,14 +38,14 @@ const NAMES: &str = "\
 Formats:
   jsonl, edn, json-array, jepsen-log (also for csv and other tables), porcupine-kv,
   collection-log, awdit, plume, etcd-report;
-  trace: what the nodes of a Raft cluster did (see docs/trace-format.md)
+  trace: what the nodes of a Raft cluster did, one JSON event a line
 Models:
   register, cas-register, kv, multi-register, counter, number, set, queue, stack, list, etcd;
   locks: mutex, semaphore:N; with an owner: owner-mutex, reentrant-mutex, fenced-mutex,
   reentrant-fenced-mutex, owner-semaphore:N;
   for each element: unique-ids, total-queue, set-full, log, lease, watch, eventual-counter, echo;
   for transactions: append, rw-register, bank, bank-overdraft, long-fork;
-  your own, in any language: the path of a program (see docs/own-model.md)
+  your own, in any language: the path of a program that answers JSON lines
 Consistency models:
   linearizable, sequential, causal, read-your-writes, monotonic-reads;
   for each element: integrity;
@@ -55,22 +56,22 @@ Consistency models:
 
 /// Check recorded histories, or the traces of Raft nodes
 #[derive(Debug, Clone, Args)]
-#[command(after_help = NAMES)]
+#[command(after_long_help = NAMES)]
 pub struct CheckArguments {
     /// History files, plain or packed (gzip, zstd); `-` for standard input; or folders: a run of rafture, Jepsen or Maelstrom, one
     /// file for each client, or a report of etcd's robustness tests. Or one trace for each node of a cluster, or a folder with them
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Format of the files (see below)
+    /// Format of the files (`--help` lists them)
     #[arg(long, default_value = "auto", value_name = "NAME")]
     format: String,
     /// Names of the fields or columns, such as `process=client,value=result,ignore=site`
     #[arg(long, value_name = "PART=FIELD,…")]
     map: Option<FieldMap>,
-    /// Model that must explain the history (see below)
+    /// Model that must explain the history (`--help` lists them)
     #[arg(long, default_value = "auto", value_name = "NAME|PROGRAM")]
     model: String,
-    /// Consistency model (see below) [default: that of the run, or the strongest possible]
+    /// Consistency model (`--help` lists them) [default: that of the run, or the strongest possible]
     #[arg(long, value_name = "NAME", value_parser = |name: &str| name.parse().map(|level: Consistency| (level, name.to_owned())))]
     consistency: Option<(Consistency, String)>,
     /// First value of every register, as JSON, or `unknown`: each key may have held something else before the recording [default:
@@ -97,10 +98,16 @@ pub struct CheckArguments {
     json: bool,
 }
 
+impl CheckArguments {
+    pub(crate) fn are_traces(&self) -> bool {
+        let is_unnamed = self.format == "auto" && self.map.is_none();
+        self.format == traces::FORMAT || is_unnamed && trace_files::are_traces(&self.files)
+    }
+}
+
 /// Checks each file. Returns the worst verdict. A file that cannot be checked does not stop the others.
 pub(crate) fn check(arguments: &CheckArguments) -> Result<Verdict, Error> {
-    let is_unnamed = arguments.format == "auto" && arguments.map.is_none();
-    if arguments.format == traces::FORMAT || is_unnamed && trace_files::are_traces(&arguments.files) {
+    if arguments.are_traces() {
         return traces::check(arguments);
     }
     for (flag, file) in [("--witness", &arguments.witness), ("--html", &arguments.html)] {
@@ -269,6 +276,9 @@ fn read_and_check(
     if let (Some(promise), None) = (&promise, question.model) {
         model = model.map(|guessed| promise.model(guessed));
     }
+    if let Some(model) = model.filter(|&model| question.initial.is_some() && !has_initial_value(model)) {
+        run::warn([flags::no_effect("initial", &format!("with the model `{model}`"))]);
+    }
     let promise = promise.filter(|_| arguments.consistency.is_none());
     // These flags ask for `linearizable`.
     let may_use_promise = history.is_timed() && arguments.witness.is_none() && !question.has_leftovers;
@@ -378,6 +388,12 @@ fn read_and_check(
         );
     }
     Ok(Ok(answer))
+}
+
+/// The other models always begin empty, or at 0.
+fn has_initial_value(model: ModelKind) -> bool {
+    use ModelKind::{CasRegister, MultiRegister, Number, Register};
+    matches!(model, Register | CasRegister | MultiRegister | Number) || model.is_transactional()
 }
 
 fn has_succeeded(operation: &Operation) -> bool {

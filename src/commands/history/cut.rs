@@ -21,7 +21,7 @@ pub(super) struct Part {
     /// Keep only events up to this time after the start
     #[arg(long, value_name = "DURATION")]
     until: Option<Span>,
-    /// Keep only so many operations
+    /// Keep only this many operations
     #[arg(long, short = 'n', value_name = "COUNT")]
     operations: Option<usize>,
     /// Drop operations that were complete at this time; a valid history can become invalid

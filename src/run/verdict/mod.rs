@@ -83,7 +83,7 @@ pub(super) struct Evidence<'a> {
     pub(super) faults: &'a [FaultSpan],
     /// Kinds of faults in the schedule.
     pub(super) fault_kinds: &'a [String],
-    /// One sentence for each node that ended by itself.
+    /// One sentence for each node that exited unexpectedly.
     pub(super) crashes: &'a [String],
     pub(super) downtime: &'a Downtime,
     /// When all faults were healed; `None` if the run ended earlier.
@@ -150,38 +150,27 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checkers {
         let crashed = |_| because(Verdict::Unknown, "the checker crashed: this is a bug in rafture");
         (histories, invariants.map(|invariants| invariants.join().unwrap_or_else(crashed)))
     });
+    let is_totally_available = evidence.maelstrom.is_some_and(|options| options.is_totally_available);
+    // A checker without a result does not apply to this run.
     let all = [
-        ("operations", operations(evidence)),
-        ("faults", faults::judge(evidence)),
-        ("crashes", evidence.downtime.judge(evidence.crashes)),
-        ("liveness", liveness(evidence)),
-        ("recovery", recovery(evidence)),
+        ("operations", Some(operations(evidence))),
+        ("faults", Some(faults::judge(evidence))),
+        ("crashes", Some(evidence.downtime.judge(evidence.crashes))),
+        ("liveness", Some(liveness(evidence))),
+        ("recovery", Some(recovery(evidence))),
+        (INVARIANTS, invariants),
+        ("nodes", nodes::judge(evidence)),
+        ("machine", machine::figures(evidence)),
+        ("observer", observer::judge(evidence)),
+        ("replicas", observer::replicas(evidence)),
+        ("load", load::reach(evidence)),
+        ("availability", is_totally_available.then(|| load::availability(evidence))),
+        ("checks", (!evidence.own_checks.is_empty()).then(|| own_checks(evidence.own_checks))),
+        ("assertions", (!evidence.assertions.is_empty()).then(|| assertions(evidence.assertions))),
+        // What was not tested can have bugs, so such a run is never valid.
+        (INTERRUPTION, evidence.interruption.as_ref().map(|reason| because(Verdict::Unknown, reason))),
     ];
-    let invariants = invariants.map(|invariants| (INVARIANTS, invariants));
-    let own_checks = (!evidence.own_checks.is_empty()).then(|| ("checks", own_checks(evidence.own_checks)));
-    let assertions =
-        (!evidence.assertions.is_empty()).then(|| ("assertions", assertions(evidence.assertions)));
-    // What was not tested can have bugs, so such a run is never valid.
-    let interruption = evidence.interruption.as_ref();
-    let interruption = interruption.map(|reason| (INTERRUPTION, because(Verdict::Unknown, reason.clone())));
-    let named = all
-        .into_iter()
-        .chain(invariants)
-        .chain(nodes::judge(evidence).map(|result| ("nodes", result)))
-        .chain(machine::figures(evidence).map(|result| ("machine", result)))
-        .chain(observer::judge(evidence).map(|result| ("observer", result)))
-        .chain(observer::replicas(evidence).map(|result| ("replicas", result)))
-        .chain(load::reach(evidence).map(|result| ("load", result)))
-        .chain(
-            evidence
-                .maelstrom
-                .is_some_and(|options| options.is_totally_available)
-                .then(|| ("availability", load::availability(evidence))),
-        )
-        .chain(own_checks)
-        .chain(assertions)
-        .chain(interruption)
-        .map(|(name, result)| (name.to_owned(), result));
+    let named = all.into_iter().filter_map(|(name, result)| Some((name.to_owned(), result?)));
     let mut checkers = named.chain(histories).chain(failure).collect();
     misfits::judge(evidence, &mut checkers);
     evidence.downtime.explain(&mut checkers);
