@@ -96,7 +96,8 @@ fn check_from<I, M: Model>(
     limits: &Limits<'_>,
 ) -> Result<Outcome, ShapeError> {
     let keys = Keys::of(history);
-    let checked = check_keys(&keys, starts, limits);
+    let threads = limits.threads.clamp(1, keys.len().max(1));
+    let checked = check_keys(&keys, threads, &|number| check_key(&keys, number, starts, threads, limits));
     let engines: BTreeSet<&str> = checked.iter().flatten().flatten().map(|checked| checked.engine).collect();
     let mut outcome = Outcome {
         engine: engines.into_iter().collect::<Vec<_>>().join("+"),
@@ -146,13 +147,12 @@ struct CheckedKey {
 }
 
 /// Checks all keys. After a violation, later keys are skipped, so the first violated key is always the one that is
-/// reported.
-fn check_keys<I, M: Model>(
+/// reported. `check` is a trait object, so that the code for threads is not compiled again for each model.
+fn check_keys(
     keys: &Keys<'_>,
-    starts: &Starts<'_, I, impl Fn(&I) -> M + Sync>,
-    limits: &Limits<'_>,
+    threads: usize,
+    check: &(dyn Fn(usize) -> Result<CheckedKey, ShapeError> + Sync),
 ) -> Vec<Option<Result<CheckedKey, ShapeError>>> {
-    let threads = limits.threads.clamp(1, keys.len().max(1));
     let (next, violated) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
     let all: Mutex<Vec<Option<Result<CheckedKey, ShapeError>>>> =
         Mutex::new((0..keys.len()).map(|_| None).collect());
@@ -162,7 +162,7 @@ fn check_keys<I, M: Model>(
             if number >= keys.len() || number > violated.load(Ordering::Relaxed) {
                 return;
             }
-            let checked = check_key(keys, number, starts, threads, limits);
+            let checked = check(number);
             if matches!(checked, Ok(CheckedKey { end: SearchEnd::NoOrder { .. }, .. }) | Err(_)) {
                 violated.fetch_min(number, Ordering::Relaxed);
             }

@@ -198,9 +198,11 @@ impl<'h, M: Model> Search<'h, M> {
     /// Sessions whose next operation is possible. The one that completed first in the history is the last, because `run` tries it first.
     fn choices(&self) -> Vec<u32> {
         let all = 0..self.sessions.len() as u32;
-        let mut choices: Vec<u32> = all.filter(|&session| self.is_possible_next(session)).collect();
-        choices.sort_unstable_by_key(|&session| std::cmp::Reverse(self.urgency(session)));
-        choices
+        let possible = all.filter(|&session| self.is_possible_next(session));
+        // A sort with a closure would be compiled again for each model.
+        let mut choices = Vec::from_iter(possible.map(|session| (u32::MAX - self.urgency(session), session)));
+        choices.sort_unstable();
+        choices.into_iter().map(|(_, session)| session).collect()
     }
 
     fn urgency(&self, session: u32) -> u32 {

@@ -79,6 +79,7 @@ fn table(file: &Path) -> Vec<(String, bool)> {
 }
 
 #[test]
+#[ignore = "second tier: public data"]
 fn registers_of_etcd_as_porcupine_judges_them() {
     let Some(folder) = folder("porcupine") else { return };
     let mut checked = 0;
@@ -93,6 +94,7 @@ fn registers_of_etcd_as_porcupine_judges_them() {
 }
 
 #[test]
+#[ignore = "second tier: public data"]
 fn key_value_maps_of_porcupine() {
     let Some(folder) = folder("porcupine/kv") else { return };
     for file in files(&folder) {
@@ -102,6 +104,7 @@ fn key_value_maps_of_porcupine() {
 }
 
 #[test]
+#[ignore = "second tier: public data"]
 fn histories_of_knossos() {
     let Some(folder) = folder("knossos") else { return };
     for file in files(&folder) {
@@ -111,6 +114,7 @@ fn histories_of_knossos() {
 
 /// Small files after public reports, in the forms that people have.
 #[test]
+#[ignore = "second tier: public data"]
 fn forms_of_other_programs() {
     let Some(folder) = folder("cases") else { return };
     let valid =
@@ -134,6 +138,7 @@ fn forms_of_other_programs() {
 }
 
 #[test]
+#[ignore = "second tier: public data"]
 fn queues_and_stacks_of_limo() {
     let Some(folder) = folder("limo") else { return };
     for (name, is_valid) in table(&folder.join("verdicts.csv")) {
@@ -145,6 +150,7 @@ fn queues_and_stacks_of_limo() {
 }
 
 #[test]
+#[ignore = "second tier: public data"]
 fn histories_of_the_command_of_elle() {
     let Some(folder) = folder("elle-cli") else { return };
     let valid = ["bank.edn", "bank-neg.edn", "counter.edn", "set.edn"];
@@ -164,6 +170,7 @@ fn histories_of_the_command_of_elle() {
 
 /// The anomalies of each history, and the strongest consistency models that it satisfies.
 #[test]
+#[ignore = "second tier: public data"]
 fn transactions_of_elle() {
     let Some(folder) = folder("elle") else { return };
     let anomalies = |name: &str| {
@@ -184,6 +191,7 @@ fn transactions_of_elle() {
 }
 
 #[test]
+#[ignore = "second tier: public data"]
 fn transactions_of_awdit_keep_what_their_folder_says_and_no_more() {
     let Some(folder) = folder("awdit/tests") else { return };
     let levels = [Consistency::ReadCommitted, Consistency::ReadAtomic, Consistency::Causal];
@@ -226,6 +234,7 @@ fn outcome_of_report(recorded: &ParsedHistory) -> Outcome {
 }
 
 #[test]
+#[ignore = "second tier: public data"]
 fn a_report_of_etcd_is_valid() {
     let Some(recorded) = report(|_, text| text) else { return };
     let outcome = outcome_of_report(&recorded);
@@ -236,6 +245,7 @@ fn a_report_of_etcd_is_valid() {
 
 /// Each case changes one response. The text that it replaces occurs only once in the file.
 #[test]
+#[ignore = "second tier: public data"]
 fn lies_in_a_report_of_etcd_are_found() {
     let lies = [
         (
@@ -280,6 +290,7 @@ fn lies_in_a_report_of_etcd_are_found() {
 
 /// Small histories made after public reports.
 #[test]
+#[ignore = "second tier: public data"]
 fn ids_sets_and_locks_of_other_people() {
     let Some(folder) = folder("cases") else { return };
     for (name, anomaly) in [
