@@ -240,6 +240,7 @@ fn report() -> String {
 }
 
 #[test]
+#[ignore = "second tier: a browser"]
 fn the_time_axis_zooms_describes_the_pointed_time_and_follows_links() {
     let Some(browser) = browser_or_skip() else { return };
     let seen = answer(&elements(&browser, &report().replace("</body>", AXIS_READER), 1200), "seen");
@@ -274,6 +275,7 @@ fn the_time_axis_zooms_describes_the_pointed_time_and_follows_links() {
 
 /// Phones are at least 360 px wide. The window of the browser cannot be that narrow, so a style limits the page.
 #[test]
+#[ignore = "second tier: a browser"]
 fn the_page_fits_the_width_of_a_phone() {
     let Some(browser) = browser_or_skip() else { return };
     let narrow = "<style>html{width:360px;overflow-x:auto}body{width:360px}</style></head>";
@@ -289,6 +291,7 @@ fn the_page_fits_the_width_of_a_phone() {
 }
 
 #[test]
+#[ignore = "second tier: a browser"]
 fn zoom_keys_filter_and_hover_change_what_is_drawn() {
     let Some(browser) = browser_or_skip() else { return };
     let seen = answer(&elements(&browser, &page().replace("</body>", READER), 1200), "seen");

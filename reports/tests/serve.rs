@@ -612,6 +612,7 @@ fn elements(browser: &PathBuf, url: &str) -> String {
 }
 
 #[test]
+#[ignore = "second tier: a browser"]
 fn a_browser_shows_all_kinds_of_pages() {
     let Some(browser) = browser() else {
         return skip("no chromium is in the search path");

@@ -34,7 +34,6 @@ use crate::workers;
 use findings::{Printer, Standing};
 pub(crate) use program::{Adaptor, Instance};
 use search::Limits;
-pub(crate) use template as beginning;
 
 /// How long a search lasts without `--budget` and `--seeds`.
 const BUDGET: Duration = Duration::from_secs(60);

@@ -92,6 +92,7 @@ mod tests {
         for (line, command) in visible_commands("rafture", &program()) {
             let (short, long) = (help(&format!("{line} -h")), help(&format!("{line} --help")));
             let rows: usize = short.lines().map(|line| line.chars().count().div_ceil(100).max(1)).sum();
+            assert!(!long.contains("docs/"), "an installed program has no such folder: {long}");
             assert!(rows <= 24, "{rows} rows: {short}");
             assert!(short == long || short.contains("see more with '--help'"), "{short}");
             let visible = command.get_arguments().filter(|flag| !flag.is_hide_set());

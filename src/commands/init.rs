@@ -8,7 +8,7 @@ use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_workloads::systems::described::{EXAMPLE, SHIPPED, Shipped};
 
-use crate::adaptor::beginning::{self, Language};
+use crate::adaptor::template::{self, Language};
 use crate::error::Error;
 
 /// The built-in node, described from outside.
@@ -30,7 +30,7 @@ pub(crate) struct InitArguments {
 
 pub(crate) fn init(InitArguments { file, like, adaptor }: InitArguments) -> Result<Verdict, Error> {
     if let Some(language) = adaptor {
-        return beginning::write(language, &file.unwrap_or("adaptor".into()));
+        return template::write(language, &file.unwrap_or("adaptor".into()));
     }
     let (text, script) = match like.as_deref() {
         None => (EXAMPLE, None),

@@ -10,6 +10,7 @@ use futures_util::future::OptionFuture;
 use rafture_checker::consistency::Consistency;
 use rafture_checker::online::OnlineChecker;
 use rafture_checker::samples::Promise;
+use rafture_launcher::LatenessMonitor;
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{Cluster, NodeState};
 use rafture_nemesis::disk::{CrashPoint, Disks};
@@ -35,7 +36,6 @@ use super::cluster::TestCluster;
 use super::cluster_admin::SystemAdmin;
 use super::fault_activity::FaultActivity;
 use super::history::read_history;
-use super::lateness::LatenessMonitor;
 use super::machine_monitor::MachineMonitor;
 use super::own_checks::{Ended, OwnChecks};
 use super::plan::has_inferred_leader;
@@ -86,6 +86,9 @@ pub(crate) struct Record {
     pub(super) availability: Availability,
     /// `None` if no fault waited for one.
     pub(super) crash_points: Option<Vec<CrashPoint>>,
+    /// What the power losses assumed beyond ext4.
+    #[serde(default)]
+    pub(super) assumptions: Vec<String>,
     pub(super) clock: RunClock,
     pub(super) wall_start: SystemTime,
     /// When all faults were healed; `None` if the run ended before its recovery time was over.
@@ -130,6 +133,7 @@ impl Record {
             downtime: Downtime::default(),
             availability: Availability::default(),
             crash_points: None,
+            assumptions: Vec::new(),
             clock: RunClock::start(),
             wall_start: SystemTime::now(),
             healed_ns: None,
@@ -351,6 +355,7 @@ async fn execute_load(
     record.crashes = [cluster.cluster.crashes(), &cluster.fatal_lines()].concat();
     record.downtime = Downtime::of(&cluster.cluster, clock);
     record.crash_points = cluster.cluster.disks.as_ref().and_then(Disks::crash_points);
+    record.assumptions = cluster.cluster.disks.iter().flat_map(Disks::assumptions).collect();
     let disturbance = cluster.cluster.disturbance().map(str::to_owned).or(shortage.take());
     let stopped = cluster.cluster.stop();
     let written = writer.finish();

@@ -7,7 +7,7 @@
 //! | `oracles` | `--model`, `--observer` and `--self-checks` as types |
 //! | `plan` | what the flags mean, checked before anything starts |
 //! | `plan_file` | how `plan.json` stores them |
-//! | `cluster`, `start_failure` | the nodes, how they are started, and why they did not start |
+//! | `cluster` | the nodes, on top of the launcher |
 //! | `maelstrom` | the flags and figures that only programs for Maelstrom have |
 //! | `execution` | the run itself: load, faults, recording |
 //! | `exact` | the same in an emulated machine, where it repeats exactly |
@@ -15,7 +15,7 @@
 //! | `own_checks` | the programs of `--checks` |
 //! | `cluster_admin` | what faults ask the system for: its leader, a membership change |
 //! | `progress`, `fault_activity` | the progress line, and whether faults are active |
-//! | `machine_monitor`, `lateness`, `starvation` | what the machine does to the run, and which slowness that explains |
+//! | `machine_monitor`, `starvation` | what the machine does to the run, and which slowness that explains |
 //! | `recovery` | probe writes, and what else recovery times are made of |
 //! | `roll_call` | whether each node is back in the end |
 //! | `observation` | the observer, which asks each node for its state |
@@ -35,7 +35,6 @@ mod execution;
 mod fault_activity;
 pub(crate) mod flags;
 pub(crate) mod history;
-pub(crate) mod lateness;
 mod machine_monitor;
 mod maelstrom;
 mod observation;
@@ -50,7 +49,6 @@ mod recovery;
 mod retention;
 mod roll_call;
 pub(crate) mod seen_leaders;
-mod start_failure;
 mod starvation;
 pub(crate) mod traces;
 pub(crate) mod trial;
@@ -399,6 +397,7 @@ fn conclude(
         leaders: if is_calm { &shown_leaders } else { &[] },
         faults: &faults,
         fault_kinds: &fault_kinds,
+        assumptions: &record.assumptions,
         crashes: &record.crashes,
         downtime: &record.downtime,
         healed_ns: record.healed_ns,

@@ -41,7 +41,7 @@ impl RunArguments {
         Ok(options)
     }
 
-    pub(crate) fn switch(&self, name: &str) -> Option<bool> {
+    fn switch(&self, name: &str) -> Option<bool> {
         boolean(self.option(name)?).ok()
     }
 

@@ -239,7 +239,7 @@ fn a_cut_last_line_is_left_out_with_a_notice() {
     fs::write(&path, format!("{line}\n{}", &line[..30])).expect("a file");
     let ended = end(rafture("check").arg(&path));
     assert!(ended.out.contains("vacuous") && ended.out.contains("no operation succeeded"), "{}", ended.out);
-    assert!(ended.err.contains("line 2 is cut off and was left out"), "{}", ended.err);
+    assert!(ended.err.contains("line 2 is truncated and was left out"), "{}", ended.err);
 }
 
 #[test]

@@ -309,6 +309,7 @@ fn a_closed_output_ends_the_command_without_a_message() {
 
 /// Small histories after public reports, with their right verdicts. They are expected next to the repository.
 #[test]
+#[ignore = "second tier: public data"]
 fn histories_of_public_reports_have_the_right_verdict() {
     assert_right_verdicts("cases");
 }

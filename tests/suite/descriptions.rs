@@ -61,7 +61,11 @@ fn the_doctor_tries_each_part_of_the_built_in_node() {
     {
         assert!(out.contains(part), "{part}: {out}");
     }
-    assert!(out.lines().any(|line| line.contains("status.hash") && line.ends_with("checks: state")), "{out}");
+    assert!(
+        out.lines()
+            .any(|line| line.contains("status.hash") && line.ends_with("checks: state-machine-safety")),
+        "{out}"
+    );
 }
 
 #[test]

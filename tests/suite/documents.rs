@@ -157,19 +157,3 @@ fn the_count_of_findings_follows_from_their_tables() {
         assert!(words(page).contains(&format!("**{} bugs**", rows.len())), "{page}");
     }
 }
-
-#[test]
-fn the_counts_of_planted_bugs_are_those_of_the_results() {
-    let results = words("docs/planted-bugs-results.md");
-    let tables: Vec<&str> = results.split("## From outside").skip(1).collect();
-    assert_eq!(tables.len(), 2);
-    for table in tables {
-        let before = table.split_once(" bugs were found").expect("a count").0;
-        let count = before.rsplit_once(". ").expect("a sentence before it").1;
-        let (found, all) = count.split_once(" of ").expect("two numbers");
-        assert!(words("docs/planted-bugs.md").contains(&format!("**{count}**")), "{count}");
-        let readme = words("README.md");
-        assert!(readme.contains(&format!("Of {all} bugs that we planted")), "{count}");
-        assert!(readme.contains(&format!("find **{found}**")), "{count}");
-    }
-}

@@ -154,8 +154,7 @@ fn a_crash_at_a_restart_is_quoted_and_drawn() {
         return;
     };
     let results = run.results(1);
-    let start =
-        "n1 ended by itself at a restart, with exit code 1: KeyError: 'the entry after the snapshot' / File ";
+    let start = "n1 exited unexpectedly at a restart, with exit code 1: KeyError: 'the entry after the snapshot' / File ";
     assert!(results["reasons"][0].as_str().is_some_and(|reason| reason.starts_with(start)), "{results:#}");
     assert!(run.file("report.html").contains(r#""node":0,"label":"down: crashed at a restart""#));
 }

@@ -52,6 +52,7 @@ fn a_status_shows_terms_and_triggers_faults() {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn copies_that_stay_different_are_found_by_local_reads() {
     if !has_python() {
         return;

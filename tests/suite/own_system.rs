@@ -33,6 +33,7 @@ fn run(system: &str, flags: &str) -> Option<(i32, Value)> {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_described_store_is_tested_over_http_and_with_a_client_of_its_own() {
     if !has_python() {
         return;
@@ -67,6 +68,7 @@ fn complaint(folder: &Path, description: &str) -> String {
 }
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_wrong_description_is_explained_in_one_line() {
     if !has_python() {
         return;
@@ -112,6 +114,7 @@ fn nodes_that_do_not_know_each_other_are_refused() {
 
 /// The store writes, but does not sync: a power loss takes what it has acknowledged.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_power_loss_reaches_everything_that_a_program_writes() {
     if !has_python() {
         return;
@@ -144,6 +147,7 @@ const CUT: &str =
 
 /// During the partition, messages are lost. Only the program that repeats them delivers them later.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn programs_for_maelstrom_run_unchanged() {
     if !has_python() {
         return;
@@ -192,6 +196,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
+#[ignore = "second tier: needs Python"]
 fn the_node_that_answers_the_clients_of_all_nodes_leads() {
     if !has_python() {
         return;
@@ -215,6 +220,7 @@ fn the_node_that_answers_the_clients_of_all_nodes_leads() {
 
 /// After their last writes, replicas get ten seconds to agree. What they have lost is seen only after that.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn a_run_that_is_stopped_before_its_last_reads_is_not_valid() {
     if !has_python() {
         return;
@@ -260,6 +266,7 @@ fn a_server_in_rust_is_tested_without_output_unless_it_fails() {
 
 /// The second check finds a value that nobody may store.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn checks_of_the_owner_run_during_and_after_the_faults() {
     if !has_python() {
         return;
@@ -291,6 +298,7 @@ fn checks_of_the_owner_run_during_and_after_the_faults() {
 
 /// Writes what the SDK of Antithesis writes, and runs the store.
 #[test]
+#[ignore = "second tier: needs Python"]
 fn assertions_inside_of_the_nodes_are_judged() {
     if !has_python() {
         return;

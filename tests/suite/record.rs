@@ -24,6 +24,7 @@ fn row<'a>(ended: &'a Ended, id: &str) -> &'a str {
 }
 
 #[test]
+#[ignore = "second tier: an adaptor"]
 fn a_bug_counts_only_if_the_good_version_is_clean_and_shards_make_one_table() {
     if !has("python3", "--version") {
         return;

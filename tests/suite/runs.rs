@@ -525,7 +525,7 @@ fn a_node_that_ends_at_once_is_a_harness_failure_with_its_last_log_lines() {
     let (_stop, stopped) = watch::channel(false);
     let finished = rafture::run::run(&plan, program, stopped).expect("results");
     let results = serde_json::to_value(&finished.results).expect("plain data");
-    check_harness_failure(&runs, &results, "ended by itself with exit code 7: the disk is on fire");
+    check_harness_failure(&runs, &results, "exited unexpectedly with exit code 7: the disk is on fire");
 }
 
 #[test]
@@ -543,7 +543,7 @@ fn a_system_that_does_not_start_has_results_and_prints_one_json_object() {
     }
     assert_eq!((ended.code, ended.out.lines().count()), (4, 1), "{}{}", ended.out, ended.err);
     let results = serde_json::from_str(&ended.out).expect("one object");
-    check_harness_failure(&runs, &results, "ended by itself with exit code 2: no such option");
+    check_harness_failure(&runs, &results, "exited unexpectedly with exit code 2: no such option");
 }
 
 #[test]

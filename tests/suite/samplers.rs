@@ -16,7 +16,7 @@ use rafture_workloads::operation::{Completion, Operation};
 use rafture_workloads::systems::{self, Layout, NodeLayout, Route, Settings, System};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::command::skip;
+use crate::command::{Load, reserve, skip};
 
 const PATIENCE: Duration = Duration::from_secs(90);
 /// A server that is starting may accept a connection and never answer on it.
@@ -71,6 +71,7 @@ fn start(system: &dyn System, layout: &Layout) -> Server {
     let mut command = Command::new("sh");
     command.arg("-c").arg(format!("{}\nexec \"$0\" \"$@\"", launch.setup)).arg(launch.program);
     command.args(launch.arguments).envs(launch.environment).current_dir(folder).process_group(0);
+    reserve(Load::Heavy);
     Server(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a shell"))
 }
 
@@ -117,6 +118,7 @@ fn check(name: &str, port: u16, is_whole: impl Fn(&Sample) -> bool) {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn etcd_reports_its_raft_state_its_members_and_a_hash() {
     check("etcd", 7100, |sample| {
         let is_alone = sample.leader.is_some() && sample.members == sample.leader.clone().map(|id| vec![id]);
@@ -132,11 +134,13 @@ fn etcd_reports_its_raft_state_its_members_and_a_hash() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn nats_reports_its_last_message() {
     check("nats", 7110, |sample| sample.applied >= Some(130));
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn zookeeper_reports_its_last_change_and_a_hash() {
     check("zookeeper", 7120, |sample| {
         sample.applied > Some(130) && sample.hash_at.as_ref().is_some_and(|at| at.starts_with("zxid 0x"))
@@ -144,6 +148,7 @@ fn zookeeper_reports_its_last_change_and_a_hash() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn redis_reports_the_epoch_and_the_master_of_its_sentinel() {
     let is_own = |leader: &String| leader.ends_with(":7130");
     check("redis", 7130, |sample| sample.term == Some(0) && sample.leader.as_ref().is_some_and(is_own));

@@ -60,7 +60,7 @@ fn files_and_folders_of_traces_are_one_cluster() {
     }
     let notices = check(&all, "flat").err;
     for notice in
-        ["`flat/notes.txt` is not a trace", "n2.log: line 3 is cut off", "n0.jsonl: the file is empty"]
+        ["`flat/notes.txt` is not a trace", "n2.log: line 3 is truncated", "n0.jsonl: the file is empty"]
     {
         assert!(notices.contains(notice), "{notices}");
     }

@@ -274,6 +274,7 @@ fn wrong_arguments_give_one_line_with_a_hint() {
 
 /// Compares both distributions with the Kolmogorov–Smirnov test (1 %). The real one may be up to 30 ms late, because the machine may be busy.
 #[test]
+#[ignore = "second tier: a long search"]
 fn real_elections_are_as_simulated_ones() {
     const TRIALS: usize = 40;
     let store = tempfile::tempdir().expect("a folder");

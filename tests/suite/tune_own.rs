@@ -243,6 +243,7 @@ fn validate(command: &[&str], settings: &str) {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn consul_runs_with_the_advised_multiplier() {
     let Some(line) = advised("consul", "3s..6s") else { return };
     assert_eq!(line, "performance { raft_multiplier = 3 }");
@@ -250,6 +251,7 @@ fn consul_runs_with_the_advised_multiplier() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn nomad_runs_with_the_advised_multiplier() {
     let Some(line) = advised("nomad", "2s..4s") else { return };
     assert_eq!(line, "server { raft_multiplier = 2 }");
@@ -257,6 +259,7 @@ fn nomad_runs_with_the_advised_multiplier() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn ovsdb_runs_with_the_advised_timer() {
     let Some(line) = advised("ovsdb", "4s..8s") else { return };
     assert!(line.contains("--election-timer=4000 "), "{line}");
@@ -283,6 +286,7 @@ fn ovsdb_runs_with_the_advised_timer() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn mongodb_runs_with_the_advised_timeout() {
     advised("mongodb", "5s..6s")
         .inspect(|line| assert!(line.contains("electionTimeoutMillis = 5000;"), "{line}"));

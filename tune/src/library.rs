@@ -7,7 +7,7 @@ use rafture_adaptor::host::Nodes;
 use rafture_reports::tune::{Configuration, Failure, Timing};
 use rafture_sim::elections::{Cause, Setup, Stalls, Trial};
 use rafture_simulator::elections::{self, Cluster, Stall};
-use rafture_simulator::{Subject, Trouble};
+use rafture_simulator::{ProtocolError, Subject};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
@@ -26,8 +26,8 @@ pub struct Library {
     pub(super) timing: Timing,
 }
 
-fn harness(trouble: Trouble) -> Error {
-    Error::Cluster(trouble.message)
+fn harness(error: ProtocolError) -> Error {
+    Error::Cluster(error.message)
 }
 
 impl Library {

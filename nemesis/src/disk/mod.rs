@@ -41,6 +41,7 @@ mod proof;
 mod undo;
 pub(crate) mod whole_syncs;
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -97,6 +98,7 @@ struct Disk {
     condition: DiskCondition,
     /// The time of the earlier copy, if there is one.
     copied: Option<Instant>,
+    assumptions: BTreeSet<&'static str>,
 }
 
 /// The folder of a node. Dropping it moves the data back to the data folder.
@@ -133,6 +135,7 @@ impl Disks {
                 folder: NodeFolder(folder.clone()),
                 condition: DiskCondition::default(),
                 copied: None,
+                assumptions: BTreeSet::new(),
             })
         };
         let disks = folders.iter().map(open).collect::<Result<_, _>>()?;
@@ -275,8 +278,15 @@ impl Disks {
             let disk = &mut self.disks[node];
             (disk.probe.lost, disk.probe.beyond) =
                 disk.run("lose unsynced data in", |mount, _| mount.lose_as(loss, promise))?;
+            disk.assumptions.extend(disk.probe.assumed());
         }
         Ok(())
+    }
+
+    /// What all power losses so far have assumed beyond ext4, each as a clause.
+    #[doc(hidden)]
+    pub fn assumptions(&self) -> BTreeSet<String> {
+        self.disks.iter().flat_map(|disk| &disk.assumptions).map(ToString::to_string).collect()
     }
 
     /// Copies a node's data, in place of the earlier copy. The node may run.

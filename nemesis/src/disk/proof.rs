@@ -273,13 +273,19 @@ impl DiskProbe {
         )
     }
 
-    /// What the last power loss assumed beyond ext4, after a semicolon. Empty if nothing.
-    fn assumptions(&self) -> String {
+    /// What the last power loss assumed beyond ext4.
+    pub(super) fn assumed(&self) -> Vec<&'static str> {
         let mut assumptions = self.beyond.assumptions();
         if self.misses_whole_syncs && self.lost.files + self.lost.names > 0 {
             assumptions
                 .push("the program does not use `sync` or `syncfs`, which cannot be seen on this machine");
         }
+        assumptions
+    }
+
+    /// The same after a semicolon. Empty if nothing.
+    fn assumptions(&self) -> String {
+        let assumptions = self.assumed();
         if assumptions.is_empty() {
             return String::new();
         }

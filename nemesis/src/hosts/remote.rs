@@ -401,7 +401,8 @@ fn await_end(process: &mut Child, deadline: Instant) -> io::Result<()> {
     Ok(())
 }
 
-/// A word for a shell.
+/// A word for a shell. A NUL byte stays, so that the start of the process fails with a message.
 fn quoted(word: &OsStr) -> String {
-    format!("'{}'", word.to_string_lossy().replace('\'', r"'\''"))
+    let word = word.to_string_lossy();
+    shlex::Quoter::new().allow_nul(true).quote(&word).expect("only NUL is an error").into_owned()
 }

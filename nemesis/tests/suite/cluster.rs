@@ -81,12 +81,12 @@ fn a_node_that_ends_by_itself_is_a_crash_and_its_children_are_killed() {
         cluster.notice_crashes();
         !cluster.crashes().is_empty()
     });
-    assert_eq!(cluster.crashes(), ["n1 ended by itself with exit code 3: broken"]);
+    assert_eq!(cluster.crashes(), ["n1 exited unexpectedly with exit code 3: broken"]);
     let child = fs::read_to_string(folder.path().join("n1/child")).expect("a child");
     let child: u32 = child.trim().parse().expect("a number");
     wait_until("the child goes", || !matches!(state(child), Some('R' | 'S')));
     let killed = cluster.kill(&[0]).expect("nothing to do");
-    assert!(killed.is_empty(), "what has ended by itself was not killed");
+    assert!(killed.is_empty(), "what has exited unexpectedly was not killed");
 }
 
 /// The second daemon has neither the parent nor the group of the node. The first one has no environment.

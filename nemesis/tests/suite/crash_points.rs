@@ -85,7 +85,7 @@ fn a_node_that_does_not_recover_is_a_crash_that_names_its_point() {
     let script = format!("[ -e data/*.tmp ] && echo a file is left >&2 && exit 3\n{SAVES_AT_START}");
     with_disk(&script, |cluster, node| {
         crash_at_rename(cluster, node, "crash-point:kill");
-        let expected = "n1 ended by itself at a restart, with exit code 3: a file is left; before that restart, it was killed \
+        let expected = "n1 exited unexpectedly at a restart, with exit code 3: a file is left; before that restart, it was killed \
                         just before `rename snap-*.tmp to snap-*.done` (follows `write snap-*.tmp`)";
         assert_eq!(cluster.crashes(), [expected]);
     });

@@ -38,6 +38,7 @@ fn correct_nodes_survive_every_seed() {
 }
 
 #[test]
+#[ignore = "second tier: a long search"]
 fn legal_changes_are_never_reported() {
     for change in Defect::LEGAL {
         let mut has_effect = false;
@@ -55,6 +56,7 @@ fn legal_changes_are_never_reported() {
 
 /// Events measure the work without a clock.
 #[test]
+#[ignore = "second tier: a long search"]
 fn a_guided_search_reaches_more_situations_with_the_same_work() {
     let [plain, guided] = [Strategy::Plain, Strategy::Guided].map(|strategy| {
         let (mut events, mut situations) = (0, BTreeSet::new());
@@ -105,6 +107,7 @@ fn a_smaller_schedule_still_shows_a_bug() {
 
 /// Bugs of tier 5 can need longer. Their saved scenarios keep them caught.
 #[test]
+#[ignore = "second tier: a long search"]
 fn planted_bugs_are_found_soon() {
     let bugs = Mutex::new(Defect::ALL.iter().filter(|defect| defect.tier < 5));
     let missed = Mutex::new(Vec::new());

@@ -272,11 +272,12 @@ impl Canary {
     /// Turns off the oracles that `run` lacks, unless `[canary]` asks for them. A bug that such an oracle finds says nothing about `run`.
     fn limit_to_oracles_of(&mut self, run: &Plan) {
         let Ok(own) = meaning(&self.flags) else { return };
-        for (name, has_oracle) in [
-            (run::SELF_CHECKS, run.has_self_checks() || own.audit_disks == Some(true)),
-            (run::OBSERVER, run.arguments.has_observer()),
+        let oracles = own.oracles();
+        for (name, asked, has_oracle) in [
+            (run::SELF_CHECKS, oracles.self_checks, run.has_self_checks() || own.audit_disks == Some(true)),
+            (run::OBSERVER, oracles.observer, run.arguments.has_observer()),
         ] {
-            if !has_oracle && own.switch(name).is_none() {
+            if !has_oracle && asked.is_none() {
                 self.flags.push(Flag::new(name, "off"));
             }
         }
@@ -286,8 +287,9 @@ impl Canary {
     fn aim_faults(&mut self) {
         let mut aimed = self.clone();
         aimed.flags.push(Flag::new("faults", "partition:isolate@leader"));
-        let is_needed =
-            self.defect == CANARY_DEFECT && self.flags.contains(&Flag::new(run::SELF_CHECKS, "off"));
+        let lacks_self_checks =
+            meaning(&self.flags).is_ok_and(|own| own.oracles().self_checks == Some(false));
+        let is_needed = self.defect == CANARY_DEFECT && lacks_self_checks;
         // The run is not possible if `[canary]` has faults of its own, or too few nodes.
         if is_needed && check_run(Kind::Runs, &aimed.flags(Kind::Runs, 1)).is_ok() {
             *self = aimed;
@@ -410,9 +412,8 @@ impl Campaign {
                 .map_err(|message| self.locate(&combination, &message))?;
             if let Some(plan) = plan {
                 canary.limit_to_oracles_of(&plan);
-                warnings.extend(
-                    plan.arguments.configured_system().iter().flat_map(|system| plan.warnings(&**system)),
-                );
+                let (typed, system) = (self.flags(&combination, 1), plan.arguments.configured_system());
+                warnings.extend(system.iter().flat_map(|system| plan.warnings_for(&typed, &**system)));
             }
         }
         canary.aim_faults();

@@ -47,7 +47,7 @@ const JOBS_MAX: usize = 64;
 pub struct CampaignArguments {
     #[command(subcommand)]
     other: Option<Other>,
-    /// Campaign file (see docs/campaigns.md)
+    /// Campaign file
     #[arg(required = true, value_name = "FILE.toml")]
     file: Option<PathBuf>,
     /// Make only a part of the runs: `1/4` is the first quarter

@@ -14,7 +14,7 @@ use rafture_reports::results::CheckerResult;
 use rafture_reports::store::UtcTime;
 use rafture_sim::adaptor::{BuiltIn, SELF_CHECKS};
 use rafture_sim::{Finding, Plan, Strategy, shrink};
-use rafture_simulator::{Subject, Trouble};
+use rafture_simulator::{ProtocolError, Subject};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -130,7 +130,7 @@ impl Trial {
         };
         match task.method {
             Method::General => {
-                trial.search_as_library(defect).map_err(|trouble| Error::Cluster(trouble.message))?;
+                trial.search_as_library(defect).map_err(|error| Error::Cluster(error.message))?;
             }
             Method::Sim => trial.simulate(defect, Strategy::Guided),
             Method::Plain => trial.simulate(defect, Strategy::Plain),
@@ -161,7 +161,7 @@ impl Trial {
     }
 
     /// Searches as `rafture sim --adaptor --strict` does with one thread, without the self-checks.
-    fn search_as_library(&mut self, defect: &Defect) -> Result<(), Trouble> {
+    fn search_as_library(&mut self, defect: &Defect) -> Result<(), ProtocolError> {
         let (began, nodes) = (cpu_time(), &mut Host::new(BuiltIn::new(defect.rules)));
         let mut subject = Subject::of(nodes)?.strict();
         subject.fix_setting(SELF_CHECKS, "false").expect("the node has this setting");

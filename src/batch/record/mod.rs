@@ -65,7 +65,7 @@ pub(crate) struct RecordArguments {
     /// Time of one search with real processes
     #[arg(long, default_value = "15m", value_name = "DURATION", value_parser = time_limit)]
     real_budget: Span,
-    /// Take the bugs from this file, and no others (see docs/track-record.md); repeatable
+    /// Take the bugs from this file, and no others; repeatable
     #[arg(long, value_name = "FILE.toml")]
     bugs: Vec<PathBuf>,
     /// Make only the I-th of N parts; `rafture campaign merge` joins the stores

@@ -84,7 +84,12 @@ fn run(process: &RunProcess, program: &Path) -> io::Result<(Option<Results>, f64
 
 fn find(task: &Task<'_>, results: &Results) -> Option<Find> {
     let reasons = results.reasons.iter().filter(|_| results.verdict == Verdict::Invalid);
-    let sentence = reasons.into_iter().find(|reason| task.signature.is_match(reason))?.clone();
+    // A user's file of bugs may have the words that 0.2.0 had for a crash.
+    let matches = |reason: &str| {
+        task.signature.is_match(reason)
+            || task.signature.is_match(&reason.replace("exited unexpectedly", "ended by itself"))
+    };
+    let sentence = reasons.into_iter().find(|reason| matches(reason))?.clone();
     let checks = results.checkers.iter().filter(|(_, checker)| checker.verdict == Verdict::Invalid);
     let check = checks.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
     Some(Find { check, sentence, command: results.command.clone(), case: None })

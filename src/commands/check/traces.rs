@@ -71,7 +71,7 @@ fn read_and_check(files: &Files, mut notices: Vec<String>) -> Result<(Findings, 
             is_empty = false;
         }
         let cut = trace.finish().map_err(invalid)?;
-        notices.extend(cut.map(|line| format!("{}: line {line} is cut off and was left out", shown(file))));
+        notices.extend(cut.map(|line| format!("{}: line {line} is truncated and was left out", shown(file))));
         notices.extend(is_empty.then(|| format!("{}: the file is empty", shown(file))));
         traces.insert(node.clone(), trace);
     }
@@ -87,17 +87,17 @@ fn print_text(files: &Files, findings: &Findings) {
         println!("  {VACUOUS}");
     }
     for violation in &findings.violations {
-        println!("  {}: {}", violation.invariant.name(), plain(&violation.sentence));
+        println!("  {}: {}", violation.invariant.title(), plain(&violation.sentence));
         for (node, line) in &violation.lines {
             println!("    {}:{line}", shown(&files[node]));
         }
     }
-    let tested = findings.tested.iter().map(|(invariant, count)| format!("{} ({count})", invariant.name()));
+    let tested = findings.tested.iter().map(|(invariant, count)| format!("{} ({count})", invariant.title()));
     if !findings.tested.is_empty() {
         println!("  comparisons: {}", tested.collect::<Vec<_>>().join(", "));
     }
     for (invariant, needs) in &findings.untested {
-        println!("  not tested: {}, which needs {needs}", invariant.name());
+        println!("  not tested: {}, which needs {needs}", invariant.title());
     }
 }
 

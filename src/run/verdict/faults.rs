@@ -1,15 +1,12 @@
 //! The checker `faults`: whether each kind of fault took effect, and was undone.
 
-use std::collections::BTreeSet;
-
 use rafture_checker::verdict::Verdict;
-use rafture_nemesis::disk::ASSUMES;
-use rafture_nemesis::injector::DECLINED;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::fault_counts;
 use rafture_reports::results::{CheckerResult, FaultCount, REMARKS};
 use serde_json::json;
 
+use super::outages::declined;
 use super::{Evidence, because, forgetful, result, valid};
 
 /// A kind of fault that never took effect tested nothing. A fault that could not be injected or undone is a failure of the
@@ -26,7 +23,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> CheckerResult {
         let error = fault.error.as_deref().unwrap_or_default();
         let mut reason = format!("the fault `{}` could not be {step}: {error}", fault.label);
         let forgetful = Vec::from_iter(forgetful(evidence.faults)).join(" ");
-        if error.starts_with(DECLINED) && !forgetful.is_empty() {
+        if declined(fault).is_some() && !forgetful.is_empty() {
             reason +=
                 &format!("; faults took synced data from {forgetful}, so the cluster may lack a quorum");
         }
@@ -60,7 +57,7 @@ fn refusal<'e>(evidence: &Evidence<'e>, kind: &str) -> Option<&'e str> {
     let of_kind = evidence.faults.iter().filter(|fault| fault.kind == kind && fault.planned_ns > 0);
     let last = of_kind.clone().max_by_key(|fault| fault.planned_ns)?;
     let is_lacking = of_kind.clone().all(|fault| fault.is_declined) && !evidence.is_built_in;
-    last.error.as_ref()?.strip_prefix(DECLINED).filter(|_| is_lacking)
+    declined(last).filter(|_| is_lacking)
 }
 
 /// The result for a kind of fault that never took effect.
@@ -75,14 +72,4 @@ fn without_effect(evidence: &Evidence<'_>, kind: &str, count: FaultCount) -> Che
     let error = of_kind.filter_map(|fault| fault.error.as_ref()).next();
     let error = error.map(|error| format!(": {error}")).unwrap_or_default();
     because(Verdict::Vacuous, format!("`{kind}` never took effect{error}"))
-}
-
-/// What the power losses of a run assumed beyond what ext4 does, in a sentence. A violation may depend on it.
-pub(super) fn assumption(faults: &[FaultSpan]) -> Option<String> {
-    let proofs = faults.iter().filter_map(|fault| fault.evidence.as_deref());
-    let lists =
-        proofs.flat_map(|proof| proof.split(ASSUMES).skip(1)).filter_map(|rest| rest.split(';').next());
-    let all = Vec::from_iter(lists.flat_map(|list| list.split(", and that ")).collect::<BTreeSet<&str>>());
-    let all = (!all.is_empty()).then(|| all.join(", and that "))?;
-    Some(format!("a power loss took more than ext4 would, so the verdict assumes that {all}"))
 }

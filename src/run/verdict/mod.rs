@@ -83,6 +83,8 @@ pub(super) struct Evidence<'a> {
     pub(super) faults: &'a [FaultSpan],
     /// Kinds of faults in the schedule.
     pub(super) fault_kinds: &'a [String],
+    /// What the power losses assumed beyond ext4. A violation may depend on it.
+    pub(super) assumptions: &'a [String],
     /// One sentence for each node that exited unexpectedly.
     pub(super) crashes: &'a [String],
     pub(super) downtime: &'a Downtime,
@@ -175,10 +177,10 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checkers {
     misfits::judge(evidence, &mut checkers);
     evidence.downtime.explain(&mut checkers);
     seen::add(evidence, &mut checkers);
-    if let Some(faults) = checkers.get_mut("faults") {
-        faults
-            .details
-            .extend(faults::assumption(evidence.faults).map(|sentence| (ASSUMPTION.into(), sentence.into())));
+    if let Some(faults) = checkers.get_mut("faults").filter(|_| !evidence.assumptions.is_empty()) {
+        let all = evidence.assumptions.join(", and that ");
+        let sentence = format!("a power loss took more than ext4 would, so the verdict assumes that {all}");
+        faults.details.insert(ASSUMPTION.into(), sentence.into());
     }
     checkers
 }

@@ -94,7 +94,7 @@ fn gap(outcome: &Outcome) -> Option<String> {
     }
     if !outcome.blind.is_empty() {
         let blind =
-            Vec::from_iter(outcome.blind.iter().map(|promise| format!("`{}`", promise.name()))).join(", ");
+            Vec::from_iter(outcome.blind.iter().map(|promise| format!("`{}`", promise.title()))).join(", ");
         return Some(format!(
             "the observer has not checked {blind}: the status was missing for more than half of the run"
         ));
@@ -107,7 +107,7 @@ fn gap(outcome: &Outcome) -> Option<String> {
 fn seen(outcome: &Outcome) -> String {
     let mut by_share: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
     for (promise, share) in &outcome.seen_shares {
-        by_share.entry((100.0 * share).round() as u64).or_default().push(promise.name());
+        by_share.entry((100.0 * share).round() as u64).or_default().push(promise.title());
     }
     let shares = by_share
         .iter()

@@ -67,6 +67,7 @@ pub(super) fn verdict(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>)
         leaders: &[],
         faults: &[proven],
         fault_kinds: &kinds,
+        assumptions: &[],
         crashes: &[],
         downtime: &Downtime::default(),
         healed_ns: Some(4_000_000_000),

@@ -9,8 +9,9 @@ use rafture_nemesis::disk::{self, DiskCondition};
 use rafture_nemesis::hosts::{Condition, Hosts, Link, NetworkChoice};
 use rafture_reports::tune::{Failure, Timing};
 use rafture_workloads::systems;
-use skipped_tests::skip;
 use tokio::sync::watch;
+
+use crate::command::{Load, reserve, skip};
 
 const TIMING: Timing = Timing { heartbeat_ms: 50.0, election_timeout_ms: [150.0, 300.0] };
 /// For syncs and for scheduling, on a machine that runs other tests but is not overloaded.
@@ -27,6 +28,7 @@ fn missing(system: &str) -> Option<String> {
 }
 
 fn plan(system: &str, folder: &Path) -> TrialPlan {
+    reserve(Load::Heavy);
     TrialPlan {
         system: system.into(),
         nodes: 3,
@@ -106,6 +108,7 @@ fn times_are_plausible_for_every_failure_of_our_leader() {
 }
 
 #[test]
+#[ignore = "second tier: another system"]
 fn times_are_plausible_for_every_failure_of_an_etcd_leader() {
     check_trials("etcd");
 }

@@ -97,6 +97,7 @@ mod tests {
 
     /// The curve without randomness does not fit: only the jitter of links and disks ends its split votes, and that is unknown.
     #[test]
+    #[ignore = "second tier: a long search"]
     fn simulated_percentiles_are_within_10_percent_or_10_ms_of_the_published_ones() {
         for (index, curve) in CURVES.iter().enumerate().filter(|(_, curve)| curve.is_random()) {
             let times = super::super::sorted_ms(&curve.simulate(index, 1, TRIALS));
@@ -115,6 +116,7 @@ mod tests {
     }
     /// Compares the constants with the curves that were read from the figure, where that file is available.
     #[test]
+    #[ignore = "second tier: public data"]
     fn the_published_percentiles_are_those_of_the_figure() {
         let Ok(points) = std::fs::read_to_string("../../shared/data/fig16_cdf.csv") else {
             return skipped_tests::skip("the published curves are not in `../shared/data`");

@@ -127,7 +127,7 @@ impl MeasuredArguments {
                 }
                 (Kind::Syncs, ..) => periods.push(Period { syncs: column()?, ..Period::default() }),
                 (Kind::RoundTrips, ..) => {
-                    periods.push(Period { round_trips: column()?, ..Period::default() })
+                    periods.push(Period { round_trips: column()?, ..Period::default() });
                 }
             }
         }

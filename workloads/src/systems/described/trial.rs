@@ -186,7 +186,7 @@ impl Trial {
         let mut missing = Vec::new();
         for part in ["term", "role", "vote", "last", "commit", "applied", "members", "hash"] {
             let is_lacking = |group: &[&str]| !group.iter().any(|part| parts.contains(part));
-            let check = |&(promise, name): &(Promise, &str)| {
+            let check = |&(promise, _): &(Promise, &str)| {
                 let lacking: Vec<&[&str]> =
                     promise.needs().iter().copied().filter(|group| is_lacking(group)).collect();
                 let others: Vec<&str> =
@@ -197,7 +197,7 @@ impl Trial {
                     format!(" (with {})", others.join(" and "))
                 };
                 (description.promises.has(promise) && others.len() < lacking.len())
-                    .then(|| format!("{name}{with}"))
+                    .then(|| format!("{}{with}", promise.title()))
             };
             let checks: Vec<String> = Promise::ALL.iter().filter_map(check).collect();
             let mut adds =
@@ -219,7 +219,7 @@ impl Trial {
         let has_settings = description.settings.lists().next().is_some();
         let has_traces = system.writes_traces();
         let unpromised = Promise::ALL.iter().filter(|(promise, _)| !description.promises.has(*promise));
-        let unpromised = unpromised.map(|(_, name)| *name).collect::<Vec<_>>().join(", ");
+        let unpromised = unpromised.map(|(promise, _)| promise.title()).collect::<Vec<_>>().join(", ");
         let promises = format!("stricter checks, if the system promises: {unpromised}");
         for (is_missing, key, adds) in [
             (!has(AdminCommand::Snapshot), "commands.snapshot", "the fault snapshot"),

@@ -1,3 +1,0 @@
-//! Whether the machine is overloaded.
-
-pub(crate) use rafture_launcher::LatenessMonitor;
