@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use maud::html;
+use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 use rafture_checker::verdict::Verdict;
 use serde_json::Value;
 
@@ -37,21 +37,24 @@ pub(crate) fn run(results: &Results) -> String {
 
 /// A file with one test suite that has these cases, in this order.
 pub(crate) fn xml(suite: &str, cases: &[Case]) -> String {
-    let count = |wanted| cases.iter().filter(|case| result_element(case.verdict) == Some(wanted)).count();
-    let [skipped, errors, failures] = ["skipped", "error", "failure"].map(count);
-    let counts = format!(r#"tests="{}" skipped="{skipped}""#, cases.len());
+    let suite_name = visible(suite);
+    let mut tests = TestSuite::new(&*suite_name);
+    for case in cases {
+        let mut test = TestCase::new(&*visible(&case.name), status(case));
+        test.set_classname(&*suite_name).set_time(duration(case.seconds));
+        test.add_property(Property::new("verdict", case.verdict.to_string()));
+        test.add_properties(case.seed.map(|seed| Property::new("seed", seed.to_string())));
+        if !case.command.is_empty() {
+            test.add_property(Property::new("command", &*visible(&case.command)));
+        }
+        tests.add_test_case(test);
+    }
     // CI servers show the sum, even for cases that ran at the same time.
-    let time = cases.iter().fold(0.0, |sum, case| sum + seconds(case));
-    let cases: String = cases.iter().map(|case| case_element(suite, case)).collect();
-    let suite = escaped(suite);
-    format!(
-        r#"<?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="rafture" {counts} failures="{failures}" errors="{errors}" time="{time:.3}">
-    <testsuite name="{suite}" {counts} errors="{errors}" failures="{failures}" time="{time:.3}">{cases}
-    </testsuite>
-</testsuites>
-"#
-    )
+    let time = duration(cases.iter().map(|case| duration(case.seconds).as_secs_f64()).sum());
+    tests.set_time(time);
+    let mut report = Report::new("rafture");
+    report.set_time(time).add_test_suite(tests);
+    report.to_string().expect("text can be written to memory")
 }
 
 /// The verdict as a test case. Its time is that of the run without the checkers, which have test cases of their own.
@@ -84,53 +87,25 @@ fn checker_case(results: &Results, name: &str, checker: &CheckerResult) -> Case 
     }
 }
 
-/// Each element of the file begins with its line feed and its indentation.
-fn case_element(suite: &str, case: &Case) -> String {
-    let property = |name, value| format!("\n                <property name=\"{name}\" value=\"{value}\"/>");
-    let mut properties = property("verdict", case.verdict.to_string());
-    properties.extend(case.seed.map(|seed| property("seed", seed.to_string())));
+fn status(case: &Case) -> TestCaseStatus {
+    let mut status = match case.verdict {
+        Verdict::Valid => return TestCaseStatus::success(),
+        Verdict::Vacuous => TestCaseStatus::skipped(),
+        Verdict::Unknown | Verdict::Harness => TestCaseStatus::non_success(NonSuccessKind::Error),
+        Verdict::Invalid => TestCaseStatus::non_success(NonSuccessKind::Failure),
+    };
+    let first = case.reasons.first().map_or("no reason was recorded", String::as_str);
+    let mut description = case.reasons.join("\n");
     if !case.command.is_empty() {
-        properties += &property("command", escaped(&case.command));
+        description.push_str(&format!("\n\nrepeat it with:\n{}", case.command));
     }
-    let (name, suite, time) = (escaped(&case.name), escaped(suite), seconds(case));
-    let result = result(case).unwrap_or_default();
-    format!(
-        r#"
-        <testcase name="{name}" classname="{suite}" time="{time:.3}">
-            <properties>{properties}
-            </properties>{result}
-        </testcase>"#
-    )
+    status.set_type(case.verdict.to_string());
+    status.set_message(&*visible(first)).set_description(&*visible(&description));
+    status
 }
 
-/// The element that says why a case has not passed.
-fn result(case: &Case) -> Option<String> {
-    let (element, verdict) = (result_element(case.verdict)?, case.verdict);
-    let message = escaped(case.reasons.first().map_or("no reason was recorded", String::as_str));
-    let mut text = escaped(&case.reasons.join("\n"));
-    if !case.command.is_empty() {
-        text += &format!("\n\nrepeat it with:\n{}", escaped(&case.command));
-    }
-    Some(format!("\n            <{element} message=\"{message}\" type=\"{verdict}\">{text}</{element}>"))
-}
-
-fn result_element(verdict: Verdict) -> Option<&'static str> {
-    match verdict {
-        Verdict::Valid => None,
-        Verdict::Vacuous => Some("skipped"),
-        Verdict::Unknown | Verdict::Harness => Some("error"),
-        Verdict::Invalid => Some("failure"),
-    }
-}
-
-/// XML has the same special characters as HTML. It also forbids most control characters, even as entities.
-fn escaped(text: &str) -> String {
-    html! { (visible(text)) }.into_string().replace('\'', "&apos;")
-}
-
-/// A time that is negative or not a number becomes 0, because a CI server would reject the file.
-fn seconds(case: &Case) -> f64 {
-    Duration::try_from_secs_f64(case.seconds).unwrap_or_default().as_secs_f64()
+fn duration(seconds: f64) -> Duration {
+    Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
 #[cfg(test)]

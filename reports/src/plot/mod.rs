@@ -12,7 +12,6 @@ pub(crate) mod legend;
 mod over_time;
 pub(crate) mod palette;
 pub(crate) mod panel;
-mod png;
 mod recovery;
 pub(crate) mod render;
 pub(crate) mod scene;

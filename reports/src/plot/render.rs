@@ -43,7 +43,16 @@ pub(crate) fn png(scene: &Scene) -> Result<Vec<u8>, RenderError> {
     let mut buffer = vec![0; width as usize * height as usize * 3];
     paint(BitMapBackend::with_buffer(&mut buffer, (width, height)), scene)?;
     let (palette, indexes) = with_palette(&buffer);
-    super::png::encode((width, height), &palette, &indexes).map_err(RenderError::because)
+    let mut file = Vec::new();
+    let mut encoder = png::Encoder::new(&mut file, width, height);
+    encoder.set_color(png::ColorType::Indexed);
+    encoder.set_palette(palette);
+    encoder.set_compression(png::Compression::High);
+    encoder.set_filter(png::Filter::NoFilter);
+    let mut writer = encoder.write_header().map_err(RenderError::because)?;
+    writer.write_image_data(&indexes).map_err(RenderError::because)?;
+    writer.finish().map_err(RenderError::because)?;
+    Ok(file)
 }
 
 /// The 256 most frequent colours, and for each pixel the index of the nearest one. A plot has few colours besides the shades at the
