@@ -208,7 +208,7 @@ fn an_interrupted_run_heals_all_faults() {
 
 /// The run with all faults may be invalid, so it cannot show a false positive. This one can.
 #[test]
-#[ignore = "second tier: a long search"]
+#[ignore = "second tier: a long run"]
 fn a_run_with_all_faults_that_keep_synced_data_is_valid() {
     let store = tempfile::tempdir().expect("a folder");
     let lossy = ["bit-flip", "lost-write", "misdirected-write", "rollback", "amnesia"];

@@ -365,6 +365,7 @@ mod tests {
 
     /// Measures the promise. Because alarms are rare, this takes four hundred series.
     #[test]
+    #[ignore = "second tier: a long search"]
     fn false_alarms_are_as_rare_as_promised() {
         let recorded = recorded();
         for runs in [1, 2, 5, 10] {
@@ -383,6 +384,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "second tier: a long search"]
     fn a_recovery_that_is_30_percent_slower_is_found_within_5_nights() {
         let recorded = recorded();
         let mut random = ChaCha8Rng::seed_from_u64(SEED);

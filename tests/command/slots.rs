@@ -16,10 +16,8 @@ const SLOTS_PER_CORE: usize = 4;
 pub(crate) enum Load {
     /// A cluster at a low rate, or a short command.
     Light,
-    /// A command that keeps a core busy.
+    /// A command that keeps a core busy, or a cluster of large servers.
     Heavy,
-    /// No other test may run, because this one measures time.
-    Alone,
 }
 
 impl Load {
@@ -36,8 +34,7 @@ impl Load {
     fn slots(self) -> usize {
         match self {
             Load::Light => 1,
-            Load::Heavy => SLOTS_PER_CORE,
-            Load::Alone => SLOTS_PER_CORE * std::thread::available_parallelism().map_or(1, NonZero::get),
+            Load::Heavy => SLOTS_PER_CORE - 1,
         }
     }
 }
@@ -62,7 +59,8 @@ thread_local! {
 
 /// Waits until this thread has at least the slots for `load`.
 pub(crate) fn reserve(load: Load) {
-    let (needed, all) = (load.slots(), Load::Alone.slots());
+    let (needed, all) =
+        (load.slots(), SLOTS_PER_CORE * std::thread::available_parallelism().map_or(1, NonZero::get));
     if HELD.with_borrow(|held| held.as_ref().is_some_and(|held| held.0 >= needed)) {
         return;
     }

@@ -64,6 +64,7 @@ fn cells(store: &Path, name: &str) -> BTreeMap<String, Vec<PathBuf>> {
 }
 
 #[test]
+#[ignore = "second tier: a long run"]
 fn a_killed_campaign_continues_without_losing_or_repeating_runs() {
     let campaign = TestCampaign::new(&format!("name = \"night\"\n[matrix]\nseeds = {RUNS}\n{CALM}"));
     for kill in 0..10_u64 {
@@ -101,6 +102,7 @@ fn processes_with(store: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "second tier: a long run"]
 fn failed_runs_keep_all_files_and_are_in_every_summary() {
     let file = "name = \"night\"\n[matrix]\nseeds = [3, 4]\nworkload = [\"register\", \"cas-register\"]\n\
                 [run]\ndefect = \"mem-log\"\nfaults = \"kill@all\"\ninterval = \"500ms\"\ntime-limit = \"4s\"\nnodes = 3\n\

@@ -301,8 +301,12 @@ fn other_build(program: &Path, folder: &Path) -> PathBuf {
 
 fn programs_are_upgraded_during_a_run(system: &str) {
     let folder = tempfile::tempdir().expect("a folder");
-    let program = if system == "rafture" { env!("CARGO_BIN_EXE_rafture") } else { system };
-    let Some(program) = find_program(Path::new(program)) else { return skip("there is no etcd") };
+    let program = if system == "rafture" {
+        Some(env!("CARGO_BIN_EXE_rafture").into())
+    } else {
+        find_program(Path::new(system))
+    };
+    let Some(program) = program else { return skip("there is no etcd") };
     let other = other_build(&program, folder.path());
     if let Some(store) = run_valid(system, "upgrade", &["--upgrade-to", other.to_str().expect("a path")]) {
         let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");

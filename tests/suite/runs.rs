@@ -178,8 +178,6 @@ const DISKS: &str = "power-loss,torn-write,slow-disk,io-error,disk-full";
 #[test]
 fn a_run_with_bad_disks_is_valid() {
     let store = tempfile::tempdir().expect("a folder");
-    let mounts = || fs::read_to_string("/proc/self/mounts").expect("mounts");
-    let before = mounts();
     let arguments = "--nodes 5 --time-limit 10s --interval 1s --recovery-time 1s --workload cas-register --keep all --seed 31 --faults";
     if let Some(results) = run_with(store.path(), &format!("{arguments} {DISKS}")) {
         check_valid_and_proven(&results, DISKS);
@@ -189,7 +187,9 @@ fn a_run_with_bad_disks_is_valid() {
             fs::read_dir(folder.join("data")).expect("its data").count() > 1 && !folder.join("disk").exists()
         );
     }
-    assert_eq!(mounts(), before);
+    // Other tests mount small disks meanwhile. `killed_controller.rs` compares all mounts.
+    let mounts = fs::read_to_string("/proc/self/mounts").expect("mounts");
+    assert!(!mounts.contains(store.path().to_str().expect("a path")), "{mounts}");
 }
 
 #[test]

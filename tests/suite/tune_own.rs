@@ -184,6 +184,7 @@ fn a_library_through_its_adaptor_has_the_outages_of_its_timeouts() {
 }
 
 #[test]
+#[ignore = "second tier: a long run"]
 fn only_the_best_of_the_default_settings_gets_real_trials_and_restarts() {
     let folder = tempfile::tempdir().expect("a folder");
     let arguments = "--nodes 3 --rtt 0ms --failures kill --trials 2 --simulated-trials 1000 --steady 0s --stalls 0 --target-outage 20s";

@@ -39,6 +39,7 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "second tier: a long search"]
 fn what_is_linearizable_by_construction_is_never_called_invalid() {
     let histories = variable("HISTORIES").unwrap_or(1100);
     let seed = variable("SEED").unwrap_or(20_261_125);

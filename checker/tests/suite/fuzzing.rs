@@ -196,6 +196,7 @@ const INPUT_MAX: Duration = Duration::from_secs(60);
 const THOROUGH_MAX: u64 = 1_000_000;
 
 #[test]
+#[ignore = "second tier: a long search"]
 fn readers_read_or_return_an_error() {
     let (inputs, seed) = (number("FUZZ", 30_000), number("SEED", 20_261_125));
     println!("SEED={seed} FUZZ={inputs}");

@@ -93,6 +93,7 @@ impl Model for Register {
 
 /// `HISTORIES=1000000 cargo test --release -p rafture-checker hints::` sets the number of histories.
 #[test]
+#[ignore = "second tier: a long search"]
 fn hints_never_change_a_verdict() {
     let variable = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let (histories, seed) = (variable("HISTORIES").unwrap_or(20_000), variable("SEED").unwrap_or(20_261_126));

@@ -22,7 +22,7 @@ const ORDER: [&str; 18] = [
     "witness",
     "statistics",
     "trace",
-    "invariants",
+    "raft",
 ];
 
 fn files(folder: &Path) -> Vec<String> {

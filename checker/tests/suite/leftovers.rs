@@ -119,6 +119,7 @@ fn datum(value: &Value) -> Datum {
 }
 
 #[test]
+#[ignore = "second tier: a long search"]
 fn texts_may_hold_anything_at_first() {
     let operation = |random: &mut ChaCha8Rng| {
         let length = random.random_range(0..4);

@@ -247,10 +247,12 @@ impl Readers {
                 let text = fs::read_to_string(path).unwrap_or_default();
                 // The last line may be half written.
                 let lines = text.rsplit_once('\n').map_or("", |(lines, _)| lines).lines();
-                let samples = lines.filter_map(Sample::parse);
+                // The files grow quickly, so only their ends are parsed.
+                let recent =
+                    lines.rev().filter_map(Sample::parse).take_while(|sample| sample.monotonic[0] >= moment);
+                let mut samples = Vec::from_iter(recent.filter(Sample::is_exact));
+                samples.reverse();
                 samples
-                    .filter(|sample| sample.monotonic[0] >= moment && sample.is_exact())
-                    .collect::<Vec<_>>()
             };
             let samples: Vec<Vec<Sample>> = paths.iter().map(read).collect();
             if samples.iter().all(|samples| samples.len() >= 10) {

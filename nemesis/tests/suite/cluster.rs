@@ -263,13 +263,19 @@ fn the_ledger_has_what_reports_need_to_know_about_a_fault() {
 #[test]
 fn a_fault_that_is_aimed_at_the_leader_never_affects_another_node() {
     let (second, limit) = (Duration::from_secs(1), Duration::from_secs(2));
-    for faults in ["kill@leader", "pause@leader-and-minority", "partition:isolate@leader"] {
+    let check = |faults: &str| {
         let schedule = schedule(1, faults, second, limit, 3);
         let (lines, _) = carry_out(3, &schedule, limit, None, |_| false);
         assert!(!lines.is_empty() && lines.iter().all(|line| line.state == State::Declined), "{lines:#?}");
         let (lines, _) = carry_out(3, &schedule, limit, Some(1), |line| line.state == State::Proven);
         assert!(lines[0].nodes.contains(&"n2".to_owned()), "{lines:#?}");
-    }
+    };
+    // Each waits a long time for a leader that never comes.
+    std::thread::scope(|scope| {
+        for faults in ["kill@leader", "pause@leader-and-minority", "partition:isolate@leader"] {
+            scope.spawn(move || check(faults));
+        }
+    });
 }
 
 #[test]

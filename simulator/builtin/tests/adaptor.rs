@@ -26,6 +26,7 @@ fn find(rules: Rules, check: &str, runs: usize) -> Option<(Host<BuiltIn>, Subjec
 }
 
 #[test]
+#[ignore = "second tier: a long search"]
 fn correct_nodes_are_not_accused() {
     assert!(Test::new(BuiltIn::new(Rules::ALL)).strict().run(500).acknowledged > 1000);
     assert!(find(Defect::ALL_LEGAL.rules, "", 500).is_none());

@@ -26,6 +26,7 @@ fn trials_from(setup: &Setup, failure: Failure, seeds: Range<u64>) -> Vec<Trial>
 
 /// Every cell of the table in chapter 9 of the dissertation: timeouts from 1 to 2 seconds, no PreVote, equal nodes. `TRIALS=1000000` runs more trials.
 #[test]
+#[ignore = "second tier: a long search"]
 fn split_votes_are_as_frequent_as_the_closed_form_says() {
     let least = std::env::var("TRIALS").map_or(2_000, |text| text.parse().expect("a number"));
     let sizes = [(3, 2), (5, 4), (5, 3), (7, 6), (7, 4), (9, 8), (9, 5)];

@@ -27,6 +27,7 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
 }
 
 #[test]
+#[ignore = "second tier: a long search"]
 fn correct_nodes_survive_every_seed() {
     let mut acknowledged = 0;
     for seed in seeds(60) {
