@@ -8,24 +8,28 @@ use std::num::NonZero;
 use std::process::Command;
 use std::sync::{Condvar, Mutex};
 
-/// A cluster at a low rate needs about a fifth of a core.
+/// A cluster of built-in nodes at a low rate needs about a fifth of a core.
 const SLOTS_PER_CORE: usize = 4;
 
 /// How much of the machine a test needs.
 #[derive(Clone, Copy)]
 pub(crate) enum Load {
-    /// A cluster at a low rate, or a short command.
+    /// A cluster of built-in nodes at a low rate, or a short command.
     Light,
+    /// A cluster of another system at a low rate.
+    Medium,
     /// A command that keeps a core busy, or a cluster of large servers.
     Heavy,
 }
 
 impl Load {
     pub(super) fn of(command: &Command) -> Load {
-        let has_rate = command.get_args().any(|argument| argument == "--rate");
+        let has = |word: &str| command.get_args().any(|argument| argument == word);
         match command.get_args().next().and_then(|name| name.to_str()) {
             // Without a rate, the clients send as fast as they can.
-            Some("run" | "bench") if !has_rate => Load::Heavy,
+            Some("run" | "bench") if !has("--rate") || has("--exact") => Load::Heavy,
+            Some("run") if has("--system") && !has("rafture") => Load::Medium,
+            Some("doctor") => Load::Medium,
             Some("sim" | "tune" | "hunt" | "replay" | "defects" | "record") => Load::Heavy,
             _ => Load::Light,
         }
@@ -34,7 +38,8 @@ impl Load {
     fn slots(self) -> usize {
         match self {
             Load::Light => 1,
-            Load::Heavy => SLOTS_PER_CORE - 1,
+            Load::Medium => 2,
+            Load::Heavy => 3,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::command::{at_once, run_if_possible};
+use crate::command::{Load, at_once, reserve, run_if_possible};
 use crate::own_system::has_python;
 
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/run-cases");
@@ -129,6 +129,8 @@ for line in sys.stdin:
 #[test]
 #[ignore = "second tier: needs Python"]
 fn client_processes_are_few_and_are_kept() {
+    // All three clients must start within the run.
+    reserve(Load::Heavy);
     let folder = tempfile::tempdir().expect("a folder");
     let description = folder.path().join("slow.toml");
     let server = r#"["python3", "-m", "http.server", "--bind", "{client-host}", "{client-port}"]"#;

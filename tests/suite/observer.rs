@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::command::{at_once, end, rafture, run_if_possible};
+use crate::command::{Load, at_once, end, rafture, reserve, run_if_possible};
 use crate::own_system::has_python;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
@@ -66,6 +66,8 @@ fn copies_that_stay_different_are_found_by_local_reads() {
         read("store.toml").replace("missing = [404]", "missing = [404]\nlocal-path = '/copy/{key}'");
     let forgetful = server.replace("for node in nodes[1:]", "for node in []");
     at_once(&[(server, "valid"), (forgetful, "invalid")], |(server, expected)| {
+        // On a busy machine, the verdict would be `harness`.
+        reserve(Load::Heavy);
         let folder = tempfile::tempdir().expect("a folder");
         let system = folder.path().join("store.toml");
         fs::write(folder.path().join("server.py"), server).expect("a file");

@@ -9,7 +9,7 @@
 //! ```sh
 //! FUZZ=90000000 RUSTFLAGS="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=3 \
 //!   -Cllvm-args=-sanitizer-coverage-inline-8bit-counters" \
-//!   cargo test --release --target x86_64-unknown-linux-gnu -p rafture-checker fuzzing:: -- --nocapture
+//!   cargo test --release --target x86_64-unknown-linux-gnu -p rafture-checker fuzzing:: -- --include-ignored --nocapture
 //! ```
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -91,7 +91,7 @@ impl Model for Register {
     }
 }
 
-/// `HISTORIES=1000000 cargo test --release -p rafture-checker hints::` sets the number of histories.
+/// `HISTORIES=1000000 cargo test --release -p rafture-checker hints:: -- --include-ignored` sets the number of histories.
 #[test]
 #[ignore = "second tier: a long search"]
 fn hints_never_change_a_verdict() {

@@ -1,7 +1,7 @@
 //! Keys that held something before the recording: random histories have the verdict of an obvious algorithm, which tries every
 //! initial value.
 //!
-//! `HISTORIES=1000000 cargo test --release -p rafture-checker leftovers::` sets the number of histories.
+//! `HISTORIES=1000000 cargo test --release -p rafture-checker leftovers:: -- --include-ignored` sets the number of histories.
 
 use std::collections::BTreeSet;
 
