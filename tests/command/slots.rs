@@ -8,18 +8,18 @@ use std::num::NonZero;
 use std::process::Command;
 use std::sync::{Condvar, Mutex};
 
-/// A cluster of built-in nodes at a low rate needs about a fifth of a core.
-const SLOTS_PER_CORE: usize = 4;
+/// A cluster at a low rate needs up to a third of a core. With four of them on each core, leaders change without a fault.
+const SLOTS_PER_CORE: usize = 2;
 
 /// How much of the machine a test needs.
 #[derive(Clone, Copy)]
 pub(crate) enum Load {
-    /// A cluster of built-in nodes at a low rate, or a short command.
+    /// A cluster at a low rate, or a short command.
     Light,
-    /// A cluster of another system at a low rate.
-    Medium,
     /// A command that keeps a core busy, or a cluster of large servers.
     Heavy,
+    /// No other test may run, because a short delay would fail this one.
+    Alone,
 }
 
 impl Load {
@@ -28,8 +28,6 @@ impl Load {
         match command.get_args().next().and_then(|name| name.to_str()) {
             // Without a rate, the clients send as fast as they can.
             Some("run" | "bench") if !has("--rate") || has("--exact") => Load::Heavy,
-            Some("run") if has("--system") && !has("rafture") => Load::Medium,
-            Some("doctor") => Load::Medium,
             Some("sim" | "tune" | "hunt" | "replay" | "defects" | "record") => Load::Heavy,
             _ => Load::Light,
         }
@@ -38,8 +36,8 @@ impl Load {
     fn slots(self) -> usize {
         match self {
             Load::Light => 1,
-            Load::Medium => 2,
-            Load::Heavy => 3,
+            Load::Heavy => SLOTS_PER_CORE,
+            Load::Alone => SLOTS_PER_CORE * std::thread::available_parallelism().map_or(1, NonZero::get),
         }
     }
 }
@@ -64,8 +62,7 @@ thread_local! {
 
 /// Waits until this thread has at least the slots for `load`.
 pub(crate) fn reserve(load: Load) {
-    let (needed, all) =
-        (load.slots(), SLOTS_PER_CORE * std::thread::available_parallelism().map_or(1, NonZero::get));
+    let (needed, all) = (load.slots(), Load::Alone.slots());
     if HELD.with_borrow(|held| held.as_ref().is_some_and(|held| held.0 >= needed)) {
         return;
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use rafture_nemesis::hosts::ports;
 
-use crate::command::{end, rafture, skip};
+use crate::command::{Load, end, rafture, reserve, skip};
 
 /// Timeout for everything that a test waits for.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -235,6 +235,8 @@ fn transactions_and_sessions_survive_a_change_of_the_leader() {
 
 #[test]
 fn a_node_that_was_down_receives_a_snapshot() {
+    // One leader must take all writes.
+    reserve(Load::Alone);
     let mut cluster = Cluster::start(3, 0, "--snapshot-bytes 20000");
     let away = (cluster.leader() + 1) % 3;
     cluster.down(away);

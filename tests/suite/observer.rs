@@ -67,7 +67,7 @@ fn copies_that_stay_different_are_found_by_local_reads() {
     let forgetful = server.replace("for node in nodes[1:]", "for node in []");
     at_once(&[(server, "valid"), (forgetful, "invalid")], |(server, expected)| {
         // On a busy machine, the verdict would be `harness`.
-        reserve(Load::Heavy);
+        reserve(Load::Alone);
         let folder = tempfile::tempdir().expect("a folder");
         let system = folder.path().join("store.toml");
         fs::write(folder.path().join("server.py"), server).expect("a file");

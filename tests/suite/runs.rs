@@ -368,6 +368,7 @@ fn a_planted_bug_is_found_and_explained() {
 /// The only node is paused, so the ledger has the exact length of the outage.
 #[test]
 fn an_outage_of_known_length_is_measured_to_ten_milliseconds() {
+    reserve(Load::Alone);
     let store = tempfile::tempdir().expect("a folder");
     let arguments = "--nodes 1 --faults pause@all --time-limit 5s --interval 1s --recovery-time 1s --seed 2 --concurrency 4 --operation-timeout 5s";
     let (code, results) = run(store.path(), arguments);
