@@ -8,7 +8,7 @@ use crate::history::History;
 use crate::models::{ModelKind, ProgramModel};
 pub use crate::question::{Limits, Outcome, Question, ShapeError};
 use crate::verdict::Verdict;
-use crate::{integrity, linearizability, sessions, transactions};
+use crate::{integrity, linearizability, revisions, sessions, transactions};
 
 /// Checks a history.
 ///
@@ -30,6 +30,9 @@ pub fn check(history: &History, question: &Question, limits: &Limits<'_>) -> Res
         return refuted_by_weaker(history, question, limits, outcome);
     }
     if consistency == Consistency::Linearizable {
+        if model == ModelKind::Etcd && revisions::decides(history) {
+            return revisions::check(history, limits);
+        }
         return linearizability::check(history, model, initial, limits);
     }
     let supported = supported(model);

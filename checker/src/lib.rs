@@ -13,6 +13,7 @@
 //! - [`transactions`]: isolation levels of transactions, from their dependencies;
 //! - `integrity`: whether elements are lost, duplicated or invented, and whether leases have one holder;
 //! - `sessions`: consistency models that do not depend on real time;
+//! - `revisions`: the calls of etcd's API, in the order of their revisions;
 //! - [`check`](mod@check): the entry point, which selects the engine;
 //! - [`online`]: the linearizability of a history that still grows;
 //! - [`witness`]: whether an order that an engine returned is really valid;
@@ -44,6 +45,7 @@ pub mod online;
 pub mod outages;
 pub mod question;
 pub mod raft;
+mod revisions;
 mod sessions;
 pub mod situations;
 pub mod sorting;

@@ -114,7 +114,7 @@ pub enum ModelKind {
     Lease,
     /// `write v`, and `watch` → the values since the last `watch` of the client, as in Jepsen's workload `watch`.
     Watch,
-    /// Ranges, transactions, leases and watches of one etcd; the header of `models/etcd/request.rs` lists them.
+    /// Ranges, transactions, leases and watches of one etcd; `docs/etcd.md` and the header of `models/etcd/request.rs` list them.
     Etcd,
 }
 
@@ -211,6 +211,11 @@ impl ModelKind {
             () if only(&["acquire", "keep-alive", "release"]) && has("keep-alive") => Some(ModelKind::Lease),
             () if only(&["write", "watch", "final-watch"]) && has("write") => Some(ModelKind::Watch),
             () if only(&["acquire", "release"]) => Some(owned_lock::guessed(history)),
+            () if has("dequeue")
+                && history.operations.iter().any(|one| delivers_at_least_once(history, one)) =>
+            {
+                Some(ModelKind::TotalQueue)
+            }
             () if only(&["enqueue", "dequeue"]) => Some(ModelKind::Queue),
             // Only a drain can show that an element is lost, and only then does the order not matter.
             () if only(&["enqueue", "dequeue", "drain"]) => Some(ModelKind::TotalQueue),
@@ -232,7 +237,9 @@ impl ModelKind {
             }
             () if only(&["add", "read"]) && !answers_additions(history) => Some(ModelKind::Counter),
             () if only(&["read", "write", "delete", "cas", "add", "incr"]) => Some(ModelKind::Number),
-            () if only(ETCD) => Some(ModelKind::Etcd),
+            () if only(ETCD) || has("kv-range") || has("kv-txn") || has("watch-stream") => {
+                Some(ModelKind::Etcd)
+            }
             () if only(&["txn"]) => Some(ModelKind::MultiRegister),
             () => None,
         }
@@ -313,6 +320,14 @@ impl ModelKind {
         let names: Vec<&str> = NAMED.iter().map(|(name, _)| *name).collect();
         format!("{}, semaphore:N, owner-semaphore:N", names.join(", "))
     }
+}
+
+/// The argument of a `dequeue` that may return an element again.
+#[doc(hidden)]
+pub const AT_LEAST_ONCE: &str = "at-least-once";
+
+pub(crate) fn delivers_at_least_once(history: &History, operation: &Operation) -> bool {
+    history.values.as_text(operation.argument) == Some(AT_LEAST_ONCE) && history.f(operation) == "dequeue"
 }
 
 fn has_final_reads(history: &History) -> bool {

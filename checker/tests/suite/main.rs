@@ -28,6 +28,7 @@ mod promises;
 mod readers;
 mod reading;
 mod recorded;
+mod revisions;
 mod rules;
 mod session_definitions;
 mod sessions;

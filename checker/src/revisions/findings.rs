@@ -1,0 +1,180 @@
+//! The anomalies of an etcd, and their explanation in the words of its API.
+
+use std::collections::BTreeMap;
+
+use super::call::{Call, Method, Step};
+use crate::describe::Describer;
+use crate::failure::{Failure, FailureOperation, shortened};
+use crate::history::{History, Outcome};
+use crate::sorting::SharedSort;
+
+/// A cause comes before the anomalies that follow from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Anomaly {
+    WrongPermission,
+    RejectedWrite,
+    RevisionWentBack,
+    LowerRevision,
+    HigherRevision,
+    StaleRead,
+    PhantomChange,
+    WrongResponse,
+    WrongError,
+    HashMismatch,
+    Unordered,
+    Repeated,
+    BeforeStart,
+    AfterProgress,
+    Lost,
+    LostBelowCompaction,
+    LostAtCompaction,
+    Split,
+    Unfiltered,
+    WrongPrevious,
+    ProgressBeforeStart,
+}
+
+impl Anomaly {
+    /// Those of watches begin with the name of the guarantee in etcd's manual, if it has one.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Anomaly::WrongPermission => "wrong permission",
+            Anomaly::RejectedWrite => "rejected write took effect",
+            Anomaly::RevisionWentBack => "revision went back",
+            Anomaly::LowerRevision => "write at a lower revision",
+            Anomaly::HigherRevision => "write at a higher revision",
+            Anomaly::StaleRead => "stale read",
+            Anomaly::PhantomChange => "phantom change",
+            Anomaly::WrongResponse => "wrong response",
+            Anomaly::WrongError => "wrong error",
+            Anomaly::HashMismatch => "hash mismatch",
+            Anomaly::Unordered => "watch not ordered",
+            Anomaly::Repeated => "watch not unique",
+            Anomaly::BeforeStart => "watch event before the start revision",
+            Anomaly::AfterProgress => "watch not bookmarkable",
+            Anomaly::Lost => "watch not reliable",
+            Anomaly::LostBelowCompaction => "watch not reliable below a compaction",
+            Anomaly::LostAtCompaction => "watch not reliable at a compaction",
+            Anomaly::Split => "watch not atomic",
+            Anomaly::Unfiltered => "watch event not requested",
+            Anomaly::WrongPrevious => "watch event with wrong prev_kv",
+            Anomaly::ProgressBeforeStart => "watch progress before the start revision",
+        }
+    }
+}
+
+struct Finding<'h> {
+    count: u64,
+    culprit: &'h Call<'h>,
+    /// What the culprit did. It continues a sentence that begins with the culprit.
+    text: String,
+    /// The calls that contradict it.
+    witnesses: Vec<&'h Call<'h>>,
+}
+
+/// The count and the earliest example of each anomaly.
+#[derive(Default)]
+pub(super) struct Findings<'h>(BTreeMap<Anomaly, Finding<'h>>);
+
+impl<'h> Findings<'h> {
+    pub(super) fn add(
+        &mut self,
+        anomaly: Anomaly,
+        culprit: &'h Call<'h>,
+        text: String,
+        witnesses: &[Option<&'h Call<'h>>],
+    ) {
+        let witnesses = witnesses.iter().flatten().copied().collect();
+        let found = Finding { count: 1, culprit, text, witnesses };
+        match self.0.get_mut(&anomaly) {
+            Some(known) if culprit.end() < known.culprit.end() => {
+                *known = Finding { count: known.count + 1, ..found }
+            }
+            Some(known) => known.count += 1,
+            None => drop(self.0.insert(anomaly, found)),
+        }
+    }
+
+    pub(super) fn total(&self) -> u64 {
+        self.0.values().map(|finding| finding.count).sum()
+    }
+
+    pub(super) fn counts(&self) -> BTreeMap<String, u64> {
+        self.0.iter().map(|(anomaly, finding)| (anomaly.name().to_owned(), finding.count)).collect()
+    }
+
+    /// Draws the first anomaly. The anomalies of watches are independent of each other, so each of them gets a sentence.
+    pub(super) fn failure(&self, history: &History) -> Option<Failure> {
+        let (anomaly, first) = self.0.first_key_value()?;
+        let mut calls = [&first.witnesses[..], &[first.culprit]].concat();
+        calls.order_by_key(|call| call.start());
+        calls.dedup_by_key(|call| call.start());
+        let shown = |call: &&Call<'_>| FailureOperation {
+            culprit: call.start() == first.culprit.start(),
+            label: label(call),
+            ..FailureOperation::of(history, call.operation)
+        };
+        let others = || self.0.iter().skip(1).filter(|(other, _)| **other >= Anomaly::Unordered);
+        let names: Vec<&str> = others().map(|(other, _)| other.name()).collect();
+        let also = if names.is_empty() { String::new() } else { format!(". Also: {}", names.join(", ")) };
+        let examples = others()
+            .map(|(other, one)| format!("Example of \"{}\": {}.", other.name(), one.sentence(history)));
+        Some(Failure {
+            anomaly: anomaly.name().to_owned(),
+            sentence: first.sentence(history) + &also,
+            operations: calls.iter().map(shown).collect(),
+            necessity: examples.collect::<Vec<_>>().join(" "),
+            ..Failure::default()
+        })
+    }
+}
+
+impl Finding<'_> {
+    fn sentence(&self, history: &History) -> String {
+        let describer = Describer::of(history, history.operations.iter());
+        let place = |call: &Call<'_>| {
+            let node = history.node(call.operation).map(|node| format!(" on {node}")).unwrap_or_default();
+            format!("{}{node}{}", describer.client(call.operation), describer.when(call.operation))
+        };
+        let witness = self.witnesses.first().filter(|call| call.start() != self.culprit.start());
+        let witness =
+            witness.map(|call| format!(": `{}` of {}", label(call), place(call))).unwrap_or_default();
+        let request = shortened(request(self.culprit.step));
+        format!("`{request}` of {} {}{witness}", place(self.culprit), self.text)
+    }
+}
+
+/// `Put /a = 17003 → revision 57`.
+fn label(call: &Call<'_>) -> String {
+    let request = shortened(request(call.step));
+    match call.operation.outcome {
+        Outcome::Fail => format!("{request} (failed)"),
+        _ if !call.error().is_empty() => format!("{request} → error: {}", call.error()),
+        _ if call.revision > 0 => format!("{request} → revision {}", call.revision),
+        _ => request,
+    }
+}
+
+fn request(step @ Step { method, request: asked, .. }: Step<'_>) -> String {
+    let (keys, revision) = (asked.keys(), asked.number("revision"));
+    match method {
+        Method::Range if revision > 0 => format!("Range {keys} at revision {revision}"),
+        Method::Range | Method::DeleteRange => format!("{method:?} {keys}"),
+        Method::Put if asked.text("value").is_empty() => format!("Put {keys}"),
+        Method::Put => format!("Put {keys} = {}", asked.text("value")),
+        Method::Txn => {
+            let leaves =
+                if step.response.store_revision() > 0 { step.taken_leaves() } else { step.all_leaves() };
+            format!("Txn({})", leaves.into_iter().map(request).collect::<Vec<_>>().join("; "))
+        }
+        Method::Compact => format!("Compact {revision}"),
+        Method::LeaseGrant | Method::LeaseRevoke => format!("{method:?} {}", asked.number("id")),
+        Method::Watch => format!("Watch stream {}", asked.number("stream")),
+        Method::UserGrantRole => {
+            format!("UserGrantRole {} {} for {keys}", asked.text("user"), asked.text("role"))
+        }
+        Method::RoleDelete => format!("RoleDelete {}", asked.text("role")),
+        Method::HashKv => "HashKV".into(),
+        Method::Defragment | Method::AuthEnable => format!("{method:?}"),
+    }
+}
