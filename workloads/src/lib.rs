@@ -45,6 +45,7 @@ macro_rules! registry {
 }
 
 pub mod bench;
+mod etcd_method;
 pub mod history_writer;
 pub mod load;
 pub mod node_commands;

@@ -10,6 +10,8 @@ use std::time::Duration;
 use rafture_checker::history::{Event, EventKind, Process};
 use serde_json::{Value, json};
 
+use crate::etcd_method::Method;
+
 /// What a client asks a system to do.
 #[derive(Debug, Clone)]
 pub struct Operation {
@@ -236,7 +238,10 @@ impl Operation {
 
     /// Whether the operation changes nothing.
     pub fn is_read(&self) -> bool {
-        !self.steps.iter().any(|step| step.access.is_change())
+        match &self.steps[..] {
+            [] => !Method::named(self.f).is_some_and(Method::is_change),
+            steps => !steps.iter().any(|step| step.access.is_change()),
+        }
     }
 
     /// The event for the start of the operation, or for its end if there is a `completion`.
@@ -261,6 +266,12 @@ impl Operation {
             is_final: self.is_final,
         }
     }
+}
+
+/// Whether a success of this kind of operation shows that the cluster serves. It does not if a node answers without a quorum.
+#[doc(hidden)]
+pub fn shows_service(f: &str) -> bool {
+    !Method::named(f).is_some_and(Method::is_local)
 }
 
 fn last_result(operation: &Operation, mut results: Vec<Value>) -> Value {

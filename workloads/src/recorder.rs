@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::load::Gaps;
-use crate::operation::{Completion, Operation};
+use crate::operation::{Completion, Operation, shows_service};
 
 /// If more bytes than this wait to be taken, clients pause. They can record nearly 100 MB per second, so the file is less than
 /// one second behind. At the speed of real systems, a disk can stall for some seconds before clients notice.
@@ -127,7 +127,9 @@ impl Recorder {
                     (inner.changes, inner.latest_change_ns) = (inner.changes + 1, time_ns);
                     inner.write_gaps.acknowledge(time_ns);
                 }
-                inner.latest_success_started_ns = inner.latest_success_started_ns.max(Some(started_ns));
+                if shows_service(operation.f) {
+                    inner.latest_success_started_ns = inner.latest_success_started_ns.max(Some(started_ns));
+                }
             }
             Completion::Fail(_) => inner.counts.fail += 1,
             Completion::Info(_) => inner.counts.info += 1,

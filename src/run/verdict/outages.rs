@@ -10,6 +10,7 @@ use rafture_nemesis::injector::DECLINED;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::operation_counts;
 use rafture_reports::results::CheckerResult;
+use rafture_workloads::operation::shows_service;
 use serde_json::json;
 
 use super::machine::{Slowness, blame};
@@ -79,7 +80,7 @@ fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
         stops_nodes: fault.kind.parse().is_ok_and(|kind: FaultKind| kind.stops_nodes),
         is_declined: fault.is_declined,
     });
-    let kinds = operation_counts(history).into_keys();
+    let kinds = operation_counts(history).into_keys().filter(|f| shows_service(f));
     Service {
         attempts: kinds.map(|f| (f.clone(), history.attempts(&f).collect())).collect(),
         end_ns: history.last_event_ns(),

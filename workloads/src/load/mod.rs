@@ -95,8 +95,9 @@ pub async fn drive(
     };
     // Each workload has both routes to each node.
     let clients_min = CLIENTS_MAX.min(2 * layout.nodes.len() * workloads.len());
-    // Many clients would only overload the system with attempts to get the same few leases.
-    let are_few = system.needs_few_clients() || workloads.iter().any(|one| one.model() == ModelKind::Lease);
+    // Many clients would only overload the system with attempts to get the same few leases, or with their watches.
+    let needs_few = |model| matches!(model, ModelKind::Lease | ModelKind::Etcd);
+    let are_few = system.needs_few_clients() || workloads.iter().any(|one| needs_few(one.model()));
     let clients_max = if are_few { load.concurrency.max(clients_min) } else { CLIENTS_MAX };
     let schedule = load.rate.map(|rate| Schedule { rate, seed: load.seed, clients_min, clients_max });
     let workers = run(load, schedule, recorder, &worker, stop).await;

@@ -4,6 +4,7 @@
 //! file with a function `new` that returns a `Definition`, and add its name to the list below.
 
 mod definition;
+mod etcd_load;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -19,7 +20,7 @@ pub(crate) use kafka::{COMMIT, LIST};
 registry!(
     Workload,
     "workload": register, cas_register, append, rw_register, bank, long_fork, set, queue, log, counter,
-    sessions, unique_ids, lock, lease, watch, g_set, broadcast, g_counter, pn_counter, echo, kafka,
+    sessions, unique_ids, lock, lease, watch, revisions, kubernetes, g_set, broadcast, g_counter, pn_counter, echo, kafka,
 );
 
 /// What Maelstrom calls some workloads, and their names here. The others have the same name.
@@ -75,6 +76,11 @@ pub fn named(names: &str) -> Result<Vec<Box<dyn Workload>>, String> {
         |name: &str| find(OTHER_NAMES.iter().find(|(other, _)| *other == name).map_or(name, |(_, own)| own));
     let workloads: Vec<_> = names.split(',').map(|name| find(name.trim())).collect::<Result<_, _>>()?;
     let known: BTreeSet<&str> = workloads.iter().map(|workload| workload.name()).collect();
+    if workloads.len() > 1 && workloads.iter().any(|workload| workload.model() == ModelKind::Etcd) {
+        return Err(format!(
+            "`{names}` has a workload that compacts the keys of all others (hint: run `revisions` and `kubernetes` alone)"
+        ));
+    }
     match known.len() == workloads.len() {
         true => Ok(workloads),
         false => Err(format!("`{names}` has a workload twice (hint: leave one out)")),
@@ -228,6 +234,8 @@ pub(crate) fn sample(workload: &dyn Workload) -> Vec<Operation> {
         // Only a poll that returns a message is followed by a commit.
         let completion = match operation.f {
             "poll" => operation.succeed(vec![json!([1])]),
+            // Only a list with a revision is followed by a watch.
+            "kv-range" => Completion::Ok(json!({ "header": { "revision": 1 } })),
             _ => Completion::Ok(operation.value.clone()),
         };
         generator.learn(&operation, &completion);
@@ -252,7 +260,9 @@ mod tests {
         for workload in all() {
             let asked: BTreeSet<&str> = sample(&*workload).iter().map(|operation| operation.f).collect();
             let named: BTreeSet<&str> = workload.operations().iter().copied().collect();
-            assert_eq!(asked, named, "{}", workload.name());
+            // The seed decides which further requests etcd gets.
+            let has_more = workload.model() == ModelKind::Etcd && asked.is_superset(&named);
+            assert!(asked == named || has_more, "{}: {asked:?}", workload.name());
         }
     }
 
@@ -368,7 +378,8 @@ mod tests {
     /// One change that is acknowledged and lost, early, late or at the very end.
     #[test]
     fn every_workload_accepts_a_right_store_and_finds_a_lost_change() {
-        for workload in all().into_iter().filter(|workload| workload.name() != "echo") {
+        let has_steps = |model| !matches!(model, ModelKind::Echo | ModelKind::Etcd);
+        for workload in all().into_iter().filter(|workload| has_steps(workload.model())) {
             assert_eq!(verdict(&*workload, None), Verdict::Valid, "{}", workload.name());
             if workload.name() == "long-fork" {
                 // Two reads that disagree are another kind of bug.

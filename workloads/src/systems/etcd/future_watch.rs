@@ -2,11 +2,9 @@
 
 use futures_util::FutureExt;
 use serde_json::Value;
-use tonic::Streaming;
-use tonic::transport::Channel;
 
-use super::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
-use super::stream;
+use super::grpc::{Channel, Responses, stream};
+use super::messages::{WatchRequest, WatchResponse};
 use crate::node_commands;
 
 /// No run makes so many changes.
@@ -14,16 +12,14 @@ const FAR_REVISION: i64 = 1 << 40;
 
 /// Such a watch of one connection, once it is open.
 #[derive(Default)]
-pub(super) struct FutureWatch(Option<Streaming<WatchResponse>>);
+pub(super) struct FutureWatch(Option<Responses<WatchResponse>>);
 
 impl FutureWatch {
     /// The values of the changes that have arrived, without waiting for any. If no watch is open, it opens one for `key`.
     pub(super) async fn changes(&mut self, channel: &Channel, key: &str) -> Vec<Value> {
         if self.0.is_none() {
-            let create = WatchCreateRequest { key: key.into(), start_revision: FAR_REVISION };
-            let request = tonic::Request::new(WatchRequest { create_request: Some(create) });
             // The operation that follows meets the same error, and reports it.
-            self.0 = stream(channel, request).await.ok();
+            self.0 = stream(channel, WatchRequest::create(key, FAR_REVISION), false).await.ok();
         }
         let mut values = Vec::new();
         while let Some(arrived) = self.0.as_mut().and_then(|open| open.message().now_or_never()) {

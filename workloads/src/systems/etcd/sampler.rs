@@ -11,12 +11,12 @@ use rafture_checker::samples::{Promise, Promises, Sample};
 use rafture_checker::trace::Role;
 use serde::Deserialize;
 use tokio::time::Instant;
-use tonic::transport::Channel;
 
 use super::super::http_client::HttpClient;
 use super::super::{Boxed, Sampler};
-use super::messages::{HashKvRequest, MemberListRequest, StatusRequest};
-use super::{call, connect};
+use super::grpc::{Channel, call, connect};
+use super::hashes::hash;
+use super::messages::{MemberListRequest, StatusRequest};
 
 /// For each answer, Go stops all threads and counts its memory.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -121,7 +121,7 @@ impl Store {
         if revision > self.hashed {
             // Before the answer, so that a hash that takes too long is not asked for again and again.
             self.hashed = revision;
-            let answer = call(channel, HashKvRequest { revision }).await?;
+            let Some(answer) = hash(channel, revision).await else { return Ok(()) };
             // The hash covers the old values too, back to the last compaction.
             let state = match answer.compact_revision {
                 ..=0 => format!("revision {revision}"),

@@ -1,0 +1,225 @@
+//! Calls and streams to one member, and the tokens that they need while authentication is enabled.
+//!
+//! tonic sees only bytes. Its generic code is large, and would otherwise be compiled for each type of request.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::marker::PhantomData;
+use std::net::SocketAddr;
+use std::sync::Mutex;
+
+use bytes::{Buf, BufMut, Bytes};
+use futures_util::StreamExt;
+use futures_util::stream::{self, BoxStream};
+use http::uri::PathAndQuery;
+use prost::Message;
+use tonic::client::Grpc;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::transport::Endpoint;
+use tonic::{Status, Streaming};
+
+use super::messages::{AuthenticateRequest, AuthenticateResponse, Request};
+
+pub(super) const ROOT: &str = "root";
+/// That of each user that a run creates.
+pub(super) const PASSWORD: &str = "rafture";
+
+/// The errors of a request without a valid token. A member forgets its tokens when it restarts.
+pub(super) const NO_TOKEN: [&str; 2] = ["etcdserver: user name is empty", "etcdserver: invalid auth token"];
+
+/// The token of each user at each member. Connections share them, because a new token needs a quorum, and a status must not.
+static TOKENS: Mutex<BTreeMap<(SocketAddr, String), MetadataValue<Ascii>>> = Mutex::new(BTreeMap::new());
+
+/// A connection to one member. If it ends, the next request makes a new one, and fails with `ConnectError` if the member is gone.
+#[derive(Clone)]
+pub(super) struct Channel {
+    transport: tonic::transport::Channel,
+    /// The address of the member, and the user.
+    identity: (SocketAddr, String),
+}
+
+/// The responses of a stream.
+pub(super) struct Responses<R>(Streaming<Bytes>, PhantomData<R>);
+
+pub(super) fn url(address: SocketAddr) -> String {
+    format!("http://{address}")
+}
+
+pub(super) async fn connect(address: SocketAddr) -> tonic::Result<Channel> {
+    connect_with_window(address, None).await
+}
+
+/// A member can send `window` bytes of a stream before the client must read.
+pub(super) async fn connect_with_window(address: SocketAddr, window: Option<u32>) -> tonic::Result<Channel> {
+    let endpoint = Endpoint::from_shared(url(address)).expect("an address makes a valid URL");
+    let connected = endpoint.initial_stream_window_size(window).connect().await;
+    let transport = connected.map_err(|error| Status::from_error(error.into()))?;
+    Ok(Channel { transport, identity: (address, ROOT.into()) })
+}
+
+pub(super) async fn call<Q: Request>(channel: &Channel, message: Q) -> tonic::Result<Q::Response> {
+    read(channel, message, true).await
+}
+
+/// As `call`, with the error as text.
+pub(super) async fn ask<Q: Request>(channel: &Channel, message: Q) -> Result<Q::Response, String> {
+    call(channel, message).await.map_err(|error| innermost(&error))
+}
+
+/// Sends a request that a node must refuse if it knows no leader. Otherwise the node would keep it until there is a leader,
+/// or until the client is gone.
+pub(super) async fn call_with_leader<Q: Request>(
+    channel: &Channel,
+    message: Q,
+) -> tonic::Result<Q::Response> {
+    read(channel, message, false).await
+}
+
+/// Any node may answer a serializable read, even one without a leader.
+pub(super) async fn read<Q: Request>(
+    channel: &Channel,
+    message: Q,
+    serializable: bool,
+) -> tonic::Result<Q::Response> {
+    decode(&channel.exchange(Q::PATH, message.encode_to_vec(), !serializable).await?[0])
+}
+
+/// Sends the only request of a stream that stays open.
+pub(super) async fn stream<Q: Request>(
+    channel: &Channel,
+    first: Q,
+    needs_leader: bool,
+) -> tonic::Result<Responses<Q::Response>> {
+    // An end of the requests would end the stream.
+    let requests = stream::iter([first.encode_to_vec()]).chain(stream::pending());
+    channel.open(Q::PATH, requests.boxed(), needs_leader).await.map(Responses::of)
+}
+
+impl Channel {
+    pub(super) fn of_user(&self, user: &str) -> Channel {
+        Channel { transport: self.transport.clone(), identity: (self.identity.0, user.into()) }
+    }
+
+    /// Sends one request, and returns its responses: at least one. It gets a token if the member asks for one.
+    pub(super) async fn exchange(
+        &self,
+        path: &'static str,
+        request: Vec<u8>,
+        needs_leader: bool,
+    ) -> tonic::Result<Vec<Bytes>> {
+        let refusal = match self.exchange_once(path, request.clone(), needs_leader).await {
+            Err(status) if NO_TOKEN.contains(&status.message()) => status,
+            other => return other,
+        };
+        let login = AuthenticateRequest { name: self.identity.1.clone(), password: PASSWORD.into() };
+        let answer = self.exchange_once(AuthenticateRequest::PATH, login.encode_to_vec(), true).await;
+        let token = answer
+            .ok()
+            .and_then(|answer| decode::<AuthenticateResponse>(&answer[0]).ok()?.token.parse().ok());
+        TOKENS.lock().expect("no holder panics").insert(self.identity.clone(), token.ok_or(refusal)?);
+        self.exchange_once(path, request, needs_leader).await
+    }
+
+    async fn exchange_once(
+        &self,
+        path: &'static str,
+        request: Vec<u8>,
+        needs_leader: bool,
+    ) -> tonic::Result<Vec<Bytes>> {
+        let mut responses = self.open(path, stream::iter([request]).boxed(), needs_leader).await?;
+        let mut all = Vec::new();
+        while let Some(response) = responses.message().await? {
+            all.push(response);
+        }
+        if all.is_empty() { Err(Status::internal("the response has no message")) } else { Ok(all) }
+    }
+
+    /// Opens a stream. With `needs_leader`, a member refuses or ends the stream if it knows no leader.
+    pub(super) async fn open(
+        &self,
+        path: &'static str,
+        requests: BoxStream<'static, Vec<u8>>,
+        needs_leader: bool,
+    ) -> tonic::Result<Streaming<Bytes>> {
+        let mut request = tonic::Request::new(requests);
+        if needs_leader {
+            request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+        }
+        let token = TOKENS.lock().expect("no holder panics").get(&self.identity).cloned();
+        if let Some(token) = token.filter(|_| path != AuthenticateRequest::PATH) {
+            request.metadata_mut().insert("token", token);
+        }
+        let mut grpc = Grpc::new(self.transport.clone());
+        grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
+        grpc.streaming(request, PathAndQuery::from_static(path), RawBytes)
+            .await
+            .map(tonic::Response::into_inner)
+    }
+}
+
+impl<R: Message + Default> Responses<R> {
+    pub(super) fn of(stream: Streaming<Bytes>) -> Responses<R> {
+        Responses(stream, PhantomData)
+    }
+
+    /// `None` at the end of the stream. If the future is dropped, no response is lost.
+    pub(super) async fn message(&mut self) -> tonic::Result<Option<R>> {
+        self.0.message().await?.map(|bytes| decode(&bytes)).transpose()
+    }
+}
+
+pub(super) fn decode<R: Message + Default>(bytes: &[u8]) -> tonic::Result<R> {
+    R::decode(bytes).map_err(|error| Status::internal(error.to_string()))
+}
+
+struct RawBytes;
+
+impl Codec for RawBytes {
+    type Encode = Vec<u8>;
+    type Decode = Bytes;
+    type Encoder = RawBytes;
+    type Decoder = RawBytes;
+
+    fn encoder(&mut self) -> RawBytes {
+        RawBytes
+    }
+
+    fn decoder(&mut self) -> RawBytes {
+        RawBytes
+    }
+}
+
+impl Encoder for RawBytes {
+    type Item = Vec<u8>;
+    type Error = Status;
+
+    fn encode(&mut self, item: Vec<u8>, buffer: &mut EncodeBuf<'_>) -> tonic::Result<()> {
+        buffer.put_slice(&item);
+        Ok(())
+    }
+}
+
+impl Decoder for RawBytes {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> tonic::Result<Option<Bytes>> {
+        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+}
+
+pub(super) fn causes<'a>(
+    error: &'a (dyn Error + 'static),
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&error| error.source())
+}
+
+/// The first cause of an error. The errors around it only say `transport error`.
+pub(super) fn innermost(error: &(dyn Error + 'static)) -> String {
+    let innermost = causes(error).last().expect("the error itself");
+    match innermost.downcast_ref::<Status>() {
+        Some(status) => status.message().to_owned(),
+        None => innermost.to_string(),
+    }
+}
