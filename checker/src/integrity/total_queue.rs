@@ -1,7 +1,11 @@
 //! Queues in any order: what was enqueued comes out once, and nothing else does.
 //!
 //! Elements come out by `dequeue`, or by `drain`, which empties the queue and returns a list. So an element that never
-//! came out is lost if a `drain` succeeded that was invoked after the element had been enqueued.
+//! came out is lost if a `drain` succeeded that was invoked after the element had been enqueued. Final dequeues
+//! are a drain too, if the last one finds the queue empty.
+//!
+//! If dequeues have the argument `"at-least-once"`, an element may come out again. Such a broker is tested with faults, in which
+//! some responses are always lost. So it is no open question there that a `dequeue` with unknown outcome may have taken an element.
 //!
 //! Equal elements cannot be told apart. So for each value, the operations that put it in are matched with those that
 //! took it out: the put must have been invoked before the take completed. In order of time, the first match that is
@@ -12,7 +16,7 @@ use super::Object;
 use super::findings::{Anomaly, Evidence, Findings};
 use crate::describe::Describer;
 use crate::history::{Datum, Operation, Outcome};
-use crate::models::ModelKind;
+use crate::models::{ModelKind, delivers_at_least_once};
 use crate::question::ShapeError;
 use crate::sorting::SharedSort;
 
@@ -47,10 +51,11 @@ impl Use<'_> {
 struct Queue<'h> {
     /// Ordered by element and action. Puts are in order of invocation, takes in order of completion.
     uses: Vec<Use<'h>>,
-    /// The successful `drain` that was invoked last.
+    /// The successful `drain` that was invoked last, or the final `dequeue` that found the queue empty.
     drain: Option<&'h Operation>,
     /// How many elements may have been taken by operations with unknown outcome.
     unknown_takes: usize,
+    may_redeliver: bool,
 }
 
 /// Elements with each anomaly, by the operation that put them in or took them out.
@@ -73,6 +78,19 @@ pub(super) fn judge(object: &Object<'_>, findings: &mut Findings) -> Result<(), 
     let is_enqueued = |used: &&Use<'_>| used.action == Action::Put && used.is_acknowledged();
     findings.count("enqueued", queue.uses.iter().filter(is_enqueued).count());
     findings.count("dequeued", queue.uses.iter().filter(|used| used.action == Action::Take).count());
+    if queue.may_redeliver {
+        findings.count("redelivered", std::mem::take(&mut faults.duplicated).len());
+        let is_drained = faults.missing.len() == faults.drained.len();
+        let has_delivered = |operation: &Operation| {
+            let is_take = operation.outcome == Outcome::Ok && object.history.f(operation) != "enqueue";
+            is_take && !operation.result.is_null()
+        };
+        // If no queue has ever delivered an element, the history shows nothing.
+        if is_drained && !faults.missing.is_empty() && object.history.operations.iter().any(has_delivered) {
+            let missing = std::mem::take(&mut faults.missing).len();
+            findings.count("perhaps dequeued", missing.min(queue.unknown_takes));
+        }
+    }
     queue.report(object, &faults, findings);
     Ok(())
 }
@@ -80,7 +98,9 @@ pub(super) fn judge(object: &Object<'_>, findings: &mut Findings) -> Result<(), 
 impl<'h> Queue<'h> {
     fn of(object: &Object<'h>) -> Result<Queue<'h>, ShapeError> {
         let history = object.history;
-        let mut queue = Queue { uses: Vec::new(), drain: None, unknown_takes: 0 };
+        let may_redeliver =
+            object.operations.iter().any(|operation| delivers_at_least_once(history, operation));
+        let mut queue = Queue { uses: Vec::new(), drain: None, unknown_takes: 0, may_redeliver };
         for &operation in &object.operations {
             let mut add = |element, action| queue.uses.push(Use { element, action, operation });
             match (history.f(operation), operation.outcome) {
@@ -91,8 +111,14 @@ impl<'h> Queue<'h> {
                 }
                 ("enqueue", Outcome::Fail) => add(operation.argument, Action::Refuse),
                 ("enqueue", _) => add(operation.argument, Action::Put),
-                ("dequeue", Outcome::Ok) if operation.result.is_null() => {}
-                ("dequeue", Outcome::Ok) => add(operation.result, Action::Take),
+                ("dequeue", Outcome::Ok) if operation.result.is_null() => {
+                    queue.drain = operation.is_final.then_some(operation).or(queue.drain);
+                }
+                ("dequeue", Outcome::Ok) => {
+                    add(operation.result, Action::Take);
+                    // The queue only seemed to be empty, so more elements may follow this one.
+                    queue.drain.take_if(|drain| history.f(drain) == "dequeue");
+                }
                 ("drain", Outcome::Ok) => {
                     let elements = object.list_result(operation)?;
                     elements.iter().for_each(|&element| add(element, Action::Take));

@@ -20,6 +20,7 @@ registry!(
     Workload,
     "workload": register, cas_register, append, rw_register, bank, long_fork, set, queue, log, counter,
     sessions, unique_ids, lock, lease, watch, g_set, broadcast, g_counter, pn_counter, echo, kafka,
+    at_least_once,
 );
 
 /// What Maelstrom calls some workloads, and their names here. The others have the same name.

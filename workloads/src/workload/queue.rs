@@ -19,12 +19,12 @@ pub(super) fn new() -> Definition {
         summary: "what is enqueued comes out once, first in, first out",
         model: ModelKind::Queue,
         operations: &["enqueue", "dequeue"],
-        generator: stateless(next),
+        generator: stateless(|choose| next(choose, dequeue)),
         ending: Ending { is_done: is_empty, ..Ending::for_each_key(dequeue) },
     }
 }
 
-fn next(choose: &mut Chooser) -> Operation {
+pub(super) fn next(choose: &mut Chooser, dequeue: fn(String) -> Operation) -> Operation {
     let key = choose.collection();
     if choose.random.random_bool(0.5) {
         return dequeue(key);
@@ -33,7 +33,7 @@ fn next(choose: &mut Chooser) -> Operation {
     Operation::of("enqueue", key, element.into(), Access::Push(element))
 }
 
-fn is_empty(dequeued: &Completion) -> bool {
+pub(super) fn is_empty(dequeued: &Completion) -> bool {
     *dequeued == Completion::Ok(Value::Null)
 }
 
