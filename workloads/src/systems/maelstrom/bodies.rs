@@ -54,14 +54,7 @@ pub(in crate::systems) fn request(operation: &Operation) -> Option<Value> {
         ("poll", [Step { key, access: Access::Elements(from) }]) => {
             json!({ "type": "poll", "offsets": { log(key): from } })
         }
-        ("txn", steps) => {
-            let micro_operation = |Step { key, access }: &Step| match access {
-                Access::Push(element) => json!(["append", number(key), element]),
-                Access::Write(value) => json!(["w", number(key), value]),
-                _ => json!(["r", number(key), null]),
-            };
-            json!({ "type": "txn", "txn": steps.iter().map(micro_operation).collect::<Value>() })
-        }
+        ("txn", steps) => json!({ "type": "txn", "txn": micro_operations(steps) }),
         (
             f,
             [
@@ -97,6 +90,15 @@ pub(in crate::systems) fn request(operation: &Operation) -> Option<Value> {
     Some(body)
 }
 
+pub(super) fn micro_operations(steps: &[Step]) -> Value {
+    let micro_operation = |Step { key, access }: &Step| match access {
+        Access::Push(element) => json!(["append", number(key), element]),
+        Access::Write(value) => json!(["w", number(key), value]),
+        _ => json!(["r", number(key), null]),
+    };
+    steps.iter().map(micro_operation).collect()
+}
+
 /// Whether the operation needs one of several sets or counters. A program for Maelstrom has only one, and would mix them up.
 pub(super) fn needs_named_object(operation: &Operation) -> bool {
     let is_of_object =
@@ -105,11 +107,13 @@ pub(super) fn needs_named_object(operation: &Operation) -> bool {
 }
 
 /// Maelstrom's keys are integers, and many programs expect that: `k3` is 3, and `k3-1` is 1003.
-fn number(key: &str) -> Value {
+pub(super) fn number(key: &str) -> Value {
     let mut digits = key.trim_start_matches(|first: char| !first.is_ascii_digit()).split('-');
     let mut next = || digits.next().and_then(|digits| digits.parse::<u64>().ok());
     match (next(), next()) {
         (Some(slot), Some(generation)) => (generation * 1000 + slot).into(),
+        // The registers of `long-fork` get a slot that no other workload of the run has.
+        (Some(register), None) if key.starts_with('r') => (register * 1000 + 999).into(),
         (Some(number), None) => number.into(),
         _ => 0.into(),
     }
@@ -121,26 +125,40 @@ fn log(key: &str) -> String {
 }
 
 /// What the body of an answer means.
-pub(in crate::systems) fn interpret(operation: &Operation, answer: &Value) -> Attempt {
+pub(super) fn interpret(operation: &Operation, answer: &Value) -> Attempt {
+    let request = request(operation).expect("it was sent");
+    interpret_with(operation, &request, answer, || interpret_success(operation, &request, answer))
+}
+
+/// The same for any request. `success` interprets an answer of the right type.
+pub(super) fn interpret_with(
+    operation: &Operation,
+    request: &Value,
+    answer: &Value,
+    success: impl FnOnce() -> Result<Attempt, String>,
+) -> Attempt {
     if answer["type"] == "error" {
         return interpret_error(operation, answer);
     }
-    let request = request(operation).expect("it was sent");
     let expected = format!("{}_ok", request["type"].as_str().unwrap_or_default());
     if answer["type"] != expected {
         return outcome::misfit(answer, format!("expected the type `{expected}`"));
     }
-    interpret_success(operation, &request, answer).unwrap_or_else(|problem| outcome::misfit(answer, problem))
+    success().unwrap_or_else(|problem| outcome::misfit(answer, problem))
 }
 
 /// The error says what is wrong with the answer.
-fn interpret_success(operation: &Operation, request: &Value, answer: &Value) -> Result<Attempt, String> {
+pub(super) fn interpret_success(
+    operation: &Operation,
+    request: &Value,
+    answer: &Value,
+) -> Result<Attempt, String> {
     let field = |name: &str| answer.get(name).cloned().ok_or_else(|| format!("there is no `{name}`"));
     let results = match (operation.f, operation.steps.last().map(|step| (&step.key, step.access))) {
         ("echo", _) => vec![field("echo")?],
         // An id can be any value.
         ("generate", _) => return Ok(Attempt::Completed(operation.succeed(vec![field("id")?]))),
-        ("txn", _) => transaction(&request["txn"], &field("txn")?)?,
+        _ if request["txn"].is_array() => transaction(&request["txn"], &field("txn")?)?,
         ("send", _) => {
             let length = field("offset")?.as_u64().and_then(|offset| offset.checked_add(1));
             vec![length.ok_or("expected a number from 0 as the `offset`")?.into()]
@@ -216,17 +234,21 @@ fn interpret_error(operation: &Operation, answer: &Value) -> Attempt {
     };
     let reason = format!("{code} {}", answer["text"].as_str().unwrap_or_default());
     match (code, &operation.steps[..]) {
-        (NO_KEY, [Step { access: Access::Read | Access::Members, .. }]) if operation.key.is_some() => {
+        (NO_KEY, [Step { access: Access::Read | Access::Members | Access::Pop, .. }])
+            if operation.key.is_some() =>
+        {
             Attempt::Completed(operation.done())
         }
         (
             PRECONDITION_FAILED,
             [Step { access: Access::Acquire(_) | Access::Release(_) | Access::Lease(..), .. }],
         ) => Attempt::Completed(Unexpected.into()),
-        // A commit has no steps, but it is no read.
-        _ if operation.f == COMMIT => ERRORS.find(|&listed| listed == code, &reason).unwrap_or_else(|| {
-            Attempt::Unknown(format!("{UNKNOWN_ERROR}{}", outcome::excerpt(&reason)).into())
-        }),
+        // An operation without steps, such as a commit, may still change something.
+        (_, []) if ![LIST, "echo"].contains(&operation.f) => {
+            ERRORS.find(|&listed| listed == code, &reason).unwrap_or_else(|| {
+                Attempt::Unknown(format!("{UNKNOWN_ERROR}{}", outcome::excerpt(&reason)).into())
+            })
+        }
         _ => ERRORS.interpret(operation, |&listed| listed == code, &reason),
     }
 }

@@ -3,11 +3,13 @@
 //! Such a program reads and writes messages as lines of JSON. Beside each one runs an [`adapter`], which carries its messages over
 //! real connections. So every fault works as for other systems. `message_log` records them for the report. `bodies` has the messages of
 //! clients, `services` and `stores` what Maelstrom offers to programs, and `options` the flags that only these programs have.
+//! `extensions` adds the messages that only the client processes of descriptions get.
 //!
 //! Maelstrom counts nodes from `n0`, and rafture from `n1`. So a program knows the last node as `n0`, and all others by their own names.
 
 pub mod adapter;
 pub(in crate::systems) mod bodies;
+pub(in crate::systems) mod extensions;
 mod message_log;
 mod options;
 pub(in crate::systems) mod output;

@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
@@ -19,10 +20,10 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use crate::operation::Operation;
+use crate::operation::{Completion, Operation};
 use crate::systems::client::{Attempt, Protocol, Refusal};
 use crate::systems::described::plan::Plan;
-use crate::systems::maelstrom::bodies;
+use crate::systems::maelstrom::extensions;
 use crate::systems::maelstrom::output::{Output, SILENT, Unfinished};
 use crate::systems::{Layout, outcome, transcript};
 
@@ -36,7 +37,11 @@ const ANSWER_TIME: Duration = Duration::from_secs(3);
 const INIT_TIME: Duration = Duration::from_secs(60);
 /// The time to see whether a late response has come.
 const GLANCE: Duration = Duration::from_millis(1);
+/// One in so many operations of a session is sent again although it has succeeded. Faults alone cause few repeats.
+const REPEAT_EVERY: u64 = 7;
 
+/// The number of the next session.
+static SESSIONS: AtomicU64 = AtomicU64::new(1);
 /// One process starts on each processor. If all started at once, none would be ready for a long time.
 static STARTS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(available_parallelism().map_or(1, usize::from)));
@@ -49,6 +54,10 @@ pub(crate) struct ExecProtocol {
     processes: BTreeMap<usize, Process>,
     /// Processes that are starting, by node. That can take longer than an operation may wait.
     starting: BTreeMap<usize, JoinHandle<io::Result<Process>>>,
+    /// All processes of a client share its session, because an operation may be repeated at another node.
+    session: u64,
+    /// The number of the present operation in the session.
+    serial: u64,
 }
 
 impl Drop for ExecProtocol {
@@ -66,13 +75,31 @@ impl ExecProtocol {
         let words = |node| command.iter().map(|word| fill(word, node)).collect();
         let log = layout.nodes[0].folder.ancestors().nth(2).unwrap_or(Path::new("/")).join(LOG);
         let commands = (0..layout.nodes.len()).map(words).collect();
-        ExecProtocol { commands, log, processes: BTreeMap::new(), starting: BTreeMap::new() }
+        let session = SESSIONS.fetch_add(1, Ordering::Relaxed);
+        ExecProtocol {
+            commands,
+            log,
+            processes: BTreeMap::new(),
+            starting: BTreeMap::new(),
+            session,
+            serial: 0,
+        }
     }
 
     /// Sends any message to the process for a node, and returns the body of the response.
     pub(crate) async fn call(&mut self, node: usize, body: Value) -> Result<Value, String> {
         self.connect(node, None).await.map_err(|refusal| refusal.reason)?;
         self.exchange(node, body).await.map_err(|error| error.to_string())
+    }
+
+    async fn attempt(&mut self, node: usize, operation: &Operation, body: &Value) -> Attempt {
+        match self.exchange(node, body.clone()).await {
+            Ok(answer) => extensions::interpret(operation, body, &answer),
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                outcome::misfit(error, "each line must be a message")
+            }
+            Err(error) => Attempt::Unknown(error.to_string().into()),
+        }
     }
 
     async fn exchange(&mut self, node: usize, body: Value) -> io::Result<Value> {
@@ -129,16 +156,23 @@ impl Protocol for ExecProtocol {
         }
     }
 
+    fn begin(&mut self) {
+        self.serial += 1;
+    }
+
     async fn execute(&mut self, node: &mut usize, operation: &Operation) -> Attempt {
-        let body = bodies::request(operation).expect("the workload was checked");
-        let error = match self.exchange(*node, body).await {
-            Ok(answer) => return bodies::interpret(operation, &answer),
-            Err(error) => error,
-        };
-        match error.kind() {
-            ErrorKind::InvalidData => outcome::misfit(error, "each line must be a message"),
-            _ => Attempt::Unknown(error.to_string().into()),
+        let mut body = extensions::request(operation).expect("the workload was checked");
+        if operation.is_repeatable {
+            body["session"] = self.session.into();
+            body["serial"] = self.serial.into();
         }
+        let is_ok = |attempt: &Attempt| matches!(attempt, Attempt::Completed(Completion::Ok(_)));
+        let first = self.attempt(*node, operation, &body).await;
+        if !(operation.is_repeatable && is_ok(&first) && self.serial.is_multiple_of(REPEAT_EVERY)) {
+            return first;
+        }
+        // The checker judges the second response. An error there does not undo the first.
+        Some(self.attempt(*node, operation, &body).await).filter(is_ok).unwrap_or(first)
     }
 }
 
