@@ -3,6 +3,7 @@
 mod adaptors;
 mod bad_input;
 mod bench_and_sim;
+mod brokers;
 mod campaign;
 mod check;
 #[path = "../command/mod.rs"]
