@@ -155,6 +155,7 @@ fn check(arguments: &BenchArguments) -> Result<(), Error> {
         return Err(Error::MissingRequirement(format!("`--mounted` cannot run here: {missing}")));
     }
     for name in &arguments.system {
+        crate::run::packages::install_system(name)?;
         let system = systems::named(name).map_err(Error::Argument)?;
         crate::run::warn(system.warnings());
         if let Some(missing) = system.missing_requirement() {

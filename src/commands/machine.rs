@@ -8,10 +8,12 @@ use rafture_exact::machine;
 use rafture_nemesis::doctor::{self, Finding};
 use rafture_nemesis::{clean, hosts};
 use rafture_workloads::systems::described::{SHIPPED, Shipped};
+use rafture_workloads::systems::package::{self, Package};
 use rafture_workloads::{systems, workload};
 
 use crate::error::Error;
-use crate::run::{exact, trial};
+use crate::run::flags::no_effect;
+use crate::run::{exact, packages, trial, warn};
 
 /// Where the runs are.
 #[derive(Debug, Args)]
@@ -24,7 +26,7 @@ pub(crate) struct StoreArguments {
 /// What `rafture doctor` examines.
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArguments {
-    /// A description, or the name of a shipped one: try each of its parts, and list what it lacks
+    /// A description, or the name of a shipped one: try each of its parts, and list what it lacks. NAME@VERSION installs that version
     #[arg(value_name = "FILE.toml")]
     description: Option<String>,
     /// Try the operations of this workload [default: the usual one of the description]
@@ -53,6 +55,9 @@ pub(crate) fn systems() {
             println!("  {:<14} install: {}", "", shipped.install());
             println!("  {:<14} its description: rafture init --like {}", "", shipped.name);
         }
+        if let Ok(Some(recipe)) = package::recipe_of(system.name(), None) {
+            println!("  {:<14} {}@VERSION installs it from {}", "", system.name(), recipe.registry());
+        }
         match system.missing_requirement() {
             Some(missing) => println!("  {:<14} cannot run here: {missing}", ""),
             None => println!("  {:<14} can run here", ""),
@@ -76,7 +81,16 @@ pub(crate) fn doctor(arguments: &DoctorArguments) -> Result<Verdict, Error> {
         return crate::adaptor::doctor(command);
     }
     if let Some(description) = &arguments.description {
+        packages::install_system(description)?;
         if !systems::described::is_description(description) {
+            // A built-in system has no parts that a user could have described wrongly.
+            if let Ok(Some(package)) = Package::named(description) {
+                let unused =
+                    arguments.workload.iter().map(|_| no_effect("workload", "without a description"));
+                warn(unused);
+                println!("yes {description:<20} is installed as {}", package.program().display());
+                return Ok(Verdict::Valid);
+            }
             let hint = "hint: a file that ends with `.toml`, or a name such as `consul`";
             return Err(Error::Argument(format!("`{description}` is no description ({hint})")));
         }

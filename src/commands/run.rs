@@ -26,6 +26,7 @@ pub(crate) fn run(arguments: &RunArguments, typed: &[Flag], is_dry: bool) -> Res
         print!("{}", plan.summary(&*arguments.configured_system()?)?);
         return Ok(Verdict::Valid);
     }
+    plan.arguments.install()?;
     run::process::prepare_run(plan.arguments.local_network()?);
     let stop = interrupt::watch(match arguments.exact {
         true => "the VM is switched off, and the run has no result",

@@ -106,6 +106,7 @@ pub(crate) fn shrink(
     let (plan, start, failures) = read_failed_run(&folder)?;
     let has_runs = arguments.runs > 0 && arguments.tries > 0;
     require(has_runs, "`--runs` and `--tries` must be at least 1 (hint: --runs 40 --tries 3)")?;
+    plan.arguments.install()?;
     // Before there are threads. If it is not allowed, the runs use another network.
     let _ = hosts::seek_privilege(plan.arguments.local_network()?);
     let mut search = Search {

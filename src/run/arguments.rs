@@ -30,13 +30,13 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 /// Make one run: start a cluster, inject faults, check the history, write a report
 #[derive(Debug, Clone, Parser)]
 pub struct RunArguments {
-    /// System under test (see `rafture systems`)
+    /// System under test (see `rafture systems`); NAME@VERSION installs that version
     #[arg(long, default_value = "rafture", value_name = "NAME")]
     pub system: String,
     /// Option of the system (see `rafture systems`); repeatable
     #[arg(long = "option", value_name = "NAME=VALUE")]
     pub options: Vec<String>,
-    /// Another program of the same system, such as an older etcd
+    /// Another program of the same system, such as an older etcd, or its unpacked archive
     #[arg(long, value_name = "PATH")]
     pub program: Option<PathBuf>,
     /// Number of nodes
@@ -135,7 +135,7 @@ pub struct RunArguments {
     /// Files that disk faults corrupt or crash at, such as `*.wal`
     #[arg(long, default_value = "*", value_name = "PATTERN")]
     pub files: String,
-    /// New program for the fault `upgrade`
+    /// New program for the fault `upgrade`, or NAME@VERSION
     #[arg(long, value_name = "PROGRAM")]
     pub upgrade_to: Option<PathBuf>,
     /// Time limit of each checker
@@ -176,12 +176,14 @@ impl RunArguments {
 
     /// The name of the run. By default that of the system and the workload; for a program, the name of its file.
     pub(crate) fn run_name(&self) -> String {
-        let file = self.system.rsplit([':', '/']).next().unwrap_or_default();
+        let (system, version) = systems::package::split(&self.system);
+        let file = system.rsplit([':', '/']).next().unwrap_or_default();
         let file = file
             .rsplit_once('.')
             .filter(|(_, ending)| ending.eq_ignore_ascii_case("toml"))
             .map_or(file, |(stem, _)| stem);
-        let words = file.split(|letter: char| !letter.is_alphanumeric() && !matches!(letter, '_' | '.'));
+        let is_separator = |letter: char| !letter.is_alphanumeric() && !matches!(letter, '_' | '.');
+        let words = [file].into_iter().chain(version).flat_map(|text| text.split(is_separator));
         let words = words.filter(|word| !word.is_empty()).chain(self.workload.split(','));
         let name = words.collect::<Vec<_>>().join("-");
         self.name.clone().unwrap_or_else(|| name.trim_start_matches('.').to_owned())

@@ -69,7 +69,7 @@ impl TestCluster {
             }
             (0..plan.arguments.nodes).for_each(|node| disks.select_files(node, &plan.arguments.files));
         }
-        if let Some(program) = &plan.arguments.upgrade_to {
+        if let Some(program) = plan.arguments.upgrade_program()? {
             cluster.upgrade = Some(program.canonicalize()?);
         }
         Ok(TestCluster { system, layout: Arc::new(layout), cluster, control })

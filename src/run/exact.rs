@@ -19,6 +19,7 @@ use rafture_exact::{MachineError, guest, kernel};
 use rafture_reports::results::Results;
 use rafture_reports::store::{RunFolder, Store};
 use rafture_workloads::systems::System;
+use rafture_workloads::systems::package::{CACHE_VARIABLE, user_cache};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -44,6 +45,8 @@ const MACHINES: &str = ".machines";
 const INIT: &str = "/init";
 /// The search path for programs, as on the host.
 const SEARCH_PATH_FILE: &str = "/etc/search-path";
+/// The file in the machine that says where the packages of the user are.
+const CACHE_FILE: &str = "/etc/user-cache";
 /// How long a machine may need beyond the run itself: it starts the cluster, waits until it serves, and stops it.
 const EXTRA_TIME: Duration = Duration::from_secs(120);
 /// Programs for people who look into the machine. Programs under test may use them as well.
@@ -103,6 +106,9 @@ pub(crate) fn prepare(plan: &Plan, system: &dyn System, rafture: &Path) -> Resul
     files.add_stripped(rafture)?;
     files.link(INIT, rafture);
     files.write_file(SEARCH_PATH_FILE, env::var("PATH").unwrap_or_default());
+    if !plan.arguments.packages()?.is_empty() {
+        files.write_file(CACHE_FILE, user_cache().expect("the packages are there").display().to_string());
+    }
     TOOLS.iter().filter_map(|tool| in_search_path(tool)).try_for_each(|tool| files.add_program(&tool))?;
     for program in programs(plan, system, rafture)? {
         files.add_program(&program)?;
@@ -120,8 +126,8 @@ fn programs(plan: &Plan, system: &dyn System, rafture: &Path) -> Result<Vec<Path
     let scripted = launch.setup.split_whitespace().map(str::to_owned);
     let words = launch.arguments.into_iter().chain(system.client_command().iter().cloned()).chain(scripted);
     let mut programs: Vec<PathBuf> =
-        words.map(PathBuf::from).chain([launch.program, arguments.system.clone().into()]).collect();
-    programs.extend(arguments.program.iter().chain(&arguments.upgrade_to).cloned());
+        words.map(PathBuf::from).chain([launch.program, arguments.system_name().into()]).collect();
+    programs.extend(arguments.program.iter().cloned().chain(arguments.upgrade_program()?));
     if let Some(folder) = &arguments.checks {
         programs.extend(own_checks::programs(folder)?);
     }
@@ -217,6 +223,7 @@ impl Recorded {
         if let Some(machine) = packed.or_else(stored) {
             return Recorded::new(run, machine, plan);
         }
+        plan.arguments.install()?;
         let machine = prepare(&plan, &*plan.arguments.configured_system()?, &env::current_exe()?)?;
         let message = "the run was made with another version of its programs, of the kernel or of QEMU (hint: use the same, or `--pack` the next run)";
         require(machine.name() == name, message)?;
@@ -277,7 +284,8 @@ pub(crate) fn is_first_process() -> bool {
 /// Does the work of the first process.
 pub(crate) fn serve() -> io::Result<()> {
     let (program, path) = (fs::read_link(INIT)?, fs::read_to_string(SEARCH_PATH_FILE)?);
-    guest::serve(Command::new(program).arg("in-machine").env("PATH", path))
+    let cache = fs::read_to_string(CACHE_FILE).map(|folder| (CACHE_VARIABLE, folder));
+    guest::serve(Command::new(program).arg("in-machine").env("PATH", path).envs(cache))
 }
 
 /// Makes the run that the host has requested, inside of the machine.

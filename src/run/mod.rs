@@ -7,6 +7,7 @@
 //! | `oracles` | `--model`, `--observer` and `--self-checks` as types |
 //! | `plan` | what the flags mean, checked before anything starts |
 //! | `plan_file` | how `plan.json` stores them |
+//! | `packages` | installs the versions that they name |
 //! | `cluster` | the nodes, on top of the launcher |
 //! | `maelstrom` | the flags and figures that only programs for Maelstrom have |
 //! | `execution` | the run itself: load, faults, recording |
@@ -41,6 +42,7 @@ mod observation;
 mod old_names;
 mod oracles;
 mod own_checks;
+pub(crate) mod packages;
 mod plan;
 mod plan_file;
 pub(crate) mod process;
@@ -72,6 +74,7 @@ use rafture_reports::measure::measure;
 use rafture_reports::results::{CheckerResult, Results};
 use rafture_reports::store::{RunFolder, Store, UtcTime};
 use rafture_reports::{Index, RunView, answer, counted, write_reports, write_results};
+use rafture_workloads::systems::package::Package;
 use rafture_workloads::systems::{self, Launch, Layout, System};
 use tokio::sync::watch;
 
@@ -121,6 +124,7 @@ impl Finished {
 /// # Errors
 /// When this machine does not have what the run needs, or the store cannot be written.
 pub fn run(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
+    plan.arguments.install()?;
     // A thread of its own, because the hosts may move it to another network namespace.
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("run".into());
@@ -298,7 +302,8 @@ fn check_requirements(plan: &Plan, system: &dyn System) -> Result<Hosts, Error> 
 /// What the program of the system says about its version, in one line.
 fn version(plan: &Plan, system: &dyn System) -> Option<String> {
     let Some(usual) = system.program() else {
-        return system.version().filter(|_| plan.arguments.program.is_none());
+        let named = || Some(Package::named(&plan.arguments.system).ok()??.title());
+        return system.version().or_else(named).filter(|_| plan.arguments.program.is_none());
     };
     let program = plan.arguments.program.clone().unwrap_or(usual);
     let output = Command::new(program).arg("--version").output().ok()?;

@@ -175,7 +175,7 @@ pub struct Plan {
     /// The system, with its options.
     pub system: Box<dyn System>,
     /// As `--system` has it, which may be a path.
-    pub(super) system_name: String,
+    pub system_name: String,
     pub(super) measurements: Option<Measurements>,
     /// The index in `timings` of the setting with which the measurements were made.
     pub(super) current: Option<usize>,

@@ -101,13 +101,19 @@ pub(crate) struct Cell {
     pub(crate) arguments: Vec<String>,
 }
 
-/// Reads a campaign file.
+/// Reads a campaign file, and installs the versions that it names. So a missing one stops the campaign before its first run.
 pub(super) fn read(path: &Path) -> Result<Campaign, Error> {
     let text = read_text(path, "")?;
     let campaign = parse(&text).map_err(|TomlError { at, message }| {
         Error::InvalidFile(path.to_owned(), format!("{}: {message}", Position::of(&text, at)).into())
     })?;
     run::warn(campaign.warnings.clone());
+    if campaign.kind == Kind::Runs {
+        let runs = campaign.combinations().into_iter().map(|combination| campaign.flags(&combination, 1));
+        for flags in runs.chain([campaign.canary.flags(Kind::Runs, 1)]) {
+            meaning(&flags).map_err(Error::Argument)?.install()?;
+        }
+    }
     let flags = campaign.axes.iter().flatten().chain(&campaign.fixed).map(|setting| &setting.flag);
     for Flag { value: name, .. } in flags.filter(|flag| flag.name == "system") {
         if let Some(missing) = systems::named(name).map_err(Error::Argument)?.missing_requirement() {

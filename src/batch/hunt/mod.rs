@@ -38,6 +38,7 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     // Only the run that fails is packed.
     let run = RunArguments { exact: true, pack: false, ..arguments.run.clone() };
     let plan = Plan::new(&run)?;
+    run.install()?;
     let rafture = std::env::current_exe()?;
     // All runs begin with the same machine.
     exact::prepare(&plan, &*run.configured_system()?, &rafture)?;

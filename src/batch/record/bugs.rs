@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use rafture_nemesis::schedule::file::Position;
 use rafture_reports::store::check_name;
 use rafture_reports::text_drawing::plain;
+use rafture_workloads::systems::package::{Recipe, check_word};
 use regex::Regex;
 use serde::{Deserialize, Deserializer};
 
@@ -46,26 +47,12 @@ pub(super) struct System {
     /// Flags of each search in the simulator.
     #[serde(default)]
     pub(super) flags: Words,
-    pub(super) install: Option<Package>,
+    /// It replaces the recipe of the system that the runs name.
+    pub(super) install: Option<Recipe>,
     /// The flags of runs with real processes, which take turns.
     #[serde(default)]
     pub(super) runs: Vec<Words>,
     bug: Vec<Bug>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Package {
-    pub(super) tool: Tool,
-    pub(super) package: String,
-    pub(super) program: String,
-}
-
-#[derive(Debug, Clone, Copy, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Tool {
-    Pip,
-    Conda,
 }
 
 #[derive(Debug, Deserialize)]
@@ -133,6 +120,16 @@ impl Row<'_> {
     }
 }
 
+impl Words {
+    /// The value of `--system`, and the position of the word that ends with it.
+    pub(super) fn system(&self) -> Option<(usize, &str)> {
+        self.0.iter().enumerate().find_map(|(place, word)| match word.as_str() {
+            "--system" => Some((place + 1, self.0.get(place + 1)?.as_str())),
+            word => Some((place, word.strip_prefix("--system=")?)),
+        })
+    }
+}
+
 impl<'de> Deserialize<'de> for Words {
     fn deserialize<D: Deserializer<'de>>(text: D) -> Result<Words, D::Error> {
         let words = shlex::split(&String::deserialize(text)?);
@@ -167,22 +164,17 @@ impl System {
             .map_err(|error| at(error.span().map_or(0, |span| span.start), error.message()))?;
         let is_real = system.install.is_some() || !system.runs.is_empty();
         let is_searched = system.bug.iter().any(|bug| bug.signature.is_some());
+        let mut runs = system.runs.iter().chain(system.bug.iter().flat_map(|bug| &bug.schedule));
+        let has_server = system.install.is_some() || runs.all(|flags| flags.system().is_some());
         let is_whole = match &system.adaptor {
             Some(_) => !is_real,
-            None => {
-                system.flags.0.is_empty()
-                    && (!is_searched || system.install.is_some() && !system.runs.is_empty())
-            }
+            None => system.flags.0.is_empty() && (!is_searched || has_server && !system.runs.is_empty()),
         };
         if !is_whole {
             return Err(at(
                 0,
-                "a system needs either `adaptor` and perhaps `flags`, or `install` and `runs`",
+                "a system needs either `adaptor` and perhaps `flags`, or `runs` that name a `--system`",
             ));
-        }
-        if let Some(Package { package, program, .. }) = &system.install {
-            check_words(&[package, program])
-                .map_err(|problem| at(text.find("install").unwrap_or(0), &problem))?;
         }
         for bug in &system.bug {
             let place = text.find(&bug.id).unwrap_or(0);
@@ -196,7 +188,7 @@ impl System {
 impl Bug {
     fn check(&self, is_simulated: bool) -> Result<(), String> {
         check_name(&self.id).map_err(|error| error.to_string())?;
-        check_words(&[&self.bad, self.good.as_ref().unwrap_or(&self.bad)])?;
+        self.good.iter().chain([&self.bad]).try_for_each(|version| check_word(version))?;
         let has_written = self.case.is_some() || self.schedule.is_some();
         let problems = [
             (self.good.as_ref() == Some(&self.bad), "`good` and `bad` are the same version"),
@@ -217,18 +209,6 @@ impl Bug {
             .find(|(is_wrong, _)| *is_wrong)
             .map_or(Ok(()), |(_, problem)| Err(problem.into()))
     }
-}
-
-/// These words become parts of paths and of the commands of package tools.
-fn check_words(words: &[&String]) -> Result<(), String> {
-    let is_plain = |word: &str| {
-        word.starts_with(|first: char| first.is_ascii_alphanumeric())
-            && word.chars().all(|letter| letter.is_ascii_alphanumeric() || "._+-".contains(letter))
-    };
-    let wrong = words.iter().find(|word| !is_plain(word));
-    wrong.map_or(Ok(()), |word| {
-        Err(format!("`{word}` is no version or name (hint: letters, digits and `._+-`)"))
-    })
 }
 
 /// The systems in these files. Without any, those that come with rafture.

@@ -1,46 +1,62 @@
-//! Installs one version of a server into the store, with pip or from conda-forge.
+//! Gives a run one version of its server: from `PATH`, by `install` in the file of bugs, or by the recipe of its system.
 
-use std::fs::{self, File};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rafture_reports::text_drawing::plain;
 use rafture_workloads::systems::find_program;
+use rafture_workloads::systems::package::{self, COMPLETE, Package, Recipe};
 
-use super::bugs::{Package, Tool};
+use super::attempts::Task;
+use super::bugs::Words;
+use crate::run::packages::install;
 
-/// The folder in the store. Its name cannot be that of a test.
-const FOLDER: &str = ".packages";
-/// The file that an installation gets when it is complete.
-const COMPLETE: &str = "installed-by-rafture";
-/// The programs that install from conda-forge, in the order in which they are preferred.
-const CONDAS: [&str; 3] = ["micromamba", "mamba", "conda"];
-/// This many characters of a tool's error are shown.
-const ERROR_LETTERS: usize = 300;
+/// The folder in the store into which release 0.2.0 installed.
+const OLD_FOLDER: &str = ".packages";
 
-/// The program of this version, or why this machine cannot have it.
-pub(super) fn install(package: &Package, version: &str, store: &Path) -> Result<PathBuf, String> {
-    if let Some(program) =
-        find_program(Path::new(&package.program)).filter(|program| has_version(program, version))
-    {
-        return Ok(program);
-    }
-    let name = format!("{}-{version}", package.package);
-    let unwritable = |error: io::Error| format!("cannot install into `{}`: {error}", store.display());
-    let packages = std::path::absolute(store.join(FOLDER)).map_err(unwritable)?;
-    let folder = packages.join(&name);
-    fs::create_dir_all(&packages).map_err(unwritable)?;
-    let lock = File::create(packages.join(format!("{name}.lock"))).map_err(unwritable)?;
-    lock.lock().map_err(unwritable)?;
-    if !folder.join(COMPLETE).exists() {
-        // An environment of conda cannot be moved, so it is made at its place.
-        let _ = fs::remove_dir_all(&folder);
-        fetch(package, version, &folder).inspect_err(|_| _ = fs::remove_dir_all(&folder))?;
-        fs::write(folder.join(COMPLETE), "").map_err(unwritable)?;
-    }
-    let program = folder.join("bin").join(&package.program);
-    program.is_file().then_some(program).ok_or_else(|| format!("{name} has no program `{}`", package.program))
+/// A run whose server is on this machine.
+pub(super) struct Prepared {
+    pub(super) arguments: Vec<String>,
+    /// The folder that must come first in `PATH`, so that the commands of a description are of the same version.
+    pub(super) programs: Option<PathBuf>,
+}
+
+/// The run with these flags and the version of `task`, or why this machine cannot have that version.
+pub(super) fn prepare(flags: &Words, task: &Task<'_>) -> Result<Prepared, String> {
+    let (version, own_recipe, mut arguments) = (task.version, &task.row.system.install, flags.0.clone());
+    let (place, system) = flags.system().unwrap_or_default();
+    let recipe = match own_recipe {
+        Some(recipe) => recipe.clone(),
+        None => package::recipe_of(system, Some(version))?
+            .ok_or_else(|| format!("`{system}` has no package (hint: add `install` to the file of bugs)"))?,
+    };
+    let name = if recipe.is_java() { &task.row.system.id } else { &recipe.program };
+    arguments.push(format!("--name={name}-{}", version.replace('+', "-")));
+    let program = match present(&recipe, version, task.store) {
+        Some(program) => program,
+        None => {
+            let package = Package::new(recipe.clone(), version)?;
+            install(&package).map_err(|error| error.to_string())?;
+            if own_recipe.is_none() {
+                // With the version by name, the command of a find works on every machine.
+                arguments[place] += &format!("@{version}");
+                return Ok(Prepared { arguments, programs: None });
+            }
+            package.program()
+        }
+    };
+    arguments.push(format!("--program={}", program.display()));
+    // A script that is called `java` would find itself in `PATH`.
+    let programs = program.parent().filter(|_| !recipe.is_java()).map(Path::to_owned);
+    Ok(Prepared { arguments, programs })
+}
+
+/// The program of this version, if the machine has it outside of the cache. Some versions exist only in a Linux distribution.
+fn present(recipe: &Recipe, version: &str, store: &Path) -> Option<PathBuf> {
+    let in_path = find_program(Path::new(&recipe.program)).filter(|_| !recipe.is_java());
+    in_path.filter(|program| has_version(program, version)).or_else(|| {
+        let folder = store.join(OLD_FOLDER).join(format!("{}-{version}", recipe.name)).canonicalize().ok()?;
+        folder.join(COMPLETE).exists().then(|| folder.join("bin").join(&recipe.program))
+    })
 }
 
 fn has_version(program: &Path, version: &str) -> bool {
@@ -49,35 +65,4 @@ fn has_version(program: &Path, version: &str) -> bool {
     };
     let text = String::from_utf8_lossy(&output.stdout);
     text.lines().take(1).flat_map(str::split_whitespace).any(|word| word.trim_start_matches('v') == version)
-}
-
-fn fetch(Package { tool, package, .. }: &Package, version: &str, folder: &Path) -> Result<(), String> {
-    let (programs, flags, registry): (&[&str], _, _) = match tool {
-        // Without wheels, pip would run code of the package.
-        Tool::Pip => (
-            &["python3"],
-            "-m pip install --quiet --disable-pip-version-check --only-binary :all: --target",
-            "PyPI",
-        ),
-        Tool::Conda => (
-            &CONDAS,
-            "create --quiet --yes --override-channels --channel conda-forge --prefix",
-            "conda-forge",
-        ),
-    };
-    let program = programs.iter().find_map(|name| find_program(Path::new(name)));
-    let program =
-        program.ok_or_else(|| format!("there is no program `{}` (hint: install it)", programs[0]))?;
-    tracing::info!("installing {package} {version} from {registry} into `{}`", folder.display());
-    let mut command = Command::new(&program);
-    command.args(flags.split(' ')).arg(folder).arg(format!("{package}=={version}")).stdin(Stdio::null());
-    let output =
-        command.output().map_err(|error| format!("cannot start `{}`: {error}", program.display()))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let error = String::from_utf8_lossy(&output.stderr);
-    let last = error.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no message");
-    let last: String = plain(last.trim()).chars().take(ERROR_LETTERS).collect();
-    Err(format!("cannot install {package} {version} from {registry}: {last}"))
 }

@@ -11,7 +11,7 @@ use rafture_reports::Results;
 
 use super::attempts::{Find, Task};
 use super::benchmark::Made;
-use super::packages;
+use super::packages::{Prepared, prepare};
 use crate::batch::runner::child;
 use crate::error::Error;
 use crate::run::process::RunProcess;
@@ -24,27 +24,24 @@ const SEEDS: u64 = 100_000;
 /// Makes attempts that differ only in their signatures. The budget is in seconds.
 pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
     let first = &group[0];
-    let (system, runs) = (first.row.system, first.runs());
-    let package = system.install.as_ref().expect("a system with a signature and no adaptor has a package");
-    let program = match packages::install(package, first.version, first.store) {
-        Ok(program) => program,
+    let runs: Vec<Prepared> = match first.runs().iter().map(|flags| prepare(flags, first)).collect() {
+        Ok(runs) => runs,
         Err(reason) => return Ok(Err(reason)),
     };
     let unfinished = || group.iter().filter(|task| !task.is_done(budget));
     let open = || unfinished().map(|task| (task, task.stored().unwrap_or_default()));
     let mut failures = 0;
     while let Some(number) = open().map(|(_, attempt)| attempt.runs).min() {
-        let mut arguments = runs[number as usize % runs.len()].0.clone();
+        let prepared = &runs[number as usize % runs.len()];
+        let mut arguments = prepared.arguments.clone();
         arguments.extend([
-            format!("--program={}", program.display()),
             format!("--seed={}", first.seed().unwrap_or(0) * SEEDS + number),
             format!("--store={}", first.store.display()),
-            format!("--name={}-{}", package.program, first.version.replace('+', "-")),
             "--keep=results".into(),
         ]);
         let process = child("run", arguments, first.log()?)?;
         let began = Instant::now();
-        let (results, processor_seconds) = run(&process, &program)?;
+        let (results, processor_seconds) = run(&process, prepared.programs.as_deref())?;
         let has_worked = results.as_ref().is_some_and(|results| results.verdict != Verdict::Harness);
         failures = if has_worked { 0 } else { failures + 1 };
         if failures == FAILURES_MAX {
@@ -65,10 +62,9 @@ pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
 }
 
 /// Makes a run. Returns its results, and the CPU time of the run and its nodes in seconds.
-fn run(process: &RunProcess, program: &Path) -> io::Result<(Option<Results>, f64)> {
-    // The commands of a description must come from the same version.
+fn run(process: &RunProcess, programs: Option<&Path>) -> io::Result<(Option<Results>, f64)> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = program.parent().map(Path::to_owned).into_iter().chain(std::env::split_paths(&path));
+    let folders = programs.map(Path::to_owned).into_iter().chain(std::env::split_paths(&path));
     let mut child = process.process()?.env("PATH", std::env::join_paths(folders).unwrap_or(path)).spawn()?;
     let mut output = Vec::new();
     child.stdout.take().expect("it is a pipe").read_to_end(&mut output)?;

@@ -21,7 +21,7 @@ use rafture_nemesis::clean;
 use rafture_nemesis::schedule::window::latest_ms;
 use rafture_nemesis::schedule::{Schedule, record};
 use rafture_reports::RunFolder;
-use rafture_workloads::systems::{self, System};
+use rafture_workloads::systems::{self, System, package};
 use serde::{Deserialize, Serialize};
 
 use super::arguments::{RunArguments, pairs};
@@ -68,6 +68,12 @@ impl Plan {
         }
         if let Some(found) = arguments.program.as_deref().and_then(systems::find_program) {
             arguments.program = Some(found);
+        }
+        let paths = arguments.program.iter_mut().chain(&mut arguments.upgrade_to);
+        for archive in paths.filter(|path| path.is_dir()) {
+            if let Some(found) = package::program_in(archive, package::split(&arguments.system).0) {
+                *archive = found;
+            }
         }
         validation::check_flags(&arguments, &*system)?;
         let schedule = faults::schedule(&mut arguments, &*system)?;

@@ -31,7 +31,9 @@ impl Plan {
             ("faults", if faults.is_empty() { "none".into() } else { faults.join("\n          ") }),
             ("command", as_started(&self.command)),
         ];
-        Ok(rows.map(|(name, value)| format!("{name:<10}{value}\n")).concat())
+        let missing = self.arguments.packages()?.into_iter().filter(|package| !package.is_installed());
+        let rows = missing.map(|package| ("installs", package.describe())).chain(rows);
+        Ok(rows.map(|(name, value)| format!("{name:<10}{value}\n")).collect())
     }
 
     /// What will judge the system. The checkers that judge the run itself, such as `faults`, are left out.

@@ -16,6 +16,7 @@ use crate::run::{RunArguments, own_checks};
 /// The checks that need no schedule. They come first, because a schedule cannot be made for a wrong number of nodes.
 pub(super) fn check_flags(arguments: &RunArguments, system: &dyn System) -> Result<(), Error> {
     require(serde_json::to_value(arguments).is_ok(), "a path is not UTF-8 (hint: use another name)")?;
+    arguments.packages()?;
     check_numbers(arguments)?;
     check_workloads(arguments, system)?;
     check_abilities(arguments, system)?;
@@ -45,7 +46,9 @@ pub(super) fn check_schedule(arguments: &RunArguments, schedule: &Schedule) -> R
             schedule.needs(Requirement::OtherProgram),
             "`--upgrade-to` has no effect without the fault `upgrade` (hint: --faults upgrade)",
         )?;
-        require_program(program, " (hint: --upgrade-to PROGRAM)")?;
+        if arguments.upgrade_package()?.is_none() {
+            require_program(program, " (hint: --upgrade-to PROGRAM)")?;
+        }
     }
     require(
         arguments.audit_disks != Some(true) || !schedule.loses_synced_data(),

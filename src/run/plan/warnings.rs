@@ -93,6 +93,6 @@ impl Plan {
 
     /// A description can also pass a value in a request after the start, which no launch shows.
     fn describes(&self, placeholder: &str) -> bool {
-        std::fs::read_to_string(&self.arguments.system).is_ok_and(|text| text.contains(placeholder))
+        std::fs::read_to_string(self.arguments.system_name()).is_ok_and(|text| text.contains(placeholder))
     }
 }

@@ -7,7 +7,7 @@
 //! [`maelstrom`] and [`described`] are not in the list, because their names contain a file: `maelstrom:PROGRAM` and `FILE.toml`.
 //!
 //! `client` and `outcome` are what the clients of all systems have in common, and `http_client` speaks HTTP for them.
-//! [`elections`] and [`timing`] are for `rafture tune`.
+//! [`elections`] and [`timing`] are for `rafture tune`. `package` installs the version that `NAME@VERSION` names.
 
 mod client;
 pub mod described;
@@ -15,6 +15,8 @@ pub mod elections;
 mod http_client;
 pub mod maelstrom;
 pub(crate) mod outcome;
+#[doc(hidden)]
+pub mod package;
 mod sql;
 pub mod timing;
 #[cfg(test)]
@@ -40,6 +42,7 @@ use crate::workload::{self, Workload};
 pub use client::{Attempt, Refusal};
 use elections::ElectionEvent;
 use maelstrom::MaelstromOptions;
+use package::{Package, Versioned};
 use timing::{Timing, TimingConfig, TimingLimits};
 
 registry!(System, "system": rafture, etcd, redis, nats, zookeeper, postgres, galera);
@@ -453,7 +456,8 @@ pub struct SystemOption {
 /// The chosen values of options, by name.
 pub type Options = BTreeMap<String, String>;
 
-/// The system that a user names: one of [`all`], `maelstrom:PROGRAM`, or a description.
+/// The system that a user names: one of [`all`], `maelstrom:PROGRAM`, or a description. With `@VERSION`, its nodes run the program in
+/// the user's cache. This function installs nothing.
 ///
 /// # Errors
 /// A message that lists all names.
@@ -463,6 +467,9 @@ pub fn named(name: &str) -> Result<Box<dyn System>, String> {
     }
     if described::is_description(name) {
         return Ok(Box::new(described::read(name)?));
+    }
+    if let Some(package) = Package::named(name)? {
+        return Ok(Box::new(Versioned { system: find(package::split(name).0)?, package }));
     }
     if find(name).is_err() && std::path::Path::new(name).is_file() {
         return Err(format!(

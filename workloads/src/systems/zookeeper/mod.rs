@@ -29,6 +29,9 @@ use super::{
 use crate::node_commands;
 use crate::operation::{Access, Operation, Step, UNKNOWN_ERROR, Unexpected};
 
+/// The file by which `--program` names the unpacked archive of Apache.
+pub(super) const START_SCRIPT: &str = "zkServer.sh";
+
 const READ: SystemOption = SystemOption {
     name: "read",
     values: &["local", "sync", "write"],

@@ -1,0 +1,149 @@
+//! How Go, Maven, conda and pip install a package. Each keeps its own settings, such as a mirror, and its own cache of downloads.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::Package;
+use super::recipe::{Recipe, Tool};
+use crate::systems::find_program;
+
+/// With a version, because Maven's own choice depends on the version of Maven.
+const COPY_JARS: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
+/// This many characters of a tool's error are shown.
+const ERROR_LETTERS: usize = 300;
+
+impl Tool {
+    /// Its program on this machine.
+    pub(super) fn find(self) -> Result<PathBuf, String> {
+        let (names, hint): (&[&str], _) = match self {
+            Tool::Go => (&["go"], "install Go, and put it into PATH"),
+            Tool::Maven => (&["mvn"], "apt-get install maven"),
+            Tool::Conda => (&["micromamba", "mamba", "conda"], "install it, or mamba or conda"),
+            Tool::Pip => (&["python3"], "apt-get install python3-pip"),
+        };
+        // The tool runs in another folder, and `PATH` can have relative entries.
+        let found = names.iter().find_map(|name| std::path::absolute(find_program(Path::new(name))?).ok());
+        found.ok_or_else(|| format!("there is no program `{}` (hint: {hint})", names[0]))
+    }
+
+    /// The line of its output that says best why it has failed.
+    pub(super) fn reason(self, output: &str) -> String {
+        let mut lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
+        let last = lines.clone().next_back();
+        let best = match self {
+            // The first error is the cause, and advice follows it.
+            Tool::Maven => lines
+                .find_map(|line| line.split_once("ERROR] "))
+                .map(|(_, error)| error.split_once(":pom:1: ").map_or(error, |(_, cause)| cause)),
+            Tool::Go => lines.find(|line| line.contains(": reading ") || line.contains("requires go")),
+            Tool::Conda => lines.find(|line| line.contains("does not exist") || line.contains("Error: ")),
+            Tool::Pip => None,
+        };
+        let line = best.or(last).unwrap_or("no message").trim_start_matches(['└', '├', '─', ' ']);
+        line.chars().filter(|letter| !letter.is_control()).take(ERROR_LETTERS).collect()
+    }
+}
+
+impl Package {
+    /// The command that fills its folder. It runs in the empty folder `work`, which gets the build files.
+    pub(super) fn command(&self, tool: &Path, work: &Path) -> io::Result<Command> {
+        let Package { recipe: recipe @ Recipe { name, main, .. }, version, folder } = self;
+        let mut command = Command::new(tool);
+        command.current_dir(work).env("TMPDIR", work);
+        let all = |separator| [vec![format!("{name}{separator}{version}")], recipe.others(version)].concat();
+        match recipe.tool {
+            // `go install` refuses a module with `replace` lines. In a dependency of our own module they are ignored.
+            Tool::Go => {
+                fs::write(work.join("go.mod"), format!("module server\n\nrequire {name} v{version}\n"))?;
+                // Go ignores a `go.mod` that is directly in the temporary folder.
+                fs::create_dir(work.join("tmp"))?;
+                command.env("TMPDIR", work.join("tmp")).env("CGO_ENABLED", "0").env("GOWORK", "off");
+                command.env_remove("GOOS").env_remove("GOARCH");
+                command
+                    .args(["build", "-mod=mod", "-buildvcs=false", "-ldflags=-s -w", "-o"])
+                    .arg(self.program());
+                command.arg(main.as_ref().map_or_else(|| name.clone(), |main| format!("{name}/{main}")));
+            }
+            Tool::Maven => {
+                fs::write(work.join("pom.xml"), project(&all(":")))?;
+                // Without `--update-snapshots`, Maven remembers a failed download for a day.
+                command.args([
+                    "--batch-mode",
+                    "--quiet",
+                    "--update-snapshots",
+                    COPY_JARS,
+                    "-DincludeScope=runtime",
+                ]);
+                // Two groups can have an artifact of the same name.
+                command
+                    .arg("-Dmdep.prependGroupId")
+                    .arg(format!("-DoutputDirectory={}/lib", folder.display()));
+            }
+            Tool::Conda => {
+                let flags = "create --quiet --yes --override-channels --channel conda-forge --prefix";
+                command.args(flags.split(' ')).arg(folder).args(all("=="));
+            }
+            // Without wheels, pip would run code of the package.
+            Tool::Pip => {
+                let flags = "-m pip install --quiet --no-input --disable-pip-version-check --only-binary :all: --target";
+                command.args(flags.split(' ')).arg(folder.join("lib")).args(all("=="));
+            }
+        }
+        Ok(command)
+    }
+
+    /// Does what the tool has left to do, so that each program in `bin` runs by itself.
+    pub(super) fn finish(&self, work: &Path) -> io::Result<()> {
+        let bin = self.folder.join("bin");
+        fs::create_dir_all(&bin)?;
+        match self.recipe.tool {
+            Tool::Go => {
+                let wanted = format!("{} v{}", self.recipe.name, self.version);
+                if !fs::read_to_string(work.join("go.mod"))?.contains(&wanted) {
+                    return Err(io::Error::other("its dependencies make Go choose another version"));
+                }
+            }
+            Tool::Maven => write_script(&self.program(), "CLASSPATH", "$lib/*", "java")?,
+            Tool::Conda => {}
+            Tool::Pip => {
+                for entry in fs::read_dir(self.folder.join("lib/bin")).into_iter().flatten().flatten() {
+                    let (name, mut start) = (entry.file_name(), [0; 2]);
+                    let has_start = File::open(entry.path())?.read_exact(&mut start).is_ok();
+                    if has_start && &start == b"#!" {
+                        write_script(&bin.join(name), "PYTHONPATH", "$lib", "\"$lib/bin/${0##*/}\"")?;
+                    } else {
+                        symlink(Path::new("../lib/bin").join(&name), bin.join(&name))?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A Maven project that depends on these artifacts, each `GROUP:ARTIFACT:VERSION`.
+fn project(artifacts: &[String]) -> String {
+    let coordinates = |artifact: &str| {
+        let parts = ["groupId", "artifactId", "version"].into_iter().zip(artifact.split(':'));
+        parts.map(|(tag, part)| format!("<{tag}>{part}</{tag}>")).collect::<String>()
+    };
+    let dependency = |artifact: &String| format!("<dependency>{}</dependency>", coordinates(artifact));
+    format!(
+        "<project><modelVersion>4.0.0</modelVersion>{}<packaging>pom</packaging><dependencies>{}</dependencies></project>",
+        coordinates("rafture:server:1"),
+        artifacts.iter().map(dependency).collect::<String>()
+    )
+}
+
+/// Writes a script that becomes `program`, with `first` at the start of the search path in `variable`.
+fn write_script(file: &Path, variable: &str, first: &str, program: &str) -> io::Result<()> {
+    let search_path = format!("{first}${{{variable}:+:${variable}}}");
+    let text = format!(
+        "#!/bin/sh\nlib=${{0%/*}}/../lib\nexport {variable}=\"{search_path}\"\nexec {program} \"$@\"\n"
+    );
+    fs::write(file, text)?;
+    fs::set_permissions(file, fs::Permissions::from_mode(0o755))
+}
