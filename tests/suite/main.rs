@@ -21,6 +21,7 @@ mod open_questions;
 mod outcomes;
 mod own_model;
 mod own_system;
+mod packages;
 mod record;
 mod recovery_times;
 mod releases;

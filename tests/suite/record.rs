@@ -13,7 +13,7 @@ fn bug(id: &str, versions: &str, signature: &str) -> String {
     )
 }
 
-fn script(file: &Path, text: &str) {
+pub(crate) fn script(file: &Path, text: &str) {
     fs::write(file, format!("#!/bin/sh\n{text}\n")).expect("a file");
     fs::set_permissions(file, fs::Permissions::from_mode(0o755)).expect("a program");
 }
@@ -69,7 +69,7 @@ fn a_bug_counts_only_if_the_good_version_is_clean_and_shards_make_one_table() {
 }
 
 #[test]
-fn versions_of_a_server_are_installed_into_the_store_and_a_missing_one_is_skipped() {
+fn versions_of_a_server_are_installed_into_the_cache_and_a_missing_one_is_skipped() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     // This tool installs our own node. Version 1 has a planted bug, and version 9 does not exist.
@@ -93,15 +93,16 @@ fn versions_of_a_server_are_installed_into_the_store_and_a_missing_one_is_skippe
     let path = format!("{}:{}", folder.display(), std::env::var("PATH").expect("a search path"));
     let ended = end(rafture("record --bugs server.toml --searches 1 --real-budget 3m")
         .current_dir(folder)
+        .env("XDG_CACHE_HOME", folder)
         .env("PATH", path));
     assert_ends(&ended, 0, "installing store 1 from conda-forge into");
     assert!(row(&ended, "lost").contains("| aimed | **found** 1 of 1, "), "{}", ended.out);
     assert!(
-        ended.out.contains("Skipped: cannot install store 9 from conda-forge: nothing provides it."),
+        ended.out.contains("Skipped: cannot install store 9 from conda-forge: nothing provides it"),
         "{}",
         ended.out
     );
-    assert!(!folder.join("runs/.packages/store-9").exists());
+    assert_eq!(crate::packages::cached(folder), 1);
 }
 
 #[test]

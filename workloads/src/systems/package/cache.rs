@@ -4,7 +4,7 @@
 
 use std::env;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -19,14 +19,17 @@ pub const CACHE_VARIABLE: &str = "XDG_CACHE_HOME";
 /// The file that an installation gets last.
 pub const COMPLETE: &str = "installed-by-rafture";
 
-/// Cleans up when its input closes, and so also after this process was killed. Its first line of input is the process group of the tool,
-/// and the second says that the tool has ended. Its arguments are the work folder, the package's folder and [`COMPLETE`].
+/// Cleans up when its input closes, and so also after this process was killed. Its arguments are the work folder, the package's folder,
+/// [`COMPLETE`], and the process group of the tools.
 const CLEANER: &str = r#"
 trap '' HUP INT TERM
 PATH=$PATH:/usr/bin:/bin
-if read group && ! read ended; then kill -KILL "-$group"; sleep 0.1; fi
-[ -e "$2/$3" ] || rm -rf "$2"
-rm -rf "$1"
+read nothing
+kill -KILL "-$4"
+# A process that was just killed can still finish a system call that creates a file.
+remove() { rm -rf "$1" || { sleep 1; rm -rf "$1"; }; }
+[ -e "$2/$3" ] || remove "$2"
+remove "$1"
 "#;
 
 /// The folder for the caches of all programs of the user.
@@ -67,7 +70,8 @@ impl Package {
         }
         let failed =
             |why: String| format!("cannot install {} from {}: {why}", self.title(), self.recipe.registry());
-        let (tool, packages) = (self.recipe.tool.find().map_err(failed)?, packages()?);
+        self.recipe.tools().try_for_each(|tool| tool.find().map(drop)).map_err(failed)?;
+        let packages = packages()?;
         let lock = lock(&packages, say).map_err(|error| {
             format!("cannot install into `{}`: {error} (hint: set {CACHE_VARIABLE})", packages.display())
         })?;
@@ -75,36 +79,28 @@ impl Package {
             return Ok(());
         }
         say(&format!("installing {}", self.describe()));
-        self.make_or_remove(&tool, &packages.join(".work"), lock).map_err(|error| failed(error.to_string()))
+        self.make_or_remove(&packages.join(".work"), lock).map_err(|error| failed(error.to_string()))
     }
 
-    fn make_or_remove(&self, tool: &Path, work: &Path, lock: File) -> io::Result<()> {
+    fn make_or_remove(&self, work: &Path, lock: File) -> io::Result<()> {
         // No cleaner runs after a crash of the machine.
         [work, &self.folder].into_iter().filter(|folder| folder.exists()).try_for_each(fs::remove_dir_all)?;
-        let mut cleaner = Command::new("/bin/sh");
-        cleaner.args(["-c", CLEANER, "rafture-cleaner"]).arg(work).arg(&self.folder).arg(COMPLETE);
-        // It holds the lock as its output, so the next installation waits for it. Ctrl-C does not reach its process group.
-        let mut cleaner =
-            cleaner.stdin(Stdio::piped()).stdout(lock).stderr(Stdio::null()).process_group(0).spawn()?;
-        let made = self.make(tool, work, cleaner.stdin.take().expect("it is a pipe"));
+        // It only waits. So the process group of the tools exists, and the cleaner knows it, before the first tool starts.
+        let mut group = shell("read nothing").spawn()?;
+        let mut cleaner = shell(CLEANER);
+        cleaner.arg(work).arg(&self.folder).arg(COMPLETE).arg(group.id().to_string());
+        // It holds the lock as its output, so the next installation waits for it.
+        let mut cleaner = cleaner.stdout(lock).spawn()?;
+        let made = self.make(work, group.id().cast_signed());
+        // Waiting closes the input.
         cleaner.wait()?;
+        group.wait()?;
         made
     }
 
-    fn make(&self, tool: &Path, work: &Path, mut cleaner: impl Write) -> io::Result<()> {
+    fn make(&self, work: &Path, group: i32) -> io::Result<()> {
         fs::create_dir(work)?;
-        let log = work.join("output.log");
-        let (output, mut command) = (File::create(&log)?, self.command(tool, work)?);
-        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).process_group(0);
-        let mut running = command.spawn()?;
-        writeln!(cleaner, "{}", running.id())?;
-        let status = running.wait()?;
-        writeln!(cleaner)?;
-        if !status.success() {
-            let reason = self.recipe.tool.reason(&String::from_utf8_lossy(&fs::read(log)?));
-            return Err(io::Error::other(format!("{reason} (hint: check the version and the network)")));
-        }
-        self.finish(work)?;
+        self.recipe.tools().try_for_each(|tool| self.run(tool, work, group))?;
         if !is_program(&self.program()) {
             let program = &self.recipe.program;
             return Err(io::Error::other(format!("it has no program `{program}` (hint: check its recipe)")));
@@ -112,6 +108,25 @@ impl Package {
         File::open(self.program())?.sync_all()?;
         fs::write(self.folder.join(COMPLETE), "")
     }
+
+    fn run(&self, tool: Tool, work: &Path, group: i32) -> io::Result<()> {
+        let log = work.join("output.log");
+        let (output, mut command) = (File::create(&log)?, self.command(tool, work)?);
+        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).process_group(group);
+        if !command.status()?.success() {
+            let reason = tool.reason(&String::from_utf8_lossy(&fs::read(log)?));
+            return Err(io::Error::other(format!("{reason} (hint: check the version and the network)")));
+        }
+        self.finish(tool, work)
+    }
+}
+
+/// A script that reads from this process. It has a process group of its own, which Ctrl-C does not reach.
+fn shell(script: &str) -> Command {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", script, "rafture-install"]).process_group(0);
+    shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    shell
 }
 
 /// One lock for all packages, because two processes of Maven can damage the downloads that they share.

@@ -113,7 +113,8 @@ impl Package {
 
     /// What an installation takes from where, and where it puts it.
     pub fn describe(&self) -> String {
-        let others = self.recipe.others(&self.version);
+        let mut others = self.recipe.others(&self.version);
+        others.extend(self.recipe.python.iter().map(|library| format!("{library} from PyPI")));
         let with = if others.is_empty() { String::new() } else { format!(" (with {})", others.join(", ")) };
         format!("{}{with} from {} into `{}`", self.title(), self.recipe.registry(), self.folder.display())
     }

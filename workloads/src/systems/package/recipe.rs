@@ -24,6 +24,9 @@ pub struct Recipe {
     /// More packages, as the tool writes them.
     #[serde(default)]
     with: Vec<String>,
+    /// Libraries from PyPI, such as the driver of a client process. The package gets a `python3` that finds them.
+    #[serde(default)]
+    pub(super) python: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -59,6 +62,12 @@ impl Recipe {
         self.tool == Tool::Maven && self.program == "java"
     }
 
+    /// The tools that install it, in order.
+    pub(super) fn tools(&self) -> impl Iterator<Item = Tool> {
+        let also_needs_pip = self.tool != Tool::Pip && !self.python.is_empty();
+        [self.tool].into_iter().chain(also_needs_pip.then_some(Tool::Pip))
+    }
+
     /// The packages of `with` for this version.
     pub(super) fn others(&self, version: &str) -> Vec<String> {
         self.with.iter().map(|other| other.replace("{version}", version)).collect()
@@ -71,8 +80,9 @@ impl Recipe {
 
     /// A changed recipe gets another folder. This is FNV-1a, because the hash of the standard library may change with the compiler.
     pub(super) fn fingerprint(&self) -> u32 {
-        let Recipe { tool, name, program, main, with } = self;
-        let text = format!("{tool:?} {name} {program} {} {}", main.as_deref().unwrap_or(""), with.join(" "));
+        let Recipe { tool, name, program, main, with, python } = self;
+        let others = [with.join(" "), python.join(" ")].join(";");
+        let text = format!("{tool:?} {name} {program} {} {others}", main.as_deref().unwrap_or(""));
         text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
     }
 
@@ -89,6 +99,7 @@ impl Recipe {
 
     fn check(&self) -> Result<(), String> {
         check_word(&self.program)?;
+        check_requirements(&self.python)?;
         let others = self.others("1");
         match self.tool {
             Tool::Go if !others.is_empty() => Err("a Go module needs no `with` (hint: leave it out)".into()),
@@ -102,10 +113,15 @@ impl Recipe {
             }
             Tool::Conda | Tool::Pip => {
                 check_word(&self.name)?;
-                others.iter().flat_map(|other| other.splitn(2, "==")).try_for_each(check_word)
+                check_requirements(&others)
             }
         }
     }
+}
+
+/// Each is `NAME` or `NAME==VERSION`.
+fn check_requirements(all: &[String]) -> Result<(), String> {
+    all.iter().flat_map(|one| one.splitn(2, "==")).try_for_each(check_word)
 }
 
 fn check_coordinates(text: &str, form: &str) -> Result<(), String> {

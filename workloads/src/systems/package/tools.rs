@@ -8,7 +8,7 @@ use std::process::Command;
 
 use super::Package;
 use super::recipe::{Recipe, Tool};
-use crate::systems::find_program;
+use crate::systems::{find_program, quoted};
 
 /// With a version, because Maven's own choice depends on the version of Maven.
 const COPY_JARS: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
@@ -49,12 +49,12 @@ impl Tool {
 
 impl Package {
     /// The command that fills its folder. It runs in the empty folder `work`, which gets the build files.
-    pub(super) fn command(&self, tool: &Path, work: &Path) -> io::Result<Command> {
+    pub(super) fn command(&self, tool: Tool, work: &Path) -> io::Result<Command> {
         let Package { recipe: recipe @ Recipe { name, main, .. }, version, folder } = self;
-        let mut command = Command::new(tool);
+        let mut command = Command::new(tool.find().map_err(io::Error::other)?);
         command.current_dir(work).env("TMPDIR", work);
         let all = |separator| [vec![format!("{name}{separator}{version}")], recipe.others(version)].concat();
-        match recipe.tool {
+        match tool {
             // `go install` refuses a module with `replace` lines. In a dependency of our own module they are ignored.
             Tool::Go => {
                 fs::write(work.join("go.mod"), format!("module server\n\nrequire {name} v{version}\n"))?;
@@ -89,17 +89,20 @@ impl Package {
             // Without wheels, pip would run code of the package.
             Tool::Pip => {
                 let flags = "-m pip install --quiet --no-input --disable-pip-version-check --only-binary :all: --target";
-                command.args(flags.split(' ')).arg(folder.join("lib")).args(all("=="));
+                command.args(flags.split(' ')).arg(folder.join("lib")).args(&recipe.python);
+                if recipe.tool == Tool::Pip {
+                    command.args(all("=="));
+                }
             }
         }
         Ok(command)
     }
 
     /// Does what the tool has left to do, so that each program in `bin` runs by itself.
-    pub(super) fn finish(&self, work: &Path) -> io::Result<()> {
+    pub(super) fn finish(&self, tool: Tool, work: &Path) -> io::Result<()> {
         let bin = self.folder.join("bin");
         fs::create_dir_all(&bin)?;
-        match self.recipe.tool {
+        match tool {
             Tool::Go => {
                 let wanted = format!("{} v{}", self.recipe.name, self.version);
                 if !fs::read_to_string(work.join("go.mod"))?.contains(&wanted) {
@@ -109,6 +112,9 @@ impl Package {
             Tool::Maven => write_script(&self.program(), "CLASSPATH", "$lib/*", "java")?,
             Tool::Conda => {}
             Tool::Pip => {
+                // Wheels are made for one version of Python, so this is the one that has installed them.
+                let python = quoted(&tool.find().map_err(io::Error::other)?.to_string_lossy());
+                write_script(&bin.join("python3"), "PYTHONPATH", "$lib", &python)?;
                 for entry in fs::read_dir(self.folder.join("lib/bin")).into_iter().flatten().flatten() {
                     let (name, mut start) = (entry.file_name(), [0; 2]);
                     let has_start = File::open(entry.path())?.read_exact(&mut start).is_ok();
@@ -144,6 +150,8 @@ fn write_script(file: &Path, variable: &str, first: &str, program: &str) -> io::
     let text = format!(
         "#!/bin/sh\nlib=${{0%/*}}/../lib\nexport {variable}=\"{search_path}\"\nexec {program} \"$@\"\n"
     );
+    // A file of conda can be a link to one that other environments share.
+    let _ = fs::remove_file(file);
     fs::write(file, text)?;
     fs::set_permissions(file, fs::Permissions::from_mode(0o755))
 }
