@@ -1,5 +1,7 @@
 //! What faults do to the processes of nodes: kills, limits, second processes, upgrades, and starts with other addresses.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -131,7 +133,7 @@ pub(super) async fn roll_back(
         }
         match restart_with(&first, node, context).await {
             Ok(fact) => injection.progress.facts.push(fact),
-            // The first program may be a script, or may refuse the data of the other one. That is for the checkers to judge.
+            // The first program may refuse the data of the other one. That is for the checkers to judge.
             Err(InjectionError::WrongProgram(..)) => {}
             Err(error) => return Err(error),
         }
@@ -158,11 +160,19 @@ async fn restart_with(
     let places =
         std::env::split_paths(&folders).map(|folder| folder.join(program)).chain([program.to_owned()]);
     let files: Vec<PathBuf> = places.filter_map(|place| place.canonicalize().ok()).collect();
+    // For a script, the kernel reports its interpreter or the program that it has become, such as Java.
+    let is_script = files.first().is_some_and(|file| {
+        let mut start = [0; 2];
+        File::open(file).and_then(|mut file| file.read_exact(&mut start)).is_ok() && &start == b"#!"
+    });
     let has_setup = !context.cluster.spec(node).setup.is_empty();
     let deadline = Instant::now() + if has_setup { SETUP_TIMEOUT } else { Duration::ZERO };
     loop {
         match context.cluster.running_program(node).unwrap_or_default() {
             running if files.contains(&running) => return Ok(format!("{name} runs {}", running.display())),
+            running if is_script && running.is_absolute() => {
+                return Ok(format!("{name} runs the script {}", program.display()));
+            }
             running if Instant::now() >= deadline => return Err(InjectionError::WrongProgram(name, running)),
             _ => sleep(POLL_INTERVAL).await,
         }

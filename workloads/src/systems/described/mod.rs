@@ -24,6 +24,7 @@ pub mod trial;
 
 use std::path::Path;
 
+use super::package::{self, Package, Recipe};
 use plan::Plan;
 pub use shipped::{SHIPPED, Shipped};
 use system::Described;
@@ -33,6 +34,7 @@ pub const EXAMPLE: &str = include_str!("example.toml");
 
 /// Whether this value of `--system` names a description: a file, or one that is shipped.
 pub fn is_description(system: &str) -> bool {
+    let (system, _) = package::split(system);
     let is_toml = system.to_ascii_lowercase().ends_with(".toml");
     is_toml && !system.starts_with("maelstrom:") || Shipped::named(system).is_some()
 }
@@ -41,16 +43,22 @@ pub fn is_description(system: &str) -> bool {
 ///
 /// # Errors
 /// What is wrong with the file, and where.
-pub(super) fn read(file: &str) -> Result<Described, String> {
+pub(super) fn read(name: &str) -> Result<Described, String> {
+    let ((file, _), package) = (package::split(name), Package::named(name)?);
     if let Some(shipped) = Shipped::named(file) {
-        return Ok(shipped.described());
+        return Ok(shipped.described_as(name, package));
     }
     let text = std::fs::read_to_string(file).map_err(|error| {
         format!("cannot read `{file}`: {error} (hint: `rafture init {file}` writes an example)")
     })?;
     let folder = Path::new(file).parent().map(Path::to_owned).unwrap_or_default();
-    let plan = Plan::parse(&text, &folder).map_err(|error| format!("{file}:{error}"))?;
-    Ok(Described::new(file, plan))
+    let plan = Plan::parse_with(&text, &folder, package).map_err(|error| format!("{file}:{error}"))?;
+    Ok(Described::new(name, plan))
+}
+
+/// The `[package]` of a description.
+pub(super) fn recipe(file: &str) -> Result<Option<Recipe>, String> {
+    Ok(read(file)?.plan.file.package.clone())
 }
 
 impl dyn super::System + '_ {

@@ -5,6 +5,7 @@ use std::path::Path;
 use super::plan::{Clients, Plan};
 use super::system::Described;
 use crate::systems::System;
+use crate::systems::package::Package;
 
 /// A description that `--system` knows by its name.
 #[derive(Debug)]
@@ -70,8 +71,14 @@ impl Shipped {
     }
 
     pub(super) fn described(&self) -> Described {
+        self.described_as(self.name, None)
+    }
+
+    /// The same with the programs of a package, whose version is in `name`.
+    pub(super) fn described_as(&self, name: &str, package: Option<Package>) -> Described {
         // No file is below a device, so no word is taken for a file of the working directory.
-        let mut plan = Plan::parse(self.text, Path::new("/dev/null")).expect("a test reads each");
+        let mut plan =
+            Plan::parse_with(self.text, Path::new("/dev/null"), package).expect("a test reads each");
         if let Some((file, script)) = self.script
             && let Clients::Exec { command, local_command, .. } = &mut plan.clients
         {
@@ -84,7 +91,7 @@ impl Shipped {
             }
             plan.script = Some(script);
         }
-        let mut described = Described::new(self.name, plan);
+        let mut described = Described::new(name, plan);
         described.summary = self.summary;
         described
     }

@@ -14,6 +14,7 @@ use rafture_checker::samples::Promises;
 use serde::Deserialize;
 
 use crate::systems::AdminCommand;
+use crate::systems::package::Recipe;
 use crate::systems::rafture::Dialect;
 use expression::{Expression, Pattern};
 use probe::Probe;
@@ -52,6 +53,8 @@ pub(crate) struct Description {
     pub(crate) version: Vec<String>,
     /// How to get the programs.
     pub(crate) install: Option<String>,
+    /// How `NAME@VERSION` installs them.
+    pub(crate) package: Option<Recipe>,
     /// The longest one.
     pub(crate) election_timeout: Option<Time>,
     pub(crate) timing: Option<TimingDescription>,
@@ -145,17 +148,20 @@ impl Description {
         of_words.chain(of_steps).chain(&self.start.founders)
     }
 
-    /// The words of all commands.
-    pub(crate) fn words_mut(&mut self) -> impl Iterator<Item = &mut String> {
+    /// The words of all commands, each with whether it names the program.
+    pub(crate) fn words_mut(&mut self) -> impl Iterator<Item = (bool, &mut String)> {
         let Start { ready, before_cluster, before_node, after_cluster, after_node, .. } = &mut self.start;
         let Commands { remove, add, transfer, snapshot, .. } = &mut self.commands;
         let probes = [ready, remove, add, transfer, snapshot].into_iter().flatten();
         let probes = probes.chain(before_cluster).chain(after_cluster).chain(after_node);
         let probes = probes.chain(self.status.iter_mut().flat_map(|status| &mut status.ask));
-        let commands = self.node.command.iter_mut().flat_map(|words| [&mut words.then, &mut words.otherwise]);
-        let commands = commands.chain([&mut self.exec, &mut self.local_exec, &mut self.version]);
+        let of_node = self.node.command.iter_mut().flat_map(|words| [&mut words.then, &mut words.otherwise]);
+        let commands = [&mut self.exec, &mut self.local_exec, &mut self.version].into_iter();
         let commands = commands.chain(before_node.iter_mut().map(|step| &mut step.command));
-        commands.flatten().chain(probes.flat_map(Probe::words_mut))
+        let commands = commands.chain(probes.flat_map(Probe::commands_mut));
+        let words =
+            of_node.flatten().enumerate().chain(commands.flat_map(|words| words.iter_mut().enumerate()));
+        words.map(|(place, word)| (place == 0, word))
     }
 
     /// The probes outside of `[http]`, each with the path of its key.

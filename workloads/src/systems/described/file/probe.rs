@@ -111,10 +111,11 @@ impl Probe {
     }
 
     /// The words of its commands.
-    pub(super) fn words_mut(&mut self) -> Vec<&mut String> {
-        let mut all: Vec<_> = self.look_up.iter_mut().flat_map(|(earlier, _)| earlier.words_mut()).collect();
+    pub(super) fn commands_mut(&mut self) -> Vec<&mut Vec<String>> {
+        let mut all: Vec<_> =
+            self.look_up.iter_mut().flat_map(|(earlier, _)| earlier.commands_mut()).collect();
         if let Transport::Command(words) = &mut self.transport {
-            all.extend(words);
+            all.push(words);
         }
         all
     }

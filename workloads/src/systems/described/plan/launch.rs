@@ -90,9 +90,12 @@ impl Plan {
         };
         let of_probes = self.file.probes().map(|(_, probe)| probe.program());
         let programs = [self.file.program(), self.client_command().first()].into_iter().chain(of_probes);
-        let program = programs.flatten().find(is_missing)?;
+        let Some(program) = programs.flatten().find(is_missing) else { return self.missing_jars() };
         Some(match &self.file.install {
             Some(hint) => format!("there is no program `{program}` (hint: {hint})"),
+            None if self.file.package.as_ref().is_some_and(|recipe| recipe.program == *program) => {
+                format!("there is no program `{program}` (hint: add @VERSION to the name of the system)")
+            }
             None if program.contains('/') => format!("there is no program `{program}`"),
             None => format!("there is no program `{program}` (hint: apt-get install {program})"),
         })

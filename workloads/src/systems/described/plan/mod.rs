@@ -6,6 +6,7 @@
 mod launch;
 mod lint;
 pub(super) mod logs;
+mod package;
 mod placeholders;
 
 use std::mem::take;
@@ -16,6 +17,7 @@ use super::file::expression::Pattern;
 use super::file::probe::{At, Probe};
 use super::file::request::Requests;
 use super::file::{Commands, Description, LeaderPage, Speaks};
+use crate::systems::package::Package;
 use crate::systems::rafture::Dialect;
 use lint::located;
 
@@ -78,8 +80,13 @@ pub(crate) enum Leader {
 }
 
 impl Plan {
-    /// Parses a description. Programs and scripts in commands can be relative to `folder`. An error begins with `line:column`.
+    #[cfg(test)]
     pub(crate) fn parse(text: &str, folder: &Path) -> Result<Plan, String> {
+        Plan::parse_with(text, folder, None)
+    }
+
+    /// Parses a description. Programs and scripts in commands can be relative to `folder`. An error begins with `line:column`.
+    pub(crate) fn parse_with(text: &str, folder: &Path, package: Option<Package>) -> Result<Plan, String> {
         let mut file: Description = toml::from_str(text).map_err(|error| {
             let message = Vec::from_iter(error.message().lines()).join(", ");
             located(text, error.span().map_or(0, |span| span.start), &message)
@@ -98,11 +105,12 @@ impl Plan {
         };
         let warnings = lint::check(&mut file, &leader, text)?;
         // A node has another working directory.
-        for word in file.words_mut().filter(|word| word.contains(['/', '.'])) {
+        for (_, word) in file.words_mut().filter(|(_, word)| word.contains(['/', '.'])) {
             if let Some(path) = folder.join(&word).canonicalize().ok().filter(|path| path.is_file()) {
                 *word = path.display().to_string();
             }
         }
+        package::use_programs(&mut file, package.as_ref());
         let clients = match speaks {
             Speaks::Http => Clients::Http(take(&mut file.http).into()),
             Speaks::Resp => Clients::Resp(take(&mut file.resp).into()),
