@@ -51,7 +51,7 @@ fn an_element_may_be_delivered_twice_and_late() {
 #[ignore = "second tier: a server in Python"]
 fn the_drain_finds_a_lost_element() {
     let Some(checked) = run_with_quirk("at-least-once", "lose", 1) else { return };
-    assert!(checked["anomalies"]["lost"].as_u64() > Some(0), "{checked}");
+    assert_eq!(checked["failure"]["anomaly"], "lost element", "{checked}");
 }
 
 #[test]

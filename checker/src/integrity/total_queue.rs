@@ -102,6 +102,8 @@ impl<'h> Queue<'h> {
             object.operations.iter().any(|operation| delivers_at_least_once(history, operation));
         let mut queue = Queue { uses: Vec::new(), drain: None, unknown_takes: 0, may_redeliver };
         for &operation in &object.operations {
+            // If the final dequeues go on, an earlier one that found nothing has not ended the drain.
+            queue.drain.take_if(|drain| history.f(drain) == "dequeue");
             let mut add = |element, action| queue.uses.push(Use { element, action, operation });
             match (history.f(operation), operation.outcome) {
                 ("enqueue", _) if operation.argument.is_null() => {
@@ -112,13 +114,9 @@ impl<'h> Queue<'h> {
                 ("enqueue", Outcome::Fail) => add(operation.argument, Action::Refuse),
                 ("enqueue", _) => add(operation.argument, Action::Put),
                 ("dequeue", Outcome::Ok) if operation.result.is_null() => {
-                    queue.drain = operation.is_final.then_some(operation).or(queue.drain);
+                    queue.drain = queue.drain.or(operation.is_final.then_some(operation));
                 }
-                ("dequeue", Outcome::Ok) => {
-                    add(operation.result, Action::Take);
-                    // The queue only seemed to be empty, so more elements may follow this one.
-                    queue.drain.take_if(|drain| history.f(drain) == "dequeue");
-                }
+                ("dequeue", Outcome::Ok) => add(operation.result, Action::Take),
                 ("drain", Outcome::Ok) => {
                     let elements = object.list_result(operation)?;
                     elements.iter().for_each(|&element| add(element, Action::Take));

@@ -147,7 +147,7 @@ mod tests {
             (Verdict::Valid, &["2-121|-", "1|--2-", "1?|-"][..]),
             (Verdict::Invalid, &["11|-", "?|-", "123|-"]),
             // The drain has not ended, or nothing has ever come out.
-            (Verdict::Unknown, &["1-", "|-1", "??|-"]),
+            (Verdict::Unknown, &["1-", "|-1", "1|-?", "??|-"]),
         ] {
             for case in cases {
                 assert_eq!(verdict(case), expected, "{case}");
