@@ -36,6 +36,33 @@ pub enum AdminCommand {
     Snapshot,
 }
 
+/// A fault that the system under test defines.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+pub struct OwnFault {
+    /// What applies it, for the ledger.
+    pub apply: String,
+    /// What undoes it. A maintenance action needs nothing.
+    pub undo: Option<String>,
+    /// Without a step for the proof, the response to [`OwnStep::Apply`] is the proof.
+    pub has_proof: bool,
+    /// Whether its targets may stop serving.
+    pub affects_targets: bool,
+    /// Whether all nodes may.
+    pub affects_cluster: bool,
+    /// How long the undo is repeated at the end of a run.
+    pub healing_time: Duration,
+}
+
+/// A step of an [`OwnFault`].
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub enum OwnStep {
+    Apply,
+    Prove,
+    Undo,
+}
+
 /// Sends questions and commands to a cluster. Nodes have their numbers from 0.
 pub trait ClusterAdmin {
     /// Which node leads, which one led before, and which one is behind. A role that cannot be found out soon is `None`.
@@ -70,4 +97,16 @@ pub trait ClusterAdmin {
 
     /// Has the cluster execute a command; returns what it did, or why it refused.
     fn execute(&self, command: AdminCommand, node: usize) -> Boxed<'_, Result<String, String>>;
+
+    /// The fault with this name, if the system defines it.
+    #[doc(hidden)]
+    fn own_fault(&self, _name: &str) -> Option<OwnFault> {
+        None
+    }
+
+    /// Takes a step of such a fault for a node, once and with a time limit.
+    #[doc(hidden)]
+    fn execute_own(&self, name: &str, _: OwnStep, _node: usize) -> Boxed<'_, Result<String, String>> {
+        Box::pin(std::future::ready(Err(format!("the system has no fault `{name}`"))))
+    }
 }

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use crate::admin::{Boxed, ClusterAdmin};
 use crate::cluster::Cluster;
 use crate::error::ClusterError;
+use crate::fault::FaultKind;
 use crate::fault::effect::{Effect, Injection};
 use crate::topology::NodeState;
 
@@ -55,6 +56,8 @@ pub(crate) enum InjectionError {
     Declined(String),
     #[error("the cluster has not finished it")]
     Unfinished,
+    #[error("`faults.{0}.undo` does not succeed: {1} (hint: `rafture doctor` tries it)")]
+    NoUndo(FaultKind, String),
     #[error("there is no program to upgrade to")]
     NoUpgrade,
     #[error("{0} runs {1} after its upgrade")]
@@ -78,7 +81,7 @@ pub(crate) struct Context<'a> {
 
 impl Context<'_> {
     /// The target nodes of all active faults for which `matches` holds.
-    fn targets(&self, matches: fn(&Effect) -> bool) -> BTreeSet<usize> {
+    pub(crate) fn targets(&self, matches: fn(&Effect) -> bool) -> BTreeSet<usize> {
         let active = self.active.values().filter(|active| matches(&active.effect));
         active.flat_map(|active| &active.injection.nodes).copied().collect()
     }

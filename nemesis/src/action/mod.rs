@@ -11,6 +11,7 @@ mod holds;
 pub(crate) mod links;
 mod members;
 mod obstacles;
+mod own;
 mod processes;
 
 use std::time::Duration;
@@ -67,6 +68,7 @@ pub(crate) async fn apply(
         Effect::Remove => members::ask(AdminCommand::Remove, injection, context).await?,
         Effect::Wipe => members::wipe(nodes, context)?,
         Effect::Ask(command) => members::ask(*command, injection, context).await?,
+        Effect::Own(_) => own::apply(injection, context).await?,
     })
 }
 
@@ -113,6 +115,7 @@ pub(crate) async fn step(
         Effect::Hold(_, release) => holds::step(*release, injection, context).await?,
         Effect::CrashPoints { in_start, .. } => Some(crash_points::step(*in_start, injection, context)?),
         Effect::Hang(hang) => hangs::step(*hang, injection, context).await,
+        Effect::Own(_) => own::prove(injection, context).await,
         Effect::CutLeader => Some(links::follow_leader(injection, context).await),
         Effect::Reset => {
             context.cluster.hosts.reset(&injection.nodes)?;
@@ -159,6 +162,7 @@ pub(crate) async fn undo(
         Effect::Hold(..) => holds::end("", injection, context).await?,
         Effect::CrashPoints { .. } => crash_points::end(injection, context)?,
         Effect::Hang(hang) => hangs::end(*hang, injection, context).await?,
+        Effect::Own(fault) => own::undo(fault, injection, context).await?,
         Effect::Upgrade { rolls_back: true } => processes::roll_back(injection, context).await?,
         Effect::Upgrade { rolls_back: false } | Effect::Reset | Effect::Ask(_) => {}
     }

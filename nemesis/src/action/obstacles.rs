@@ -39,6 +39,7 @@ fn disabled_nodes(
         Effect::Disk(condition) if condition.refuses_writes() => injection.nodes.clone(),
         Effect::Hang(_) => injection.nodes.iter().copied().filter(is_hanging).collect(),
         Effect::Remove | Effect::Wipe if *is_applied => members::not_added(injection),
+        Effect::Own(fault) if fault.undo.is_some() => effect.affected(injection),
         _ => Vec::new(),
     }
 }

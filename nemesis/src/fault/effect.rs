@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::grudge::{self, CLIENTS, FROM, MOVING, TO, grudge, largest_whole, names};
 use super::{Fault, Target};
-use crate::admin::AdminCommand;
+use crate::admin::{AdminCommand, OwnFault};
 use crate::clocks::ClockChange;
 use crate::disk::{DiskCondition, Hang, Loss, Promise};
 use crate::hosts::Condition;
@@ -108,6 +108,8 @@ pub(crate) enum Effect {
     Wipe,
     /// The cluster executes this command, and nothing has to be undone.
     Ask(AdminCommand),
+    /// The system gets the requests that it has defined.
+    Own(OwnFault),
 }
 
 /// When the data of a held connection arrives.
@@ -209,6 +211,7 @@ impl Effect {
             Effect::Wipe => format!("kill -9 {nodes}, and remove all data"),
             Effect::Ask(AdminCommand::Transfer) => format!("transfer the leadership to {nodes}"),
             Effect::Ask(_) => format!("write a snapshot on {nodes}"),
+            Effect::Own(fault) => format!("{} for {nodes}", fault.apply),
         }
     }
 
@@ -231,6 +234,7 @@ impl Effect {
             Effect::CrashPoints { .. } => Some("no target changed a chosen file in its data folder"),
             Effect::Hang(_) => Some("no target synced a chosen file in its data folder"),
             Effect::Hold(..) => Some("no TCP connection of the target carried data"),
+            Effect::Own(fault) if fault.has_proof => Some("its proof failed"),
             _ => None,
         }
     }
@@ -256,6 +260,8 @@ impl Effect {
     pub(crate) fn affected(&self, injection: &Injection) -> Vec<usize> {
         match self {
             Effect::Twin | Effect::Ask(_) => Vec::new(),
+            Effect::Own(fault) if fault.affects_cluster => (0..injection.cluster_size).collect(),
+            Effect::Own(fault) if !fault.affects_targets => Vec::new(),
             Effect::Swap(pair) => pair.clone(),
             Effect::Cut(links) => cut_off(injection.cluster_size, links),
             // Whoever leads is cut off.

@@ -12,6 +12,7 @@
 //! | `disks` | power loss, crash points, slow and failing disks, damaged data |
 //! | `clocks` | jumps and wrong speeds |
 //! | `members` | changes that the cluster makes to itself |
+//! | `own` | those that the system under test defines |
 //!
 //! The rest is the same for all: this file has the data types, `info` says what a table entry contains, `text` reads and writes
 //! `kill:gentle@leader`, [`grudge`] chooses nodes and links, `effect` is the result of all choices, and `requirement` what it needs.
@@ -24,6 +25,7 @@ pub mod grudge;
 mod info;
 mod links;
 mod members;
+mod own;
 mod processes;
 mod requirement;
 mod text;
@@ -36,6 +38,8 @@ use serde::{Deserialize, Serialize};
 pub use crate::topology::{NamedLink, NodeNumber};
 pub use grudge::{HALVES, ISOLATE, MOVING};
 pub use info::{FaultInfo, Simulated};
+#[doc(hidden)]
+pub use own::declare_own;
 pub use requirement::{Available, Requirement};
 pub use text::{FaultError, parse};
 
@@ -53,8 +57,8 @@ pub(crate) const ELECTION: Shape = Shape("election");
 type Name = &'static str;
 
 /// A kind of fault by its name, such as `kill`. It dereferences to the [`FaultInfo`] in the table of its family.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(into = "String")]
 pub struct FaultKind(Name);
 
 /// A variant of a kind by its name, such as `gentle` of `kill:gentle`. The families define them.
@@ -132,7 +136,7 @@ pub struct Fault {
     pub target: Target,
 }
 
-/// Every kind of fault.
+/// Every built-in kind of fault.
 fn kinds() -> impl Iterator<Item = FaultKind> + Clone {
     FAMILIES.into_iter().flatten().map(|info| FaultKind(info.name))
 }
@@ -147,7 +151,7 @@ impl Deref for FaultKind {
 
     fn deref(&self) -> &FaultInfo {
         let found = FAMILIES.into_iter().flatten().find(|info| info.name == self.0);
-        found.expect("every kind is in the table of a family")
+        found.unwrap_or_else(|| own::info(self.0))
     }
 }
 

@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use super::grudge::RING;
 use super::info::Strengths;
-use super::{FAMILIES, Fault, FaultKind, FaultSpec, Shape, Strength, Target, kinds, links};
+use super::{FAMILIES, Fault, FaultKind, FaultSpec, Shape, Strength, Target, kinds, links, own};
 use crate::duration::as_text;
 
 /// Why a text is not a fault, or not one that is possible.
@@ -142,7 +142,7 @@ impl FromStr for FaultSpec {
 impl FromStr for FaultKind {
     type Err = FaultError;
     fn from_str(text: &str) -> Result<FaultKind, FaultError> {
-        find("fault", kinds().map(|kind| (kind, kind.0)), text)
+        find("fault", kinds().chain(own::declared()).map(|kind| (kind, kind.0)), text)
     }
 }
 

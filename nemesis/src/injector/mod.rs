@@ -242,10 +242,20 @@ impl<'a> Injector<'a> {
     async fn heal(&mut self) -> Result<(), InjectorError> {
         self.context.is_healing = true;
         let mut healed = Ok(());
-        // Members come last: a cluster can add them when everything else is healed.
-        let (members, others): (Vec<u64>, Vec<u64>) =
-            self.context.active.keys().partition(|id| self.context.active[id].effect.removes_members());
-        for ids in [others, members] {
+        // Members come late: a cluster can add them when everything else is healed.
+        // The faults of the system are undone by requests, so their targets must run by then.
+        let mut turns: [Vec<u64>; 4] = Default::default();
+        let removed = self.context.targets(Effect::removes_members);
+        for (&id, Active { effect, injection, .. }) in &self.context.active {
+            let turn = match effect {
+                Effect::Own(_) if injection.nodes.iter().any(|node| removed.contains(node)) => 3,
+                _ if effect.removes_members() => 2,
+                Effect::Own(_) => 1,
+                _ => 0,
+            };
+            turns[turn].push(id);
+        }
+        for ids in turns {
             for id in ids {
                 healed = healed.and(self.undo(id).await);
             }
@@ -283,7 +293,9 @@ impl<'a> Injector<'a> {
         let (seed, lasts, progress) =
             (planned.seed, Duration::from_millis(planned.lasts_ms), Progress::default());
         let injection = Injection { id, fault, nodes, cluster_size, seed, steps: 0, lasts, progress };
-        let effect = (fault.kind.effect)(&injection, &mut random);
+        let own = self.context.admin.own_fault(&fault.kind.to_string());
+        let undo = own.as_ref().and_then(|own| own.undo.clone()).unwrap_or_else(|| fault.kind.undo.into());
+        let effect = own.map_or_else(|| (fault.kind.effect)(&injection, &mut random), Effect::Own);
 
         let is_member_missing = self.context.active.values().any(|active| active.effect.removes_members());
         let refusal = if !effect.has_target(&injection) {
@@ -316,7 +328,7 @@ impl<'a> Injector<'a> {
         };
         let line = self.line(&active, State::Planned);
         self.write(&LedgerLine {
-            undo: Some(fault.kind.undo.into()),
+            undo: Some(undo),
             trigger: found.map(|found| LedgerTrigger {
                 node: self.context.cluster.name(found.node).to_owned(),
                 time: found.time_ns.map(|time| time.saturating_sub(self.clock.start_ns())),
@@ -351,9 +363,12 @@ impl<'a> Injector<'a> {
         let facts = match applied {
             Ok(facts) => facts,
             Err(error @ InjectionError::Declined(_)) => {
-                // The cluster may still remove a member that it was asked to remove. Then it must be added again.
-                if !effect.removes_members() {
-                    self.context.active.remove(&id);
+                match &mut waiting.effect {
+                    // A request that has failed may have taken effect. So it is undone, but it does not count.
+                    Effect::Own(fault) => fault.has_proof = false,
+                    // The cluster may still remove a member that it was asked to remove. Then it must be added again.
+                    _ if effect.removes_members() => {}
+                    _ => drop(self.context.active.remove(&id)),
                 }
                 return self.fail(&active, State::Declined, error.to_string());
             }

@@ -126,7 +126,7 @@ fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstan
     }
     // A fault that was skipped has no time.
     for fault in evidence.faults.iter().filter(|fault| fault.planned_ns > 0) {
-        let Ok(kind) = fault.kind.parse::<FaultKind>() else { continue };
+        let kind = FaultKind::recorded(&fault.kind);
         if kind.simulated == Some(Simulated::Transfer) {
             let end = fault.applied_ns.unwrap_or(fault.planned_ns + observed.command_time.as_nanos() as u64);
             // A busy machine may need longer.
