@@ -8,12 +8,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rafture_nemesis::admin::{AdminCommand, Boxed, COMMAND_TIMEOUT, ClusterAdmin};
+use rafture_nemesis::admin::{AdminCommand, Boxed, COMMAND_TIMEOUT, ClusterAdmin, OwnFault, OwnStep};
 use rafture_nemesis::cluster::Starts;
 use rafture_nemesis::grudge::Roles;
 use rafture_nemesis::hosts::Hosts;
 use rafture_workloads::observer::Observer;
 use rafture_workloads::recorder::Recorder;
+use rafture_workloads::systems::described::operator::{self, Affects, FaultStep, Operator};
 use rafture_workloads::systems::{self, Layout, Leadership, Status, System};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::sleep;
@@ -29,12 +30,15 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 const READY_TIMEOUT: Duration = Duration::from_millis(200);
 /// The next fault must not wait longer for a command.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(5);
+/// The undo of a described fault may have to wait for the start of its node. But all healing must end in three minutes.
+const UNDO_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The administrator of one cluster. It remembers which nodes were leaders.
 pub(super) struct SystemAdmin {
     system: Arc<dyn System>,
     layout: Arc<Layout>,
     control: Handle,
+    operator: Option<Arc<Operator>>,
     observer: Option<Observer>,
     /// What the clients got done is the progress of a system that reports none.
     recorder: Recorder,
@@ -57,6 +61,14 @@ pub(super) fn control_runtime(hosts: &Hosts) -> io::Result<Runtime> {
         .on_thread_start(enter)
         .enable_all()
         .build()
+}
+
+/// The operator of a described cluster that has started. It takes the steps after each restart until the runtime of the controller ends.
+pub(super) fn start_operator(cluster: &TestCluster) -> Option<Arc<Operator>> {
+    let starts = cluster.cluster.starts().clone();
+    let operator = Operator::new(&cluster.system, &cluster.layout, move |node| Some(starts.life(node)?.0))?;
+    cluster.control.spawn(Arc::clone(&operator).follow_restarts());
+    Some(operator)
 }
 
 /// How long a system may take for a transfer or a snapshot.
@@ -85,6 +97,7 @@ impl SystemAdmin {
             system: Arc::clone(&cluster.system),
             layout: Arc::clone(&cluster.layout),
             control: cluster.control.clone(),
+            operator: start_operator(cluster),
             has_unknown_role: plan.unknown_role(&*cluster.system).is_some(),
             observer,
             recorder,
@@ -154,6 +167,11 @@ impl SystemAdmin {
         }
     }
 
+    /// See [`Operator::unfinished`].
+    pub(super) fn unfinished_steps(&self, node: usize) -> Option<String> {
+        self.operator.as_ref()?.unfinished(node)
+    }
+
     pub(super) async fn leader_name(&self) -> Option<String> {
         let leader = self.find_roles().await.leader;
         leader.map(|node| self.layout.nodes[node].name.clone())
@@ -220,7 +238,9 @@ impl ClusterAdmin for SystemAdmin {
     fn is_ready(&self, node: usize) -> Boxed<'_, bool> {
         let (system, layout) = (Arc::clone(&self.system), Arc::clone(&self.layout));
         let answers = async move { system.status(&layout.nodes[node], READY_TIMEOUT).await.is_some() };
-        Box::pin(async move { self.control.spawn(answers).await.unwrap_or(false) })
+        Box::pin(async move {
+            self.unfinished_steps(node).is_none() && self.control.spawn(answers).await.unwrap_or(false)
+        })
     }
 
     fn reports_leader(&self) -> bool {
@@ -233,6 +253,32 @@ impl ClusterAdmin for SystemAdmin {
 
     fn adds_running_nodes(&self) -> bool {
         self.system.adds_running_nodes()
+    }
+
+    fn own_fault(&self, name: &str) -> Option<OwnFault> {
+        let fault = operator::faults(&*self.system).into_iter().find(|fault| fault.name == name)?;
+        Some(OwnFault {
+            apply: fault.apply,
+            undo: fault.undo,
+            has_proof: fault.proof.is_some(),
+            affects_targets: fault.affects != Affects::Nothing,
+            affects_cluster: fault.affects == Affects::Cluster,
+            healing_time: self.system.start_timeout().min(UNDO_TIME_MAX),
+        })
+    }
+
+    fn execute_own(&self, name: &str, step: OwnStep, node: usize) -> Boxed<'_, Result<String, String>> {
+        let (operator, name) = (self.operator.clone(), name.to_owned());
+        let step = match step {
+            OwnStep::Apply => FaultStep::Apply,
+            OwnStep::Prove => FaultStep::Prove,
+            OwnStep::Undo => FaultStep::Undo,
+        };
+        let answer =
+            async move { operator.ok_or("the system has no such fault")?.execute(&name, step, node).await };
+        Box::pin(
+            async move { self.control.spawn(answer).await.unwrap_or_else(|error| Err(error.to_string())) },
+        )
     }
 
     fn execute(&self, command: AdminCommand, node: usize) -> Boxed<'_, Result<String, String>> {

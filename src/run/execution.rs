@@ -347,6 +347,13 @@ async fn execute_load(
     // Before the nodes are stopped: a node that shuts down promises nothing.
     let observed = observer.as_ref().map_or(Ok(()), Observer::finish);
     (record.gaps, record.replicas, record.absent) = (recorder.gaps(), replicas.take(), absent.take());
+    for (node, place) in layout.nodes.iter().enumerate().filter(|_| healed_ns.get().is_some()) {
+        let Some(steps) = admin.unfinished_steps(node) else { continue };
+        match record.absent.iter_mut().flatten().find(|absent| absent.node == place.name) {
+            Some(absent) => absent.got += &format!("; {steps}"),
+            None => tracing::warn!("{steps}"),
+        }
+    }
     record.own_checks = checks.ended(*halted.borrow());
     (record.healed_ns, record.stopped_ns) = (healed_ns.get(), stopped_ns.get());
     record.machine = machine.map(MachineMonitor::stop).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! `rafture doctor FILE.toml`: starts the cluster of a description, and tries each part of it by itself. No fault is injected.
+//! `rafture doctor FILE.toml`: starts the cluster of a description, and tries each part of it by itself. It injects only the faults
+//! that the description defines.
 
 use std::panic::resume_unwind;
 use std::path::Path;
@@ -7,12 +8,13 @@ use std::time::{Duration, Instant};
 
 use rafture_checker::trace::Trace;
 use rafture_checker::verdict::Verdict;
+use rafture_workloads::systems::described::operator::{self, Operator};
 use rafture_workloads::systems::described::trial::{Finding, Trial};
-use rafture_workloads::systems::{self, AdminCommand, System};
+use rafture_workloads::systems::{self, AdminCommand, Layout, System};
 use tokio::time::sleep;
 
 use super::cluster::TestCluster;
-use super::cluster_admin::control_runtime;
+use super::cluster_admin::{control_runtime, start_operator};
 use super::flags::{self, Flag};
 use super::{Plan, check_requirements, process, traces};
 use crate::command_line::quoted;
@@ -23,6 +25,8 @@ use crate::interrupt;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a node that starts is asked.
 const START_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a start that takes long says what it waits for.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 /// A command is shown up to this many characters.
 const COMMAND_MAX: usize = 600;
 
@@ -34,7 +38,7 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     let plan = plan(&*trial.system(), workload, folder.path())?;
     process::prepare_run(plan.arguments.local_network()?);
     let mut stop = interrupt::watch("the cluster is stopped")?;
-    let mut examination = Examination { trial: &trial, plan: &plan, failures: 0 };
+    let mut examination = Examination { trial: &trial, plan: &plan, failures: 0, operator: None };
     let examine = || {
         let hosts = check_requirements(&plan, &*trial.system())?;
         let control = control_runtime(&hosts)?;
@@ -52,7 +56,8 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     };
     // A thread of its own, because the hosts may move it to another network namespace.
     std::thread::scope(|scope| scope.spawn(examine).join().unwrap_or_else(|panic| resume_unwind(panic)))?;
-    let missing = trial.missing();
+    // After a failed start, this list would only hide the reason.
+    let missing = if examination.operator.is_some() { trial.missing() } else { Vec::new() };
     if !missing.is_empty() {
         println!("\nnot described, and what it would add");
     }
@@ -95,14 +100,14 @@ struct Examination<'a> {
     trial: &'a Trial,
     plan: &'a Plan,
     failures: usize,
+    /// `None` until the cluster has started.
+    operator: Option<Arc<Operator>>,
 }
 
 impl Examination<'_> {
     fn show(&mut self, Finding { part, transcript, understood, .. }: Finding) {
         self.failures += usize::from(understood.is_err());
         let (mark, text) = understood.map_or_else(|problem| ("no ", problem), |text| ("yes", text));
-        // The texts are those of the system under test.
-        let plain = |text: &str| text.replace(char::is_control, " ");
         println!("{mark} {part:<20} {}", plain(&text));
         for line in transcript {
             println!("    {:<20} {}", "", plain(&line));
@@ -112,7 +117,12 @@ impl Examination<'_> {
     async fn try_all(&mut self, cluster: &mut TestCluster, folder: &Path) -> Result<(), Error> {
         let (trial, layout, began) = (self.trial, Arc::clone(&cluster.layout), Instant::now());
         trial.version().into_iter().for_each(|finding| self.show(finding));
-        let started = cluster.start().await.map_err(|error| error.to_string());
+        trial
+            .options(&self.plan.arguments.system_options()?)
+            .into_iter()
+            .for_each(|finding| self.show(finding));
+        let started =
+            self.with_progress(&layout, 0, cluster.start()).await.map_err(|error| error.to_string());
         let is_up = started.is_ok();
         let mut start =
             Finding::new("start", started.map(|()| format!("it serves after {:.1?}", began.elapsed())));
@@ -121,6 +131,8 @@ impl Examination<'_> {
         if !is_up {
             return Ok(());
         }
+        self.operator = start_operator(cluster);
+        trial.kept(&layout).into_iter().for_each(|finding| self.show(finding));
         for node in 0..layout.nodes.len() {
             self.show(trial.status(&layout, node).await);
         }
@@ -128,6 +140,7 @@ impl Examination<'_> {
             trial.operations(&layout, &*workload, |finding| self.show(finding)).await;
         }
         self.try_commands(cluster).await?;
+        self.try_faults(cluster).await;
         if cluster.system.writes_traces() {
             let counts: Vec<usize> = traces::of_run(folder, layout.nodes.len())
                 .values()
@@ -144,6 +157,66 @@ impl Examination<'_> {
             self.show(Finding::new("logs", Err(sentence)));
         }
         Ok(())
+    }
+
+    /// Says again and again what a start waits for, and what `node` has logged last.
+    async fn with_progress<T>(&self, layout: &Layout, node: usize, start: impl Future<Output = T>) -> T {
+        let (began, limit, place) =
+            (Instant::now(), self.trial.system().start_timeout(), &layout.nodes[node]);
+        let progress = async {
+            let mut shown = None;
+            loop {
+                sleep(PROGRESS_INTERVAL).await;
+                let waiting = match self.unfinished_steps(node) {
+                    Some(steps) => steps,
+                    None => self.trial.waiting(layout).await,
+                };
+                tracing::info!("starting, {} s of {limit:?}: {}", began.elapsed().as_secs(), plain(&waiting));
+                let end =
+                    ["stderr", "stdout"].iter().find_map(|log| rafture_launcher::log_end(&place.folder, log));
+                if let Some(end) = end.filter(|end| shown.as_ref() != Some(end)) {
+                    tracing::info!(
+                        "    {} logs: {}",
+                        place.name,
+                        plain(end.rsplit(" / ").next().unwrap_or(&end))
+                    );
+                    shown = Some(end);
+                }
+            }
+        };
+        tokio::select! {
+            started = start => started,
+            () = progress => unreachable!("the progress never ends"),
+        }
+    }
+
+    fn unfinished_steps(&self, node: usize) -> Option<String> {
+        self.operator.as_ref()?.unfinished(node)
+    }
+
+    async fn try_return(&mut self, part: &str, cluster: &mut TestCluster, node: usize) {
+        let layout = Arc::clone(&cluster.layout);
+        let answering = answers_again(part, cluster, node, || self.unfinished_steps(node));
+        let finding = self.with_progress(&layout, node, answering).await;
+        self.show(finding);
+    }
+
+    /// A fault is tried at a node that does not lead, unless its target is the leader.
+    async fn try_faults(&mut self, TestCluster { system, layout, .. }: &TestCluster) {
+        let Some(operator) = self.operator.clone() else { return };
+        for fault in operator::faults(&**system) {
+            // The fault before may have caused an election.
+            let deadline = Instant::now() + system.start_timeout();
+            let leader = loop {
+                match systems::leader(&**system, layout, STATUS_TIMEOUT).await {
+                    None if Instant::now() < deadline => sleep(START_INTERVAL).await,
+                    found => break found.map_or(0, |(node, _)| node),
+                }
+            };
+            let is_at_leader = fault.target.as_ref().is_some_and(|target| target.starts_with("leader"));
+            let node = if is_at_leader { leader } else { (leader + 1) % layout.nodes.len() };
+            Trial::fault(&operator, &fault, node, |finding| self.show(finding)).await;
+        }
     }
 
     /// Each step is about a node that does not lead, so that it needs no election.
@@ -174,7 +247,7 @@ impl Examination<'_> {
             let node = follower().await;
             cluster.cluster.kill(&[node])?;
             cluster.cluster.start(node)?;
-            self.show(answers_again("restart", cluster, node).await);
+            self.try_return("restart", cluster, node).await;
         }
         Ok(())
     }
@@ -204,13 +277,23 @@ impl Examination<'_> {
         if !starts_first {
             nodes.start(node)?;
         }
-        self.show(answers_again("join", cluster, node).await);
+        self.try_return("join", cluster, node).await;
         Ok(())
     }
 }
 
+/// For texts of the system under test.
+fn plain(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
 /// Waits until a node that was just started is ready.
-async fn answers_again(part: &str, cluster: &mut TestCluster, node: usize) -> Finding {
+async fn answers_again(
+    part: &str,
+    cluster: &mut TestCluster,
+    node: usize,
+    unfinished_steps: impl Fn() -> Option<String>,
+) -> Finding {
     let (system, place, began) = (&cluster.system, &cluster.layout.nodes[node], Instant::now());
     let understood = loop {
         // A new sampler has no answer of the old process.
@@ -223,10 +306,11 @@ async fn answers_again(part: &str, cluster: &mut TestCluster, node: usize) -> Fi
         cluster.cluster.notice_crashes();
         if let Some(end) = cluster.cluster.unexpected_end() {
             break Err(end.to_owned());
-        } else if is_ready {
+        } else if is_ready && unfinished_steps().is_none() {
             break Ok(format!("it answers after {:.1?}", began.elapsed()));
         } else if began.elapsed() > system.start_timeout() {
-            break Err(format!("it does not answer within {:?}", system.start_timeout()));
+            let silent = || format!("it does not answer within {:?}", system.start_timeout());
+            break Err(unfinished_steps().unwrap_or_else(silent));
         }
         sleep(START_INTERVAL).await;
     };

@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use crate::command::{Ended, end, rafture, run_if_possible, skip};
+use serde_json::Value;
+
+use crate::command::{Ended, Load, at_once, end, rafture, reserve, run_if_possible, skip};
 use crate::own_system::has_python;
 
 fn in_repository(path: &str) -> String {
@@ -126,10 +128,130 @@ fn wrong_flags_and_faults_in_a_description_are_one_line() {
         ("flags = '--nodse 3'", "`flags` in `my.toml`: unexpected argument '--nodse'"),
         ("flags = '--nodes many'", "`flags` in `my.toml`: invalid value 'many'"),
         ("avoid-faults = ['meteor']", "`avoid-faults` in `my.toml`: "),
+        ("faults.kill.apply.resp = ['A']", "my.toml: `faults.kill` has the name of a built-in fault"),
+        ("faults.a = { apply.resp = ['A'], target = 'some' }", "`faults.a.target`: unknown target `some`"),
+        ("faults.seal.apply.resp = ['A']\nflags = '--faults sael'", "snapshot, seal)"),
+        ("options.a.values = [1, 2]\nflags = '--option a=3'", "cannot be `3` (hint: one of 1, 2)"),
     ] {
         fs::write(folder.path().join("my.toml"), format!("client = 'resp'\n{key}\nnode.command = ['cat']"))
             .expect("a file");
         let Ended { code, err, .. } = end(rafture("run --nodes 1 --system my.toml").current_dir(&folder));
         assert!(code == 254 && err.contains(expected) && err.lines().count() == 1, "{code}: {err}");
     }
+}
+
+/// A Redis that serves only a client with a certificate and a password. It forgets that client's user at each restart.
+const LOCKED_REDIS: &str = r#"client = "resp"
+flags = "--nodes 1 --rate 50 --recovery-time 1s --serve-within 30s --option limit=2"
+tls = {}
+resp.auth = ["AUTH", "tester", "{password}"]
+options.limit = { values = [1, 2], summary = "bytes of memory" }
+node.command = ["redis-server", "./redis.conf"]
+node.files."redis.conf" = """
+bind {client-host}
+port 0
+protected-mode no
+tls-port {client-port}
+tls-cert-file {tls-cert}
+tls-key-file {tls-key}
+tls-ca-cert-file {tls-ca}
+tls-auth-clients yes
+appendonly yes
+appendfsync always
+user default on nopass -@all +acl
+"""
+start.after-cluster = [{ resp = ["ACL", "GENPASS"], keep.password = "text" }]
+start.after-each-start = [{ resp = ["ACL", "SETUSER", "tester", "on", ">{password}", "~*", "+@all"] }]
+[faults.full]
+apply = { resp = ["CONFIG", "SET", "maxmemory", "{limit}"] }
+proof = { resp = ["SET", "proof", "1"], ok = "'OOM' in text" }
+undo = { resp = ["CONFIG", "SET", "maxmemory", "0"] }
+"#;
+
+/// Runs a system with a schedule. Returns the exit code, the results and the ledger.
+fn run_schedule(store: &Path, system: &str, schedule: &str) -> Option<(i32, Value, String)> {
+    let file = store.join("schedule.toml").display().to_string();
+    fs::write(&file, schedule).expect("a file");
+    let flags = ["--system", system, "--schedule", &file, "--rate", "30", "--seed", "1"];
+    let (code, results) = run_if_possible(store, &flags)?;
+    Some((code, results, fs::read_to_string(store.join("latest/faults.jsonl")).unwrap_or_default()))
+}
+
+fn run_redis(store: &Path, text: &str) -> Option<(i32, Value, String)> {
+    let file = store.join("my.toml").display().to_string();
+    fs::write(&file, text).expect("a file");
+    let schedule = r#"fault = [{ fault = "full", at = "1s", for = "300ms" }, { fault = "kill", at = "3s", for = "200ms" }]"#;
+    run_schedule(store, &file, schedule)
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn a_server_with_tls_and_a_password_survives_a_restart_and_a_fault_of_its_own() {
+    let store = tempfile::tempdir().expect("a folder");
+    let Some((code, results, ledger)) = run_redis(store.path(), LOCKED_REDIS) else { return };
+    assert!(code == 0 && results["faults"]["full"]["proven"] == 1, "{results:#}");
+    assert!(ledger.contains(r#""undo":"CONFIG SET maxmemory 0""#) && ledger.contains("OOM"), "{ledger}");
+    // A stored run needs no description.
+    fs::remove_file(store.path().join("my.toml")).expect("a file");
+    assert_eq!(end(rafture("report").arg(store.path().join("latest"))).code, 0);
+    let page = fs::read_to_string(store.path().join("latest/report.html")).expect("a report");
+    assert!(page.contains("full@"));
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn a_wrong_fault_is_never_valid_and_accuses_nobody() {
+    let cases = [
+        // It takes effect although it seems to fail, so the server stays full unless it is undone.
+        (r#""{limit}"] }"#, r#""{limit}"], ok = "false" }"#, 3, "`full` never took effect"),
+        (r#""0"]"#, r#""none"]"#, 4, "`faults.full.undo` does not succeed"),
+        ("'OOM' in text", "false", 3, "its proof failed"),
+    ];
+    at_once(&cases, |&(right, wrong, expected, reason)| {
+        let store = tempfile::tempdir().expect("a folder");
+        let Some((code, results, _)) = run_redis(store.path(), &LOCKED_REDIS.replace(right, wrong)) else {
+            return;
+        };
+        assert!(code == expected && results["reasons"].to_string().contains(reason), "{wrong}: {results:#}");
+    });
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn the_doctor_shows_progress_options_kept_values_and_faults() {
+    let slow = LOCKED_REDIS.replace("after-cluster = [", "after-cluster = [{ command = ['sleep', '4'] }, ");
+    let blind = "[faults.save]\napply.resp = ['SAVE']\nproof.resp = ['PING']";
+    let Some(Ended { code, out, err }) = doctor(&(slow + blind)) else { return };
+    assert!(code == 4 && err.contains("the step `sleep 4` has not ended"), "{out}{err}");
+    for part in [
+        "--option limit=1|2",
+        "yes kept {password}",
+        "yes restart",
+        "maxmemory 2",
+        "yes proof of full",
+        "no  proof of save",
+    ] {
+        assert!(out.contains(part), "{part}: {out}");
+    }
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn vault_survives_faults_and_is_unsealed_after_each_restart() {
+    reserve(Load::Heavy);
+    let store = tempfile::tempdir().expect("a folder");
+    let schedule = r#"fault = [
+        { fault = "rotate-key", at = "2s", for = "1s" },
+        { fault = "kill@follower", at = "3s", for = "1s" },
+        { fault = "pause@leader", at = "7s", for = "3s" },
+        { fault = "partition:isolate@one", at = "13s", for = "2s" },
+        { fault = "seal", at = "19s", for = "1s" },
+        { fault = "power-loss@all", at = "25s", for = "1s" },
+    ]"#;
+    let Some((code, results, ledger)) = run_schedule(store.path(), "vault", schedule) else { return };
+    assert_eq!(code, 0, "{} {ledger}", results["reasons"]);
+    assert!(
+        results["faults"]["seal"]["proven"] == 1 && samples(store.path()).contains(r#""role":"leader""#),
+        "{results:#}"
+    );
 }

@@ -13,6 +13,7 @@
 //! | [`operation_timeout`] | how long they wait for an answer |
 //! | [`observer`] | asks each node for its state during a run |
 //! | [`mod@bench`] | load without a history: throughput and latency |
+//! | `endpoint` | connections, with or without TLS |
 //! | [`resp`] | the protocol of Redis, which the built-in node speaks |
 //! | [`node_commands`] | operations as commands of the built-in node; the simulator uses them too |
 //!
@@ -45,6 +46,7 @@ macro_rules! registry {
 }
 
 pub mod bench;
+mod endpoint;
 pub mod history_writer;
 pub mod load;
 pub mod node_commands;

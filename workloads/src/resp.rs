@@ -10,8 +10,9 @@ use std::net::SocketAddr;
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
+
+use crate::endpoint::{Endpoint, Stream};
 
 /// An error shows this many bytes of something that is not RESP.
 const NOT_RESP_BYTES_MAX: usize = 100;
@@ -67,8 +68,11 @@ impl Connection {
     /// # Errors
     /// If no server listens at the address.
     pub async fn open(address: SocketAddr) -> io::Result<Connection> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        Connection::to(&address.into()).await
+    }
+
+    pub(crate) async fn to(endpoint: &Endpoint) -> io::Result<Connection> {
+        let stream = endpoint.connect().await?;
         let (requests, inbox) = mpsc::unbounded_channel();
         tokio::spawn(carry(stream, inbox));
         Ok(Connection { requests })
@@ -80,6 +84,13 @@ impl Connection {
             Some(connection) => Ok(connection),
             None => Connection::open(address).await,
         }
+    }
+
+    /// Sends a command such as `AUTH`, unless it is empty. Returns a sentence if the server refuses it.
+    pub(crate) async fn authenticate(&self, command: &[String]) -> io::Result<Option<String>> {
+        let Some(name) = command.first() else { return Ok(None) };
+        let Reply::Error(error) = self.call(command).await? else { return Ok(None) };
+        Ok(Some(format!("`{name}` got `{error}`")))
     }
 
     /// Whether the server has closed the connection, as far as this side knows.
@@ -130,7 +141,7 @@ fn closed() -> io::Error {
 }
 
 /// Sends requests and hands out replies until all clients or the server are gone.
-async fn carry(mut stream: TcpStream, mut requests: mpsc::UnboundedReceiver<Request>) {
+async fn carry(mut stream: Box<dyn Stream>, mut requests: mpsc::UnboundedReceiver<Request>) {
     let (mut output, mut input) = (Vec::new(), BytesMut::new());
     let mut waiting = VecDeque::new();
     loop {
@@ -145,7 +156,7 @@ async fn carry(mut stream: TcpStream, mut requests: mpsc::UnboundedReceiver<Requ
                     waiting.push_back(reply);
                     next = requests.try_recv().ok();
                 }
-                if stream.write_all(&output).await.is_err() {
+                if stream.write_all(&output).await.is_err() || stream.flush().await.is_err() {
                     return;
                 }
                 output.clear();

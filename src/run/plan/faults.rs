@@ -12,6 +12,7 @@ use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_nemesis::schedule::window::{latest_ms, windows};
 use rafture_nemesis::schedule::{Anchor, PlannedFault, SEQUENCES_FROM, Schedule, default_faults};
 use rafture_nemesis::trigger::{RaftEvent, Trigger, TriggerEvent};
+use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{self, Leadership, System};
 
 use crate::duration::Span;
@@ -35,8 +36,23 @@ pub(super) fn schedule(arguments: &mut RunArguments, system: &dyn System) -> Res
     Ok(schedule)
 }
 
+/// Lets this thread parse the faults that the description of `system` defines, and those of no other system. Returns their names.
+fn declare_faults(system: &dyn System) -> Result<Vec<String>, Error> {
+    let own = Vec::from_iter(operator::faults(system).into_iter().map(|fault| (fault.name, fault.target)));
+    fault::declare_own(&own).map_err(|error| Error::Argument(format!("{}: {error}", system.name())))?;
+    Ok(own.into_iter().map(|(name, _)| name).collect())
+}
+
+impl super::Plan {
+    /// See [`declare_faults`]. For a thread that only reads plans.
+    pub(crate) fn declare_faults(arguments: &RunArguments) -> Result<(), Error> {
+        declare_faults(&*arguments.configured_system()?).map(drop)
+    }
+}
+
 /// The faults of a run without `--faults`: those that the machine allows and the system does not avoid.
 pub(super) fn choose_faults(arguments: &RunArguments, system: &dyn System) -> Result<String, Error> {
+    let own = declare_faults(system)?;
     let faults = default_faults::choose(&default_faults::Conditions {
         nodes: arguments.nodes,
         time_limit: arguments.time_limit.unwrap_or(TIME_LIMIT).0,
@@ -57,8 +73,15 @@ pub(super) fn choose_faults(arguments: &RunArguments, system: &dyn System) -> Re
     let is_named = |fault: &str, name: &String| {
         fault.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', ':']))
     };
-    let kept: Vec<&str> =
-        faults.split(',').filter(|fault| !avoided.iter().any(|name| is_named(fault, name))).collect();
+    let is_wanted = |fault: &&str| !avoided.iter().any(|name| is_named(fault, name));
+    let mut kept: Vec<&str> = faults.split(',').filter(is_wanted).collect();
+    for name in own.iter().map(String::as_str).filter(is_wanted) {
+        kept.push(name);
+        // A short run has no room for all.
+        if random_schedule(&kept.join(","), arguments, system).is_err() {
+            kept.pop();
+        }
+    }
     Ok(if kept.is_empty() { "none".into() } else { kept.join(",") })
 }
 
@@ -96,6 +119,7 @@ fn missing_requirement<'s>(
 
 /// The schedule for `--faults`.
 fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) -> Result<Schedule, Error> {
+    declare_faults(system)?;
     let specs = fault::parse(&maelstrom::with_own_names(faults, arguments))
         .map_err(|error| Error::Argument(error.to_string()))?;
     let limit = arguments.time_limit.unwrap_or(TIME_LIMIT).0;
@@ -138,6 +162,7 @@ pub(super) fn unknown_role(
         // Who names a role wants that node, and nobody knows before the run whether clients can see it. A schedule file is different:
         // it may have been recorded with an inferred leader.
         (_, Some(faults)) if has_inferred_leader(arguments, system) => {
+            declare_faults(system).ok()?;
             (schedule.clone().without_roles(&fault::parse(faults).ok()?), "add `[leader]` to the description")
         }
         _ => return None,
@@ -187,6 +212,7 @@ pub(super) fn read_schedule(
     arguments: &RunArguments,
     system: &dyn System,
 ) -> Result<Schedule, Error> {
+    declare_faults(system)?;
     let invalid = |source| Error::InvalidFile(file.to_owned(), source);
     let text = read_text(file, " (hint: every run records its schedule, see runs/latest/schedule.toml)")?;
     let settings = Settings::new(arguments.nodes, arguments.seed, arguments.interval.0);

@@ -2,25 +2,27 @@
 //! write twice.
 
 use std::collections::BTreeMap;
+use std::error::Error as _;
 use std::fmt;
-use std::net::SocketAddr;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, HOST, LOCATION};
-use http::{HeaderValue, StatusCode, Version};
+use http::{HeaderName, HeaderValue, StatusCode, Version};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
-use tokio::net::TcpStream;
 
 use super::outcome::excerpt;
 use super::transcript;
+use crate::endpoint::Endpoint;
 
 type Request = http::Request<Full<Bytes>>;
 
 pub(super) struct HttpClient {
-    address: SocketAddr,
+    endpoint: Endpoint,
+    /// The headers of each request that has no other value for them. They may change while the connection is open.
+    pub(super) headers: Box<dyn Fn() -> BTreeMap<String, String> + Send + Sync>,
     /// A connection without an open request. One whose request is dropped does not come back here, so a late response is never taken
     /// for that of the next request.
     idle: Option<SendRequest<Full<Bytes>>>,
@@ -57,8 +59,8 @@ pub(super) fn request(
 
 impl HttpClient {
     /// It connects with its first request.
-    pub(super) fn new(address: SocketAddr) -> HttpClient {
-        HttpClient { address, idle: None }
+    pub(super) fn new(endpoint: impl Into<Endpoint>) -> HttpClient {
+        HttpClient { endpoint: endpoint.into(), headers: Box::new(BTreeMap::new), idle: None }
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -67,10 +69,9 @@ impl HttpClient {
 
     /// Waits until a request can be sent. A caller needs this only to know that nothing was sent before an error.
     pub(super) async fn connect(&mut self) -> Result<(), String> {
-        let failed = |error: &dyn fmt::Display| format!("{}: {error}", self.address);
+        let failed = |error: &dyn fmt::Display| format!("{}: {error}", self.endpoint.address);
         if !self.is_open() {
-            let stream = TcpStream::connect(self.address).await.map_err(|error| failed(&error))?;
-            stream.set_nodelay(true).map_err(|error| failed(&error))?;
+            let stream = self.endpoint.connect().await.map_err(|error| failed(&error))?;
             let (sender, driver) =
                 http1::handshake(TokioIo::new(stream)).await.map_err(|error| failed(&error))?;
             // It ends with the connection. The sender sees the same error.
@@ -83,7 +84,7 @@ impl HttpClient {
     /// Sends a request. The response goes into the transcript.
     pub(super) async fn call(&mut self, request: Request) -> Result<Response, String> {
         self.connect().await?;
-        let response = self.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.send(request).await?;
         transcript::received(|| format!("{} {}", response.status, response.body));
         Ok(response)
     }
@@ -98,7 +99,8 @@ impl HttpClient {
     /// The JSON at `path`; `None` if the server does not have this page.
     pub(super) async fn json<T: DeserializeOwned>(&mut self, path: &str) -> Result<Option<T>, String> {
         let Response { status, body, .. } = self.get(path).await?;
-        let failed = |reason: &dyn fmt::Display| format!("`GET {path}` at {}: {reason}", self.address);
+        let failed =
+            |reason: &dyn fmt::Display| format!("`GET {path}` at {}: {reason}", self.endpoint.address);
         match status {
             StatusCode::OK => serde_json::from_str(&body).map(Some).map_err(|error| failed(&error)),
             StatusCode::NOT_FOUND => Ok(None),
@@ -106,9 +108,23 @@ impl HttpClient {
         }
     }
 
-    async fn send(&mut self, mut request: Request) -> hyper::Result<Response> {
+    async fn send(&mut self, mut request: Request) -> Result<Response, String> {
+        for (name, value) in (self.headers)() {
+            let parsed = HeaderName::try_from(&name).ok().zip(HeaderValue::try_from(&value).ok());
+            let (name, value) = parsed.ok_or_else(|| format!("the header `{name}` cannot be {value:?}"))?;
+            request.headers_mut().entry(name).or_insert(value);
+        }
+        self.exchange(request).await.map_err(|error| match error.source() {
+            // Only the cause says that the server has refused our certificate.
+            Some(cause) if self.endpoint.tls.is_some() => format!("{error}: {cause}"),
+            _ => error.to_string(),
+        })
+    }
+
+    async fn exchange(&mut self, mut request: Request) -> hyper::Result<Response> {
         let mut sender = self.idle.take().expect("it is connected");
-        let host = || HeaderValue::try_from(self.address.to_string()).expect("an address is plain text");
+        let host =
+            || HeaderValue::try_from(self.endpoint.address.to_string()).expect("an address is plain text");
         request.headers_mut().entry(HOST).or_insert_with(host);
         let (head, body) = sender.send_request(request).await?.into_parts();
         let body = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();

@@ -24,6 +24,7 @@ use super::{
     leader, transcript,
 };
 use crate::bench::BenchConnection;
+use crate::endpoint::Endpoint;
 use crate::node_commands;
 use crate::operation::{Completion, Operation};
 use crate::resp::{Connection, Reply};
@@ -352,6 +353,8 @@ pub(super) struct Dialect {
     /// After this one, it answers them from its own copy.
     pub(super) local_reads: Vec<String>,
     pub(super) session: Option<Session>,
+    /// The command that authenticates a connection.
+    pub(super) auth: Vec<String>,
 }
 
 /// The commands for a session, in which a server applies each operation once. They can have `{session}` and `{serial}`.
@@ -379,11 +382,15 @@ impl Session {
     }
 }
 
+/// Where a node listens, and the command that authenticates a connection to it.
+type Login = Box<dyn Fn(&NodeLayout) -> (Endpoint, Vec<String>) + Send + Sync>;
+
 /// How a client speaks RESP.
 pub(super) struct RespProtocol {
     layout: Arc<Layout>,
     dialect: Arc<Dialect>,
-    /// The first command on each connection.
+    pub(super) login: Login,
+    /// The first command after that.
     greeting: Vec<String>,
     /// The session of this client, once an operation has needed one.
     session: Option<i64>,
@@ -400,6 +407,7 @@ impl RespProtocol {
         RespProtocol {
             layout,
             dialect: Arc::clone(dialect),
+            login: Box::new(|node| (node.client.into(), Vec::new())),
             greeting,
             session: None,
             serial: 0,
@@ -453,8 +461,11 @@ impl Protocol for RespProtocol {
         if let Some(connection) = previous.filter(|connection| !connection.is_closed()) {
             return Ok(connection);
         }
-        let address = self.layout.nodes[node].client;
-        let connection = Connection::open(address).await.map_err(Refusal::no_connection)?;
+        let (endpoint, auth) = (self.login)(&self.layout.nodes[node]);
+        let connection = Connection::to(&endpoint).await.map_err(Refusal::no_connection)?;
+        if let Some(refusal) = connection.authenticate(&auth).await.map_err(Refusal::no_connection)? {
+            return Err(Refusal::new(refusal));
+        }
         connection.call(&self.greeting).await.map_err(Refusal::no_connection)?;
         Ok(connection)
     }

@@ -58,10 +58,14 @@ impl Admin<'_> {
 
     pub(super) async fn before_start(&self, steps: &mut Steps) -> Result<(), String> {
         *steps = Steps::default();
-        for step in &self.plan.file.start.before_cluster {
-            if let Some(shared) = self.layout.nodes[0].folder.parent() {
-                std::fs::create_dir_all(shared).map_err(|error| excerpt(&error.to_string()))?;
-            }
+        let has_files = !self.plan.file.start.before_cluster.is_empty() || self.plan.file.tls.is_some();
+        if let Some(shared) = self.layout.nodes[0].folder.parent().filter(|_| has_files) {
+            std::fs::create_dir_all(shared).map_err(|error| excerpt(&error.to_string()))?;
+        }
+        self.plan.begin_cluster(&self.layout)?;
+        for step in
+            self.plan.file.start.before_cluster.iter().filter(|step| self.plan.is_due(step, 0, &self.layout))
+        {
             self.send(step, 0).await?;
         }
         Ok(())
@@ -75,9 +79,11 @@ impl Admin<'_> {
             (&file.start.after_cluster[..], 0..1),
             (file.commands.add.as_slice(), initial_members..nodes),
             (&file.start.after_node, 0..nodes),
+            (&file.start.after_each_start, 0..nodes),
         ] {
             changes.extend(probes.iter().flat_map(|probe| subjects.clone().map(move |node| (probe, node))));
         }
+        changes.retain(|&(probe, node)| self.plan.is_due(probe, node, &self.layout));
         while let Some(&(probe, node)) = changes.get(steps.done) {
             self.finish(probe, node, steps).await?;
             (steps.done, steps.first_refusal) = (steps.done + 1, None);
@@ -121,6 +127,7 @@ impl Admin<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::systems::AdminCommand;
     use crate::systems::described::system::Described;
     use crate::systems::described::tests::{described, layout};
 
@@ -138,6 +145,32 @@ mod tests {
         };
         timeout(Duration::from_secs(60), preparing).await.expect("the step succeeds");
         std::fs::read(file.path()).expect("a file").len()
+    }
+
+    #[tokio::test]
+    async fn values_are_kept_for_the_cluster_or_for_a_node_and_nothing_is_sent_without_them() {
+        let text = r#"client = "resp"
+            node = { command = ["a"], member = "{id}" }
+            headers = { Token = "{token}", Node = "{name}" }
+            options.size.values = [1, 2]
+            start.after-cluster = [{ command = ["echo", "t: 7"], keep.token = "answer.t" }]
+            start.after-node = [
+                { command = ["echo", "{token}{name}"], keep.id = "text" },
+                { if = "number == size", command = ["echo", "other"], keep.id = "text" },
+            ]
+            commands.snapshot.command = ["echo", "{id} {first-id} {members} {size}"]"#;
+        let description = Arc::into_inner(described(text)).expect("one owner");
+        let (mut system, layout) = (Described::new("a", description), layout(3));
+        system.set_option("size", "2");
+        let send = || system.administer(AdminCommand::Snapshot, 2, &layout);
+        let headers = || Vec::from_iter(system.plan.headers(&layout.nodes[1]).into_values());
+        assert!(send().await.is_err_and(|error| error.ends_with("`{id}`, which no step has kept yet")));
+        assert_eq!(headers(), ["n2"]);
+        let preparing = async { while system.prepare(&layout).await.is_err() {} };
+        timeout(Duration::from_secs(60), preparing).await.expect("the steps succeed");
+        let response = send().await.expect("a response");
+        assert!(response.ends_with("got `7n3 7n1 7n1,other,7n3 2`"), "{response}");
+        assert_eq!(headers(), ["n2", "7"]);
     }
 
     #[tokio::test]

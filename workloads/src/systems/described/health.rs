@@ -10,10 +10,9 @@ use tokio::runtime::{self, Handle};
 
 use super::clients::http::{check_ready, why_no_leader};
 use super::clients::inferred_leader::Accepting;
-use super::clients::prober::Prober;
+use super::clients::prober::{Prober, http_at};
 use super::clients::sampler::{Latest, StatusSampler};
 use super::plan::{Leader, Plan, Readiness};
-use crate::systems::http_client::HttpClient;
 use crate::systems::{Layout, NodeLayout, Sampler, Status, etcd};
 
 pub(super) struct Health {
@@ -37,7 +36,7 @@ impl Health {
     /// The status of a node that is ready, and why the node does not count as the leader, if that is known.
     pub(super) async fn ask(&self, node: &NodeLayout) -> Result<(Status, Option<String>), String> {
         let (layout, number) = self.place(node);
-        let mut http = HttpClient::new(node.client);
+        let mut http = http_at(&self.plan, node, "client");
         // A single node that reports nothing leads as soon as it is ready.
         let mut status = Status { term: 1, leads: true, progress: 0 };
         let (mut sample, mut why) = (Sample::default(), None);

@@ -10,6 +10,7 @@
 //! | `health` | whether a node is ready, and whether it leads |
 //! | `admin` | the steps around the start, and commands such as `snapshot` |
 //! | `system` | these capabilities behind the trait `System` |
+//! | `operator` | those for which the trait has no method: steps after a restart, and faults |
 //! | `shipped` | the descriptions that come with rafture |
 //! | [`trial`] | each part by itself, for `rafture doctor` |
 
@@ -17,6 +18,8 @@ mod admin;
 mod clients;
 mod file;
 mod health;
+#[doc(hidden)]
+pub mod operator;
 mod plan;
 mod shipped;
 mod system;
@@ -67,9 +70,8 @@ impl dyn super::System + '_ {
     #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         let name = self.name();
-        // A file that cannot be read has been reported when the system was made.
-        let Some(Ok(described)) = is_description(name).then(|| read(name)) else { return Vec::new() };
-        described.plan.warnings.iter().map(|warning| format!("{name}:{warning}")).collect()
+        let Some(plan) = system::plan_of(self) else { return Vec::new() };
+        plan.warnings.iter().map(|warning| format!("{name}:{warning}")).collect()
     }
 }
 

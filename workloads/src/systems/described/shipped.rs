@@ -52,6 +52,12 @@ pub const SHIPPED: &[Shipped] = &[
         text: include_str!("shipped/mongodb.toml"),
         script: Some(("mongodb_client.py", include_str!("shipped/mongodb_client.py"))),
     },
+    Shipped {
+        name: "vault",
+        summary: "the key-value secrets of Vault with integrated storage, over TLS",
+        text: include_str!("shipped/vault.toml"),
+        script: None,
+    },
 ];
 
 impl Shipped {
@@ -106,7 +112,11 @@ mod tests {
         for shipped in SHIPPED {
             let Described { plan, .. } = shipped.described();
             assert!(plan.reports_leader() && plan.file.install.is_some(), "{}", shipped.name);
-            assert!(!plan.file.commands.described().is_empty(), "{}", shipped.name);
+            assert!(
+                !plan.file.commands.described().is_empty() || !plan.file.faults.is_empty(),
+                "{}",
+                shipped.name
+            );
             assert!(shipped.text.lines().count() <= 80, "{}", shipped.name);
         }
     }

@@ -1,10 +1,10 @@
 //! A description as a [`System`]. Its methods read the plan, or pass the call on to one capability.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use rafture_checker::samples::{Promise, Promises};
@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::admin::{Admin, Steps};
 use super::clients;
+use super::file::expression::shown;
 use super::file::values::Time;
 use super::health::Health;
 use super::plan::{Plan, logs};
@@ -19,32 +20,57 @@ use crate::operation::Operation;
 use crate::systems::timing::{Timing, TimingConfig, TimingLimits};
 use crate::systems::{
     AdminCommand, Boxed, Client, Launch, Layout, Leadership, NodeLayout, Route, START_TIMEOUT, Sampler,
-    Settings, Status, System,
+    Settings, Status, System, SystemOption,
 };
 
 /// How often a node is asked whether the next one can start.
 const START_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The name and the plan of each [`Described`] that exists.
+static PLANS: Mutex<Vec<(Weak<str>, Weak<Plan>)>> = Mutex::new(Vec::new());
+
+/// The plan of a system, if it is a description. The released trait has no downcast, and cannot get one. So a system is recognized by
+/// the address of its name, which no other string gets while a `Weak` points to it.
+pub(super) fn plan_of(system: &dyn System) -> Option<Arc<Plan>> {
+    let all = PLANS.lock().expect("no panic with the lock");
+    all.iter().find(|(name, _)| std::ptr::eq(name.as_ptr(), system.name()))?.1.upgrade()
+}
+
+/// The trait wants texts that live for ever. Each is kept once, however often its file is read.
+fn leaked(text: &str) -> &'static str {
+    static KEPT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    let mut kept = KEPT.lock().expect("no panic with the lock");
+    let text = kept.get(text).copied().unwrap_or_else(|| text.to_owned().leak());
+    kept.insert(text);
+    text
+}
+
 /// A described program, and what is known about its cluster.
 pub(crate) struct Described {
-    name: String,
+    name: Arc<str>,
     pub(super) summary: &'static str,
     pub(super) plan: Arc<Plan>,
     pub(super) health: Health,
     initial_members: AtomicUsize,
     steps: tokio::sync::Mutex<Steps>,
+    /// What the steps of the start are waiting for, if anything.
+    pub(super) waiting: Mutex<Option<String>>,
 }
 
 impl Described {
     pub(super) fn new(name: &str, plan: Plan) -> Described {
-        let plan = Arc::new(plan);
+        let (name, plan) = (Arc::<str>::from(name), Arc::new(plan));
+        let mut all = PLANS.lock().expect("no panic with the lock");
+        all.retain(|(name, _)| name.strong_count() > 0);
+        all.push((Arc::downgrade(&name), Arc::downgrade(&plan)));
         Described {
-            name: name.to_owned(),
+            name,
             summary: "a program that a file describes",
             health: Health::new(&plan),
             plan,
             initial_members: AtomicUsize::new(usize::MAX),
             steps: tokio::sync::Mutex::default(),
+            waiting: Mutex::default(),
         }
     }
 
@@ -142,6 +168,7 @@ impl System for Described {
         Box::pin(async move {
             let members = self.initial_members.load(Relaxed);
             let prepared = self.admin(layout).after_start(&mut *self.steps.lock().await, members).await;
+            *self.waiting.lock().expect("no panic with the lock") = prepared.clone().err();
             if prepared.is_err() {
                 // Nodes that start need the CPU more than the next attempt does.
                 sleep(START_INTERVAL).await;
@@ -151,12 +178,22 @@ impl System for Described {
     }
 
     fn usual_run(&self) -> &'static str {
-        /// Each text is kept once, however often its file is read.
-        static KEPT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-        let (mut kept, flags) = (KEPT.lock().expect("no panic with the lock"), self.plan.file.flags.as_str());
-        let flags = kept.get(flags).copied().unwrap_or_else(|| flags.to_owned().leak());
-        kept.insert(flags);
-        flags
+        leaked(&self.plan.file.flags)
+    }
+
+    fn options(&self) -> &'static [SystemOption] {
+        static KEPT: Mutex<BTreeMap<String, &[SystemOption]>> = Mutex::new(BTreeMap::new());
+        let (mut kept, options) = (KEPT.lock().expect("no panic with the lock"), &self.plan.file.options);
+        let all = options.iter().map(|(name, option)| SystemOption {
+            name: leaked(name),
+            values: Vec::from_iter(option.values.iter().map(|value| leaked(&shown(value)))).leak(),
+            summary: leaked(&option.summary),
+        });
+        kept.entry(format!("{options:?}")).or_insert_with(|| Vec::from_iter(all).leak())
+    }
+
+    fn set_option(&mut self, name: &str, value: &str) {
+        self.plan.set_option(name, value);
     }
 
     fn version(&self) -> Option<String> {

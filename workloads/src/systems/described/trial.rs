@@ -8,10 +8,14 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::file::status::StatusDescription;
+use super::operator::{DescribedFault, FaultStep, Operator};
 use super::plan::Clients;
 use super::{Described, read};
 use crate::operation::{Completion, Operation, Unexpected};
-use crate::systems::{AdminCommand, Client, Layout, Leadership, Route, System, statuses, transcript};
+use crate::systems::outcome::excerpt;
+use crate::systems::{
+    AdminCommand, Client, Layout, Leadership, Options, Route, System, statuses, transcript,
+};
 use crate::workload::{self, Workload};
 
 /// How long a healthy cluster has for each part.
@@ -81,6 +85,85 @@ impl Trial {
     /// The system that it describes.
     pub fn system(&self) -> Arc<dyn System> {
         Arc::clone(&self.0) as _
+    }
+
+    /// Sets the options, which were checked, and lists all that the description has.
+    #[doc(hidden)]
+    pub fn options(&self, chosen: &Options) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for option in self.0.options() {
+            let value = chosen.get(option.name).map_or(option.values[0], String::as_str);
+            self.0.plan.set_option(option.name, value);
+            let line = format!(
+                "{value} now; --option {}={}: {}",
+                option.name,
+                option.values.join("|"),
+                option.summary
+            );
+            findings.push(Finding::new(
+                format!("option {}", option.name),
+                Ok(line.trim_end_matches(": ").into()),
+            ));
+        }
+        findings
+    }
+
+    /// What a cluster that is starting still lacks.
+    #[doc(hidden)]
+    pub async fn waiting(&self, layout: &Layout) -> String {
+        if let Some(step) = self.0.waiting.lock().expect("no panic with the lock").clone() {
+            return step;
+        }
+        for node in &layout.nodes {
+            let asked = tokio::time::timeout(ATTEMPT, self.0.health.ask(node)).await;
+            if let Err(why) = asked.unwrap_or_else(|_| Err("no answer".into())) {
+                return format!("{}: {why}", node.name);
+            }
+        }
+        "all nodes answer, and none leads".into()
+    }
+
+    /// The values that the steps have kept for the first node.
+    #[doc(hidden)]
+    pub fn kept(&self, layout: &Layout) -> Vec<Finding> {
+        let kept = self.0.plan.kept(&layout.nodes[0]).into_iter();
+        kept.map(|(name, value)| Finding::new(format!("kept {{{name}}}"), Ok(excerpt(&value)))).collect()
+    }
+
+    /// Applies, proves and undoes a fault of the description.
+    #[doc(hidden)]
+    pub async fn fault(
+        operator: &Operator,
+        fault: &DescribedFault,
+        node: usize,
+        mut show: impl FnMut(Finding),
+    ) {
+        let name = &fault.name;
+        let send = async |step| operator.execute(name, step, node).await;
+        // Each request has its own time limit, which may be longer than that of other parts.
+        let repeat = async |step| {
+            let deadline = Instant::now() + PATIENCE;
+            loop {
+                match send(step).await {
+                    Err(_) if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
+                    sent => return sent,
+                }
+            }
+        };
+        let holds_before = fault.proof.is_some() && send(FaultStep::Prove).await.is_ok();
+        let applied = repeat(FaultStep::Apply).await;
+        let is_applied = applied.is_ok();
+        show(Finding::new(format!("fault {name}"), applied));
+        if is_applied && fault.proof.is_some() {
+            let blind = "it also succeeds without the fault, so it proves nothing (hint: a stricter `ok`)";
+            let proven = if holds_before { Err(blind.into()) } else { repeat(FaultStep::Prove).await };
+            show(Finding::new(format!("proof of {name}"), proven));
+        }
+        if fault.undo.is_some() {
+            show(Finding::new(format!("undo of {name}"), repeat(FaultStep::Undo).await));
+            // In a run, a restart or an undo whose response was lost may have ended the fault.
+            show(Finding::new(format!("undo of {name} again"), repeat(FaultStep::Undo).await));
+        }
     }
 
     /// Runs `version`, if there is one.
@@ -225,6 +308,11 @@ impl Trial {
             (!has(AdminCommand::Snapshot), "commands.snapshot", "the fault snapshot"),
             (!has(AdminCommand::Transfer), "commands.transfer", "the fault transfer"),
             (!has(AdminCommand::Add), "commands.add, commands.remove", "the faults membership and wipe"),
+            (
+                description.faults.is_empty(),
+                "faults",
+                "faults and maintenance actions that only this system has",
+            ),
             (lacks_cas, "http.cas", "the workload cas-register, which finds lost updates"),
             (!has_local, local, "a comparison of the copies of all nodes"),
             (!has_timeout, "election-timeout", "time limits that fit the system"),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-use super::prober::Prober;
+use super::prober::{Prober, http_at};
 use super::responses;
 use crate::operation::{Access, Completion, Operation, Step, Unexpected};
 use crate::systems::client::{Attempt, Protocol, Refusal};
@@ -63,7 +63,7 @@ impl Protocol for HttpProtocol {
         if let Some(previous) = previous.filter(|(http, _)| http.is_open()) {
             return Ok(previous);
         }
-        let mut http = HttpClient::new(self.layout.nodes[node].client);
+        let mut http = http_at(&self.plan, &self.layout.nodes[node], "client");
         check_ready(&mut http, &self.plan, &self.layout.nodes[node]).await.map_err(Refusal::no_connection)?;
         // Simple servers close each connection after one response. A timeout here is still a certain failure, but not in `execute`.
         http.connect().await.map_err(Refusal::no_connection)?;
@@ -100,10 +100,16 @@ impl HttpProtocol {
         let Request { method, path, local_path, headers, body, before, .. } = &self.requests[operation.f];
         let refused = |reason: String| Attempt::Refused(Refusal::new(reason));
         let failed = |reason: String| Attempt::Completed(Completion::Fail(reason.into()));
-        let fill = |text: &str| fill(text, operation).replace("{version}", version);
+        let node = &self.layout.nodes[prober.number];
+        let fill = |text: &str| {
+            self.plan.fill_values(&fill(text, operation).replace("{version}", version), "", node)
+        };
         let path = if self.is_local { local_path.as_ref() } else { Some(path) };
         let path = path.ok_or_else(|| failed(format!("`{}` has no `local-path`", operation.f)))?;
-        if let Some(before) = before.as_ref().filter(|_| !self.is_local) {
+        if let Some(before) = before
+            .as_ref()
+            .filter(|before| !self.is_local && self.plan.is_due(before, prober.number, &self.layout))
+        {
             prober.send_once(before, prober.number, &fill).await.map_err(|error| refused(error.into()))?;
         }
         let request = http_client::request(method, path, headers, body, &fill).map_err(failed)?;

@@ -16,7 +16,7 @@ use crate::node_commands;
 use crate::operation::Operation;
 use crate::systems::client::{self, Protocol, only_at};
 use crate::systems::maelstrom::bodies;
-use crate::systems::rafture::RespProtocol;
+use crate::systems::rafture::{Dialect, RespProtocol};
 use crate::systems::{Client, Layout, Route, System, etcd};
 use exec::ExecProtocol;
 use inferred_leader::{Accepting, Watched};
@@ -59,7 +59,7 @@ pub(super) fn new(plan: &Arc<Plan>, layout: Arc<Layout>, route: Route, seen: &Ac
         Clients::Http(requests) => start(HttpProtocol::new(layout, plan, requests), nodes, route, seen),
         Clients::Resp(dialect) => {
             let greeting = if matches!(route, Route::Fixed(_)) { &dialect.follower_reads[..] } else { &[] };
-            start(RespProtocol::new(layout, dialect, greeting), nodes, route, seen)
+            start(resp(plan, layout, dialect, greeting), nodes, route, seen)
         }
         Clients::Exec { command, .. } => start(ExecProtocol::new(&layout, plan, command), nodes, route, seen),
         Clients::Etcd => etcd::new().client(layout, route),
@@ -71,10 +71,16 @@ pub(super) fn local_reader(plan: &Arc<Plan>, layout: Arc<Layout>, node: usize) -
     Some(match &plan.clients {
         clients if !clients.has_local_reads() => return None,
         Clients::Http(requests) => only_at(HttpProtocol::new(layout, plan, requests).local(), node),
-        Clients::Resp(dialect) => only_at(RespProtocol::new(layout, dialect, &dialect.local_reads), node),
+        Clients::Resp(dialect) => only_at(resp(plan, layout, dialect, &dialect.local_reads), node),
         Clients::Exec { local_command, .. } => only_at(ExecProtocol::new(&layout, plan, local_command), node),
         Clients::Etcd => return None,
     })
+}
+
+fn resp(plan: &Arc<Plan>, layout: Arc<Layout>, dialect: &Arc<Dialect>, greeting: &[String]) -> RespProtocol {
+    let (mut protocol, plan) = (RespProtocol::new(layout, dialect, greeting), Arc::clone(plan));
+    protocol.login = Box::new(move |node| (plan.endpoint(node, "client"), plan.auth(node)));
+    protocol
 }
 
 fn start(protocol: impl Protocol, nodes: usize, route: Route, seen: Option<Accepting>) -> Box<dyn Client> {

@@ -1,6 +1,5 @@
 //! Sends probes. Each transport gives the same kind of [`Response`], so expressions and messages need not know it.
 
-use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use super::exec::ExecProtocol;
 use crate::resp::{self, Reply};
 use crate::systems::described::file::expression::{Variables, content, shown};
 use crate::systems::described::file::probe::{Probe, Transport};
-use crate::systems::described::file::values::Time;
+use crate::systems::described::file::values::{Texts, Time};
 use crate::systems::described::plan::Plan;
 use crate::systems::http_client::{self, HttpClient};
 use crate::systems::outcome::excerpt;
@@ -68,7 +67,8 @@ pub(crate) struct Prober {
     /// The number of the node.
     pub(super) number: usize,
     http: Option<HttpClient>,
-    resp: Option<resp::Connection>,
+    /// With the command that has authenticated it.
+    resp: Option<(resp::Connection, Vec<String>)>,
     process: Option<ExecProtocol>,
 }
 
@@ -104,6 +104,8 @@ impl Prober {
             Transport::Resp { words, .. } | Transport::Command(words) => fill(&words.join(" ")),
             Transport::Message(body) => filled(body, fill).to_string(),
         };
+        self.check_kept(probe, fill)
+            .map_err(|error| Failure::NoResponse(format!("`{probe}` was not sent: {error}")))?;
         let limit = probe.timeout.map_or(Duration::MAX, |Time(limit)| limit);
         let Returned { is_success, code, text, remark } = timeout(limit, self.call(&probe.transport, fill))
             .await
@@ -114,7 +116,7 @@ impl Prober {
         let variables =
             Variables::of_response(&content(&text), text.trim(), code, &self.layout.nodes[subject]);
         if probe.ok.as_ref().map_or(is_success, |ok| ok.holds(&variables)) {
-            return Ok(Response { request, text, variables });
+            return self.keep(probe, subject, Response { request, text, variables });
         }
         let expected = probe.ok.as_ref().map(|ok| {
             let why = ", because a field is missing (hint: `| default(false)` after a field allows that)";
@@ -124,12 +126,40 @@ impl Prober {
         Err(Failure::Refused(format!("{response}{}", expected.unwrap_or_default())))
     }
 
+    /// An error if a probe needs a value that is not known yet.
+    fn check_kept(&self, probe: &Probe, fill: Fill<'_>) -> Result<(), String> {
+        if self.plan.file.kept_names().next().is_none() {
+            return Ok(());
+        }
+        let mut texts = probe.texts();
+        if matches!(probe.transport, Transport::Message(_)) {
+            let words =
+                self.plan.client_command().iter().filter(|word| self.plan.script != Some(word.as_str()));
+            texts.extend(words.cloned());
+        }
+        texts.iter().try_for_each(|text| self.plan.check_kept(&fill(text)))
+    }
+
+    /// Keeps all values that a probe names, or none.
+    fn keep(&self, probe: &Probe, subject: usize, response: Response) -> Probed {
+        let mut values = Texts::new();
+        for (name, expression) in &probe.keep {
+            let refused = |why| Failure::Refused(format!("{response}, and `keep.{name}` fails: {why}"));
+            match expression.value(&response.variables).map_err(refused)? {
+                Value::Null => return Err(refused(format!("`{}` is none", **expression))),
+                value => values.insert(name.clone(), shown(&value)),
+            };
+        }
+        self.plan.keep((!probe.keeps_for_all).then(|| &self.layout.nodes[subject]), values);
+        Ok(response)
+    }
+
     async fn call(&mut self, transport: &Transport, fill: Fill<'_>) -> Result<Returned, String> {
         let fill_all = |words: &[String]| words.iter().map(|word| fill(word)).collect::<Vec<String>>();
         match transport {
             Transport::Http { port, method, path, headers, body } => {
-                let address = self.address(port.as_deref());
-                let http = self.http.get_or_insert_with(|| HttpClient::new(address));
+                let (node, port) = (&self.layout.nodes[self.number], port.as_deref().unwrap_or("client"));
+                let http = self.http.get_or_insert_with(|| http_at(&self.plan, node, port));
                 let response = http.call(http_client::request(method, path, headers, body, fill)?).await?;
                 let (is_success, code) = (response.status.is_success(), response.status.as_u16().into());
                 Ok(Returned { is_success, code, text: response.body, remark: response.status.to_string() })
@@ -147,20 +177,33 @@ impl Prober {
         }
     }
 
-    fn address(&self, port: Option<&str>) -> SocketAddr {
-        let found = self.plan.addresses(self.node()).find(|(name, _)| *name == port.unwrap_or("client"));
-        found.expect("the port was checked").1
-    }
-
     async fn over_resp(&mut self, port: Option<&str>, words: &[String]) -> io::Result<Returned> {
-        let connection = resp::Connection::reuse(self.resp.take(), self.address(port)).await?;
+        let auth = self.plan.auth(self.node());
+        let (connection, refusal) = match self.resp.take() {
+            Some((connection, accepted)) if !connection.is_closed() && accepted == auth => (connection, None),
+            _ => {
+                let endpoint = self.plan.endpoint(self.node(), port.unwrap_or("client"));
+                let connection = resp::Connection::to(&endpoint).await?;
+                // The probe is sent all the same. It may be the step that creates the user.
+                let refusal = connection.authenticate(&auth).await?;
+                (connection, refusal)
+            }
+        };
         transcript::sent(|| words.join(" "));
         let reply = connection.call(words).await?;
         transcript::received(|| reply.to_string());
-        self.resp = Some(connection);
+        self.resp = refusal.is_none().then_some((connection, auth));
+        let remark = refusal.map(|refusal| format!("(after {refusal})")).unwrap_or_default();
         let code = matches!(reply, Reply::Error(_)).into();
-        Ok(Returned { is_success: code == 0, code, text: shown(&json(reply)), remark: String::new() })
+        Ok(Returned { is_success: code == 0, code, text: shown(&json(reply)), remark })
     }
+}
+
+/// A client for a port of a node, with TLS and the common headers.
+pub(in crate::systems::described) fn http_at(plan: &Arc<Plan>, node: &NodeLayout, port: &str) -> HttpClient {
+    let (mut http, plan, node) = (HttpClient::new(plan.endpoint(node, port)), Arc::clone(plan), node.clone());
+    http.headers = Box::new(move || plan.headers(&node));
+    http
 }
 
 async fn by_command(words: &[String]) -> Result<Returned, String> {

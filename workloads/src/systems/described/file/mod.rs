@@ -10,8 +10,11 @@ pub(super) mod status;
 pub(super) mod timing;
 pub(super) mod values;
 
+use std::collections::BTreeMap;
+
 use rafture_checker::samples::Promises;
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::systems::AdminCommand;
 use crate::systems::package::Recipe;
@@ -22,7 +25,7 @@ use request::Requests;
 use start::{Choices, Node, Start};
 use status::StatusDescription;
 use timing::TimingDescription;
-use values::Time;
+use values::{Texts, Time};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -65,6 +68,65 @@ pub(crate) struct Description {
     pub(crate) status: Option<StatusDescription>,
     pub(crate) commands: Commands,
     pub(crate) promises: Promises,
+    /// Those of all requests over HTTP.
+    pub(crate) headers: Texts,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) options: BTreeMap<String, OptionDescription>,
+    pub(crate) faults: BTreeMap<String, FaultDescription>,
+}
+
+/// `[tls]`: the run makes certificates.
+#[derive(Debug, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table, which may be empty")]
+pub(crate) struct Tls {
+    /// The names of the ports at which our requests use TLS.
+    pub(crate) ports: Vec<String>,
+    /// Further host names in the certificates of the nodes.
+    pub(crate) names: Vec<String>,
+    /// The common name of the client certificate.
+    pub(crate) client_name: String,
+}
+
+impl Default for Tls {
+    fn default() -> Tls {
+        Tls { ports: vec!["client".into()], names: Vec::new(), client_name: "rafture".into() }
+    }
+}
+
+/// `[options.NAME]`: what `--option` can change.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table with `values` and `summary`")]
+pub(crate) struct OptionDescription {
+    /// The first is the default.
+    pub(crate) values: Vec<Value>,
+    #[serde(default)]
+    pub(crate) summary: String,
+}
+
+/// `[faults.NAME]`: a fault or a maintenance action that only this system has.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table with `apply`")]
+pub(crate) struct FaultDescription {
+    pub(crate) apply: Probe,
+    pub(crate) proof: Option<Probe>,
+    pub(crate) undo: Option<Probe>,
+    /// The default target. The plan of a run checks it.
+    pub(crate) target: Option<String>,
+    #[serde(default)]
+    pub(crate) affects: Affects,
+}
+
+/// Which nodes may stop serving while such a fault is active.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Affects {
+    /// All must serve as before.
+    Nothing,
+    /// Its targets.
+    #[default]
+    Target,
+    /// All of them.
+    Cluster,
 }
 
 /// What clients speak.
@@ -148,12 +210,23 @@ impl Description {
         of_words.chain(of_steps).chain(&self.start.founders)
     }
 
+    /// Those on which it depends whether a probe is sent.
+    pub(crate) fn probe_conditions(&self) -> impl Iterator<Item = &Expression> {
+        let before = self.http.values().flat_map(|request| &request.before);
+        self.probes().map(|(_, probe)| probe).chain(before).flat_map(|probe| &probe.condition)
+    }
+
     /// The words of all commands, each with whether it names the program.
     pub(crate) fn words_mut(&mut self) -> impl Iterator<Item = (bool, &mut String)> {
-        let Start { ready, before_cluster, before_node, after_cluster, after_node, .. } = &mut self.start;
+        let Start { ready, before_cluster, before_node, after_cluster, after_node, after_each_start, .. } =
+            &mut self.start;
         let Commands { remove, add, transfer, snapshot, .. } = &mut self.commands;
         let probes = [ready, remove, add, transfer, snapshot].into_iter().flatten();
-        let probes = probes.chain(before_cluster).chain(after_cluster).chain(after_node);
+        let probes =
+            probes.chain(before_cluster).chain(after_cluster).chain(after_node).chain(after_each_start);
+        let of_faults =
+            self.faults.values_mut().map(|one| [Some(&mut one.apply), one.proof.as_mut(), one.undo.as_mut()]);
+        let probes = probes.chain(of_faults.flatten().flatten());
         let probes = probes.chain(self.status.iter_mut().flat_map(|status| &mut status.ask));
         let of_node = self.node.command.iter_mut().flat_map(|words| [&mut words.then, &mut words.otherwise]);
         let commands = [&mut self.exec, &mut self.local_exec, &mut self.version].into_iter();
@@ -165,20 +238,32 @@ impl Description {
     }
 
     /// The probes outside of `[http]`, each with the path of its key.
-    pub(crate) fn probes(&self) -> impl Iterator<Item = ([&'static str; 2], &Probe)> {
+    pub(crate) fn probes(&self) -> impl Iterator<Item = ([&str; 2], &Probe)> {
         let Description { start, status, commands, .. } = self;
         let lists = [
             (["start", "ready"], start.ready.as_slice()),
             (["start", "before-cluster"], &start.before_cluster),
             (["start", "after-cluster"], &start.after_cluster),
             (["start", "after-node"], &start.after_node),
+            (["start", "after-each-start"], &start.after_each_start),
             (["status", "ask"], status.as_ref().map_or(&[], |status| status.ask.as_slice())),
             (["commands", "remove"], commands.remove.as_slice()),
             (["commands", "add"], commands.add.as_slice()),
             (["commands", "transfer"], commands.transfer.as_slice()),
             (["commands", "snapshot"], commands.snapshot.as_slice()),
         ];
-        lists.into_iter().flat_map(|(path, probes)| probes.iter().map(move |probe| (path, probe)))
+        let of_faults = self.faults.iter().flat_map(|(name, FaultDescription { apply, proof, undo, .. })| {
+            [apply].into_iter().chain(proof).chain(undo).map(move |probe| (["faults", name], probe))
+        });
+        lists
+            .into_iter()
+            .flat_map(|(path, probes)| probes.iter().map(move |probe| (path, probe)))
+            .chain(of_faults)
+    }
+
+    /// The names of the values that probes keep.
+    pub(crate) fn kept_names(&self) -> impl Iterator<Item = &String> {
+        self.probes().flat_map(|(_, probe)| probe.keep.keys())
     }
 
     /// The probe that is sent again and again during a run. `start.ready` serves for that if there is no `[status]`.

@@ -1,11 +1,15 @@
 //! A probe: a request to a node that is no operation of a workload. It asks for the status, changes the membership, or is a step of the
 //! start.
 
+use std::collections::BTreeMap;
+use std::fmt;
+
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::expression::OfResponse;
+use super::expression::{Expression, OfResponse};
 use super::values::{Texts, Time};
+use crate::systems::outcome::excerpt;
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "Keys")]
@@ -18,6 +22,12 @@ pub(crate) struct Probe {
     /// A probe before this one, and the part of its response that replaces `{looked-up}`.
     pub(crate) look_up: Option<(Box<Probe>, OfResponse)>,
     pub(crate) timeout: Option<Time>,
+    /// A step is left out if this does not hold.
+    pub(crate) condition: Option<Expression>,
+    /// The parts of its response that become placeholders, by name.
+    pub(crate) keep: BTreeMap<String, OfResponse>,
+    /// They hold for all nodes, and not only for the one that the probe is about.
+    pub(crate) keeps_for_all: bool,
 }
 
 /// What is sent. A `port` is a name: `client`, `peer`, or one of `node.ports`. The default is `client`.
@@ -54,6 +64,9 @@ struct Keys {
     look_up: Option<Box<Keys>>,
     value: Option<OfResponse>,
     timeout: Option<Time>,
+    keep: BTreeMap<String, OfResponse>,
+    #[serde(rename = "if")]
+    condition: Option<Expression>,
 }
 
 impl TryFrom<Keys> for Probe {
@@ -78,8 +91,13 @@ impl TryFrom<Keys> for Probe {
             (None, [], [], Some(body)) => Transport::Message(body),
             _ => return Err("a probe needs exactly one of `path`, `resp`, `command` and `message`"),
         };
-        let mut probe = Probe { transport, ok: keys.ok, at: keys.at, look_up: None, timeout: keys.timeout };
+        let Keys { ok, at, timeout, keep, condition, .. } = keys;
+        let mut probe =
+            Probe { transport, ok, at, look_up: None, timeout, condition, keep, keeps_for_all: false };
         if let Some(mut earlier) = keys.look_up {
+            if !earlier.keep.is_empty() || earlier.condition.is_some() {
+                return Err("a `look-up` cannot have `keep` or `if` (hint: a step of its own)");
+            }
             let value = earlier.value.take().filter(|_| earlier.look_up.is_none() && earlier.at.is_none());
             let value = value.ok_or("a `look-up` needs `value`, and cannot have `at` or `look-up`")?;
             probe.look_up = Some((Box::new(Probe::try_from(*earlier)?), value));
@@ -88,6 +106,17 @@ impl TryFrom<Keys> for Probe {
             }
         }
         Ok(probe)
+    }
+}
+
+/// For messages, with its placeholders.
+impl fmt::Display for Probe {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&excerpt(&match &self.transport {
+            Transport::Http { method, path, .. } => format!("{method} {path}"),
+            Transport::Resp { words, .. } | Transport::Command(words) => words.join(" "),
+            Transport::Message(body) => body.to_string(),
+        }))
     }
 }
 

@@ -64,6 +64,8 @@ pub(crate) struct Start {
     pub(crate) before_node: Vec<Preparation>,
     pub(crate) after_cluster: Vec<Probe>,
     pub(crate) after_node: Vec<Probe>,
+    /// The first start is among them, so that a wrong step ends the run before it can look like a node that does not recover.
+    pub(crate) after_each_start: Vec<Probe>,
 }
 
 /// A command that runs on the host of a node before its first start.

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::{Plan, logs};
 use crate::systems::described::file::expression::{Variables, shown};
+use crate::systems::described::file::probe::Probe;
 use crate::systems::described::file::start::Preparation;
 use crate::systems::described::file::values::{Texts, filled};
 use crate::systems::described::file::{Description, timing};
@@ -19,7 +20,7 @@ use crate::systems::{Launch, Layout, Settings, find_program, quoted};
 pub(crate) const FACTS: [&str; 5] = ["number", "nodes", "joins", "correct_clocks", "changes_members"];
 
 impl Plan {
-    /// The settings of a node. Nodes get the values of a list in turns, so that a run shows what several of them do.
+    /// The settings and options of a node. Nodes get the values of a list in turns, so that a run shows what several of them do.
     fn chosen(&self, node: usize, seed: u64) -> Vec<(&str, &Value)> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut chosen = Vec::new();
@@ -29,7 +30,14 @@ impl Plan {
             values.shuffle(&mut random);
             chosen.push((name, values[turn % values.len()]));
         }
+        chosen.extend(self.options());
         chosen
+    }
+
+    /// Whether the `if` of a probe holds for a node.
+    pub(crate) fn is_due(&self, probe: &Probe, node: usize, layout: &Layout) -> bool {
+        let facts = [json!(node + 1), json!(layout.nodes.len())];
+        probe.condition.as_ref().is_none_or(|condition| condition.holds(&variables(facts, &self.options())))
     }
 
     /// How many of the nodes a new cluster begins with.
@@ -118,12 +126,20 @@ impl Preparation {
 /// Checks that each condition has a value, and that `founders` is a number. Otherwise a mistake would pass for `false`.
 /// The error has the condition, and what is wrong with it.
 pub(crate) fn check_conditions(file: &Description) -> Result<(), (String, String)> {
-    let settings: Vec<String> = file.settings.lists().map(|(_, name, _)| variable(name)).collect();
+    let options = file.options.iter().map(|(name, option)| (name.as_str(), &option.values[0]));
+    let chosen: Vec<_> =
+        file.settings.lists().map(|(_, name, values)| (name, &values[0])).chain(options).collect();
+    let settings: Vec<String> = chosen.iter().map(|(name, _)| variable(name)).collect();
     let known: Vec<&str> = FACTS.into_iter().chain(settings.iter().map(String::as_str)).collect();
-    let chosen: Vec<_> = file.settings.lists().map(|(_, name, values)| (name, &values[0])).collect();
     let variables = variables([json!(1), json!(3), json!(false), json!(true), json!(true)], &chosen);
-    for condition in file.conditions() {
-        let checked = condition.check_variables(&known).and_then(|()| condition.value(&variables));
+    // A probe has the first two facts and the options, which are the last.
+    let of_probes = [&known[..2], &known[known.len() - file.options.len()..]].concat();
+    let all = file
+        .conditions()
+        .map(|one| (one, &known))
+        .chain(file.probe_conditions().map(|one| (one, &of_probes)));
+    for (condition, known) in all {
+        let checked = condition.check_variables(known).and_then(|()| condition.value(&variables));
         checked.map_err(|error| (condition.to_string(), error))?;
     }
     match &file.start.founders {
@@ -144,7 +160,8 @@ fn facts(node: usize, nodes: usize, joins: bool, settings: &Settings) -> [Value;
     [json!(node + 1), json!(nodes), json!(joins), json!(has_correct_clocks), json!(changes_members)]
 }
 
-fn variables(facts: [Value; FACTS.len()], chosen: &[(&str, &Value)]) -> Variables {
+/// `facts` are the first of [`FACTS`].
+fn variables(facts: impl IntoIterator<Item = Value>, chosen: &[(&str, &Value)]) -> Variables {
     let chosen = chosen.iter().map(|&(name, value)| (variable(name), value.clone()));
     Variables::new(FACTS.map(str::to_owned).into_iter().zip(facts).chain(chosen))
 }

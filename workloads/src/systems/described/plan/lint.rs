@@ -5,11 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use http::HeaderName;
 use toml::de::DeTable;
 
-use super::Leader;
+use super::access::has_value;
 use super::launch::{FACTS, check_conditions, variable};
 use super::placeholders::names_others;
+use super::{Leader, certificates};
 use crate::operation::Operation;
 use crate::systems::described::file::probe::{At, Probe, Transport};
 use crate::systems::described::file::request::{Request, Sign, has_result};
@@ -24,12 +26,16 @@ pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Resu
     let mut lint = Lint { document, found: Vec::new() };
     lint.conflicts(file, leader);
     lint.names(file);
+    lint.value_names(file);
+    lint.kept_values(file);
+    lint.connections(file);
     if let Some((at, error)) = lint.found.iter().min() {
         return Err(located(text, *at, error));
     }
     check_conditions(file)
         .map_err(|(condition, error)| located(text, text.find(&condition).unwrap_or(0), &error))?;
     lint.unused_placeholders(file);
+    lint.unused_values(file);
     lint.unused_by_clients(file, leader);
     lint.found.sort();
     Ok(lint.found.iter().map(|(at, warning)| located(text, *at, warning)).collect())
@@ -108,13 +114,31 @@ impl Lint<'_> {
         }
         for (f, before) in http.iter().filter_map(|(f, request)| Some((f, request.before.as_ref()?))) {
             let is_http = matches!(before.transport, Transport::Http { port: None, .. });
-            if !is_http || before.at.is_some() || before.look_up.is_some() {
+            if !is_http || before.at.is_some() || before.look_up.is_some() || !before.keep.is_empty() {
                 self.note(&["http", f, "before"], "must be a plain request with `path`");
             }
         }
+        for (name, fault) in &file.faults {
+            let is_role = fault.target.as_ref().is_some_and(|target| {
+                target.contains("leader") || ["follower", "behind"].contains(&&**target)
+            });
+            if !is_word(name) {
+                self.note(&["faults", name], "cannot have this name (hint: letters, digits and `-`)");
+            } else if is_role && is_inferred {
+                self.note(
+                    &["faults", name, "target"],
+                    "is a role, which no node reports (hint: add `status.role`)",
+                );
+            }
+        }
         for (path, probe) in file.probes() {
-            let has_receiver = matches!(path, ["commands", _] | ["start", "after-cluster" | "after-node"]);
-            if probe.at.is_some() && !has_receiver {
+            let has_receiver = matches!(
+                path,
+                ["commands" | "faults", _] | ["start", "after-cluster" | "after-node" | "after-each-start"]
+            );
+            if probe.condition.is_some() && !is_step(path) {
+                self.note(&path, "cannot have `if` (hint: a step of `[start]` can)");
+            } else if probe.at.is_some() && !has_receiver {
                 self.note(&path, "cannot have `at` (hint: remove it)");
             } else if probe.at == Some(At::Leader) && is_inferred {
                 let hint = "add `status.role`, or `at = \"node\"`";
@@ -127,12 +151,6 @@ impl Lint<'_> {
 
     /// Ports and settings become placeholders, so their names must be free.
     fn names(&mut self, Description { node, settings, .. }: &Description) {
-        let is_name = |name: &str| {
-            let is_placeholder = ["name", "folder", "client", "peer", "members", "others"].contains(&name);
-            let is_word = name.chars().all(|letter| letter.is_alphanumeric() || "-_".contains(letter));
-            let is_fact = FACTS.contains(&&*variable(name));
-            is_word && name.starts_with(char::is_alphabetic) && !is_placeholder && !is_fact
-        };
         if let Some(name) = node.ports.iter().find(|name| !is_name(name)) {
             self.note(&["node", "ports"], &format!("cannot have `{name}` (hint: another name)"));
         }
@@ -143,6 +161,150 @@ impl Lint<'_> {
             } else if values.is_empty() {
                 self.note(&["settings", key, name], "has no values (hint: [1, 1000])");
             }
+        }
+    }
+
+    /// The same for options and kept values, which are also placeholders in operations.
+    fn value_names(&mut self, file: &Description) {
+        const OF_REQUESTS: [&str; 7] = ["key", "value", "old", "new", "version", "from", "looked-up"];
+        const OF_NODES: [&str; 7] = [
+            "node-count",
+            "node-folder",
+            "cluster-folder",
+            "trace-file",
+            "run-seed",
+            "rafture-program",
+            "package-program",
+        ];
+        /// A run stores these flags among its options.
+        const FLAGS: [&str; 3] = ["model", "observer", "self-checks"];
+        let is_free = |name: &str| {
+            let own = name.trim_start_matches("first-").trim_start_matches("asked-");
+            let is_address = is_port(own.trim_end_matches("-host").trim_end_matches("-port"), file);
+            let is_fixed = [&OF_REQUESTS[..], &OF_NODES, &PLACEHOLDERS, &certificates::PLACEHOLDERS]
+                .concat()
+                .contains(&own);
+            let is_setting = file.settings.lists().any(|(_, other, _)| variable(other) == variable(name));
+            is_name(own) && !is_address && !is_fixed && !is_setting
+        };
+        for (name, option) in &file.options {
+            if !is_free(name) || FLAGS.contains(&&**name) {
+                self.note(&["options", name], "cannot have this name (hint: another one)");
+            } else if option.values.is_empty()
+                || option.values.iter().any(|one| one.is_array() || one.is_object())
+            {
+                self.note(
+                    &["options", name],
+                    "needs strings, numbers or booleans (hint: values = [\"on\", \"off\"])",
+                );
+            }
+        }
+        for (path, probe) in file.probes() {
+            if let Some(name) =
+                probe.keep.keys().find(|name| !is_free(name) || file.options.contains_key(*name))
+            {
+                self.note(&path, &format!("cannot keep a value as `{name}` (hint: another name)"));
+            }
+        }
+    }
+
+    /// A value must be kept before it is needed.
+    fn kept_values(&mut self, file: &Description) {
+        let mut known = BTreeSet::new();
+        for (path, probe) in file.probes() {
+            // `probes` has the steps in the order in which they run.
+            let is_step = is_step(path);
+            let is_early = |name: &&String| {
+                !known.contains(name) && probe.texts().iter().any(|text| has_value(text, name))
+            };
+            if let Some(name) = file.kept_names().find(is_early).filter(|_| is_step) {
+                self.note(
+                    &path,
+                    &format!("has `{{{name}}}` before a step keeps it (hint: change the order of the steps)"),
+                );
+            }
+            if !is_step && path[0] != "faults" && !probe.keep.is_empty() {
+                self.note(&path, "cannot have `keep` (hint: a step of `[start]` can)");
+            }
+            let member = file.node.member.iter().filter(|_| file.texts().any(|text| names_others(text)));
+            let is_in_node =
+                |name: &&String| file.texts().chain(member.clone()).any(|text| has_value(text, name));
+            if let Some(name) = probe.keep.keys().find(is_in_node) {
+                let hint = "let the step write a file in `{cluster-folder}`";
+                self.note(
+                    &path,
+                    &format!("keeps `{name}`, which `[node]` and `before-node` cannot use (hint: {hint})"),
+                );
+            }
+            known.extend(probe.keep.keys());
+        }
+    }
+
+    /// TLS, common headers and `AUTH`.
+    fn connections(&mut self, file: &Description) {
+        for port in file.tls.iter().flat_map(|tls| &tls.ports) {
+            if !is_port(port, file) {
+                self.note(
+                    &["tls", "ports"],
+                    &format!("has no port `{port}` (hint: `client`, `peer`, or one of `node.ports`)"),
+                );
+            } else if port == "client" && file.client == Some(Speaks::Etcd) {
+                self.note(
+                    &["tls"],
+                    "does not work with `client = \"etcd\"` (hint: `ports = []` for TLS only between nodes)",
+                );
+            }
+        }
+        for name in file.headers.keys().filter(|name| HeaderName::try_from(*name).is_err()) {
+            self.note(&["headers", name], "is no name of a header (hint: letters, digits and `-`)");
+        }
+        if file.resp.auth.len() == 1 {
+            self.note(&["resp", "auth"], "must be a whole command (hint: [\"AUTH\", \"password\"])");
+        }
+    }
+
+    /// Options, kept values, certificates and headers that nothing uses.
+    fn unused_values(&mut self, file: &Description) {
+        let before = file.http.values().flat_map(|request| &request.before);
+        let of_probes = file.probes().map(|(_, probe)| probe).chain(before).flat_map(Probe::texts);
+        let of_operations = file.http.values().flat_map(|one| {
+            [&one.path, &one.body].into_iter().chain(&one.local_path).chain(one.headers.values())
+        });
+        let of_clients =
+            file.exec.iter().chain(&file.local_exec).chain(file.headers.values()).chain(&file.resp.auth);
+        let texts =
+            file.texts().chain(&file.node.member).chain(&file.ready).chain(of_operations).chain(of_clients);
+        let texts: Vec<String> = texts.cloned().chain(of_probes).collect();
+        let is_used = |name: &str| texts.iter().any(|text| has_value(text, name));
+        for name in file.options.keys().filter(|name| !is_used(name)) {
+            if !file
+                .conditions()
+                .chain(file.probe_conditions())
+                .any(|condition| condition.variables().contains(&variable(name)))
+            {
+                self.unused(&["options", name], "", &format!("use `{{{name}}}` in `[node]` or in a request"));
+            }
+        }
+        for (path, probe) in file.probes() {
+            for name in probe.keep.keys().filter(|name| !is_used(name)) {
+                self.unused(
+                    &path,
+                    &format!(" with `keep.{name}`"),
+                    &format!("use `{{{name}}}` in a later request"),
+                );
+            }
+        }
+        if !is_used("tls-key") {
+            self.unused(&["tls"], " on the nodes", "give them `{tls-cert}` and `{tls-key}`");
+        } else if file.tls.is_none() && file.settings.lists().all(|(_, name, _)| name != "tls-key") {
+            self.note(
+                &["node"],
+                "gets no certificates: `{tls-key}` has no effect without `[tls]` (hint: add that line)",
+            );
+        }
+        let has_http = file.probes().any(|(_, probe)| matches!(probe.transport, Transport::Http { .. }));
+        if !has_http && file.http.is_empty() && file.ready.is_none() {
+            self.needless(&["headers"], ": no request uses HTTP");
         }
     }
 
@@ -174,7 +336,10 @@ impl Lint<'_> {
         let of_exec = &["exec", "local-exec", "operations"][..];
         for (client, keys) in [(Speaks::Exec, of_exec), (Speaks::Http, &["http"]), (Speaks::Resp, &["resp"])]
         {
-            for key in keys.iter().filter(|_| file.client != Some(client)) {
+            let serves_probes = client == Speaks::Resp
+                && !file.resp.auth.is_empty()
+                && file.probes().any(|(_, probe)| matches!(probe.transport, Transport::Resp { .. }));
+            for key in keys.iter().filter(|_| file.client != Some(client) && !serves_probes) {
                 self.needless(&[key], &format!(" unless `client = \"{}\"`", keys[0]));
             }
         }
@@ -269,9 +434,28 @@ impl Lint<'_> {
     }
 }
 
+fn is_step([table, key]: [&str; 2]) -> bool {
+    table == "start" && key != "ready"
+}
+
+fn is_word(name: &str) -> bool {
+    name.starts_with(char::is_alphabetic)
+        && name.chars().all(|letter| letter.is_alphanumeric() || "-_".contains(letter))
+}
+
+/// Whether a placeholder of the user can have this name.
+fn is_name(name: &str) -> bool {
+    let is_placeholder = ["name", "folder", "client", "peer", "members", "others"].contains(&name);
+    is_word(name) && !is_placeholder && !FACTS.contains(&&*variable(name))
+}
+
+fn is_port(name: &str, file: &Description) -> bool {
+    name == "client" || name == "peer" || file.node.ports.iter().any(|port| port == name)
+}
+
 /// Why a probe or its look-up cannot be sent, as the end of a sentence.
 fn transport_problem(probe: &Probe, file: &Description) -> Option<&'static str> {
-    let is_port = |name: &String| name == "client" || name == "peer" || file.node.ports.contains(name);
+    let is_port = |name: &String| is_port(name, file);
     match &probe.transport {
         Transport::Http { port, .. } | Transport::Resp { port, .. } if !port.iter().all(is_port) => {
             Some("cannot have this `port` (hint: `path` and `resp` can have a name of `node.ports`)")
@@ -324,6 +508,52 @@ mod tests {
             (http, "fail = [{ if = 'anwser' }]", "5:16: `anwser` has the unknown variable"),
             (http, "local-path = '/'", "5:1: `http.write.local-path` has no effect"),
             (http, "fail = [40]", "5:1: `http.write.fail` has no effect for `40`"),
+            (resp, "options.sync.values = [1]", "3:9: `options.sync` has no effect"),
+            (resp, "options.sync.values = []", "3:9: `options.sync` needs strings"),
+            (resp, "options.peer-port.values = [1]", "3:9: `options.peer-port` cannot have this name"),
+            (
+                resp,
+                "start.after-node = [{ resp = ['A'], keep.id = 'text' }]",
+                "3:7: `start.after-node` has no effect with `keep.id`",
+            ),
+            (
+                resp,
+                "start.after-node = [{ resp = ['A'], keep.key = 'text' }]",
+                "3:7: `start.after-node` cannot keep a value as `key`",
+            ),
+            (
+                resp,
+                "start.after-node = [{ resp = ['{id}'], keep.id = 'text' }]",
+                "3:7: `start.after-node` has `{id}` before",
+            ),
+            (
+                resp,
+                "node.files.a = '{id}'\nstart.after-node = [{ resp = ['A'], keep.id = 'text' }]",
+                "4:7: `start.after-node` keeps `id`, which `[node]`",
+            ),
+            (
+                resp,
+                "start.ready = { resp = ['A'], keep.id = 'text' }",
+                "3:7: `start.ready` cannot have `keep`",
+            ),
+            (resp, "start.ready = { resp = ['A'], if = 'true' }", "3:7: `start.ready` cannot have `if`"),
+            (
+                resp,
+                "start.after-node = [{ resp = ['A'], if = 'joins' }]",
+                "3:43: `joins` has the unknown variable",
+            ),
+            (resp, "headers.A = 'b'", "3:1: `headers` has no effect"),
+            (resp, "headers.'A b' = 'c'", "3:9: `headers.A b` is no name"),
+            (resp, "resp.auth = ['secret']", "3:6: `resp.auth` must be a whole command"),
+            (resp, "[tls]", "3:2: `tls` has no effect on the nodes"),
+            (resp, "tls.ports = ['web']", "3:5: `tls.ports` has no port `web`"),
+            (
+                resp,
+                "node.files.a = '{tls-key}'",
+                "2:1: `node` gets no certificates: `{tls-key}` has no effect",
+            ),
+            (resp, "faults.'a:b'.apply.resp = ['A']", "3:8: `faults.a:b` cannot have this name"),
+            (resp, "[faults.a]\napply.resp = ['A']\ntarget = 'leader'", "5:1: `faults.a.target` is a role"),
         ] {
             let parsed = Plan::parse(&format!("{begin}\n{rest}"), Path::new(""));
             assert_eq!(parsed.is_ok(), expected.contains("has no effect"), "{rest}");

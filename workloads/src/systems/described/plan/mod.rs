@@ -3,6 +3,8 @@
 //! Releases have added several ways to say when a node is ready and which node leads. They all end here as one list of [`Readiness`]
 //! probes and one [`Leader`], so no other code knows which keys a file has used.
 
+mod access;
+mod certificates;
 mod launch;
 mod lint;
 pub(super) mod logs;
@@ -36,6 +38,7 @@ pub(crate) struct Plan {
     pub(crate) script: Option<&'static str>,
     /// The placeholders for the timing with which the nodes were launched. Steps after the start need them too.
     launched: Mutex<Vec<(String, String)>>,
+    access: Mutex<access::Access>,
 }
 
 /// What clients speak, with all that they need for it.
@@ -97,6 +100,9 @@ impl Plan {
         for probe in [remove, add, transfer].into_iter().flatten() {
             probe.at.get_or_insert(At::Leader);
         }
+        for step in file.start.before_cluster.iter_mut().chain(&mut file.start.after_cluster) {
+            step.keeps_for_all = true;
+        }
         let leader = match file.leader.take() {
             _ if file.status.as_ref().is_some_and(|status| status.role.is_some()) => Leader::Role,
             Some(page) => Leader::Page(page),
@@ -113,7 +119,12 @@ impl Plan {
         package::use_programs(&mut file, package.as_ref());
         let clients = match speaks {
             Speaks::Http => Clients::Http(take(&mut file.http).into()),
-            Speaks::Resp => Clients::Resp(take(&mut file.resp).into()),
+            Speaks::Resp => {
+                let mut dialect = take(&mut file.resp);
+                // Probes need it too.
+                file.resp.auth = take(&mut dialect.auth);
+                Clients::Resp(dialect.into())
+            }
             Speaks::Exec => Clients::Exec {
                 command: take(&mut file.exec),
                 local_command: take(&mut file.local_exec),
@@ -133,6 +144,7 @@ impl Plan {
             warnings,
             script: None,
             launched: Mutex::default(),
+            access: Mutex::default(),
         })
     }
 

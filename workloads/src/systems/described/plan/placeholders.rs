@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 
-use super::Plan;
+use super::{Plan, certificates};
 use crate::systems::described::file::probe::Probe;
 use crate::systems::described::file::values::filled;
 use crate::systems::{Layout, NodeLayout};
@@ -23,7 +23,7 @@ impl Plan {
     /// Whether the nodes can learn of each other. Otherwise they would be separate stores.
     pub(crate) fn connects_nodes(&self) -> bool {
         let start = &self.file.start;
-        let steps = start.before_cluster.iter().chain(&start.after_cluster);
+        let steps = start.before_cluster.iter().chain(&start.after_cluster).chain(&start.after_each_start);
         let mut texts = self.file.texts().cloned().chain(steps.flat_map(Probe::texts));
         let is_named = texts.any(|text| names_others(&text) || text.contains("{first-"));
         is_named || start.founders.is_some() || !start.after_node.is_empty()
@@ -72,7 +72,11 @@ impl Plan {
             values.push((format!("{prefix}{name}-host"), address.ip().to_string()));
             values.push((format!("{prefix}{name}-port"), address.port().to_string()));
         }
-        filled(text, &values)
+        if self.file.tls.is_some() {
+            let files = certificates::PLACEHOLDERS.into_iter().zip(certificates::files(node));
+            values.extend(files.map(|(name, file)| (format!("{prefix}{name}"), file.display().to_string())));
+        }
+        self.fill_values(&filled(text, &values), prefix, node)
     }
 
     /// The addresses of a node, each with the name of its port.
