@@ -40,6 +40,8 @@ pub enum AdminCommand {
 #[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct OwnFault {
+    /// Its place among those of the system.
+    pub number: usize,
     /// What applies it, for the ledger.
     pub apply: String,
     /// What undoes it. A maintenance action needs nothing.

@@ -256,8 +256,10 @@ impl ClusterAdmin for SystemAdmin {
     }
 
     fn own_fault(&self, name: &str) -> Option<OwnFault> {
-        let fault = operator::faults(&*self.system).into_iter().find(|fault| fault.name == name)?;
+        let (number, fault) =
+            operator::faults(&*self.system).into_iter().enumerate().find(|(_, fault)| fault.name == name)?;
         Some(OwnFault {
+            number,
             apply: fault.apply,
             undo: fault.undo,
             has_proof: fault.proof.is_some(),

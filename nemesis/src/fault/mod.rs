@@ -151,7 +151,7 @@ impl Deref for FaultKind {
 
     fn deref(&self) -> &FaultInfo {
         let found = FAMILIES.into_iter().flatten().find(|info| info.name == self.0);
-        found.unwrap_or_else(|| own::info(self.0))
+        found.unwrap_or(&own::INFO)
     }
 }
 

@@ -18,8 +18,10 @@ thread_local! {
     static DECLARED: RefCell<Vec<(FaultKind, Option<Target>)>> = const { RefCell::new(Vec::new()) };
 }
 
-const OWN: FaultInfo = FaultInfo {
+/// What they all have in common.
+pub(super) const INFO: FaultInfo = FaultInfo {
     name: "own",
+    color: COLORS[0],
     deck: |spec, _, _| {
         let target = DECLARED.with_borrow(|all| all.iter().find(|(kind, _)| *kind == spec.kind)?.1);
         cards(None, &target.map_or(vec![Target::Leader, Target::One], |target| vec![target]))
@@ -31,14 +33,7 @@ const OWN: FaultInfo = FaultInfo {
     ..FaultInfo::DEFAULT
 };
 
-/// They differ only in their colours.
-const INFOS: &[FaultInfo] = &[
-    FaultInfo { color: "#7b5ea7", ..OWN },
-    FaultInfo { color: "#2a9d8f", ..OWN },
-    FaultInfo { color: "#b5651d", ..OWN },
-    FaultInfo { color: "#c71585", ..OWN },
-    FaultInfo { color: "#556b2f", ..OWN },
-];
+const COLORS: [&str; 5] = ["#7b5ea7", "#2a9d8f", "#b5651d", "#c71585", "#556b2f"];
 
 /// Sets the faults that this thread parses besides the built-in ones. Each has a name, and perhaps a default target.
 ///
@@ -66,9 +61,10 @@ pub(super) fn declared() -> Vec<FaultKind> {
     DECLARED.with_borrow(|all| all.iter().map(|(kind, _)| *kind).collect())
 }
 
-/// The name decides the colour, so that it is the same in each run.
-pub(super) fn info(name: &str) -> &'static FaultInfo {
-    &INFOS[name.bytes().map(usize::from).sum::<usize>() % INFOS.len()]
+impl OwnFault {
+    pub(crate) fn color(&self) -> &'static str {
+        COLORS[self.number % COLORS.len()]
+    }
 }
 
 impl FaultKind {

@@ -21,7 +21,7 @@ use tokio::time::sleep;
 pub use crate::action::context::DECLINED;
 use crate::action::context::{Active, Context, InjectionError, POLL_INTERVAL, RETRY_INTERVAL};
 use crate::action::{self, links::prove_cuts};
-use crate::admin::ClusterAdmin;
+use crate::admin::{ClusterAdmin, OwnFault};
 use crate::clock::RunClock;
 use crate::cluster::Cluster;
 use crate::fault::effect::{Effect, Injection, Progress};
@@ -295,6 +295,7 @@ impl<'a> Injector<'a> {
         let injection = Injection { id, fault, nodes, cluster_size, seed, steps: 0, lasts, progress };
         let own = self.context.admin.own_fault(&fault.kind.to_string());
         let undo = own.as_ref().and_then(|own| own.undo.clone()).unwrap_or_else(|| fault.kind.undo.into());
+        let color = own.as_ref().map_or(fault.kind.color, OwnFault::color);
         let effect = own.map_or_else(|| (fault.kind.effect)(&injection, &mut random), Effect::Own);
 
         let is_member_missing = self.context.active.values().any(|active| active.effect.removes_members());
@@ -334,7 +335,7 @@ impl<'a> Injector<'a> {
                 time: found.time_ns.map(|time| time.saturating_sub(self.clock.start_ns())),
                 text: found.text.clone(),
             }),
-            color: Some(fault.kind.color.into()),
+            color: Some(color.into()),
             loses_synced_data: fault.kind.loses_synced_data,
             ..line
         })?;

@@ -133,7 +133,9 @@ impl System for Described {
     }
 
     fn needs_few_clients(&self) -> bool {
-        self.plan.file.few_clients || !self.client_command().is_empty()
+        // After an outage, the handshakes of hundreds of new clients would all time out, again and again.
+        let has_tls = self.plan.file.tls.iter().flat_map(|tls| &tls.ports).any(|port| port == "client");
+        self.plan.file.few_clients || has_tls || !self.client_command().is_empty()
     }
 
     fn leadership(&self) -> Leadership {

@@ -116,6 +116,8 @@ impl Prober {
         let variables =
             Variables::of_response(&content(&text), text.trim(), code, &self.layout.nodes[subject]);
         if probe.ok.as_ref().map_or(is_success, |ok| ok.holds(&variables)) {
+            // A ledger needs more for a proof than an empty text.
+            let text = if text.trim().is_empty() { remark.trim_end_matches(':').to_owned() } else { text };
             return self.keep(probe, subject, Response { request, text, variables });
         }
         let expected = probe.ok.as_ref().map(|ok| {
