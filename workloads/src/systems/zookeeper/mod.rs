@@ -5,12 +5,14 @@
 //!
 //! The protocol (Jute) consists of numbers and texts with their lengths.
 
+mod log;
 mod sampler;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +38,17 @@ const READ: SystemOption = SystemOption {
     name: "read",
     values: &["local", "sync", "write"],
     summary: "what a client sends before a read: nothing, a `sync`, or a write, which makes the read linearizable",
+};
+
+const SNAPSHOTS: SystemOption = SystemOption {
+    name: "snapshots",
+    values: &["rare", "frequent"],
+    summary: "a server writes a snapshot and begins a new log after at most 100,000 changes, or 100",
+};
+const EXCEPTIONS: SystemOption = SystemOption {
+    name: "exceptions",
+    values: &["ignored", "fatal"],
+    summary: "whether it counts as a crash if elections or replication log a programming error, such as a null pointer",
 };
 
 /// The libraries of the Debian package.
@@ -72,6 +85,8 @@ enum BeforeRead {
 #[derive(Default)]
 pub(super) struct ZooKeeper {
     before_read: BeforeRead,
+    has_frequent_snapshots: bool,
+    has_fatal_exceptions: bool,
 }
 
 pub(super) fn new() -> ZooKeeper {
@@ -99,20 +114,26 @@ impl System for ZooKeeper {
             let (ip, port) = (other.peer.ip(), other.peer.port());
             let _ = writeln!(text, "server.{}={ip}:{port}:{}", number + 1, port + 1);
         }
-        let classes = format!("/etc/zookeeper/conf:{JARS}/*");
+        if self.has_frequent_snapshots {
+            // Each snapshot begins a new log, for which a server would reserve 64 MB.
+            text += "snapCount=100\npreAllocSize=64\n";
+        }
         let words = [
             "-Xmx256m",
             "-XX:+UseSerialGC",
-            "-cp",
-            &classes,
+            // A killed process would leave this data in `/tmp`.
+            "-XX:-UsePerfData",
+            // The optimizing compiler takes more CPU time than it saves in a short run.
+            "-XX:TieredStopAtLevel=1",
+            "-Dlogback.configurationFile=logback.xml",
             "org.apache.zookeeper.server.quorum.QuorumPeerMain",
             "zoo.cfg",
         ];
         Launch {
             program: "java".into(),
             arguments: words.map(str::to_owned).into(),
-            files: BTreeMap::from([("zoo.cfg".into(), text)]),
-            setup: format!("mkdir -p data\n[ -e data/myid ] || echo {} >data/myid", node + 1),
+            files: BTreeMap::from([("zoo.cfg".into(), text), ("logback.xml".into(), log::LOGBACK.into())]),
+            setup: setup(node + 1),
             ..Launch::default()
         }
     }
@@ -170,21 +191,47 @@ impl System for ZooKeeper {
 
     fn missing_requirement(&self) -> Option<String> {
         let has_jar = fs::exists(format!("{JARS}/zookeeper.jar")).unwrap_or(false);
-        let missing = "there is no ZooKeeper (hint: apt-get install zookeeper)";
+        let missing =
+            "there is no ZooKeeper (hint: apt-get install zookeeper, or --system zookeeper@VERSION)";
         missing_program("java", "zookeeper").or_else(|| (!has_jar).then(|| missing.into()))
     }
 
-    fn options(&self) -> &'static [SystemOption] {
-        &[READ]
+    fn takes_program(&self) -> bool {
+        true
     }
 
-    fn set_option(&mut self, _: &str, value: &str) {
-        self.before_read = match value {
-            "sync" => BeforeRead::Sync,
-            "write" => BeforeRead::Write,
-            _ => BeforeRead::Nothing,
-        };
+    fn fatal_line(&self, folder: &Path) -> Option<String> {
+        self.has_fatal_exceptions.then(|| log::programming_error(folder))?
     }
+
+    fn options(&self) -> &'static [SystemOption] {
+        &[READ, SNAPSHOTS, EXCEPTIONS]
+    }
+
+    fn set_option(&mut self, name: &str, value: &str) {
+        match (name, value) {
+            ("snapshots", _) => self.has_frequent_snapshots = value == "frequent",
+            ("exceptions", _) => self.has_fatal_exceptions = value == "fatal",
+            (_, "sync") => self.before_read = BeforeRead::Sync,
+            (_, "write") => self.before_read = BeforeRead::Write,
+            _ => self.before_read = BeforeRead::Nothing,
+        }
+    }
+}
+
+/// The script before each start. An upgrade changes only the program, so the jars must follow from that.
+///
+/// The `java` of a package brings its own jars. Debian has many loggers, and the first one counts. Apache's script is not run, because it
+/// writes into the archive and takes its settings from there.
+fn setup(id: usize) -> String {
+    format!(
+        r#"mkdir -p data
+[ -e data/myid ] || echo {id} >data/myid
+case $0 in
+java) export CLASSPATH='{JARS}/slf4j-simple.jar:/etc/zookeeper/conf:{JARS}/*' ;;
+*/{START_SCRIPT}) top=${{0%/*}}/..; exec java -cp "$top/conf:$top/*:$top/lib/*" "$@" ;;
+esac"#
+    )
 }
 
 struct ZooKeeperProtocol {

@@ -1,0 +1,56 @@
+//! The log of a ZooKeeper server: its format, and the programming errors in it.
+//!
+//! A server catches every exception of its protocol, logs it, and begins a new election. So only the log shows such an error.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+
+use crate::systems::outcome::excerpt;
+
+/// Without a configuration, logback writes several lines for each request.
+pub(super) const LOGBACK: &str = r#"<configuration>
+<appender name="out" class="ch.qos.logback.core.ConsoleAppender">
+<encoder><pattern>%d %level %logger{0}: %msg%n</pattern></encoder>
+</appender>
+<root level="INFO"><appender-ref ref="out"/></root>
+</configuration>
+"#;
+
+/// No fault of a network or a disk is reported as one of these.
+const PROGRAMMING_ERRORS: [&str; 3] = ["NullPointerException", "ClassCastException", "AssertionError"];
+/// How a line of a stack trace begins in the code for elections and replication.
+const IN_PROTOCOL: &str = "\tat org.apache.zookeeper.server.quorum.";
+
+/// The first programming error that the protocol has thrown on the node with this folder, and where.
+pub(super) fn programming_error(folder: &Path) -> Option<String> {
+    let logs = ["stdout.log", "stderr.log"].into_iter().filter_map(|name| File::open(folder.join(name)).ok());
+    logs.map(BufReader::new).find_map(first_in)
+}
+
+fn first_in(log: impl BufRead) -> Option<String> {
+    let mut thrown = None;
+    for line in log.split(b'\n').map_while(Result::ok) {
+        let line = String::from_utf8_lossy(&line);
+        if let Some((error, place)) = thrown.zip(line.strip_prefix(IN_PROTOCOL)) {
+            return Some(excerpt(&format!("{error} at {place}")));
+        }
+        let class = line.strip_prefix("java.lang.").unwrap_or_default();
+        thrown = PROGRAMMING_ERRORS.into_iter().find(|error| class.starts_with(error));
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_programming_error_of_the_protocol_counts() {
+        let found = |start: &str| first_in(format!("{start}\n{IN_PROTOCOL}A.b(A.java:1)\n").as_bytes());
+        let expected = "NullPointerException at A.b(A.java:1)";
+        assert_eq!(found("java.lang.NullPointerException: why").as_deref(), Some(expected));
+        assert_eq!(found("java.lang.InterruptedException"), None);
+        assert_eq!(found("java.lang.NullPointerException\n\tat other.C.d(C.java:2)"), None);
+    }
+}
