@@ -1,4 +1,4 @@
-"""A store in memory for all workloads. One JSON request and one answer on each line."""
+"""A store in memory for many workloads. One JSON request and one answer on each line."""
 
 import json
 import os
@@ -63,10 +63,6 @@ def answer(ask: Body) -> Body:
         case {"type": "write", "value": value}:
             values[key] = value
             lists[key].append(value)
-        case {"type": "cas", "from": old, "to": new}:
-            if values.get(key) != old:
-                return REFUSED
-            values[key] = new
         case {"type": "add", "element": element}:
             step("append", key, element)
         case {"type": "add", "delta": delta}:
@@ -111,4 +107,5 @@ class Lines(socketserver.StreamRequestHandler):
             self.wfile.write(json.dumps(reply).encode() + b"\n")
 
 
+socketserver.TCPServer.request_queue_size = 64
 socketserver.ThreadingTCPServer((sys.argv[1], int(sys.argv[2])), Lines).serve_forever()
