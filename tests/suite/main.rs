@@ -3,6 +3,7 @@
 mod adaptors;
 mod bad_input;
 mod bench_and_sim;
+mod brokers;
 mod campaign;
 mod check;
 #[path = "../command/mod.rs"]
@@ -21,6 +22,7 @@ mod open_questions;
 mod outcomes;
 mod own_model;
 mod own_system;
+mod packages;
 mod record;
 mod recovery_times;
 mod releases;

@@ -5,6 +5,7 @@ use std::path::Path;
 use super::plan::{Clients, Plan};
 use super::system::Described;
 use crate::systems::System;
+use crate::systems::package::Package;
 
 /// A description that `--system` knows by its name.
 #[derive(Debug)]
@@ -51,6 +52,12 @@ pub const SHIPPED: &[Shipped] = &[
         text: include_str!("shipped/mongodb.toml"),
         script: Some(("mongodb_client.py", include_str!("shipped/mongodb_client.py"))),
     },
+    Shipped {
+        name: "vault",
+        summary: "the key-value secrets of Vault with integrated storage, over TLS",
+        text: include_str!("shipped/vault.toml"),
+        script: None,
+    },
 ];
 
 impl Shipped {
@@ -70,8 +77,14 @@ impl Shipped {
     }
 
     pub(super) fn described(&self) -> Described {
+        self.described_as(self.name, None)
+    }
+
+    /// The same with the programs of a package, whose version is in `name`.
+    pub(super) fn described_as(&self, name: &str, package: Option<Package>) -> Described {
         // No file is below a device, so no word is taken for a file of the working directory.
-        let mut plan = Plan::parse(self.text, Path::new("/dev/null")).expect("a test reads each");
+        let mut plan =
+            Plan::parse_with(self.text, Path::new("/dev/null"), package).expect("a test reads each");
         if let Some((file, script)) = self.script
             && let Clients::Exec { command, local_command, .. } = &mut plan.clients
         {
@@ -84,7 +97,7 @@ impl Shipped {
             }
             plan.script = Some(script);
         }
-        let mut described = Described::new(self.name, plan);
+        let mut described = Described::new(name, plan);
         described.summary = self.summary;
         described
     }
@@ -99,7 +112,11 @@ mod tests {
         for shipped in SHIPPED {
             let Described { plan, .. } = shipped.described();
             assert!(plan.reports_leader() && plan.file.install.is_some(), "{}", shipped.name);
-            assert!(!plan.file.commands.described().is_empty(), "{}", shipped.name);
+            assert!(
+                !plan.file.commands.described().is_empty() || !plan.file.faults.is_empty(),
+                "{}",
+                shipped.name
+            );
             assert!(shipped.text.lines().count() <= 80, "{}", shipped.name);
         }
     }

@@ -3,9 +3,12 @@
 //! Releases have added several ways to say when a node is ready and which node leads. They all end here as one list of [`Readiness`]
 //! probes and one [`Leader`], so no other code knows which keys a file has used.
 
+mod access;
+mod certificates;
 mod launch;
 mod lint;
 pub(super) mod logs;
+mod package;
 mod placeholders;
 
 use std::mem::take;
@@ -16,6 +19,7 @@ use super::file::expression::Pattern;
 use super::file::probe::{At, Probe};
 use super::file::request::Requests;
 use super::file::{Commands, Description, LeaderPage, Speaks};
+use crate::systems::package::Package;
 use crate::systems::rafture::Dialect;
 use lint::located;
 
@@ -34,6 +38,7 @@ pub(crate) struct Plan {
     pub(crate) script: Option<&'static str>,
     /// The placeholders for the timing with which the nodes were launched. Steps after the start need them too.
     launched: Mutex<Vec<(String, String)>>,
+    access: Mutex<access::Access>,
 }
 
 /// What clients speak, with all that they need for it.
@@ -78,8 +83,13 @@ pub(crate) enum Leader {
 }
 
 impl Plan {
-    /// Parses a description. Programs and scripts in commands can be relative to `folder`. An error begins with `line:column`.
+    #[cfg(test)]
     pub(crate) fn parse(text: &str, folder: &Path) -> Result<Plan, String> {
+        Plan::parse_with(text, folder, None)
+    }
+
+    /// Parses a description. Programs and scripts in commands can be relative to `folder`. An error begins with `line:column`.
+    pub(crate) fn parse_with(text: &str, folder: &Path, package: Option<Package>) -> Result<Plan, String> {
         let mut file: Description = toml::from_str(text).map_err(|error| {
             let message = Vec::from_iter(error.message().lines()).join(", ");
             located(text, error.span().map_or(0, |span| span.start), &message)
@@ -90,6 +100,9 @@ impl Plan {
         for probe in [remove, add, transfer].into_iter().flatten() {
             probe.at.get_or_insert(At::Leader);
         }
+        for step in file.start.before_cluster.iter_mut().chain(&mut file.start.after_cluster) {
+            step.keeps_for_all = true;
+        }
         let leader = match file.leader.take() {
             _ if file.status.as_ref().is_some_and(|status| status.role.is_some()) => Leader::Role,
             Some(page) => Leader::Page(page),
@@ -98,14 +111,20 @@ impl Plan {
         };
         let warnings = lint::check(&mut file, &leader, text)?;
         // A node has another working directory.
-        for word in file.words_mut().filter(|word| word.contains(['/', '.'])) {
+        for (_, word) in file.words_mut().filter(|(_, word)| word.contains(['/', '.'])) {
             if let Some(path) = folder.join(&word).canonicalize().ok().filter(|path| path.is_file()) {
                 *word = path.display().to_string();
             }
         }
+        package::use_programs(&mut file, package.as_ref());
         let clients = match speaks {
             Speaks::Http => Clients::Http(take(&mut file.http).into()),
-            Speaks::Resp => Clients::Resp(take(&mut file.resp).into()),
+            Speaks::Resp => {
+                let mut dialect = take(&mut file.resp);
+                // Probes need it too.
+                file.resp.auth = take(&mut dialect.auth);
+                Clients::Resp(dialect.into())
+            }
             Speaks::Exec => Clients::Exec {
                 command: take(&mut file.exec),
                 local_command: take(&mut file.local_exec),
@@ -125,6 +144,7 @@ impl Plan {
             warnings,
             script: None,
             launched: Mutex::default(),
+            access: Mutex::default(),
         })
     }
 
