@@ -10,7 +10,7 @@ use rafture_checker::trace::Trace;
 use rafture_checker::verdict::Verdict;
 use rafture_workloads::systems::described::operator::{self, Operator};
 use rafture_workloads::systems::described::trial::{Finding, Trial};
-use rafture_workloads::systems::{self, AdminCommand, Layout, System};
+use rafture_workloads::systems::{self, AdminCommand, Layout, Leadership, System};
 use tokio::time::sleep;
 
 use super::cluster::TestCluster;
@@ -209,7 +209,9 @@ impl Examination<'_> {
             let deadline = Instant::now() + system.start_timeout();
             let leader = loop {
                 match systems::leader(&**system, layout, STATUS_TIMEOUT).await {
-                    None if Instant::now() < deadline => sleep(START_INTERVAL).await,
+                    None if system.leadership() == Leadership::Reported && Instant::now() < deadline => {
+                        sleep(START_INTERVAL).await
+                    }
                     found => break found.map_or(0, |(node, _)| node),
                 }
             };

@@ -220,8 +220,10 @@ fn a_wrong_fault_is_never_valid_and_accuses_nobody() {
 #[ignore = "second tier: another system"]
 fn the_doctor_shows_progress_options_kept_values_and_faults() {
     let slow = LOCKED_REDIS.replace("after-cluster = [", "after-cluster = [{ command = ['sleep', '4'] }, ");
-    let blind = "[faults.save]\napply.resp = ['SAVE']\nproof.resp = ['PING']";
-    let Some(Ended { code, out, err }) = doctor(&(slow + blind)) else { return };
+    let wrong = r#"[faults]
+        save = { apply.resp = ["SAVE"], proof.resp = ["PING"] }
+        mark = { apply.resp = ["SET", "m", "1"], proof = { resp = ["GET", "m"], ok = "answer == 1" }, undo.resp = ["PING"] }"#;
+    let Some(Ended { code, out, err }) = doctor(&(slow + wrong)) else { return };
     assert!(code == 4 && err.contains("the step `sleep 4` has not ended"), "{out}{err}");
     for part in [
         "--option limit=1|2",
@@ -230,6 +232,8 @@ fn the_doctor_shows_progress_options_kept_values_and_faults() {
         "maxmemory 2",
         "yes proof of full",
         "no  proof of save",
+        "yes undo of full  ",
+        "no  undo of mark",
     ] {
         assert!(out.contains(part), "{part}: {out}");
     }
@@ -254,4 +258,30 @@ fn vault_survives_faults_and_is_unsealed_after_each_restart() {
         results["faults"]["seal"]["proven"] == 1 && samples(store.path()).contains(r#""role":"leader""#),
         "{results:#}"
     );
+}
+
+#[test]
+#[ignore = "second tier: needs Python"]
+fn requests_over_https_have_the_client_certificate_and_the_token_of_the_latest_start() {
+    if !has_python() {
+        return;
+    }
+    let text = r#"client = "http"
+flags = "--nodes 1 --faults kill --time-limit 3s --recovery-time 3s --serve-within 30s"
+tls.client-name = "tester"
+headers.Token = "{token}"
+node.command = ["python3", "STORE", "{client-host}", "{client-port}", "{tls-ca}", "{tls-key}"]
+start.after-each-start = [{ path = "/login", keep.token = "answer.tester" }]
+http.read = { path = "/{key}", missing = [404] }
+http.write = { method = "PUT", path = "/{key}", body = "{value}" }
+"#;
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("my.toml").display().to_string();
+    fs::write(&file, text.replace("STORE", &in_repository("tests/programs/https_store.py"))).expect("a file");
+    let Some((code, results)) =
+        run_if_possible(folder.path(), &["--system", &file, "--rate", "20", "--seed", "1"])
+    else {
+        return;
+    };
+    assert_eq!(code, 0, "{results:#}");
 }

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
@@ -41,6 +43,23 @@ impl Endpoint {
                 if is_wrong { " (hint: the node must serve TLS with `{tls-cert}` on this port)" } else { "" };
             io::Error::other(format!("the TLS handshake failed: {error}{hint}"))
         })?;
-        Ok(Box::new(stream))
+        let (reader, writer) = tokio::io::split(stream);
+        Ok(Box::new(tokio::io::join(PlainEnd(reader), writer)))
+    }
+}
+
+/// Takes the end of TCP for the end of TLS. Many servers send no `close_notify`, and a response without a length would then be an error.
+struct PlainEnd<R>(R);
+
+impl<R: AsyncRead + Unpin> AsyncRead for PlainEnd<R> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(context, bytes).map(|read| match read {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
+            read => read,
+        })
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use rafture_checker::samples::{Promise, Promises};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::admin::{Admin, Steps};
 use super::clients;
@@ -53,8 +53,8 @@ pub(crate) struct Described {
     pub(super) health: Health,
     initial_members: AtomicUsize,
     steps: tokio::sync::Mutex<Steps>,
-    /// What the steps of the start are waiting for, if anything.
-    pub(super) waiting: Mutex<Option<String>>,
+    /// What the steps of the start were waiting for, and when.
+    pub(super) waiting: Mutex<Option<(String, Instant)>>,
 }
 
 impl Described {
@@ -170,7 +170,8 @@ impl System for Described {
         Box::pin(async move {
             let members = self.initial_members.load(Relaxed);
             let prepared = self.admin(layout).after_start(&mut *self.steps.lock().await, members).await;
-            *self.waiting.lock().expect("no panic with the lock") = prepared.clone().err();
+            *self.waiting.lock().expect("no panic with the lock") =
+                prepared.clone().err().map(|step| (step, Instant::now()));
             if prepared.is_err() {
                 // Nodes that start need the CPU more than the next attempt does.
                 sleep(START_INTERVAL).await;

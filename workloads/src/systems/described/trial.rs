@@ -111,7 +111,9 @@ impl Trial {
     /// What a cluster that is starting still lacks.
     #[doc(hidden)]
     pub async fn waiting(&self, layout: &Layout) -> String {
-        if let Some(step) = self.0.waiting.lock().expect("no panic with the lock").clone() {
+        let latest = self.0.waiting.lock().expect("no panic with the lock").clone();
+        // An attempt that hangs leaves the message of the one before it.
+        if let Some((step, _)) = latest.filter(|(_, time)| time.elapsed() < ATTEMPT / 2) {
             return step;
         }
         for node in &layout.nodes {
@@ -160,7 +162,20 @@ impl Trial {
             show(Finding::new(format!("proof of {name}"), proven));
         }
         if fault.undo.is_some() {
-            show(Finding::new(format!("undo of {name}"), repeat(FaultStep::Undo).await));
+            let mut undone = repeat(FaultStep::Undo).await;
+            // A run would blame the system for a fault that stays.
+            let deadline = Instant::now() + PATIENCE;
+            while undone.is_ok()
+                && fault.proof.is_some()
+                && !holds_before
+                && send(FaultStep::Prove).await.is_ok()
+            {
+                if Instant::now() > deadline {
+                    undone = Err("it succeeds, but the proof still holds, so the fault has not ended".into());
+                }
+                sleep(RETRY_INTERVAL).await;
+            }
+            show(Finding::new(format!("undo of {name}"), undone));
             // In a run, a restart or an undo whose response was lost may have ended the fault.
             show(Finding::new(format!("undo of {name} again"), repeat(FaultStep::Undo).await));
         }

@@ -35,7 +35,7 @@ pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Resu
     check_conditions(file)
         .map_err(|(condition, error)| located(text, text.find(&condition).unwrap_or(0), &error))?;
     lint.unused_placeholders(file);
-    lint.unused_values(file);
+    lint.unused_values(file, leader);
     lint.unused_by_clients(file, leader);
     lint.found.sort();
     Ok(lint.found.iter().map(|(at, warning)| located(text, *at, warning)).collect())
@@ -264,7 +264,7 @@ impl Lint<'_> {
     }
 
     /// Options, kept values, certificates and headers that nothing uses.
-    fn unused_values(&mut self, file: &Description) {
+    fn unused_values(&mut self, file: &Description, leader: &Leader) {
         let before = file.http.values().flat_map(|request| &request.before);
         let of_probes = file.probes().map(|(_, probe)| probe).chain(before).flat_map(Probe::texts);
         let of_operations = file.http.values().flat_map(|one| {
@@ -303,7 +303,7 @@ impl Lint<'_> {
             );
         }
         let has_http = file.probes().any(|(_, probe)| matches!(probe.transport, Transport::Http { .. }));
-        if !has_http && file.http.is_empty() && file.ready.is_none() {
+        if !has_http && file.http.is_empty() && file.ready.is_none() && !matches!(leader, Leader::Page(_)) {
             self.needless(&["headers"], ": no request uses HTTP");
         }
     }
