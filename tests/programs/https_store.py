@@ -4,8 +4,9 @@ import json
 import secrets
 import ssl
 import sys
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
+from socketserver import ThreadingTCPServer
 
 HOST, PORT, CA, KEY = sys.argv[1:]
 TOKEN = secrets.token_hex()
@@ -42,7 +43,9 @@ class Handler(BaseHTTPRequestHandler):
 context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=CA)
 context.verify_mode = ssl.CERT_REQUIRED
 context.load_cert_chain(KEY)
-server = ThreadingHTTPServer((HOST, int(PORT)), Handler)
+ThreadingTCPServer.allow_reuse_address = True
+ThreadingTCPServer.request_queue_size = 128
+server = ThreadingTCPServer((HOST, int(PORT)), Handler)
 server.socket = context.wrap_socket(
     server.socket, server_side=True, do_handshake_on_connect=False
 )

@@ -267,7 +267,7 @@ fn requests_over_https_have_the_client_certificate_and_the_token_of_the_latest_s
         return;
     }
     let text = r#"client = "http"
-flags = "--nodes 1 --faults kill --time-limit 3s --recovery-time 3s --serve-within 30s"
+flags = "--nodes 1 --concurrency 2 --operation-timeout 5s --recovery-time 3s --serve-within 30s"
 tls.client-name = "tester"
 headers.Token = "{token}"
 node.command = ["python3", "STORE", "{client-host}", "{client-port}", "{tls-ca}", "{tls-key}"]
@@ -278,10 +278,7 @@ http.write = { method = "PUT", path = "/{key}", body = "{value}" }
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("my.toml").display().to_string();
     fs::write(&file, text.replace("STORE", &in_repository("tests/programs/https_store.py"))).expect("a file");
-    let Some((code, results)) =
-        run_if_possible(folder.path(), &["--system", &file, "--rate", "20", "--seed", "1"])
-    else {
-        return;
-    };
-    assert_eq!(code, 0, "{results:#}");
+    let schedule = r#"fault = [{ fault = "kill", at = "3s", for = "200ms" }]"#;
+    let Some((code, results, _)) = run_schedule(folder.path(), &file, schedule) else { return };
+    assert_eq!(code, 0, "{} {}", results["reasons"], results["operations"]);
 }
