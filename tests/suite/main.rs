@@ -10,6 +10,7 @@ mod check;
 mod command;
 mod descriptions;
 mod documents;
+mod etcd;
 mod exact;
 mod fault_cases;
 mod faults;

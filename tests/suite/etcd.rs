@@ -1,0 +1,79 @@
+//! The workloads `revisions` and `kubernetes` on real versions of etcd.
+
+use std::fs;
+use std::path::Path;
+
+use rafture_checker::check::{Limits, Question, check};
+use rafture_checker::history::{Datum, History, Outcome, Reader};
+use rafture_checker::{ModelKind, Verdict};
+use serde_json::Value;
+
+use crate::command::{Load, reserve, run_if_possible};
+
+/// n3 falls so far behind that it needs a snapshot.
+const SCHEDULE: &str = r#"
+end = { at = "14s" }
+fault = [
+    { fault = "partition:isolate@n3", at = "2s", for = "2s" },
+    { fault = "pause@n1", at = "6s", for = "1s" },
+    { fault = "kill@n2", at = "8s", for = "500ms" },
+    { fault = "power-loss@n1", at = "11s", for = "500ms" },
+]"#;
+
+fn run(store: &Path, flags: &str) -> Option<Value> {
+    reserve(Load::Alone);
+    run_if_possible(store, &Vec::from_iter(flags.split_whitespace())).map(|(_, results)| results)
+}
+
+fn history(text: &str) -> History {
+    let mut reader = Reader::new(None);
+    reader.feed(text.as_bytes()).and_then(|()| reader.finish()).expect("a history").history
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn version_3_7_is_valid_under_faults_however_many_answers_are_lost() {
+    // This seed has users.
+    for workload in ["revisions --seed 4", "kubernetes --seed 1"] {
+        let store = tempfile::tempdir().expect("a folder");
+        let schedule = store.path().join("faults.toml");
+        fs::write(&schedule, SCHEDULE).expect("a file");
+        let options = "--option snapshots=frequent --option snapshot-catchup-entries=100 --option compaction-batch-limit=100";
+        let flags = format!(
+            "--system etcd@3.7.4 --nodes 3 --rate 400 --keep all --workload {workload} {options} --schedule {}",
+            schedule.display()
+        );
+        let Some(results) = run(store.path(), &flags) else { return };
+        assert_eq!(results["verdict"], "valid", "{flags}: {}", results["reasons"]);
+        let figures = &results["checkers"]["linearizability"]["figures"];
+        for figure in ["responses", "watch_events", "compactions"] {
+            assert!(figures[figure].as_u64() > Some(0), "{flags}: {figures}");
+        }
+        let whole =
+            history(&fs::read_to_string(store.path().join("latest/history.jsonl")).expect("a history"));
+        for one_in in [2, 3, 7, 30, 100] {
+            let mut history = whole.clone();
+            for operation in history.operations.iter_mut().step_by(one_in) {
+                (operation.outcome, operation.result) = (Outcome::Info, Datum::NULL);
+            }
+            let outcome =
+                check(&history, &Question::strongest(ModelKind::Etcd), &Limits::NONE).expect("calls of etcd");
+            assert_ne!(
+                outcome.verdict,
+                Verdict::Invalid,
+                "{workload}, one in {one_in}: {:?}",
+                outcome.failure
+            );
+        }
+    }
+}
+
+/// In Debian's version 3.4.23, progress notifications overtake events. Its flags begin with `experimental-`.
+#[test]
+#[ignore = "second tier: another system"]
+fn an_old_version_breaks_a_guarantee_of_watches_without_any_fault() {
+    let store = tempfile::tempdir().expect("a folder");
+    let flags = "--system etcd --nodes 1 --concurrency 6 --workload revisions --faults none --time-limit 5s --seed 1 --option compaction-batch-limit=100";
+    let Some(results) = run(store.path(), flags) else { return };
+    assert!(results["reasons"].to_string().contains("watch not bookmarkable"), "{}", results["reasons"]);
+}
