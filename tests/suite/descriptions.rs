@@ -142,7 +142,7 @@ fn wrong_flags_and_faults_in_a_description_are_one_line() {
 
 /// A Redis that serves only a client with a certificate and a password. It forgets that client's user at each restart.
 const LOCKED_REDIS: &str = r#"client = "resp"
-flags = "--nodes 1 --rate 50 --recovery-time 1s --serve-within 30s --option limit=2"
+flags = "--nodes 1 --concurrency 2 --operation-timeout 5s --recovery-time 2s --serve-within 30s --option limit=2"
 tls = {}
 resp.auth = ["AUTH", "tester", "{password}"]
 options.limit = { values = [1, 2], summary = "bytes of memory" }
