@@ -207,9 +207,11 @@ fn a_wrong_fault_is_never_valid_and_accuses_nobody() {
         (r#""0"]"#, r#""none"]"#, 4, "`faults.full.undo` does not succeed"),
         ("'OOM' in text", "false", 3, "its proof failed"),
     ];
+    // The handshakes of three runs at once would overload a busy machine.
+    let plain = LOCKED_REDIS.replace("tls = {}", "tls.ports = []").replace("tls-port", "port");
     at_once(&cases, |&(right, wrong, expected, reason)| {
         let store = tempfile::tempdir().expect("a folder");
-        let Some((code, results, _)) = run_redis(store.path(), &LOCKED_REDIS.replace(right, wrong)) else {
+        let Some((code, results, _)) = run_redis(store.path(), &plain.replace(right, wrong)) else {
             return;
         };
         assert!(code == expected && results["reasons"].to_string().contains(reason), "{wrong}: {results:#}");
