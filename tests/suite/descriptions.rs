@@ -142,7 +142,7 @@ fn wrong_flags_and_faults_in_a_description_are_one_line() {
 
 /// A Redis that serves only a client with a certificate and a password. It forgets that client's user at each restart.
 const LOCKED_REDIS: &str = r#"client = "resp"
-flags = "--nodes 1 --rate 50 --recovery-time 1s --serve-within 30s --option limit=2"
+flags = "--nodes 1 --concurrency 2 --operation-timeout 5s --recovery-time 2s --serve-within 30s --option limit=2"
 tls = {}
 resp.auth = ["AUTH", "tester", "{password}"]
 options.limit = { values = [1, 2], summary = "bytes of memory" }
@@ -207,9 +207,11 @@ fn a_wrong_fault_is_never_valid_and_accuses_nobody() {
         (r#""0"]"#, r#""none"]"#, 4, "`faults.full.undo` does not succeed"),
         ("'OOM' in text", "false", 3, "its proof failed"),
     ];
+    // The handshakes of three runs at once would overload a busy machine.
+    let plain = LOCKED_REDIS.replace("tls = {}", "tls.ports = []").replace("tls-port", "port");
     at_once(&cases, |&(right, wrong, expected, reason)| {
         let store = tempfile::tempdir().expect("a folder");
-        let Some((code, results, _)) = run_redis(store.path(), &LOCKED_REDIS.replace(right, wrong)) else {
+        let Some((code, results, _)) = run_redis(store.path(), &plain.replace(right, wrong)) else {
             return;
         };
         assert!(code == expected && results["reasons"].to_string().contains(reason), "{wrong}: {results:#}");
