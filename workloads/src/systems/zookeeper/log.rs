@@ -2,6 +2,7 @@
 //!
 //! A server catches every exception of its protocol, logs it, and begins a new election. So only the log shows such an error.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -22,23 +23,24 @@ const PROGRAMMING_ERRORS: [&str; 3] = ["NullPointerException", "ClassCastExcepti
 /// How a line of a stack trace begins in the code for elections and replication.
 const IN_PROTOCOL: &str = "\tat org.apache.zookeeper.server.quorum.";
 
-/// The first programming error that the protocol has thrown on the node with this folder, and where.
-pub(super) fn programming_error(folder: &Path) -> Option<String> {
+/// Each programming error that the protocol has thrown on the node with this folder, and where. A frequent one must not hide the others.
+pub(super) fn programming_errors(folder: &Path) -> Option<String> {
     let logs = ["stdout.log", "stderr.log"].into_iter().filter_map(|name| File::open(folder.join(name)).ok());
-    logs.map(BufReader::new).find_map(first_in)
+    let errors: Vec<String> = logs.map(BufReader::new).flat_map(errors_in).collect();
+    (!errors.is_empty()).then(|| errors.join("; "))
 }
 
-fn first_in(log: impl BufRead) -> Option<String> {
-    let mut thrown = None;
+fn errors_in(log: impl BufRead) -> BTreeSet<String> {
+    let (mut errors, mut thrown) = (BTreeSet::new(), None);
     for line in log.split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
         if let Some((error, place)) = thrown.zip(line.strip_prefix(IN_PROTOCOL)) {
-            return Some(excerpt(&format!("{error} at {place}")));
+            errors.insert(excerpt(&format!("{error} at {place}")));
         }
         let class = line.strip_prefix("java.lang.").unwrap_or_default();
         thrown = PROGRAMMING_ERRORS.into_iter().find(|error| class.starts_with(error));
     }
-    None
+    errors
 }
 
 #[cfg(test)]
@@ -47,7 +49,8 @@ mod tests {
 
     #[test]
     fn only_a_programming_error_of_the_protocol_counts() {
-        let found = |start: &str| first_in(format!("{start}\n{IN_PROTOCOL}A.b(A.java:1)\n").as_bytes());
+        let found =
+            |start: &str| errors_in(format!("{start}\n{IN_PROTOCOL}A.b(A.java:1)\n").as_bytes()).pop_first();
         let expected = "NullPointerException at A.b(A.java:1)";
         assert_eq!(found("java.lang.NullPointerException: why").as_deref(), Some(expected));
         assert_eq!(found("java.lang.InterruptedException"), None);

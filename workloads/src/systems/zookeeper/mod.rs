@@ -1,4 +1,4 @@
-//! `zookeeper`: Apache ZooKeeper. Every key is a node of its tree.
+//! `zookeeper`: Apache ZooKeeper. Every key is a node of its tree. The elements of a set are the children of its key.
 //!
 //! Any server answers reads with what it has, so they can be old. A `sync` before a read makes that rare. Only a write before it
 //! rules it out, because a `sync` asks no majority (ZooKeeper Internals, "Consistency Guarantees").
@@ -45,6 +45,16 @@ const SNAPSHOTS: SystemOption = SystemOption {
     values: &["rare", "frequent"],
     summary: "a server writes a snapshot and begins a new log after at most 100,000 changes, or 100",
 };
+const COMMIT_LOG: SystemOption = SystemOption {
+    name: "commit-log",
+    values: &["short", "long"],
+    summary: "a leader keeps 500 changes in memory for followers that are behind, or 50,000",
+};
+const RESTART: SystemOption = SystemOption {
+    name: "restart",
+    values: &["plain", "sync"],
+    summary: "whether the files of a server are synced before it starts; it does not sync the log that a kill has left",
+};
 const EXCEPTIONS: SystemOption = SystemOption {
     name: "exceptions",
     values: &["ignored", "fatal"],
@@ -62,6 +72,7 @@ const SESSION_MS: i32 = 10_000;
 const CREATE: i32 = 1;
 const GET_DATA: i32 = 4;
 const SET_DATA: i32 = 5;
+const GET_CHILDREN: i32 = 8;
 const SYNC: i32 = 9;
 /// Errors of requests.
 const NO_NODE: i32 = -101;
@@ -86,6 +97,8 @@ enum BeforeRead {
 pub(super) struct ZooKeeper {
     before_read: BeforeRead,
     has_frequent_snapshots: bool,
+    has_long_commit_log: bool,
+    syncs_before_start: bool,
     has_fatal_exceptions: bool,
 }
 
@@ -118,6 +131,10 @@ impl System for ZooKeeper {
             // Each snapshot begins a new log, for which a server would reserve 64 MB.
             text += "snapCount=100\npreAllocSize=64\n";
         }
+        if self.has_long_commit_log {
+            text += "commitLogCount=50000\n";
+        }
+        let sync = if self.syncs_before_start { "find data -exec sync {} +\n" } else { "" };
         let words = [
             "-Xmx256m",
             "-XX:+UseSerialGC",
@@ -133,7 +150,7 @@ impl System for ZooKeeper {
             program: "java".into(),
             arguments: words.map(str::to_owned).into(),
             files: BTreeMap::from([("zoo.cfg".into(), text), ("logback.xml".into(), log::LOGBACK.into())]),
-            setup: setup(node + 1),
+            setup: format!("{sync}{}", setup(node + 1)),
             ..Launch::default()
         }
     }
@@ -167,8 +184,11 @@ impl System for ZooKeeper {
 
     fn supports(&self, operation: &Operation) -> bool {
         let accesses: Vec<Access> = operation.steps.iter().map(|step| step.access).collect();
-        matches!(accesses[..], [Access::Read | Access::Write(_)] | [Access::Expect(_), Access::Write(_)])
-            && !operation.is_repeatable
+        matches!(
+            accesses[..],
+            [Access::Read | Access::Write(_) | Access::Insert(_) | Access::Members]
+                | [Access::Expect(_), Access::Write(_)]
+        ) && !operation.is_repeatable
     }
 
     fn start_timeout(&self) -> Duration {
@@ -201,16 +221,18 @@ impl System for ZooKeeper {
     }
 
     fn fatal_line(&self, folder: &Path) -> Option<String> {
-        self.has_fatal_exceptions.then(|| log::programming_error(folder))?
+        self.has_fatal_exceptions.then(|| log::programming_errors(folder))?
     }
 
     fn options(&self) -> &'static [SystemOption] {
-        &[READ, SNAPSHOTS, EXCEPTIONS]
+        &[READ, SNAPSHOTS, COMMIT_LOG, RESTART, EXCEPTIONS]
     }
 
     fn set_option(&mut self, name: &str, value: &str) {
         match (name, value) {
             ("snapshots", _) => self.has_frequent_snapshots = value == "frequent",
+            ("commit-log", _) => self.has_long_commit_log = value == "long",
+            ("restart", _) => self.syncs_before_start = value == "sync",
             ("exceptions", _) => self.has_fatal_exceptions = value == "fatal",
             (_, "sync") => self.before_read = BeforeRead::Sync,
             (_, "write") => self.before_read = BeforeRead::Write,
@@ -336,6 +358,10 @@ impl Protocol for ZooKeeperProtocol {
                 .replace(session, key, *old, *new)
                 .await
                 .map(|is_replaced| is_replaced.then_some(Value::Null)),
+            [Step { key, access: Access::Insert(element) }] => {
+                self.insert(session, key, *element).await.map(|()| Some(Value::Null))
+            }
+            [Step { key, access: Access::Members }] => self.members(session, key).await.map(Some),
             [Step { key, .. }, ..] => self.read(session, key).await.map(|(value, _)| Some(value)),
             [] => unreachable!("an operation has steps"),
         };
@@ -362,21 +388,63 @@ impl ZooKeeperProtocol {
         self.latest = self.latest.max(answer.latest);
         match (kind, answer.error) {
             // The requests for which `ZooKeeper.java` documents these errors. Nothing is changed then.
-            (_, 0) | (GET_DATA | SET_DATA, NO_NODE) | (SET_DATA, BAD_VERSION) | (CREATE, NODE_EXISTS) => {
-                Ok(answer)
-            }
+            (_, 0)
+            | (CREATE | GET_CHILDREN | GET_DATA | SET_DATA, NO_NODE)
+            | (SET_DATA, BAD_VERSION)
+            | (CREATE, NODE_EXISTS) => Ok(answer),
             (_, error) => Err(unknown_error(error)),
         }
     }
 
-    /// The value of a key, and its version.
-    async fn read(&mut self, session: &mut Session, key: &str) -> io::Result<(Value, i32)> {
+    /// Sends a request that reads, without a watch.
+    async fn get(&mut self, session: &mut Session, kind: i32, key: &str) -> io::Result<Answer> {
         match self.before_read {
             BeforeRead::Nothing => {}
             BeforeRead::Sync => drop(self.call(session, SYNC, "", |_| {}).await?),
             BeforeRead::Write => self.write(session, BARRIER, 0).await?,
         }
-        let answer = self.call(session, GET_DATA, key, |content| content.put_u8(0)).await?;
+        self.call(session, kind, key, |content| content.put_u8(0)).await
+    }
+
+    async fn members(&mut self, session: &mut Session, key: &str) -> io::Result<Value> {
+        let answer = self.get(session, GET_CHILDREN, key).await?;
+        let mut content = &answer.content[..];
+        let count = if answer.error == NO_NODE { 0 } else { content.try_get_i32()? };
+        let mut next = || {
+            let length = content.try_get_u32()? as usize;
+            let name =
+                content.split_off(..length).ok_or_else(|| io::Error::other("the answer is too short"))?;
+            Ok(node_commands::value(name))
+        };
+        (0..count).map(|_| next()).collect()
+    }
+
+    async fn insert(&mut self, session: &mut Session, key: &str, element: u64) -> io::Result<()> {
+        let child = format!("{key}/{element}");
+        let mut error = self.create(session, &child, "").await?;
+        if error == NO_NODE {
+            self.create(session, key, "").await?;
+            error = self.create(session, &child, "").await?;
+        }
+        if error == NO_NODE { Err(unknown_error(error)) } else { Ok(()) }
+    }
+
+    async fn create(&mut self, session: &mut Session, key: &str, value: &str) -> io::Result<i32> {
+        let answer = self.call(session, CREATE, key, |content| {
+            put_bytes(content, value.as_bytes());
+            // Everyone may do everything.
+            content.put_i32(1);
+            content.put_i32(31);
+            put_bytes(content, b"world");
+            put_bytes(content, b"anyone");
+            content.put_i32(0);
+        });
+        Ok(answer.await?.error)
+    }
+
+    /// The value of a key, and its version.
+    async fn read(&mut self, session: &mut Session, key: &str) -> io::Result<(Value, i32)> {
+        let answer = self.get(session, GET_DATA, key).await?;
         let mut content = &answer.content[..];
         if answer.error != 0 {
             return Ok((Value::Null, ANY_VERSION));
@@ -394,16 +462,7 @@ impl ZooKeeperProtocol {
     async fn write(&mut self, session: &mut Session, key: &str, value: u64) -> io::Result<()> {
         let mut error = self.set(session, key, value, ANY_VERSION).await?;
         if error == NO_NODE {
-            let created = self.call(session, CREATE, key, |content| {
-                put_bytes(content, value.to_string().as_bytes());
-                // Everyone may do everything.
-                content.put_i32(1);
-                content.put_i32(31);
-                put_bytes(content, b"world");
-                put_bytes(content, b"anyone");
-                content.put_i32(0);
-            });
-            error = created.await?.error;
+            error = self.create(session, key, &value.to_string()).await?;
         }
         if error == NODE_EXISTS {
             error = self.set(session, key, value, ANY_VERSION).await?;
