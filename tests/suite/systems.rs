@@ -1,6 +1,9 @@
 //! A real cluster of each shipped system survives a kill and a partition. etcd gets all faults, in `faults.rs`.
 
 use std::fs;
+use std::path::{Path, PathBuf};
+
+use rafture_workloads::systems::package::Package;
 
 use crate::command::{Load, reserve, run_if_possible, skip};
 
@@ -15,15 +18,20 @@ fault = [
 
 /// Makes a run with [`SCHEDULE`], which must be valid. Returns the status samples, or `None` if this machine cannot make the run.
 fn check_survives(system: &str, flags: &str) -> Option<String> {
+    check_survives_all(SCHEDULE, &["kill", "partition"], system, flags)
+}
+
+/// The same for a schedule that has each of these `faults` once.
+fn check_survives_all(text: &str, faults: &[&str], system: &str, flags: &str) -> Option<String> {
     reserve(Load::Heavy);
     let store = tempfile::tempdir().expect("a folder");
     let schedule = store.path().join("faults.toml");
-    fs::write(&schedule, SCHEDULE).expect("a file");
+    fs::write(&schedule, text).expect("a file");
     let common = "--nodes 3 --rate 20 --concurrency 4 --serve-within 60s --seed 1";
     let line = format!("--system {system} --schedule {} {common} {flags}", schedule.display());
     let (code, results) = run_if_possible(store.path(), &Vec::from_iter(line.split_whitespace()))?;
     assert_eq!(code, 0, "{line}: {} {}", results["verdict"], results["reasons"]);
-    for fault in ["kill", "partition"] {
+    for fault in faults {
         assert_eq!(results["faults"][fault]["proven"], 1, "{line}: {:#}", results["faults"]);
     }
     assert!(results["version"].is_string() || system.ends_with(".toml"), "{line}: {results:#}");
@@ -68,6 +76,49 @@ fn nats_has_registers_with_one_node_and_with_several() {
 #[ignore = "second tier: another system"]
 fn zookeeper() {
     check_survives("zookeeper", "--workload register --consistency sequential");
+}
+
+/// The folder of the newest ZooKeeper from Maven. `None` if this machine cannot have it.
+fn zookeeper_from_maven() -> Option<PathBuf> {
+    let package = Package::named("zookeeper@3.9.6").expect("a version").expect("a package");
+    package.install(&|_| ()).inspect_err(|why| skip(why)).ok()?;
+    package.program().ancestors().nth(2).map(Path::to_owned)
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn zookeeper_by_version_is_linearizable_if_it_is_configured_safely() {
+    // The leader is known at the start. Later faults name their nodes, so that none is declined during an election.
+    let schedule = r#"
+        end = { at = "20s" }
+        fault = [
+            { fault = "partition:isolate@leader", at = "3s", for = "3s" },
+            { fault = "pause@n1", at = "9s", for = "3s" },
+            { fault = "kill@n2", at = "13s", for = "500ms" },
+            { fault = "power-loss@all", at = "18s", for = "500ms" },
+        ]"#;
+    let Some(_) = zookeeper_from_maven() else { return };
+    let faults = ["partition", "pause", "kill", "power-loss"];
+    let flags = "--workload set,register --option read=write --option restart=sync --operation-timeout 2s";
+    let Some(samples) = check_survives_all(schedule, &faults, "zookeeper@3.9.6", flags) else { return };
+    assert!(samples.contains(r#""role":"leader""#) && samples.contains(r#""hash""#), "{samples}");
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn zookeeper_runs_from_a_folder_like_the_archive_of_apache() {
+    let Some(package) = zookeeper_from_maven() else { return };
+    let folder = tempfile::tempdir().expect("a folder");
+    let (archive, store) = (folder.path(), folder.path().join("runs"));
+    fs::create_dir(archive.join("bin")).expect("a folder");
+    crate::record::script(&archive.join("bin/zkServer.sh"), "exit 1");
+    std::os::unix::fs::symlink(package.join("lib"), archive.join("lib")).expect("a link");
+    let line =
+        format!("--system zookeeper --program {} --nodes 1 --faults none --time-limit 3s", archive.display());
+    let Some((code, results)) = run_if_possible(&store, &Vec::from_iter(line.split(' '))) else { return };
+    assert_eq!(code, 0, "{}", results["reasons"]);
+    let log = fs::read_to_string(store.join("latest/nodes/n1/stdout.log")).expect("a log");
+    assert!(log.contains("zookeeper.version=3.9.6"), "{log}");
 }
 
 /// Reads at a standby return old values, so this workload has none.

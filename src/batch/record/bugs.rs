@@ -31,6 +31,7 @@ const SHIPPED: &[(&str, &str)] = &shipped!(
     "nats",
     "etcd",
     "nomad",
+    "zookeeper",
     "rabbitmq"
 );
 
