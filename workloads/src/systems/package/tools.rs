@@ -35,9 +35,12 @@ impl Tool {
         let last = lines.clone().next_back();
         let best = match self {
             // The first error is the cause, and advice follows it.
-            Tool::Maven => lines
-                .find_map(|line| line.split_once("ERROR] "))
-                .map(|(_, error)| error.split_once(":pom:1: ").map_or(error, |(_, cause)| cause)),
+            Tool::Maven => lines.find_map(|line| line.split_once("ERROR] ")).map(|(_, error)| {
+                error
+                    .split_once(":pom:1: ")
+                    .map_or(error, |(_, cause)| cause)
+                    .trim_end_matches(" -> [Help 1]")
+            }),
             Tool::Go => lines.find(|line| line.contains(": reading ") || line.contains("requires go")),
             Tool::Conda => lines.find(|line| line.contains("does not exist") || line.contains("Error: ")),
             Tool::Pip => None,
@@ -82,8 +85,9 @@ impl Package {
                     .arg("-Dmdep.prependGroupId")
                     .arg(format!("-DoutputDirectory={}/lib", folder.display()));
             }
+            // With `--quiet`, micromamba does not say why it has failed.
             Tool::Conda => {
-                let flags = "create --quiet --yes --override-channels --channel conda-forge --prefix";
+                let flags = "create --yes --override-channels --channel conda-forge --prefix";
                 command.args(flags.split(' ')).arg(folder).args(all("=="));
             }
             // Without wheels, pip would run code of the package.
