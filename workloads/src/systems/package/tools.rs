@@ -117,7 +117,7 @@ impl Package {
             Tool::Conda => {}
             Tool::Pip => {
                 // Wheels are made for one version of Python, so this is the one that has installed them.
-                let python = quoted(&tool.find().map_err(io::Error::other)?.to_string_lossy());
+                let python = quoted(&interpreter(work)?);
                 write_script(&bin.join("python3"), "PYTHONPATH", "$lib", &python)?;
                 for entry in fs::read_dir(self.folder.join("lib/bin")).into_iter().flatten().flatten() {
                     let (name, mut start) = (entry.file_name(), [0; 2]);
@@ -132,6 +132,14 @@ impl Package {
         }
         Ok(())
     }
+}
+
+/// The Python that runs in the folder `work`. `python3` may be a slow script that chooses one by the folder, as that of pyenv does.
+fn interpreter(work: &Path) -> io::Result<String> {
+    let mut python = Command::new(Tool::Pip.find().map_err(io::Error::other)?);
+    let output = python.args(["-c", "import sys; print(sys.executable)"]).current_dir(work).output()?;
+    let path = String::from_utf8_lossy(&output.stdout).trim_end().to_owned();
+    Ok(if path.is_empty() { python.get_program().to_string_lossy().into_owned() } else { path })
 }
 
 /// A Maven project that depends on these artifacts, each `GROUP:ARTIFACT:VERSION`.
