@@ -35,9 +35,12 @@ impl Tool {
         let last = lines.clone().next_back();
         let best = match self {
             // The first error is the cause, and advice follows it.
-            Tool::Maven => lines
-                .find_map(|line| line.split_once("ERROR] "))
-                .map(|(_, error)| error.split_once(":pom:1: ").map_or(error, |(_, cause)| cause)),
+            Tool::Maven => lines.find_map(|line| line.split_once("ERROR] ")).map(|(_, error)| {
+                error
+                    .split_once(":pom:1: ")
+                    .map_or(error, |(_, cause)| cause)
+                    .trim_end_matches(" -> [Help 1]")
+            }),
             Tool::Go => lines.find(|line| line.contains(": reading ") || line.contains("requires go")),
             Tool::Conda => lines.find(|line| line.contains("does not exist") || line.contains("Error: ")),
             Tool::Pip => None,
@@ -82,8 +85,9 @@ impl Package {
                     .arg("-Dmdep.prependGroupId")
                     .arg(format!("-DoutputDirectory={}/lib", folder.display()));
             }
+            // With `--quiet`, micromamba does not say why it has failed.
             Tool::Conda => {
-                let flags = "create --quiet --yes --override-channels --channel conda-forge --prefix";
+                let flags = "create --yes --override-channels --channel conda-forge --prefix";
                 command.args(flags.split(' ')).arg(folder).args(all("=="));
             }
             // Without wheels, pip would run code of the package.
@@ -113,7 +117,7 @@ impl Package {
             Tool::Conda => {}
             Tool::Pip => {
                 // Wheels are made for one version of Python, so this is the one that has installed them.
-                let python = quoted(&tool.find().map_err(io::Error::other)?.to_string_lossy());
+                let python = quoted(&interpreter(work)?);
                 write_script(&bin.join("python3"), "PYTHONPATH", "$lib", &python)?;
                 for entry in fs::read_dir(self.folder.join("lib/bin")).into_iter().flatten().flatten() {
                     let (name, mut start) = (entry.file_name(), [0; 2]);
@@ -128,6 +132,14 @@ impl Package {
         }
         Ok(())
     }
+}
+
+/// The Python that runs in the folder `work`. `python3` may be a slow script that chooses one by the folder, as that of pyenv does.
+fn interpreter(work: &Path) -> io::Result<String> {
+    let mut python = Command::new(Tool::Pip.find().map_err(io::Error::other)?);
+    let output = python.args(["-c", "import sys; print(sys.executable)"]).current_dir(work).output()?;
+    let path = String::from_utf8_lossy(&output.stdout).trim_end().to_owned();
+    Ok(if path.is_empty() { python.get_program().to_string_lossy().into_owned() } else { path })
 }
 
 /// A Maven project that depends on these artifacts, each `GROUP:ARTIFACT:VERSION`.
