@@ -16,6 +16,9 @@ use crate::workload::{Workload, last_operations};
 
 /// How long an operation may take before it is sent again. Later attempts may take twice as long each.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// A client process must first start and connect, so the first deadline is this much later, and each attempt gets half of it. A client that
+/// gave up early would start another process for the next node, and all would be slower still.
+const PROCESS_START: Duration = Duration::from_secs(5);
 /// The pause after an operation that failed, and that of a client that waits for work.
 const PAUSE: Duration = Duration::from_millis(10);
 /// All operations together may take this many times the limit.
@@ -48,12 +51,14 @@ pub async fn finish(
     }
     for_each_node.dedup_by(|one, other| one.operation.steps == other.operation.steps);
     let count = shared.len().max(nodes);
+    let start_time = if system.client_command().is_empty() { Duration::ZERO } else { PROCESS_START };
     let ending = Ending {
         layout,
         workloads,
         recorders: recorders(workloads, recorder),
         limit,
-        deadline: Cell::new(start + limit),
+        start_time,
+        deadline: Cell::new(start + start_time + limit),
         latest_deadline: start + LIMITS_MAX * limit,
         shared: RefCell::new(shared.into_iter().cycle().take(count).collect()),
         open: Cell::new(0),
@@ -90,6 +95,8 @@ struct Ending<'a> {
     workloads: &'a [Box<dyn Workload>],
     recorders: Vec<Recorder>,
     limit: Duration,
+    /// How long a new client may need before it can send.
+    start_time: Duration,
     /// It moves on whenever an operation is done.
     deadline: Cell<Instant>,
     latest_deadline: Instant,
@@ -102,7 +109,7 @@ struct Ending<'a> {
 impl Ending<'_> {
     /// Repeats an operation until it is done. Returns the node that answered it.
     async fn insist(&self, client: &mut dyn Client, task: &Task) -> Option<usize> {
-        let mut patience = PATIENCE;
+        let mut patience = PATIENCE + self.start_time / 2;
         while self.has_time() {
             if let Some((_, node)) = self.attempt(client, task, &mut patience).await {
                 return Some(node);
@@ -113,7 +120,7 @@ impl Ending<'_> {
 
     /// Takes shared operations until all are done.
     async fn share(&self, client: &mut dyn Client) {
-        let mut patience = PATIENCE;
+        let mut patience = PATIENCE + self.start_time / 2;
         while self.has_time() {
             let Some(task) = self.shared.borrow_mut().pop_front() else {
                 if self.open.get() == 0 {
