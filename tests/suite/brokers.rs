@@ -62,11 +62,11 @@ fn a_server_that_ignores_sessions_is_found_without_faults() {
 
 /// The power loss comes last and takes all nodes, so the final polls find only what was synced.
 const SCHEDULE: &str = r#"
-end = { at = "20s" }
+end = { at = "30s" }
 fault = [
-    { fault = "pause@n2", at = "3s", for = "1s" },
-    { fault = "partition:isolate@leader", at = "5s", for = "7s" },
-    { fault = "power-loss@all", at = "18s", for = "1s" },
+    { fault = "pause@n2", at = "8s", for = "1s" },
+    { fault = "partition:isolate@leader", at = "10s", for = "8s" },
+    { fault = "power-loss@all", at = "28s", for = "1s" },
 ]"#;
 
 #[test]
