@@ -124,6 +124,8 @@ impl Earlier {
     fn read(folder: &RunFolder) -> Result<Earlier, Error> {
         let plan = Plan::read(folder)?;
         let (schedule, arguments) = (plan.postponed_schedule(folder)?, plan.arguments);
+        // The faults that a description defines can be parsed only after it was read.
+        Plan::declare_faults(&arguments)?;
         let faults =
             arguments.faults.as_ref().and_then(|faults| fault::parse(faults).ok()).unwrap_or_default();
         Ok(Earlier { arguments, schedule, faults })

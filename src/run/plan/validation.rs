@@ -26,6 +26,10 @@ pub(super) fn check_flags(arguments: &RunArguments, system: &dyn System) -> Resu
         !arguments.exact || arguments.hosts.is_none(),
         "`--exact` and `--hosts` exclude each other (hint: leave one of them out)",
     )?;
+    require(
+        arguments.hosts.is_none() || !systems::described::operator::has_certificates(system),
+        "`[tls]` does not work with `--hosts`: its files are on this machine (hint: leave one of them out)",
+    )?;
     let is_for_machine =
         arguments.disturb.is_some() || arguments.kernel.is_some() || !arguments.with.is_empty();
     require(

@@ -9,6 +9,7 @@ use rafture_launcher::{self as launcher, node_spec};
 use rafture_nemesis::cluster::Cluster;
 use rafture_nemesis::disk::DiskCondition;
 use rafture_nemesis::hosts::{Condition, Hosts, Link};
+use rafture_workloads::systems::described::operator::Operator;
 use rafture_workloads::systems::timing::Timing;
 use rafture_workloads::systems::{self, Layout, Settings, System};
 use tempfile::TempDir;
@@ -72,6 +73,11 @@ pub(super) fn with_cluster<R>(
             let limit = cluster.recovery_timeout();
             launcher::await_ready(&*system, &layout, None, limit, |_| cluster.check_alive().map(Some))
                 .await?;
+            let starts = cluster.nodes.starts().clone();
+            if let Some(operator) = Operator::new(&system, &layout, move |node| Some(starts.life(node)?.0)) {
+                // It ends with the runtime.
+                tokio::spawn(operator.follow_restarts());
+            }
             return act(&mut cluster).await;
         }
         let leader = cluster.await_stable_leader(START_TIMEOUT + cluster.timeout()).await?;

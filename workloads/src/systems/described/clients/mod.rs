@@ -15,7 +15,7 @@ use super::plan::{Clients, Plan};
 use crate::node_commands;
 use crate::operation::Operation;
 use crate::systems::client::{self, Protocol, only_at};
-use crate::systems::maelstrom::bodies;
+use crate::systems::maelstrom::extensions;
 use crate::systems::rafture::{Dialect, RespProtocol};
 use crate::systems::{Client, Layout, Route, System, etcd};
 use exec::ExecProtocol;
@@ -28,11 +28,7 @@ impl Clients {
                 // Otherwise the program would not learn the keys.
                 !is_transaction(operation) || request.mentions("{value}")
             }),
-            Clients::Exec { operations, .. } => {
-                let is_known = operations.as_ref().is_none_or(|known| known.iter().any(|f| f == operation.f));
-                // Sets and counters have a `read`, too, but also other operations.
-                is_known && bodies::request(operation).is_some()
-            }
+            Clients::Exec { operations, .. } => extensions::supports(operations.as_deref(), operation),
             Clients::Resp(dialect) => {
                 node_commands::supports(operation) && (!operation.is_repeatable || dialect.session.is_some())
             }

@@ -17,6 +17,7 @@ use crate::systems::described::file::probe::{At, Probe, Transport};
 use crate::systems::described::file::request::{Request, Sign, has_result};
 use crate::systems::described::file::timing::{PLACEHOLDERS, TimingDescription};
 use crate::systems::described::file::{Description, Speaks};
+use crate::systems::maelstrom::extensions::TXN_ONCE;
 use crate::workload;
 
 /// Returns the warnings, or the first error. `file` is what `text` says. Keys without effect are removed from it if other code would
@@ -368,7 +369,8 @@ impl Lint<'_> {
         }
         let sample: Vec<_> = workload::all().iter().flat_map(|one| workload::sample(&**one)).collect();
         let known: BTreeSet<&str> = sample.iter().map(|operation| operation.f).collect();
-        if let Some(f) = file.operations.iter().flatten().find(|f| !known.contains(f.as_str())) {
+        let is_unknown = |f: &&String| !known.contains(f.as_str()) && *f != TXN_ONCE;
+        if let Some(f) = file.operations.iter().flatten().find(is_unknown) {
             self.unused(&["operations"], &format!(" for `{f}`: no workload has this operation"), "\"read\"");
         }
         for (f, request) in &mut file.http {
