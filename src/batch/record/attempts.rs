@@ -121,7 +121,11 @@ impl Task<'_> {
 
     /// The flags of its runs with real processes, which take turns.
     pub(super) fn runs(&self) -> &[Words] {
-        if self.is_search() { &self.row.system.runs } else { self.row.bug.schedule.as_slice() }
+        match self.row {
+            Row { bug, .. } if !self.is_search() => bug.schedule.as_slice(),
+            Row { system, bug } if bug.runs.is_empty() => &system.runs,
+            Row { bug, .. } => &bug.runs,
+        }
     }
 
     fn setup(&self) -> String {

@@ -67,7 +67,7 @@ fn groups(tasks: Vec<Task<'_>>) -> impl Iterator<Item = Vec<Task<'_>>> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for task in tasks {
         let Row { system, bug } = task.row;
-        let own = (!task.is_search()).then_some(&bug.id);
+        let own = (!task.is_search() || !bug.runs.is_empty()).then_some(&bug.id);
         groups.entry((task.kind, &system.id, task.version, &bug.without, own)).or_default().push(task);
     }
     groups.into_values()

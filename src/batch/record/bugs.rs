@@ -68,6 +68,9 @@ pub(super) struct Bug {
     pub(super) what: String,
     /// What a finding must match. A bug without it is not searched.
     pub(super) signature: Option<Pattern>,
+    /// They replace the `runs` of its system.
+    #[serde(default)]
+    pub(super) runs: Vec<Words>,
     /// Checks of the simulator that both versions break at once.
     pub(super) without: Option<String>,
     /// Whether its signature is that of a rule which is stricter than safety, so that a search without `--strict` only warns.
@@ -163,9 +166,12 @@ impl System {
         let at = |place: usize, problem: &str| format!("{}: {}", Position::of(text, place), plain(problem));
         let system: System = toml::from_str(text)
             .map_err(|error| at(error.span().map_or(0, |span| span.start), error.message()))?;
-        let is_real = system.install.is_some() || !system.runs.is_empty();
+        let is_real = system.install.is_some()
+            || !system.runs.is_empty()
+            || system.bug.iter().any(|bug| !bug.runs.is_empty());
         let is_searched = system.bug.iter().any(|bug| bug.signature.is_some());
-        let mut runs = system.runs.iter().chain(system.bug.iter().flat_map(|bug| &bug.schedule));
+        let mut runs =
+            system.runs.iter().chain(system.bug.iter().flat_map(|bug| bug.runs.iter().chain(&bug.schedule)));
         let has_server = system.install.is_some() || runs.all(|flags| flags.system().is_some());
         let is_whole = match &system.adaptor {
             Some(_) => !is_real,
@@ -249,7 +255,7 @@ mod tests {
             for file in system.adaptor().iter().chain(&bug.case) {
                 assert!(root.join(file).is_file(), "{}", file.display());
             }
-            for flags in system.runs.iter().chain(&bug.schedule) {
+            for flags in system.runs.iter().chain(&bug.runs).chain(&bug.schedule) {
                 crate::run::flags::all().no_binary_name(true).try_get_matches_from(&flags.0).expect(&bug.id);
             }
         }
