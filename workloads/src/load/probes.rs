@@ -143,7 +143,8 @@ impl Writes {
             |step: &Step| matches!(step.access, Read | Elements(_) | Write(_) | Add(_) | Insert(_) | Push(_));
         let is_write =
             |one: &Operation| !one.is_read() && !one.is_repeatable && one.steps.iter().all(is_plain);
-        (0..DRAWS).map(|_| self.0.next()).find(is_write)
+        // Without steps, nothing says which keys an operation changes.
+        (0..DRAWS).map(|_| self.0.next()).filter(|one| !one.steps.is_empty()).find(is_write)
     }
 }
 
@@ -163,6 +164,7 @@ mod tests {
                 (0..1000).flat_map(|_| generator.next().steps).map(|step| step.key).collect();
             let mut steps = (0..1000).filter_map(|_| writes.next()).flat_map(|write| write.steps);
             assert!(steps.all(|step| !keys.contains(&step.key)), "{}", workload.name());
+            assert!(writes.next().is_none_or(|write| !write.steps.is_empty()), "{}", workload.name());
             probed.push(workload.name());
         }
         assert!(

@@ -38,7 +38,7 @@ impl EtcdClient {
         };
         let node = self.watched;
         match stream {
-            Ok(stream) => (Completion::Ok(self.stream.insert(stream).receive().await), node),
+            Ok(stream) => (Completion::Ok(self.stream.insert(stream).receive(operation).await), node),
             Err(status) => {
                 self.watched = (node + 1) % self.layout.nodes.len();
                 (Completion::Fail(innermost(&status).into()), node)

@@ -63,9 +63,11 @@ impl WatchStream {
     }
 
     /// The result of an operation. `closed` says why the stream has ended.
-    pub(super) async fn receive(&mut self) -> Value {
+    pub(super) async fn receive(&mut self, operation: &Value) -> Value {
+        let limit = operation["limit"].as_u64().unwrap_or(u64::MAX);
         let (mut responses, start) = (Vec::new(), Instant::now());
         while start.elapsed() < READING_MAX
+            && (responses.len() as u64) < limit
             && let Ok(next) = timeout(SILENCE, self.responses.message()).await
         {
             match next.and_then(|next| next.ok_or_else(|| Status::aborted("the member ended the stream"))) {

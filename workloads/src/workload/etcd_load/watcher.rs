@@ -19,7 +19,7 @@ pub(crate) struct Watcher {
     watches: BTreeMap<i64, Value>,
     /// The turns until the client gives the stream up.
     life: u32,
-    /// The turns in which it does not read.
+    /// The turns in which it reads little or nothing.
     stall: u32,
     /// The probabilities of a stall and of a progress request in each turn.
     stall_chance: f64,
@@ -48,7 +48,8 @@ impl Draw<'_> {
         };
         if watcher.stall > 0 {
             watcher.stall -= 1;
-            return Turn::Skip;
+            let sip = operation(Method::WatchStream, json!({ "stream": stream, "limit": 2 }));
+            return if self.chance(0.2) { Turn::Send(sip) } else { Turn::Skip };
         }
         watcher.life -= 1;
         let replaced = watcher.watches.keys().nth(1).filter(|_| extra.is_some());
@@ -61,7 +62,7 @@ impl Draw<'_> {
         *self.watcher = Watcher {
             stream: Some(stream),
             life: self.one_of(&[10, 30, 100, 300]),
-            stall_chance: self.one_of(&[0.0, 0.0, 0.05]),
+            stall_chance: self.one_of(&[0.0, 0.0, 0.02, 0.1]),
             progress_chance: self.one_of(&[0.0, 0.1, 0.7]),
             ..Watcher::default()
         };
@@ -76,7 +77,7 @@ impl Draw<'_> {
             requests.push(json!({ "progress_request": {} }));
         }
         if self.chance(self.watcher.stall_chance) {
-            self.watcher.stall = self.one_of(&[10, 50, 200]);
+            self.watcher.stall = self.one_of(&[20, 100, 300]);
         }
         operation(Method::WatchStream, json!({ "stream": stream, "requests": requests }))
     }
