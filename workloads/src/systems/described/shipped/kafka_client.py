@@ -45,9 +45,7 @@ def producer() -> Producer:
     # Idempotence needs all replicas. Without it, a retry could add a record twice.
     safe = {"enable.idempotence": True} if ACKS == "all" else {"retries": 0}
     quick = {"linger.ms": 0, "delivery.timeout.ms": int(1000 * TIMEOUT_S)}
-    return Producer(
-        COMMON | {"acks": ACKS} | safe | quick
-    )
+    return Producer(COMMON | {"acks": ACKS} | safe | quick)
 
 
 @cache
