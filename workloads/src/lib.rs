@@ -47,6 +47,7 @@ macro_rules! registry {
 
 pub mod bench;
 mod endpoint;
+mod etcd_method;
 pub mod history_writer;
 pub mod load;
 pub mod node_commands;

@@ -17,6 +17,7 @@ use crate::systems::described::file::probe::{At, Probe, Transport};
 use crate::systems::described::file::request::{Request, Sign, has_result};
 use crate::systems::described::file::timing::{PLACEHOLDERS, TimingDescription};
 use crate::systems::described::file::{Description, Speaks};
+use crate::systems::maelstrom::extensions::TXN_ONCE;
 use crate::workload;
 
 /// Returns the warnings, or the first error. `file` is what `text` says. Keys without effect are removed from it if other code would
@@ -35,7 +36,7 @@ pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Resu
     check_conditions(file)
         .map_err(|(condition, error)| located(text, text.find(&condition).unwrap_or(0), &error))?;
     lint.unused_placeholders(file);
-    lint.unused_values(file);
+    lint.unused_values(file, leader);
     lint.unused_by_clients(file, leader);
     lint.found.sort();
     Ok(lint.found.iter().map(|(at, warning)| located(text, *at, warning)).collect())
@@ -264,7 +265,7 @@ impl Lint<'_> {
     }
 
     /// Options, kept values, certificates and headers that nothing uses.
-    fn unused_values(&mut self, file: &Description) {
+    fn unused_values(&mut self, file: &Description, leader: &Leader) {
         let before = file.http.values().flat_map(|request| &request.before);
         let of_probes = file.probes().map(|(_, probe)| probe).chain(before).flat_map(Probe::texts);
         let of_operations = file.http.values().flat_map(|one| {
@@ -303,7 +304,7 @@ impl Lint<'_> {
             );
         }
         let has_http = file.probes().any(|(_, probe)| matches!(probe.transport, Transport::Http { .. }));
-        if !has_http && file.http.is_empty() && file.ready.is_none() {
+        if !has_http && file.http.is_empty() && file.ready.is_none() && !matches!(leader, Leader::Page(_)) {
             self.needless(&["headers"], ": no request uses HTTP");
         }
     }
@@ -368,7 +369,8 @@ impl Lint<'_> {
         }
         let sample: Vec<_> = workload::all().iter().flat_map(|one| workload::sample(&**one)).collect();
         let known: BTreeSet<&str> = sample.iter().map(|operation| operation.f).collect();
-        if let Some(f) = file.operations.iter().flatten().find(|f| !known.contains(f.as_str())) {
+        let is_unknown = |f: &&String| !known.contains(f.as_str()) && *f != TXN_ONCE;
+        if let Some(f) = file.operations.iter().flatten().find(is_unknown) {
             self.unused(&["operations"], &format!(" for `{f}`: no workload has this operation"), "\"read\"");
         }
         for (f, request) in &mut file.http {
