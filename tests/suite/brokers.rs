@@ -33,7 +33,7 @@ fn run_with_quirk(workload: &str, quirk: &str, expected_code: i32) -> Option<Val
 #[test]
 #[ignore = "second tier: a server in Python"]
 fn a_client_process_runs_every_kind_of_workload() {
-    reserve(Load::Heavy);
+    reserve(Load::Alone);
     for name in ["exec-queue", "exec-workloads"] {
         let Some((code, results)) = run_case(name, "", None) else { return };
         assert_eq!(code, 0, "{name}: {}", results["reasons"]);
