@@ -210,7 +210,7 @@ impl Examination<'_> {
             let leader = loop {
                 match systems::leader(&**system, layout, STATUS_TIMEOUT).await {
                     None if system.leadership() == Leadership::Reported && Instant::now() < deadline => {
-                        sleep(START_INTERVAL).await
+                        sleep(START_INTERVAL).await;
                     }
                     found => break found.map_or(0, |(node, _)| node),
                 }

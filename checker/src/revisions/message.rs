@@ -197,7 +197,7 @@ impl fmt::Display for Keys<'_> {
         let is_prefix = ends.is_some_and(|((last, rest), next)| (&last.wrapping_add(1), rest) == next);
         match self.end {
             "" => write!(f, "{}", self.first),
-            "\0" => write!(f, "from {}", self.first),
+            "\0" => write!(f, "[{}, ∞)", self.first),
             _ if is_prefix => write!(f, "{}*", self.first),
             end => write!(f, "[{}, {end})", self.first),
         }

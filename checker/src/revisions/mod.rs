@@ -2,7 +2,7 @@
 //!
 //! Each response names a revision, and revisions give the order of all writes. So there is no search, and the time is nearly linear.
 //! Each anomaly is certain. If a write with an unknown outcome stays unseen, the keys that it may have changed are checked only in part
-//! until their next known change. The figures of the outcome say how often that happened.
+//! until their next known change or read. The figures of the outcome say how often that happened.
 //!
 //! | file | content |
 //! |---|---|

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::call::{Call, Method};
 use super::findings::{Anomaly, Findings};
+use super::message::Message;
 use crate::sorting::SharedSort;
 
 /// A revision that a call shows, from a position among the events on.
@@ -56,7 +57,7 @@ impl<'h> RealTime<'h> {
         let mut compactions = BTreeMap::new();
         for call in calls.iter().filter(|call| call.may_have_effect()) {
             let parts = call.step.response.list("responses").into_iter();
-            let revision = parts.map(|part| part.store_revision()).fold(call.revision, i64::max);
+            let revision = parts.map(Message::store_revision).fold(call.revision, i64::max);
             seen.push(Mark { position: call.end(), revision, call });
             if call.step.method == Method::Compact {
                 let revision = call.step.request.number("revision");

@@ -229,6 +229,8 @@ impl<'h> Replay<'h> {
             }
             if writes {
                 self.apply(call, leaf, revision);
+            } else if leaf.method == Method::Range && matches!(results.last(), Some(Ok(false))) {
+                self.store.learn(leaf, revision);
             }
         }
         match results.into_iter().collect::<Result<Vec<bool>, _>>() {

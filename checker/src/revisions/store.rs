@@ -125,15 +125,7 @@ impl<'h> Store<'h> {
             self.expect(one.key, revision, Some(*one))?;
         }
         let Some(mut matching) = self.range(request.keys(), revision) else {
-            let narrowing = [
-                "limit",
-                "count_only",
-                "min_mod_revision",
-                "max_mod_revision",
-                "min_create_revision",
-                "max_create_revision",
-            ];
-            let is_complete = narrowing.iter().all(|field| !request.at(field).exists());
+            let is_complete = asks_for_all(request);
             let mut missing = self
                 .keys(request.keys())
                 .into_iter()
@@ -174,6 +166,23 @@ impl<'h> Store<'h> {
         Ok(true)
     }
 
+    /// Takes the unknown states from the response to a Range of the latest revision.
+    pub(super) fn learn(&mut self, Step { request, response, .. }: Step<'h>, revision: i64) {
+        if !asks_for_all(request) || request.flag("keys_only") || request.number("revision") > 0 {
+            return;
+        }
+        let returned = response.key_values("kvs");
+        for key in self.keys(request.keys()) {
+            if self.at(key, revision).state == State::Unknown {
+                let state = returned
+                    .iter()
+                    .find(|one| one.key == key)
+                    .map_or(State::Absent, |&one| State::Present(one));
+                self.push(key, Version { revision, state, source: None });
+            }
+        }
+    }
+
     /// The call that made the latest change of any of these keys.
     pub(super) fn last_change(&self, keys: Keys<'h>, revision: i64) -> Option<&'h Call<'h>> {
         self.keys(keys)
@@ -196,6 +205,19 @@ fn sort_key<'h>(target: i64, one: &KeyValue<'h>) -> (i64, &'h str) {
         4 => (0, one.value),
         _ => (0, one.key),
     }
+}
+
+/// Whether a Range must return each key that exists in its range.
+fn asks_for_all(request: Message<'_>) -> bool {
+    let narrowing = [
+        "limit",
+        "count_only",
+        "min_mod_revision",
+        "max_mod_revision",
+        "min_create_revision",
+        "max_create_revision",
+    ];
+    narrowing.iter().all(|field| !request.at(field).exists())
 }
 
 fn passes_filters(request: Message<'_>, one: &KeyValue<'_>) -> bool {

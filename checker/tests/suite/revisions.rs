@@ -99,6 +99,7 @@ kv-put {"key":"c","value":"3"} -> {@5}
 kv-range {ALL} -> {@5,"count":2,"kvs":[["b","2",3,3,1,0],["c","3",5,5,1,0]]}
 "#;
     let changes = [
+        ("5,1,0]]}", "5,1,0]]}\nkv-range {ALL,\"count_only\":true} -> {@5,\"count\":3}", "wrong response"),
         (r#"delete {"key":"a"}"#, r#"delete {"key":"d"}"#, "wrong response"),
         (r#"3,3,1,0],"#, r#"4,3,2,0],"#, "write at a higher revision"),
         (r#"2,"kvs":["#, r#"3,"kvs":[["a","1",2,2,1,0],"#, ""),

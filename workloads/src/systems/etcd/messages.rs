@@ -179,7 +179,7 @@ messages! {
 }
 
 messages! {
-    [] [doc = ""]
+    [] [doc = "A field of `rpc.proto`."]
 
     KeyValue {
         1 key: Vec<u8> = [bytes = "vec"],

@@ -102,11 +102,8 @@ impl Knowledge {
     fn learn_keys(&mut self, part: &Value) {
         match (part, part[0].as_str()) {
             (_, Some(key)) => {
-                if self
-                    .keys
-                    .get(key)
-                    .is_none_or(|known| known[MOD_REVISION].as_i64() < part[MOD_REVISION].as_i64())
-                {
+                let known = self.keys.get(key).and_then(|known| known[MOD_REVISION].as_i64());
+                if known < part[MOD_REVISION].as_i64() {
                     self.keys.insert(key.to_owned(), part.clone());
                 }
             }
