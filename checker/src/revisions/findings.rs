@@ -111,7 +111,7 @@ impl<'h> Findings<'h> {
         calls.dedup_by_key(|call| call.start());
         let shown = |call: &&Call<'_>| FailureOperation {
             culprit: call.start() == first.culprit.start(),
-            label: label(call),
+            label: shortened(label(call)),
             ..FailureOperation::of(history, call.operation)
         };
         let others = || self.0.iter().skip(1).filter(|(other, _)| **other >= Anomaly::Unordered);
@@ -144,9 +144,9 @@ impl Finding<'_> {
     }
 }
 
-/// `Put /a = 17003 → revision 57`.
+/// `Put /a = 17003 → revision 57`. It has all steps of a transaction, because any of them can be the one that matters.
 fn label(call: &Call<'_>) -> String {
-    let request = shortened(request(call.step));
+    let request = request(call.step);
     match call.operation.outcome {
         Outcome::Fail => format!("{request} (failed)"),
         _ if !call.error().is_empty() => format!("{request} → error: {}", call.error()),

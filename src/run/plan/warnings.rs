@@ -40,6 +40,7 @@ impl Plan {
             "files" if !self.schedule.needs(Requirement::Fuse) => "without disk faults",
             "interval" if !self.uses_interval(system) => "without random faults",
             "concurrency" if !self.uses_concurrency(system) => "with `--rate`",
+            "option" if !self.uses_option(&flag.value, system) => "on the reads and watches of this workload",
             "election-timeout" if !self.uses_election_timeout(system) => "on this system",
             "heartbeat" if !self.uses_heartbeat(system) => "on this system",
             "observer" if oracles.observer == Some(true) && !self.uses_observer(system) => "on this system",
@@ -59,11 +60,20 @@ impl Plan {
         !faults::read_schedule(file, &faster, system).is_ok_and(|other| other == self.schedule)
     }
 
-    /// An open loop starts as many clients as its rate needs, unless clients are expensive or compete for leases.
+    /// An open loop starts as many clients as its rate needs, unless clients are expensive, compete for leases, or have watch streams.
     fn uses_concurrency(&self, system: &dyn System) -> bool {
-        let workloads = self.arguments.workloads().unwrap_or_default();
-        let has_leases = workloads.iter().any(|workload| workload.model() == ModelKind::Lease);
-        self.arguments.rate.is_none() || system.needs_few_clients() || has_leases
+        let needs_few = self.has_model(ModelKind::Lease) || self.has_model(ModelKind::Etcd);
+        self.arguments.rate.is_none() || system.needs_few_clients() || needs_few
+    }
+
+    /// The workloads of etcd's API draw their kinds of reads and watches from the seed.
+    fn uses_option(&self, option: &str, system: &dyn System) -> bool {
+        let is_drawn = option.starts_with("read=") || option.starts_with("watches=");
+        !(is_drawn && system.name() == "etcd" && self.has_model(ModelKind::Etcd))
+    }
+
+    fn has_model(&self, model: ModelKind) -> bool {
+        self.arguments.workloads().unwrap_or_default().iter().any(|workload| workload.model() == model)
     }
 
     fn uses_observer(&self, system: &dyn System) -> bool {

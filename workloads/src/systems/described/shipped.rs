@@ -114,10 +114,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_has_a_status_in_at_most_80_lines() {
+    fn each_has_a_status_and_commands_in_at_most_80_lines() {
         for shipped in SHIPPED {
             let Described { plan, .. } = shipped.described();
             assert!(plan.reports_leader() && plan.file.install.is_some(), "{}", shipped.name);
+            let has_commands = !plan.file.commands.described().is_empty() || !plan.file.faults.is_empty();
+            assert!(has_commands || shipped.name == "kafka", "{}", shipped.name);
             assert!(shipped.text.lines().count() <= 80, "{}", shipped.name);
         }
     }

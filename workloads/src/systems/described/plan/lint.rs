@@ -12,6 +12,7 @@ use super::access::has_value;
 use super::launch::{FACTS, check_conditions, variable};
 use super::placeholders::names_others;
 use super::{Leader, certificates};
+use crate::etcd_method::Method;
 use crate::operation::Operation;
 use crate::systems::described::file::probe::{At, Probe, Transport};
 use crate::systems::described::file::request::{Request, Sign, has_result};
@@ -369,7 +370,8 @@ impl Lint<'_> {
         }
         let sample: Vec<_> = workload::all().iter().flat_map(|one| workload::sample(&**one)).collect();
         let known: BTreeSet<&str> = sample.iter().map(|operation| operation.f).collect();
-        let is_unknown = |f: &&String| !known.contains(f.as_str()) && *f != TXN_ONCE;
+        let is_unknown =
+            |f: &&String| !known.contains(f.as_str()) && *f != TXN_ONCE && Method::named(f).is_none();
         if let Some(f) = file.operations.iter().flatten().find(is_unknown) {
             self.unused(&["operations"], &format!(" for `{f}`: no workload has this operation"), "\"read\"");
         }
