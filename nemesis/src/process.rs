@@ -423,7 +423,12 @@ impl Process {
                         "process {id} does not react to {signal}: the states of its threads are {states}"
                     )));
                 }
-                Some(_) => std::thread::sleep(Duration::from_micros(200)),
+                Some((id, states)) => {
+                    if is_stopped && states.contains(&'D') {
+                        stop_each_thread(id);
+                    }
+                    std::thread::sleep(Duration::from_micros(200));
+                }
             }
         }
     }
@@ -457,6 +462,15 @@ fn thread_states(process: u32) -> Vec<char> {
     let process = procfs::process::Process::new(process.cast_signed());
     let tasks = process.and_then(|process| process.tasks()).into_iter().flatten();
     tasks.filter_map(|task| Some(task.ok()?.stat().ok()?.state)).collect()
+}
+
+/// The kernel gives the signal of a process to one thread, which stops the others. A thread in `vfork` or in a slow sync cannot do that.
+fn stop_each_thread(process: u32) {
+    let tasks = procfs::process::Process::new(process.cast_signed()).and_then(|process| process.tasks());
+    for task in tasks.into_iter().flatten().flatten() {
+        // SAFETY: the call has no pointers. It fails without effect if the thread has ended.
+        unsafe { libc::syscall(libc::SYS_tgkill, task.pid, task.tid, libc::SIGSTOP) };
+    }
 }
 
 /// How a process ended, as text.

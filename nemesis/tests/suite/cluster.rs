@@ -72,6 +72,25 @@ fn nodes_are_killed_paused_and_restarted() {
 }
 
 #[test]
+#[ignore = "second tier: a server in Python"]
+fn a_node_is_paused_while_its_first_thread_cannot_take_a_signal() {
+    // The child waits at the pipe before its `exec`, so the first thread stays in `vfork`.
+    let script = r#"mkfifo pipe; exec python3 -c 'import os, threading, time
+threading.Thread(target=time.sleep, args=[60]).start()
+opened = [(os.POSIX_SPAWN_OPEN, 9, name, os.O_CREAT, 0o600) for name in ["waits", "pipe"]]
+os.posix_spawn("/bin/true", ["true"], {}, file_actions=opened)'"#;
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut cluster = cluster(folder.path(), &[script]);
+    cluster.start(0).expect("a start");
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !cluster.folders()[0].join("waits").exists() {
+        assert!(Instant::now() < deadline, "the child has not started");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    assert_eq!(state(cluster.pause(&[0]).expect("a pause")[0]), Some('D'));
+}
+
+#[test]
 fn a_node_that_ends_by_itself_is_a_crash_and_its_children_are_killed() {
     let folder = tempfile::tempdir().expect("a folder");
     let script = "sleep 60 & echo $! > child; echo broken >&2; exit 3";
