@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 use super::starvation::Machine;
 use super::{RunArguments, maelstrom};
 
+/// Up to this rate, the user wants a cluster that is often idle. Probes would fill each pause, and hide the bugs that need one.
+const IDLE_RATE: f64 = 8.0;
+
 /// What is known at the moment when the load ends.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Availability {
@@ -55,7 +58,8 @@ pub(super) fn probes<'a>(
     system: &'a dyn System,
     workloads: &[Box<dyn Workload>],
 ) -> Option<Probes<'a>> {
-    if arguments.exact || arguments.checks.is_some() || maelstrom::is_program(arguments) {
+    let is_idle = arguments.rate.is_some_and(|rate| rate <= IDLE_RATE);
+    if is_idle || arguments.exact || arguments.checks.is_some() || maelstrom::is_program(arguments) {
         return None;
     }
     // A program of the user may know no other requests than those of its workload.
