@@ -23,7 +23,7 @@ CONFIGURATION = """
 api_addr = "http://127.0.0.1:1820N", cluster_addr = "https://127.0.0.1:1821N", disable_mlock = true
 listener "tcp" { address = "127.0.0.1:1820N", cluster_address = "127.0.0.1:1821N", tls_disable = true }
 storage "raft" {
-  path = ".", node_id = "N", performance_multiplier = 1, autopilot_reconcile_interval = "1s"
+  path = ".", node_id = "N", performance_multiplier = 1
   retry_join { leader_api_addr = "http://127.0.0.1:18200" }
 }
 """

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::starvation::Machine;
 use super::{RunArguments, maelstrom};
 
-/// Up to this rate, the user wants a cluster that is often idle. Probes would fill each pause, and hide the bugs that need one.
+/// Up to this rate, or with a single client, the user wants a cluster that is often idle. Probes would fill each pause, and hide the bugs that need one.
 const IDLE_RATE: f64 = 8.0;
 
 /// What is known at the moment when the load ends.
@@ -58,7 +58,7 @@ pub(super) fn probes<'a>(
     system: &'a dyn System,
     workloads: &[Box<dyn Workload>],
 ) -> Option<Probes<'a>> {
-    let is_idle = arguments.rate.is_some_and(|rate| rate <= IDLE_RATE);
+    let is_idle = arguments.rate.map_or(arguments.concurrency == "1", |rate| rate <= IDLE_RATE);
     if is_idle || arguments.exact || arguments.checks.is_some() || maelstrom::is_program(arguments) {
         return None;
     }

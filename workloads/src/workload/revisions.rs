@@ -29,7 +29,7 @@ const GRANTS: usize = 3;
 
 const MIX: &[Share] = &[
     Share { weights: &[50, 300, 900], writes: true, draw: single_put },
-    Share { weights: &[30, 100, 300], writes: true, draw: single_delete },
+    Share { weights: &[30, 100, 300, 900], writes: true, draw: single_delete },
     Share { weights: &[50, 300], writes: true, draw: transaction },
     Share { weights: &[100, 200], writes: false, draw: read },
     Share { weights: &[20], writes: false, draw: read_transaction },

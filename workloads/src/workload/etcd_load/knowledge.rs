@@ -24,6 +24,8 @@ pub(crate) struct Features {
     pub(crate) leases: bool,
     pub(crate) nested_transactions: bool,
     pub(crate) past_in_transactions: bool,
+    /// Clients wait for the end of each compaction. Otherwise compactions queue up, and the store never rests in one.
+    pub(crate) awaited_compactions: bool,
 }
 
 pub(crate) struct Knowledge {
@@ -47,8 +49,9 @@ pub(crate) struct Knowledge {
 impl Knowledge {
     pub(super) fn new(seed: [u8; 32]) -> Knowledge {
         let mut random = ChaCha8Rng::from_seed(seed);
-        let [users, leases, nested_transactions, past_in_transactions] = random.random();
-        let features = Features { users, leases, nested_transactions, past_in_transactions };
+        let [users, leases, nested_transactions, past_in_transactions, awaited_compactions] = random.random();
+        let features =
+            Features { users, leases, nested_transactions, past_in_transactions, awaited_compactions };
         let (keys, leases, roles, weights) = <_>::default();
         Knowledge {
             features,

@@ -156,7 +156,7 @@ pub(super) fn compact(draw: &mut Draw<'_>) -> Operation {
         draw.known.compacted = revision.max(draw.known.compacted);
     }
     let mut request = json!({ "revision": revision });
-    draw.maybe_set(&mut request, "physical", 0.2);
+    draw.maybe_set(&mut request, "physical", if draw.known.features.awaited_compactions { 1.0 } else { 0.2 });
     operation(Method::Compact, request)
 }
 
