@@ -48,7 +48,15 @@ fn go<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     let start =
         log.iter().rposition(|line| line.starts_with("panic: ") || line.starts_with("fatal error: "))?;
     let is_message = |line: &&str| !line.starts_with("goroutine ") && *line != "runtime stack:";
-    Some(log[start..].iter().copied().take_while(is_message).collect())
+    // The first frames are those of the runtime and of the logger.
+    let is_place = |line: &&str| {
+        let is_helper = ["/runtime/", "zap", "logger", "/log/"].iter().any(|name| line.contains(name));
+        line.starts_with('\t') && line.contains(".go:") && !is_helper
+    };
+    let lines = log[start..].iter().copied();
+    let place =
+        lines.clone().find(is_place).and_then(|line| line.split_whitespace().next()?.rsplit('/').next());
+    Some(lines.take_while(is_message).chain(place).collect())
 }
 
 /// The first panic: the later ones are those of threads that find a lock poisoned or a channel closed.
@@ -125,8 +133,8 @@ mod tests {
         let rust = "   0: rust_begin_unwind\n             at library/std/src/panicking.rs:1\n".repeat(50);
         let java = "\tat Log.read(Log.java:7)\n".repeat(50);
         for (log, expected) in [
-            (format!("fatal error: out of memory\n\nruntime stack:\n{go}"), "fatal error: out of memory"),
-            (format!("panic: tocommit(7) is out of range\n\n{go}exit status 2\n"), "panic: tocommit(7) is out of range"),
+            (format!("fatal error: out of memory\n\nruntime stack:\n{go}"), "fatal error: out of memory / main.go:7"),
+            (format!("panic: tocommit(7) is out of range\n\n{go}exit status 2\n"), "panic: tocommit(7) is out of range / main.go:7"),
             (
                 format!(
                     "thread 'raft' (7) panicked at src/log.rs:9:5:\nno entry 7\nstack backtrace:\n{rust}\

@@ -90,6 +90,13 @@ pub fn parse_ledger(text: &str) -> Result<Vec<FaultSpan>, LedgerError> {
     Ok(spans.into_values().collect())
 }
 
+/// Whether this kind of fault kills nodes, and starts them again as the same members.
+#[doc(hidden)]
+pub fn restarts_nodes(kind: &str) -> bool {
+    ["kill", "power-loss", "torn-write", "crash-point", "swap-addresses", "amnesia", "rollback"]
+        .contains(&kind)
+}
+
 impl FaultSpan {
     /// Whether a probe showed that the fault took effect.
     pub fn proven(&self) -> bool {

@@ -90,6 +90,16 @@ pub(crate) fn last_lines(folder: &Path, wanted: impl Fn(&String) -> bool) -> Vec
     logs.filter(|log| !log.lines.is_empty()).collect()
 }
 
+/// Gives `take` each line of the logs that has a time, and the last ones without, with the name of their node.
+pub(crate) fn for_each_line(folder: &Path, results: &Results, mut take: impl FnMut(&str, Line)) {
+    for (node, folder) in nodes(folder) {
+        for (source, file) in [("stderr", "stderr.log"), ("stdout", "stdout.log")] {
+            let (timed, last) = log_lines(&folder.join(file), source, results.wall_start_ns, |_| true);
+            timed.into_iter().chain(last).for_each(|line| take(&node, line));
+        }
+    }
+}
+
 /// Each new term, in order of time.
 pub(crate) fn terms(folder: &Path, results: &Results) -> Vec<TermChange> {
     let mut seen: Vec<TermChange> = Vec::new();

@@ -4,7 +4,7 @@ use rafture_checker::failure::Failure;
 use rafture_checker::verdict::Verdict;
 use serde_json::Value;
 
-use crate::fault::{FaultSpan, LeaderChange};
+use crate::fault::{FaultSpan, LeaderChange, restarts_nodes};
 use crate::results::{CheckerResult, Results};
 use crate::wording::duration;
 
@@ -69,11 +69,42 @@ pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange])
         false => format!("{} was leader of term {}", leader.node, leader.term),
     });
     let known: Vec<String> = effects.chain(leader).collect();
-    Some(match known.split_last() {
+    let sentence = match known.split_last() {
         None => format!("{node} answered"),
         Some((only, [])) => format!("{node} answered; {only}"),
         Some((last, others)) => format!("{node} answered; {}, and {last}", others.join(", ")),
-    })
+    };
+    let Some(restart) = restart_before(failure, faults) else { return Some(sentence) };
+    let (nodes, earlier) = (restart.nodes.join(" "), began_ns.saturating_sub(restart.planned_ns));
+    let proofs = restart.evidence.iter().flat_map(|evidence| evidence.split("; "));
+    let loss =
+        proofs.filter(|proof| proof.contains("unsynced block")).map(|proof| format!(" ({proof})")).next();
+    Some(format!(
+        "{sentence}. After the write, and {} before this operation, `{}` had stopped {nodes}{}",
+        duration(earlier as f64 / 1e6),
+        restart.label,
+        loss.unwrap_or_default()
+    ))
+}
+
+/// The fault that has restarted nodes between the last acknowledged write of a counterexample and the operation that misses it.
+/// Then the write is probably lost, and not only late. A fault that takes data comes before a kill.
+pub(crate) fn restart_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> Option<&'f FaultSpan> {
+    let culprit = failure.operations.iter().find(|operation| operation.culprit)?;
+    let others = || failure.operations.iter().filter(|one| !one.culprit && one.completed_ns.is_some());
+    let last_write = others().filter(|one| one.f != "read").map(|one| one.invoked_ns).max();
+    let written_ns = last_write.or_else(|| others().map(|one| one.invoked_ns).min())?;
+    let restarts = faults.iter().filter(|fault| {
+        // These kill again and again, or at a moment that they wait for.
+        let is_lasting =
+            ["crash-point", "torn-write", "kill:"].iter().any(|name| fault.label.starts_with(name));
+        let last_kill_ns = if is_lasting { fault.undone_ns } else { fault.applied_ns };
+        fault.proven()
+            && restarts_nodes(&fault.kind)
+            && last_kill_ns > Some(written_ns)
+            && Some(fault.planned_ns) < culprit.completed_ns
+    });
+    restarts.max_by_key(|fault| (fault.kind != "kill", fault.planned_ns))
 }
 
 /// How long a fault had affected its nodes at this time. `None` if it began later or ended long before.

@@ -49,6 +49,11 @@ impl Shard {
     pub(super) fn select<T>(self, tasks: impl IntoIterator<Item = T>) -> Vec<T> {
         tasks.into_iter().skip(self.number - 1).step_by(self.of).collect()
     }
+
+    /// The position among all tasks of this shard's task number `own`, both from 0.
+    pub(super) fn index(self, own: usize) -> usize {
+        own * self.of + self.number - 1
+    }
 }
 
 impl std::str::FromStr for Shard {

@@ -18,7 +18,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
 const FREQUENT_FLAGS: [(&str, &str); 10] = [
     ("run", "system nodes workload faults time-limit rate seed defect dry-run json"),
     ("hunt", "budget jobs system nodes workload faults time-limit defect json"),
-    ("campaign", "shard jobs store json"),
+    ("campaign", "system time-budget shard jobs store json"),
     ("check", "format model consistency time-limit html json"),
     ("tune", "system nodes rtt target-outage real sim metrics"),
     ("sim", "seeds seed defect scenario adaptor budget"),

@@ -299,7 +299,9 @@ impl Search<'_> {
         // The run replaces the name by that of the file in its own folder.
         let arguments = self.plan.arguments.with_schedule(Path::new(run::SCHEDULE_FILE));
         let arguments = RunArguments { disturb: self.disturb(), ..arguments };
-        Plan { arguments, schedule: schedule.clone(), ..self.plan.clone() }
+        // With the labels of the run, each trial would count as a further failure of its commit and its night.
+        let labels = [("trial".to_owned(), "shrink".to_owned())].into();
+        Plan { arguments, labels, schedule: schedule.clone(), ..self.plan.clone() }
     }
 
     fn describe_failures(&self) -> String {

@@ -14,6 +14,7 @@ use rafture_workloads::systems::{self, Layout, NodeLayout, Settings, Status, Sys
 use tokio::runtime::Handle;
 
 use super::Plan;
+use crate::command_line::quoted;
 use crate::error::Error;
 
 pub(super) struct TestCluster {
@@ -62,6 +63,14 @@ impl TestCluster {
                 spec.program = shell.upload(&rafture)?;
             }
         }
+        let line = |spec: &NodeSpec| {
+            let words =
+                [spec.program.as_os_str()].into_iter().chain(spec.arguments.iter().map(AsRef::as_ref));
+            Vec::from_iter(words.map(|word| quoted(&word.to_string_lossy()))).join(" ") + "\n"
+        };
+        let file = folder.join("commands.txt");
+        std::fs::write(&file, String::from_iter(specs.iter().map(line)))
+            .map_err(|source| Error::UnwritableFile(file, source))?;
         let mut cluster = launcher::cluster::<Error>(hosts, specs, plan.schedule.needs(Requirement::Fuse))?;
         if let Some(disks) = &mut cluster.disks {
             if system.has_strict_disk() {

@@ -48,7 +48,7 @@ mod plan_file;
 pub(crate) mod process;
 mod progress;
 mod recovery;
-mod retention;
+pub(crate) mod retention;
 mod roll_call;
 pub(crate) mod seen_leaders;
 mod starvation;
@@ -197,6 +197,10 @@ fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Resul
     let plan = &plan.in_folder(folder.path());
     plan.write(&folder)?;
     folder.write_atomic(SCHEDULE_FILE, plan.recorded(folder.path()).as_bytes())?;
+    // The user's file can change before anybody looks into the run.
+    if let Some(text) = description(&plan.arguments) {
+        folder.write_atomic("description.toml", text.as_bytes())?;
+    }
     // They stay empty if the cluster does not start.
     folder.write_atomic("history.jsonl", b"")?;
     folder.write_atomic("faults.jsonl", b"")?;
@@ -225,6 +229,13 @@ fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Resul
     }
     hand_over(&store, folder.path());
     Ok(Finished { results, folder })
+}
+
+/// The text that describes the system, if it is a description.
+fn description(arguments: &RunArguments) -> Option<String> {
+    let name = Some(arguments.system_name()).filter(|name| systems::described::is_description(name))?;
+    let shipped = systems::described::Shipped::named(name).map(|shipped| shipped.text.to_owned());
+    shipped.or_else(|| Path::new(name).is_file().then(|| read_text(Path::new(name), "").ok())?)
 }
 
 /// Where the cluster runs.

@@ -27,8 +27,8 @@ const REPORTS: [&str; 4] = ["report.html", "plots", "summary.md", "junit.xml"];
 pub(super) fn apply(store: &Store, run: &RunFolder, name: &str, keep: Keep) -> Result<(), StoreError> {
     match keep {
         Keep::All => Ok(()),
-        Keep::Reports => delete(run, &RAW_DATA),
-        Keep::Results => delete(run, &RAW_DATA).and_then(|()| delete(run, &REPORTS)),
+        Keep::Reports => keep_reports(run),
+        Keep::Results => keep_results(run),
         Keep::Recent => {
             delete_node_data(run)?;
             let recent = store.runs_of(name).into_iter().rev().filter(is_recent);
@@ -45,7 +45,15 @@ fn is_recent(run: &RunFolder) -> bool {
         && Plan::read(run).is_ok_and(|plan| plan.arguments.keep == Keep::Recent)
 }
 
-fn delete_node_data(run: &RunFolder) -> Result<(), StoreError> {
+pub(crate) fn keep_reports(run: &RunFolder) -> Result<(), StoreError> {
+    delete(run, &RAW_DATA)
+}
+
+pub(crate) fn keep_results(run: &RunFolder) -> Result<(), StoreError> {
+    keep_reports(run).and_then(|()| delete(run, &REPORTS))
+}
+
+pub(crate) fn delete_node_data(run: &RunFolder) -> Result<(), StoreError> {
     let nodes = fs::read_dir(run.path().join("nodes")).into_iter().flatten().flatten();
     // Steps of a description may leave files and links beside the folders of the nodes.
     let nodes = nodes.filter(|node| node.file_type().is_ok_and(|kind| kind.is_dir()));

@@ -16,6 +16,7 @@ mod fault_cases;
 mod faults;
 mod hosts;
 mod maelstrom;
+mod nights;
 mod node;
 mod observer;
 mod old_names;

@@ -198,7 +198,7 @@ impl Files {
     }
 
     /// The path relative to the data folder. `None` for a file of the controller, or one that was removed.
-    fn path_of(&self, (number, name): Place<'_>) -> Option<PathBuf> {
+    pub(super) fn path_of(&self, (number, name): Place<'_>) -> Option<PathBuf> {
         let mut path = fs::read_link(self.inode(number).ok()?.path()).ok()?;
         path.extend(name);
         Some(path.strip_prefix(&self.backing).ok()?.to_owned()).filter(|path| !pick::is_own(path))

@@ -66,6 +66,8 @@ pub(super) type Owner = (Uid, Gid);
 pub(super) struct Stale {
     pub(super) inodes: Vec<u64>,
     pub(super) names: Vec<Entry>,
+    /// The files of the program that have lost data.
+    pub(super) paths: Vec<PathBuf>,
 }
 
 pub(super) fn system(error: nix::errno::Errno) -> Errno {
@@ -146,7 +148,7 @@ impl Files {
 
     /// Loses unsynced data.
     pub(super) fn lose(&self, loss: Loss, promise: Promise) -> io::Result<(LostData, BeyondExt4, Stale)> {
-        let mut stale = Stale { inodes: self.forget_dropped()?, names: Vec::new() };
+        let mut stale = Stale { inodes: self.forget_dropped()?, names: Vec::new(), paths: Vec::new() };
         let mut beyond = BeyondExt4::default();
         let _closed = self.close_gate();
         let mut names = locked(&self.names);
@@ -200,6 +202,7 @@ impl Files {
             };
             if is_program(&inode) {
                 lost = lost.and(of_file);
+                stale.paths.extend(self.path_of((INodeNo(inode.id), None)));
             }
             stale.inodes.push(inode.id);
         }

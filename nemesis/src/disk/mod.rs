@@ -276,7 +276,7 @@ impl Disks {
                 Loss::OneFile(seed) => Loss::OneFile(seed ^ node as u64),
             };
             let disk = &mut self.disks[node];
-            (disk.probe.lost, disk.probe.beyond) =
+            (disk.probe.lost, disk.probe.beyond, disk.probe.lost_files) =
                 disk.run("lose unsynced data in", |mount, _| mount.lose_as(loss, promise))?;
             disk.assumptions.extend(disk.probe.assumed());
         }

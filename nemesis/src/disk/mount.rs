@@ -202,18 +202,22 @@ impl Mount {
 
     /// Loses unsynced data. No program may use the folder meanwhile.
     pub fn lose(&self, loss: Loss) -> io::Result<LostData> {
-        self.lose_as(loss, loss.promise()).map(|(lost, _)| lost)
+        self.lose_as(loss, loss.promise()).map(|(lost, ..)| lost)
     }
 
-    /// Like [`Mount::lose`], on a disk with this promise.
-    pub(super) fn lose_as(&self, loss: Loss, promise: Promise) -> io::Result<(LostData, BeyondExt4)> {
+    /// Like [`Mount::lose`], on a disk with this promise. Also returns the files that have lost data.
+    pub(super) fn lose_as(
+        &self,
+        loss: Loss,
+        promise: Promise,
+    ) -> io::Result<(LostData, BeyondExt4, Vec<PathBuf>)> {
         self.flush()?;
         let (lost, beyond, stale) = self.files.lose(loss, promise)?;
         self.invalidate(stale.inodes)?;
         for (folder, name) in stale.names {
             self.notifier.inval_entry(INodeNo(folder.id), &name)?;
         }
-        Ok((lost, beyond))
+        Ok((lost, beyond, stale.paths))
     }
 
     /// What answers `sync` and `syncfs` for this folder.

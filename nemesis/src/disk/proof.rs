@@ -1,7 +1,7 @@
 //! Proves that the condition of a disk takes effect: by what programs have met, or by calls of the controller.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -30,6 +30,7 @@ pub struct DiskProbe {
     is_marked: Arc<AtomicBool>,
     /// What was lost last.
     pub(super) lost: LostData,
+    pub(super) lost_files: Vec<PathBuf>,
     pub(super) beyond: BeyondExt4,
     /// The kernel does not let us see the calls of `sync` and `syncfs`.
     pub(super) misses_whole_syncs: bool,
@@ -61,6 +62,7 @@ impl DiskProbe {
             mount,
             is_marked: Arc::default(),
             lost,
+            lost_files: Vec::new(),
             beyond: BeyondExt4::default(),
             misses_whole_syncs: false,
             replacement: None,
@@ -237,8 +239,12 @@ impl DiskProbe {
             return Err("the node has no file in the folder of its data".into());
         }
         let kept = if is_torn { format!(" ({kept_sectors} sectors kept)") } else { String::new() };
+        let paths =
+            Vec::from_iter(self.lost_files.iter().take(3).map(|path| format!("`{}`", path.display())));
+        let paths =
+            if paths.is_empty() { String::new() } else { format!(", not synced: {}", paths.join(" ")) };
         let lost = format!(
-            "restored as last synced: {} in {}{kept}, {}{}",
+            "restored as last synced: {} in {}{kept}, {}{paths}{}",
             plural(blocks, "unsynced block"),
             plural(files, "file"),
             plural(names, "name"),

@@ -1,9 +1,15 @@
 //! One night of a campaign: which runs it had, what failed and why, what is new, and how the figures changed.
 //!
-//! This module has plain data and pure functions. It does not start runs or read files. `text` renders a night as Markdown and
+//! This module starts no run, and only `coverage` reads files. `text` renders a night as Markdown and
 //! for the terminal, `page` as HTML.
 
+#[doc(hidden)]
+pub mod coverage;
+#[doc(hidden)]
+pub mod failures;
 mod page;
+#[doc(hidden)]
+pub mod signature;
 mod stored;
 mod text;
 
@@ -17,9 +23,10 @@ use crate::fault::FaultSpan;
 use crate::measure;
 use crate::results::{OutageQuantiles, Results};
 use crate::wording;
+use failures::Status;
 
 pub use page::html;
-pub use stored::{StoredEntry, StoredNight};
+pub use stored::{Facts, Setup, StoredEntry, StoredNight};
 pub use text::{junit, markdown, terminal};
 
 /// The record of one run of a night. It remains when the folder of the run is deleted.
@@ -129,14 +136,15 @@ pub struct Figures {
     pub throughput: Option<f64>,
 }
 
-/// Failures with the same cause.
+/// Runs with the same signature, or with the same cause if they have none.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Group<'a> {
-    pub(crate) cause: &'a Cause,
-    /// In the order of the matrix.
+    pub(crate) title: String,
     pub(crate) entries: Vec<&'a Entry>,
-    /// Whether the previous night had no such failure. `None` without a previous night.
-    pub(crate) is_new: Option<bool>,
+    pub(crate) status: Option<Status>,
+    pub(crate) sentence: &'a str,
+    pub(crate) command: &'a str,
+    pub(crate) notes: Vec<String>,
 }
 
 impl Entry {
@@ -191,6 +199,12 @@ impl Entry {
 
     fn counts_for_figures(&self) -> bool {
         self.verdict == Verdict::Valid && !self.is_overloaded && self.driven_s > 0.0
+    }
+
+    /// Whether the run says something about the system.
+    #[doc(hidden)]
+    pub fn is_conclusive(&self) -> bool {
+        matches!(self.verdict, Verdict::Valid | Verdict::Invalid)
     }
 
     /// Whether the run counts as a failure.
@@ -261,17 +275,26 @@ impl Night {
     }
 
     /// The failures by cause. The worst verdicts come first, then the most frequent causes.
-    pub(crate) fn groups(&self) -> Vec<Group<'_>> {
+    fn groups(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Group<'_>> {
         let mut groups: BTreeMap<&Cause, Vec<&Entry>> = BTreeMap::new();
-        for entry in &self.entries {
+        for entry in self.entries.iter().filter(|entry| is_wanted(entry)) {
             if let Some(cause) = &entry.cause {
                 groups.entry(cause).or_default().push(entry);
             }
         }
-        let is_new = |cause: &Cause| self.before.as_ref().map(|before| !before.causes.contains(cause));
+        let status = |cause: &Cause| {
+            Some(if self.before.as_ref()?.causes.contains(cause) { Status::Seen } else { Status::New })
+        };
         let mut groups: Vec<Group<'_>> = groups
             .into_iter()
-            .map(|(cause, entries)| Group { cause, entries, is_new: is_new(cause) })
+            .map(|(cause, entries)| Group {
+                title: cause.to_string(),
+                status: status(cause),
+                sentence: &entries[0].sentence,
+                command: &entries[0].command,
+                notes: Vec::new(),
+                entries,
+            })
             .collect();
         groups.order_by_key(|group| {
             let worst = Verdict::worst(group.entries.iter().map(|entry| entry.verdict));
@@ -311,7 +334,8 @@ impl Night {
 
     /// What the next night needs to know about this one.
     pub fn as_previous(&self) -> PreviousNight {
-        let causes = self.groups().into_iter().map(|group| group.cause.clone()).collect();
+        let causes =
+            self.groups(|_| true).into_iter().filter_map(|group| group.entries[0].cause.clone()).collect();
         PreviousNight { night: self.night.clone(), causes, figures: self.figures() }
     }
 
@@ -336,7 +360,7 @@ mod tests {
         Entry { verdict, cause, ..Entry::of(cell, format!("register · run {}", cell + 1), &results, &[]) }
     }
 
-    fn night(entries: Vec<Entry>) -> Night {
+    pub(super) fn night(entries: Vec<Entry>) -> Night {
         Night {
             name: "nightly".into(),
             night: "20261126T020000".into(),
@@ -363,7 +387,7 @@ mod tests {
     fn failures_with_one_cause_are_one_group_and_the_worst_group_comes_first() {
         let night = failing();
         let groups: Vec<(String, usize)> =
-            night.groups().iter().map(|group| (group.cause.to_string(), group.entries.len())).collect();
+            night.groups(|_| true).iter().map(|group| (group.title.clone(), group.entries.len())).collect();
         assert_eq!(
             groups,
             [
@@ -388,12 +412,12 @@ mod tests {
             entry(2, Verdict::Invalid, Some(("dirty read", "clock"))),
         ]);
         assert!(
-            night.groups().iter().all(|group| group.is_new.is_none()),
+            night.groups(|_| true).iter().all(|group| group.status.is_none()),
             "without a previous night, nothing is new or known"
         );
         night.before = Some(before.as_previous());
-        let new: Vec<Option<bool>> = night.groups().iter().map(|group| group.is_new).collect();
-        assert_eq!(new, [Some(true), Some(false)], "dirty read is new, stale read is not");
+        let new: Vec<_> = night.groups(|_| true).iter().map(|group| group.status).collect();
+        assert_eq!(new, [Some(Status::New), Some(Status::Seen)], "dirty read is new, stale read is not");
         let gone: Vec<String> = night.gone().iter().map(|cause| cause.anomaly.clone()).collect();
         assert_eq!(gone, ["lost update", ""]);
         let text = markdown(&night);
@@ -410,7 +434,8 @@ mod tests {
             let files: Vec<_> =
                 entries.iter().map(|entry| StoredEntry::new(entry.clone(), results)).collect();
             let night = Night { before: before.map(|before| before.night.as_previous()), ..night(entries) };
-            let file = serde_json::to_string(&StoredNight::new(night, &files, before)).expect("plain data");
+            let file = serde_json::to_string(&StoredNight::new(night, &files, before, Setup::default()))
+                .expect("plain data");
             serde_json::from_str::<StoredNight>(&file).expect("a night")
         };
         let first = stored(Some(&results), Some(&stored(None, None)));

@@ -2,59 +2,79 @@
 
 use maud::{Markup, PreEscaped, html};
 
+use super::failures::Status;
 use super::stored::NightTimes;
-use super::text::{canary_sentence, figures, overload_note, previous, sentence};
-use super::{Entry, Group, Night};
+use super::text::{figures, overload_note, previous, sentence};
+use super::{Entry, Group, Night, StoredNight};
 use crate::page::Column::{Number, Text};
 use crate::page::{self, SCRIPT, STYLE, command, document, prose, table};
 use crate::wording::{capitalized, counted, duration, rate};
 
 /// At most this many runs of one cause are listed with it. The table of all runs has the others.
-const LISTED_MAX: usize = 12;
+const LISTED_MAX: usize = 6;
 
 /// The page. `link` returns the address of a run's report for the run's folder in the store.
 pub fn html(night: &Night, link: &dyn Fn(&str) -> String) -> String {
-    html_with(night, &NightTimes::default(), link)
+    StoredNight::plain(night).html(link)
 }
 
-pub(super) fn html_with(night: &Night, times: &NightTimes, link: &dyn Fn(&str) -> String) -> String {
-    let title = format!("{} · {} · {}", night.verdict(), night.name, night.night);
-    document(&title, &[STYLE], &content(night, times, link), &html! {}, &[SCRIPT])
-}
+impl StoredNight {
+    /// The night as a page. `link` returns the address of a run's report.
+    pub fn html(&self, link: &dyn Fn(&str) -> String) -> String {
+        let title = format!("{} · {} · {}", self.verdict(), self.night.name, self.night.night);
+        document(&title, &[STYLE], &self.content(link), &html! {}, &[SCRIPT])
+    }
 
-/// The content of the page without its frame.
-pub(super) fn content(night: &Night, times: &NightTimes, link: &dyn Fn(&str) -> String) -> Markup {
-    let verdict = night.verdict();
-    html! {
-        header class=(verdict) {
-            p.eyebrow { (night.name) " · " (night.night) }
-            h1 { (capitalized(&verdict.to_string())) }
-            p.why { (sentence(night)) }
-            @for canary in &night.canaries { p.note { (prose(&capitalized(&canary_sentence(canary)))) } }
+    /// The same without the frame of the page.
+    pub(crate) fn content(&self, link: &dyn Fn(&str) -> String) -> Markup {
+        let (night, verdict) = (&self.night, self.verdict());
+        html! {
+            header class=(verdict) {
+                p.eyebrow { (night.name) " · " (night.night) }
+                h1 { (capitalized(&verdict.to_string())) }
+                p.why { (sentence(night, self.setup.is_exploring)) }
+                @for note in self.notes() { p.note { (prose(&capitalized(&note))) } }
+            }
+            (failures(self, link))
+            @if self.setup.is_exploring { section {
+                h2 { "What all nights have covered" }
+                (page::figures("Faults by the role of their target, and by what the cluster was doing", &self.coverage.table()))
+                p.note { "Snapshots and compactions count only if the log of the target names them, with a time." }
+                @for (title, items) in self.coverage.lists() {
+                    details { summary { (title) } ul { @for item in items { li { code { (item) } } } } }
+                }
+            } }
+            @if night.has_load() { section {
+                h2 { "Recovery and throughput" }
+                @if self.setup.is_exploring { p.note { "Only the first runs count here, because they are the same in each night." } }
+                @let figures = figures(self);
+                @if figures.len() > 1 { (page::figures("Figures of the valid runs of each system", &figures)) }
+                @else { p { "There are no figures: no run was valid on a machine that was not overloaded." } }
+                @if let Some(note) = overload_note(&self.comparable()) { p.note { (prose(&note)) } }
+            } }
+            (runs(night, &self.recovery_times, link))
         }
-        (failures(night, link))
-        @if night.has_load() { section {
-            h2 { "Recovery and throughput" }
-            @let figures = figures(night, times);
-            @if figures.len() > 1 { (page::figures("Figures of the valid runs of each system", &figures)) }
-            @else { p { "There are no figures: no run was valid on a machine that was not overloaded." } }
-            @if let Some(note) = overload_note(night) { p.note { (prose(&note)) } }
-        } }
-        (runs(night, times, link))
     }
 }
 
-fn failures(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
-    let (groups, gone) = (night.groups(), night.gone());
+fn failures(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
+    let (groups, gone) = (stored.groups(), stored.gone());
+    let is_folded =
+        |(_, group): &(usize, &Group<'_>)| stored.setup.is_exploring && !group.entries[0].is_conclusive();
+    let (folded, shown): (Vec<_>, Vec<_>) = groups.iter().enumerate().partition(is_folded);
     html! {
         @if !groups.is_empty() || !gone.is_empty() {
             section {
                 h2 { "What failed, by cause" }
-                @for (number, group) in groups.iter().enumerate() { (card(number, group, night, link)) }
+                @for (number, group) in shown { (card(number, group, &stored.night, link)) }
                 @if !gone.is_empty() {
-                    h3 { "No longer seen since " (previous(night)) }
-                    ul { @for cause in gone { li { (prose(&cause.to_string())) } } }
+                    h3 { "Earlier failures" }
+                    ul { @for line in gone { li { (prose(&capitalized(&line))) } } }
                 }
+                @if !folded.is_empty() { details {
+                    summary { "Runs that prove nothing" }
+                    @for (number, group) in folded { (card(number, group, &stored.night, link)) }
+                } }
             }
         }
     }
@@ -66,15 +86,17 @@ fn card(number: usize, group: &Group<'_>, night: &Night, link: &dyn Fn(&str) -> 
         article {
             h3 {
                 span class=(format!("verdict {}", first.verdict)) { (first.verdict) } ", "
-                (counted(count as u64, "run")) ": " (prose(&group.cause.to_string()))
-                @match group.is_new {
-                    Some(true) => { " – " strong { "new" } }
-                    Some(false) => { " – known since " (previous(night)) " or earlier" }
+                (counted(count as u64, "run")) ": " (prose(&group.title))
+                @match group.status {
+                    Some(Status::New) => { " – " strong { "new" } }
+                    Some(Status::Accepted) => { " – accepted" }
+                    Some(Status::Seen) => { " – known since " (previous(night)) " or earlier" }
                     None => {}
                 }
             }
-            p { (prose(&first.sentence)) }
-            (command(&format!("command-{number}"), &first.command))
+            p { (prose(group.sentence)) }
+            (command(&format!("command-{number}"), group.command))
+            @for note in &group.notes { p { (prose(note)) } }
             p.note {
                 @for entry in group.entries.iter().take(LISTED_MAX) { (name(entry, link)) " " (PreEscaped("&nbsp; ")) }
                 @if count > LISTED_MAX { "and " (count - LISTED_MAX) " more" }

@@ -1,12 +1,17 @@
-//! A night and its runs as their files have them: with recovery times, for which the released structs have no field.
+//! A night and its runs as their files have them: with recovery times, failures and coverage, for which the released structs have no field.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, Night};
+use super::coverage::Coverage;
+use super::failures::{self, Accepted, Example, Failure, Remembered, Shrunk, Status};
+use super::signature::Symptom;
+use super::{Entry, Group, Night};
 use crate::recovery_time::{FaultTime, RecoveryTimes, Summary, Time};
 use crate::results::Results;
+use crate::wording::counted;
 
 /// The file of one run in the folder of a night.
 #[doc(hidden)]
@@ -16,6 +21,38 @@ pub struct StoredEntry {
     pub entry: Entry,
     #[serde(skip_serializing_if = "Option::is_none")]
     recovery_times: Option<Vec<Time>>,
+    #[serde(default)]
+    pub facts: Facts,
+}
+
+/// What a night knows of a run beyond its entry. It is empty for searches, and for the runs of earlier releases.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Facts {
+    pub symptoms: Vec<Symptom>,
+    pub example: Example,
+    /// The part of the budget that was spent when it ended.
+    pub after_s: f64,
+    /// Whether other nights have no such run, so that its figures cannot be compared.
+    pub is_drawn: bool,
+    pub reached: Coverage,
+    /// By signature.
+    pub shrunk: BTreeMap<String, Shrunk>,
+}
+
+/// What a night was given, and what it has decided by itself.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Setup {
+    /// Whether it draws its runs.
+    pub is_exploring: bool,
+    pub accepted: Vec<Accepted>,
+    /// What it has measured and left out, one sentence each.
+    pub notes: Vec<String>,
+    /// All that it can draw, with counts of zero.
+    pub possible: Coverage,
 }
 
 /// The content of `summary.json`.
@@ -26,6 +63,17 @@ pub struct StoredNight {
     pub night: Night,
     #[serde(default)]
     pub(super) recovery_times: NightTimes,
+    #[serde(default)]
+    pub(super) setup: Setup,
+    #[serde(default)]
+    pub failures: Vec<Failure>,
+    #[serde(default)]
+    pub remembered: Vec<Remembered>,
+    /// Of this night and all earlier ones.
+    #[serde(default)]
+    pub coverage: Coverage,
+    #[serde(default)]
+    drawn_cells: BTreeSet<usize>,
 }
 
 /// Runs that have only outages are missing here.
@@ -44,44 +92,141 @@ impl StoredEntry {
         let times = results.and_then(RecoveryTimes::of);
         StoredEntry {
             entry,
+            facts: Facts::default(),
             recovery_times: times.map(|times| times.counted().map(FaultTime::time).collect()),
         }
     }
 }
 
 impl StoredNight {
-    /// A night with the recovery times of its `entries`, and with those of the night before.
-    pub fn new(night: Night, entries: &[StoredEntry], before: Option<&StoredNight>) -> StoredNight {
+    /// A night with the sums of its `entries`, and with the memory of the night before.
+    pub fn new(
+        night: Night,
+        entries: &[StoredEntry],
+        before: Option<&StoredNight>,
+        mut setup: Setup,
+    ) -> StoredNight {
         let (mut by_cell, mut pooled) = (BTreeMap::new(), BTreeMap::<String, Vec<Time>>::new());
-        for StoredEntry { entry, recovery_times } in entries {
+        for StoredEntry { entry, recovery_times, facts } in entries {
             let Some(times) = recovery_times else { continue };
             by_cell.insert(entry.cell, Summary::of(times));
-            if entry.counts_for_figures() {
+            if entry.counts_for_figures() && !facts.is_drawn {
                 pooled.entry(entry.system.clone()).or_default().extend(times);
             }
         }
         let by_system = pooled.into_iter().map(|(system, times)| (system, Summary::of(&times))).collect();
+        let (failures, remembered) =
+            failures::sum_up(entries, &setup.accepted, before.map_or(&[], |before| &before.remembered));
+        let mut coverage = std::mem::take(&mut setup.possible);
+        before.iter().for_each(|before| coverage.add(&before.coverage));
+        entries.iter().for_each(|run| coverage.add(&run.facts.reached));
+        let drawn_cells = entries.iter().filter(|run| run.facts.is_drawn).map(|run| run.entry.cell).collect();
         let before = before.map(|before| before.recovery_times.by_system.clone()).unwrap_or_default();
-        StoredNight { night, recovery_times: NightTimes { by_system, before, by_cell } }
+        let recovery_times = NightTimes { by_system, before, by_cell };
+        StoredNight { night, recovery_times, setup, failures, remembered, coverage, drawn_cells }
     }
 
-    /// The night as a page. `link` returns the address of a run's report.
-    pub fn html(&self, link: &dyn Fn(&str) -> String) -> String {
-        super::page::html_with(&self.night, &self.recovery_times, link)
+    /// For the released functions, which get only a night.
+    pub(super) fn plain(night: &Night) -> StoredNight {
+        StoredNight::new(night.clone(), &[], None, Setup::default())
     }
 
-    /// The same without the frame of the page.
-    pub(crate) fn content(&self, link: &dyn Fn(&str) -> String) -> maud::Markup {
-        super::page::content(&self.night, &self.recovery_times, link)
+    /// The night with only those runs that each night has.
+    pub fn comparable(&self) -> Night {
+        let mut night = self.night.clone();
+        night.entries.retain(|entry| !self.drawn_cells.contains(&entry.cell));
+        night
     }
 
-    /// The night as Markdown.
-    pub fn markdown(&self) -> String {
-        super::text::markdown_with(&self.night, &self.recovery_times)
+    /// The verdict without the accepted failures.
+    pub fn verdict(&self) -> Verdict {
+        self.judged().verdict()
     }
 
-    /// The night for the terminal.
-    pub fn terminal(&self) -> String {
-        super::text::terminal_with(&self.night, &self.recovery_times)
+    /// `junit.xml`.
+    pub fn junit(&self) -> String {
+        super::junit(&self.judged())
+    }
+
+    /// The night as a CI server should see it: accepted failures pass, and each test has the same name in each night.
+    fn judged(&self) -> Night {
+        let cells = |is_accepted: bool| -> BTreeSet<usize> {
+            let failures = self.failures.iter().filter(|one| (one.status == Status::Accepted) == is_accepted);
+            failures.flat_map(|one| one.cells.clone()).collect()
+        };
+        let (passed, mut night) = (&cells(true) - &cells(false), self.night.clone());
+        night
+            .entries
+            .iter_mut()
+            .filter(|run| passed.contains(&run.cell))
+            .for_each(|run| run.verdict = Verdict::Valid);
+        if !self.setup.is_exploring {
+            return night;
+        }
+        let test = |title: &str, verdict, sentence: &str, command: &str| Entry {
+            verdict,
+            ..Entry::broken(0, title.into(), "", sentence.into(), command.into(), 0.0)
+        };
+        // Extreme settings make some runs prove nothing. That is no reason to wake anybody.
+        let open = night.entries.iter().filter(|run| !run.is_conclusive()).map(|run| run.verdict);
+        let has_drawn =
+            night.entries.iter().any(|run| run.is_conclusive() && self.drawn_cells.contains(&run.cell));
+        let verdict = match has_drawn && 3 * open.clone().count() <= night.entries.len() {
+            true => Verdict::Valid,
+            false => Verdict::worst(open.chain([Verdict::Vacuous])),
+        };
+        let failures = self.failures.iter().filter(|one| one.status != Status::Accepted);
+        let failures =
+            failures.map(|one| test(&one.signature, Verdict::Invalid, &one.sentence, &one.command));
+        let conclusive =
+            test("most runs were conclusive", verdict, &super::text::sentence(&self.night, true), "");
+        Night { entries: failures.chain([conclusive]).collect(), ..night }
+    }
+
+    /// The failures by signature, and then the other runs that are not valid by cause.
+    pub(crate) fn groups(&self) -> Vec<Group<'_>> {
+        let by_cell = BTreeMap::from_iter(self.night.entries.iter().map(|entry| (entry.cell, entry)));
+        let failures = self.failures.iter().map(|failure| Group {
+            title: format!("{} ({})", failure.signature, failure.system),
+            entries: failure.cells.iter().filter_map(|cell| by_cell.get(cell).copied()).collect(),
+            status: Some(failure.status),
+            sentence: &failure.sentence,
+            command: &failure.command,
+            notes: failure.notes(),
+        });
+        let signed = BTreeSet::from_iter(self.failures.iter().flat_map(|failure| &failure.cells));
+        let others = self.night.groups(|entry| !signed.contains(&entry.cell));
+        let others = others
+            .into_iter()
+            .map(|group| Group { status: group.status.filter(|_| !self.setup.is_exploring), ..group });
+        failures.filter(|group| !group.entries.is_empty()).chain(others).collect()
+    }
+
+    /// One line for each earlier failure that this night lacks.
+    pub(super) fn gone(&self) -> Vec<String> {
+        if self.remembered.is_empty() && !self.setup.is_exploring {
+            let since = super::text::previous(&self.night);
+            return self
+                .night
+                .gone()
+                .iter()
+                .map(|cause| format!("no longer seen since {since}: {cause}"))
+                .collect();
+        }
+        let line = |Remembered { signature, system, passed, .. }: &Remembered| match *passed as u64 {
+            0 => format!("not tried: {signature} ({system})"),
+            runs => format!(
+                "no longer seen in {} with its settings: {signature} ({system})",
+                counted(runs, "run")
+            ),
+        };
+        self.remembered.iter().filter(|old| old.nights_without > 0).map(line).collect()
+    }
+
+    /// What the reader should know before the failures.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let canaries = self.night.canaries.iter().map(super::text::canary_sentence);
+        let coverage = self.setup.is_exploring.then(|| self.coverage.sentence());
+        canaries.chain(self.setup.notes.clone()).chain(coverage).collect()
     }
 }

@@ -4,8 +4,8 @@ use std::fmt::Write;
 
 use rafture_checker::verdict::Verdict;
 
-use super::stored::NightTimes;
-use super::{Canary, Entry, Group, Night};
+use super::failures::Status;
+use super::{Canary, Entry, Group, Night, StoredNight};
 use crate::junit::{self, Case};
 use crate::page::markdown;
 use crate::terminal::Row;
@@ -20,51 +20,87 @@ const VERDICTS: [Verdict; 5] =
 
 /// The night as GitHub-flavoured Markdown.
 pub fn markdown(night: &Night) -> String {
-    markdown_with(night, &NightTimes::default())
+    StoredNight::plain(night).markdown()
 }
 
-pub(super) fn markdown_with(night: &Night, times: &NightTimes) -> String {
-    let (name, verdict) = (cell(&night.name), night.verdict());
-    let mut text = format!("## {name}, {}: **{verdict}**\n\n{}\n\n", cell(&night.night), sentence(night));
-    for canary in &night.canaries {
-        let _ = writeln!(text, "- {}", canary_sentence(canary));
+impl StoredNight {
+    /// The night as Markdown.
+    pub fn markdown(&self) -> String {
+        let (night, verdict) = (&self.night, self.verdict());
+        let mut text = format!(
+            "## {}, {}: **{verdict}**\n\n{}\n\n",
+            cell(&night.name),
+            cell(&night.night),
+            sentence(night, self.setup.is_exploring)
+        );
+        text.extend(self.notes().iter().map(|note| format!("- {}\n", markdown::cell(&plain(note)))));
+        let groups = self.groups();
+        if !groups.is_empty() {
+            text += "\n### What failed\n\n| cause | runs | new | first run | repeat it |\n|---|--:|---|---|---|\n";
+        }
+        for group in &groups {
+            let run = group.entries[0]
+                .run
+                .as_deref()
+                .map_or_else(|| cell(group.sentence), |run| format!("`{}`", code(run)));
+            let new = match group.status {
+                None => "–",
+                Some(Status::New) => "**new**",
+                Some(Status::Seen) => "known",
+                Some(Status::Accepted) => "accepted",
+            };
+            let (cause, command) = (cell(&group.title), code(group.command));
+            let _ = writeln!(text, "| {cause} | {} | {new} | {run} | `{command}` |", group.entries.len());
+        }
+        text.push('\n');
+        for group in &groups {
+            details(&mut text, group);
+        }
+        text.extend(self.gone().iter().map(|line| format!("- {}\n", cell(line))));
+        let figures = figures(self);
+        if figures.len() > 1 {
+            let _ = write!(text, "\n### Recovery and throughput\n{}", markdown::table(&figures));
+        }
+        text.extend(overload_note(&self.comparable()).map(|note| format!("\n{note}\n")));
+        text
     }
-    let groups = night.groups();
-    if !groups.is_empty() {
-        text +=
-            "\n### What failed\n\n| cause | runs | new | first run | repeat it |\n|---|--:|---|---|---|\n";
+
+    /// The night for the terminal.
+    pub fn terminal(&self) -> String {
+        let (night, verdict) = (&self.night, self.verdict());
+        let mut text = format!(
+            "{} {}: {verdict}\n  {}\n",
+            plain(&night.name),
+            plain(&night.night),
+            sentence(night, self.setup.is_exploring)
+        );
+        text.extend(self.notes().iter().map(|note| format!("  {}\n", plain(note))));
+        // The page has the few drawn runs that prove nothing. Here they would hide the failures.
+        let shows_all = !self.setup.is_exploring || !matches!(verdict, Verdict::Valid | Verdict::Invalid);
+        for group in self.groups().iter().filter(|group| shows_all || group.entries[0].is_conclusive()) {
+            let new = if group.status == Some(Status::New) { ", new" } else { "" };
+            let _ = writeln!(text, "\n  {} × {}{new}", group.entries.len(), plain(&group.title));
+            let lines = [Some(group.sentence), group.entries[0].run.as_deref(), Some(group.command)];
+            for line in lines.into_iter().flatten().chain(group.notes.iter().map(String::as_str)) {
+                let _ = writeln!(text, "    {}", plain(line));
+            }
+        }
+        text.extend(self.gone().iter().map(|line| format!("\n  {}\n", plain(line))));
+        let figures = figures(self);
+        if figures.len() > 1 {
+            text.push('\n');
+            crate::terminal::push_table(&mut text, &figures, false);
+        }
+        text.extend(overload_note(&self.comparable()).map(|note| format!("\n  {note}\n")));
+        text
     }
-    for group in &groups {
-        let first = group.entries[0];
-        let run =
-            first.run.as_deref().map_or_else(|| cell(&first.sentence), |run| format!("`{}`", code(run)));
-        let new = match group.is_new {
-            None => "–",
-            Some(true) => "**new**",
-            Some(false) => "known",
-        };
-        let (cause, command) = (cell(&group.cause.to_string()), code(&first.command));
-        let _ = writeln!(text, "| {cause} | {} | {new} | {run} | `{command}` |", group.entries.len());
-    }
-    text.push('\n');
-    for group in &groups {
-        details(&mut text, group);
-    }
-    for cause in night.gone() {
-        let _ = writeln!(text, "- no longer seen since {}: {}", previous(night), cell(&cause.to_string()));
-    }
-    let figures = figures(night, times);
-    if figures.len() > 1 {
-        let _ = write!(text, "\n### Recovery and throughput\n{}", markdown::table(&figures));
-    }
-    if let Some(note) = overload_note(night) {
-        let _ = writeln!(text, "\n{note}");
-    }
-    text
 }
 
 fn details(text: &mut String, group: &Group<'_>) {
-    let _ = writeln!(text, "<details><summary>{}</summary>\n", cell(&group.cause.to_string()));
+    let _ = writeln!(text, "<details><summary>{}</summary>\n", cell(&group.title));
+    for note in [group.sentence].into_iter().chain(group.notes.iter().map(String::as_str)) {
+        let _ = writeln!(text, "{}\n", cell(note));
+    }
     for entry in group.entries.iter().take(LISTED_MAX) {
         let (title, sentence) = (cell(&entry.title), cell(&entry.sentence));
         let run = code(entry.run.as_deref().unwrap_or("no folder"));
@@ -79,7 +115,8 @@ fn details(text: &mut String, group: &Group<'_>) {
 }
 
 /// The figures of each system, and how they changed. The first row is the heading.
-pub(super) fn figures(night: &Night, times: &NightTimes) -> Vec<Row> {
+pub(super) fn figures(stored: &StoredNight) -> Vec<Row> {
+    let (night, times) = (&stored.comparable(), &stored.recovery_times);
     let since = format!("change since {}", previous(night));
     let heading = [
         "system",
@@ -142,7 +179,10 @@ pub(super) fn canary_sentence(canary: &Canary) -> String {
     let runs = wording::counted(canary.tries as u64, "run");
     let (defect, command) = (&canary.defect, code(&canary.command));
     match canary.is_found {
-        true => format!("canary: the planted bug `{defect}` was found in {runs}. {}", cell(&canary.sentence)),
+        true => format!(
+            "canary: the planted bug `{defect}` was found in {runs}. {}",
+            canary.sentence.replace('`', "'")
+        ),
         false => format!(
             "canary: {runs} did not find the planted bug `{defect}`, so this night proves nothing (repeat: `{command}`)"
         ),
@@ -150,10 +190,11 @@ pub(super) fn canary_sentence(canary: &Canary) -> String {
 }
 
 /// How many runs there were, and their verdicts.
-pub(super) fn sentence(night: &Night) -> String {
+pub(super) fn sentence(night: &Night, is_exploring: bool) -> String {
     let stopped = if night.stopped.is_some() { "Stopped after " } else { "" };
     let runs = wording::counted(night.share as u64, "run");
-    let mut text = format!("{stopped}{} of {runs}", night.entries.len());
+    let made = if is_exploring { String::new() } else { format!("{} of ", night.entries.len()) };
+    let mut text = format!("{stopped}{made}{runs}");
     if night.share < night.cells {
         let _ = write!(text, " (this shard; {} in all shards)", night.cells);
     }
@@ -172,33 +213,7 @@ pub(super) fn sentence(night: &Night) -> String {
 
 /// The night for the terminal.
 pub fn terminal(night: &Night) -> String {
-    terminal_with(night, &NightTimes::default())
-}
-
-pub(super) fn terminal_with(night: &Night, times: &NightTimes) -> String {
-    let (name, verdict) = (plain(&night.name), night.verdict());
-    let mut text = format!("{name} {}: {verdict}\n  {}\n", plain(&night.night), sentence(night));
-    for canary in &night.canaries {
-        let _ = writeln!(text, "  {}", plain(&canary_sentence(canary)));
-    }
-    for group in night.groups() {
-        let new = if group.is_new == Some(true) { ", new" } else { "" };
-        let first = group.entries[0];
-        let _ = writeln!(text, "\n  {} × {}{new}", group.entries.len(), plain(&group.cause.to_string()));
-        for line in [Some(&first.sentence), first.run.as_ref(), Some(&first.command)].into_iter().flatten() {
-            let _ = writeln!(text, "    {}", plain(line));
-        }
-    }
-    for cause in night.gone() {
-        let _ = writeln!(text, "\n  no longer seen since {}: {}", previous(night), plain(&cause.to_string()));
-    }
-    let figures = figures(night, times);
-    if figures.len() > 1 {
-        text.push('\n');
-        crate::terminal::push_table(&mut text, &figures, false);
-    }
-    text.extend(overload_note(night).map(|note| format!("\n  {note}\n")));
-    text
+    StoredNight::plain(night).terminal()
 }
 
 /// `junit.xml`, with a test case for each planted bug and each run, and one that fails if the night was stopped.
@@ -208,7 +223,7 @@ pub fn junit(night: &Night) -> String {
         seed: None,
         seconds: 0.0,
         verdict: if night.stopped.is_some() { Verdict::Unknown } else { Verdict::Valid },
-        reasons: vec![sentence(night)],
+        reasons: vec![sentence(night, false)],
         command: String::new(),
     };
     let canary = |canary: &Canary| Case {

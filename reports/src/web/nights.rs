@@ -8,7 +8,8 @@ use rafture_checker::sorting::SharedSort;
 
 use super::frame::{self, encoded};
 use super::{LISTED_MAX, Names, Server, Shared, blocking, is_folder_name, read_json};
-use crate::campaign::{Night, StoredNight};
+use crate::campaign::StoredNight;
+use crate::campaign::failures::Status;
 use crate::page::Column::{Number, Text};
 use crate::page::table;
 use crate::store::subfolders;
@@ -61,18 +62,18 @@ fn row(listed: &Listed) -> Markup {
             td { a href=(format!("/night/{}/{}/", encoded(&listed.name), encoded(&listed.night))) { (listed.night) } }
             td { (listed.name) }
             @match &listed.summary {
-                Some(summary) => (cells(&summary.night)),
+                Some(summary) => (cells(summary)),
                 None => td colspan="5" { "active or not readable" },
             }
         }
     }
 }
 
-fn cells(night: &Night) -> Markup {
-    let groups = night.groups();
-    let new = groups.iter().filter(|group| group.is_new == Some(true)).count();
+fn cells(stored: &StoredNight) -> Markup {
+    let (night, groups) = (&stored.night, stored.groups());
+    let new = groups.iter().filter(|group| group.status == Some(Status::New)).count();
     html! {
-        td { (frame::verdict(&night.verdict().to_string())) }
+        td { (frame::verdict(&stored.verdict().to_string())) }
         td.number { (night.entries.len()) @if night.entries.len() < night.share { " of " (night.share) } }
         td.number { (night.entries.iter().filter(|entry| entry.is_failure()).count()) }
         td.number { (groups.len()) }

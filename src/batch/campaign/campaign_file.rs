@@ -25,14 +25,29 @@ const CELLS_MAX: usize = 100_000;
 const CANARY_DEFECT: &str = "read-local";
 /// Flags of `run` that the campaign sets itself.
 const OWN_FLAGS: [&str; 6] = ["store", "name", "seed", "json", "label", "help"];
-const TOP_KEYS: [&str; 10] =
-    ["name", "time-budget", "stop-after", "jobs", "seed", "matrix", "run", "canary", "labels", "retention"];
+const TOP_KEYS: [&str; 11] = [
+    "name",
+    "time-budget",
+    "stop-after",
+    "jobs",
+    "seed",
+    "matrix",
+    "run",
+    "canary",
+    "labels",
+    "retention",
+    "explore",
+];
 
 #[derive(Debug, Clone)]
 pub(crate) struct Campaign {
     /// The name under which its runs are stored.
     pub(super) name: String,
     pub(super) kind: Kind,
+    /// Whether the night draws the flags that the file leaves open.
+    pub(super) is_exploring: bool,
+    /// Whether it looks for a planted bug in the built-in node.
+    pub(super) has_canary: bool,
     /// No run starts after this time.
     pub(super) time_budget: Option<Duration>,
     /// No run starts after so many failures.
@@ -107,6 +122,25 @@ pub(super) fn read(path: &Path) -> Result<Campaign, Error> {
     let campaign = parse(&text).map_err(|TomlError { at, message }| {
         Error::InvalidFile(path.to_owned(), format!("{}: {message}", Position::of(&text, at)).into())
     })?;
+    prepare(campaign)
+}
+
+/// The campaign of `--system`. It is a file too, so a night can tell whether it continues the same campaign.
+pub(super) fn of_system(system: &str, program: Option<&Path>) -> Result<Campaign, Error> {
+    let name =
+        RunArguments { system: system.into(), workload: String::new(), ..RunArguments::default() }.run_name();
+    // A string of JSON is also one of TOML.
+    let line = |key: &str, value: &str| format!("{key} = {}\n", serde_json::json!(value));
+    let program = program.map(|path| line("run.program", &path.to_string_lossy())).unwrap_or_default();
+    let text = format!(
+        "{}explore = true\n{}{program}",
+        line("name", name.trim_end_matches('-')),
+        line("run.system", system)
+    );
+    prepare(parse(&text).map_err(|error| Error::Argument(error.message))?)
+}
+
+fn prepare(campaign: Campaign) -> Result<Campaign, Error> {
     run::warn(campaign.warnings.clone());
     if campaign.kind == Kind::Runs {
         let runs = campaign.combinations().into_iter().map(|combination| campaign.flags(&combination, 1));
@@ -115,7 +149,8 @@ pub(super) fn read(path: &Path) -> Result<Campaign, Error> {
         }
     }
     let flags = campaign.axes.iter().flatten().chain(&campaign.fixed).map(|setting| &setting.flag);
-    for Flag { value: name, .. } in flags.filter(|flag| flag.name == "system") {
+    let has_program = flags.clone().any(|flag| flag.name == "program");
+    for Flag { value: name, .. } in flags.filter(|flag| flag.name == "system" && !has_program) {
         if let Some(missing) = systems::named(name).map_err(Error::Argument)?.missing_requirement() {
             return Err(Error::MissingRequirement(format!("`{name}` cannot run here: {missing}")));
         }
@@ -140,9 +175,12 @@ pub(crate) fn parse(text: &str) -> Result<Campaign, TomlError> {
     };
     let run = top.entries("run")?.into_iter().map(|(key, value)| parse_settings(kind, "run", key, value));
     let fixed: Vec<Vec<Setting>> = run.collect::<Result<_, TomlError>>()?;
+    let is_exploring = parse_explore(&top)?;
     let mut campaign = Campaign {
         name,
         kind,
+        is_exploring,
+        has_canary: !is_exploring || top.get("canary").is_some(),
         time_budget: top.time("time-budget")?.map(Duration::from_millis),
         stop_after: top.get("stop-after").map(as_count).transpose()?,
         jobs: top.get("jobs").map(as_count).transpose()?,
@@ -156,6 +194,29 @@ pub(crate) fn parse(text: &str) -> Result<Campaign, TomlError> {
         text: text.to_owned(),
     };
     campaign.check().map(|()| campaign)
+}
+
+fn parse_explore(top: &Keys<'_>) -> Result<bool, TomlError> {
+    let Some(value) = top.get("explore") else { return Ok(false) };
+    let DeValue::Boolean(is_exploring) = *value.get_ref() else {
+        return Err(toml_file::expected(value, "`true` or `false`"));
+    };
+    let unfit = [
+        ("matrix", "system program faults", "put one value into [run]"),
+        ("matrix", "seeds", "`time-budget` ends the night"),
+        ("matrix", "adaptor schedule exact hosts", "leave one of them out"),
+        ("run", "adaptor schedule exact hosts", "leave one of them out"),
+    ];
+    for (table, names, hint) in unfit.into_iter().filter(|_| is_exploring) {
+        if let Some((key, _)) =
+            top.entries(table)?.iter().find(|(key, _)| names.split(' ').any(|name| name == key.get_ref()))
+        {
+            let message =
+                format!("`{}` in [{table}] does not work with `explore` (hint: {hint})", key.get_ref());
+            return Err(TomlError::new(key.span().start, message));
+        }
+    }
+    Ok(is_exploring)
 }
 
 fn parse_matrix(kind: Kind, top: &Keys<'_>) -> Result<(Vec<Vec<Setting>>, Seeds), TomlError> {
@@ -338,7 +399,7 @@ fn first_line(error: &clap::Error) -> String {
 }
 
 /// What the flags mean, or the first line of clap's message.
-fn meaning(flags: &[Flag]) -> Result<RunArguments, String> {
+pub(super) fn meaning(flags: &[Flag]) -> Result<RunArguments, String> {
     flags::meaning(flags).map_err(|error| first_line(&error))
 }
 
@@ -351,6 +412,12 @@ fn check_run(kind: Kind, flags: &[Flag]) -> Result<Option<Plan>, String> {
 }
 
 impl Campaign {
+    /// The flags of `[run]`, and the values of each flag in `[matrix]`.
+    pub(super) fn given_flags(&self) -> (Vec<Flag>, Vec<Vec<Flag>>) {
+        let flags = |settings: &Vec<Setting>| settings.iter().map(|setting| setting.flag.clone()).collect();
+        (flags(&self.fixed), self.axes.iter().map(flags).collect())
+    }
+
     /// All combinations of the axes. The last axis changes fastest.
     fn combinations(&self) -> Vec<Vec<&Setting>> {
         let mut combinations: Vec<Vec<&Setting>> = vec![Vec::new()];
@@ -413,7 +480,8 @@ impl Campaign {
             return Err(TomlError::new(0, message));
         }
         let (mut canary, mut warnings) = (self.canary.clone(), BTreeSet::new());
-        for combination in combinations {
+        // The file of a night that explores is no whole run. Its first run shows whether the flags fit.
+        for combination in combinations.into_iter().filter(|_| !self.is_exploring) {
             let plan = check_run(self.kind, &self.flags(&combination, 1))
                 .map_err(|message| self.locate(&combination, &message))?;
             if let Some(plan) = plan {

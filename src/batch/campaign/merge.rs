@@ -52,7 +52,18 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
             }
             for night in names(&from.join("nights")) {
                 let merged = to.join("nights").join(&night);
-                merge_night(&from.join("nights").join(&night), &merged)?;
+                let source = from.join("nights").join(&night);
+                // A CI job restores only the summary of an earlier night, as the memory of this one.
+                if !source.join("cells").exists()
+                    && !source.join("lock").exists()
+                    && source.join("summary.json").exists()
+                {
+                    if !merged.exists() {
+                        copy_whole(&source, &to.join("nights"), &night)?;
+                    }
+                    continue;
+                }
+                merge_night(&source, &merged)?;
                 changed.insert(merged);
             }
         }
@@ -61,7 +72,7 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
     let mut verdicts = Vec::new();
     for path in changed {
         let stored = write_summaries(&path)?;
-        verdicts.push(stored.night.verdict());
+        verdicts.push(stored.verdict());
         super::print_summary(&path, stored);
     }
     Ok(Verdict::worst(verdicts))

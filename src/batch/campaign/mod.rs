@@ -1,15 +1,20 @@
-//! `rafture campaign`: many runs from one file.
+//! `rafture campaign`: many runs, which a file lists or the night draws.
 //!
 //! A campaign usually starts once a day, and one such start is called a night. If it is interrupted, the next start continues it.
 //!
 //! | module | content |
 //! |---|---|
 //! | `campaign_file` | the file, and the matrix of its runs |
+//! | `explore` | a night that chooses its own runs |
+//! | `features`, `known` | what a run has, and which failures the user accepts |
 //! | `night_folder` | what is stored of a night |
 //! | `searches` | runs that are searches in the simulator |
 //! | `merge` | the stores of several machines in one |
 
 pub(crate) mod campaign_file;
+mod explore;
+mod features;
+mod known;
 mod merge;
 mod night_folder;
 mod searches;
@@ -21,6 +26,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
+use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::{Canary, Entry, StoredEntry, StoredNight};
 use rafture_reports::{RunFolder, Store};
 use serde_json::json;
@@ -29,6 +35,7 @@ use tokio::sync::watch;
 use super::journal::unwritable;
 use super::runner::{Done, Runner, Shard, child};
 use crate::command_line::as_started;
+use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::run::{hand_over, pairs};
 use crate::workers;
@@ -40,20 +47,34 @@ pub use merge::MergeArguments;
 /// CPU cores that one cluster under faults uses.
 const CORES_PER_JOB: usize = 2;
 const JOBS_MAX: usize = 64;
+/// The budget of a night that draws its runs, if nobody gives one.
+const USUAL_BUDGET: Duration = Duration::from_secs(3600);
 
-/// Make all runs of a campaign file; start it again to continue after an interruption
+/// Search a system for bugs for a night, or make all runs of a campaign file
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct CampaignArguments {
     #[command(subcommand)]
     other: Option<Other>,
     /// Campaign file
-    #[arg(required = true, value_name = "FILE.toml")]
+    #[arg(required_unless_present = "system", value_name = "FILE.toml")]
     file: Option<PathBuf>,
+    /// System to search without a file, such as `etcd@3.7.4` or `mine.toml`
+    #[arg(long, value_name = "NAME", conflicts_with = "file")]
+    system: Option<String>,
+    /// Another program of that system
+    #[arg(long, value_name = "PATH", conflicts_with = "file")]
+    program: Option<PathBuf>,
+    /// Start no run after this time [default: from the file; 1h with --system]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit)]
+    time_budget: Option<Span>,
+    /// File of the accepted failures [default: known-failures.txt, if it exists]
+    #[arg(long, value_name = "FILE")]
+    known: Option<PathBuf>,
     /// Make only a part of the runs: `1/4` is the first quarter
     #[arg(long, value_name = "I/N")]
     shard: Option<String>,
-    /// Runs at the same time [default: from the file, or cores / 2, or one search for each core]
+    /// Runs at the same time [default: from the file, or by the number of cores]
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
     /// Folder of all runs
@@ -76,6 +97,7 @@ pub struct CampaignArguments {
 #[derive(Debug, Subcommand)]
 enum Other {
     Merge(MergeArguments),
+    Accept(known::AcceptArguments),
 }
 
 /// A night whose runs are being made.
@@ -92,10 +114,23 @@ pub fn campaign(
     arguments: &CampaignArguments,
     stop: impl FnOnce() -> Result<watch::Receiver<bool>, Error>,
 ) -> Result<Verdict, Error> {
-    if let Some(Other::Merge(arguments)) = &arguments.other {
-        return merge::merge(arguments);
-    }
-    let campaign = campaign_file::read(arguments.file.as_deref().expect("clap requires the file"))?;
+    let campaign = match (&arguments.other, &arguments.system) {
+        (Some(Other::Merge(arguments)), _) => return merge::merge(arguments),
+        (Some(Other::Accept(arguments)), _) => return known::accept(arguments),
+        (None, Some(system)) => campaign_file::of_system(system, arguments.program.as_deref())?,
+        (None, None) => campaign_file::read(arguments.file.as_deref().expect("clap requires the file"))?,
+    };
+    let message =
+        "searches in the simulator have another kind of known findings (hint: the key `known` in [run])";
+    require(campaign.kind == Kind::Runs || arguments.known.is_none(), message)?;
+    let accepted = match known::read(arguments.known.as_deref()) {
+        // Releases did not look for the usual file, so one with that name may have another purpose.
+        Err(error) if arguments.known.is_none() && !campaign.is_exploring => {
+            tracing::warn!("warning: no failure is accepted: {error}");
+            Vec::new()
+        }
+        read => read?,
+    };
     let labels = pairs("label", &arguments.labels)?;
     let has_labels = !labels.is_empty() || !campaign.labels.is_empty();
     require(
@@ -105,26 +140,38 @@ pub fn campaign(
     let shard = arguments.shard.as_deref().map(str::parse::<Shard>).transpose().map_err(Error::Argument)?;
     let shard = shard.unwrap_or(Shard::WHOLE);
     let cores = if campaign.kind == Kind::Runs { CORES_PER_JOB } else { 1 };
-    let default_jobs = (workers::processors() / cores).clamp(1, JOBS_MAX);
-    let jobs = arguments.jobs.or(campaign.jobs).unwrap_or(default_jobs);
+    let processors = workers::processors();
+    let default_jobs =
+        if campaign.is_exploring { processors * explore::JOBS_PER_CORE } else { processors / cores };
+    let given_jobs = arguments.jobs.or(campaign.jobs);
+    let jobs = given_jobs.unwrap_or(default_jobs.clamp(1, JOBS_MAX));
     let message = format!("cannot make {jobs} runs at the same time (hint: 1 to {JOBS_MAX})");
     require((1..=JOBS_MAX).contains(&jobs), &message)?;
     let store = Store::open(&arguments.store)?;
     clean::clean(store.path()).map_err(Error::CleanUp)?;
-    let folder = NightFolder::open(store.path(), &campaign, shard, arguments.night.as_deref())?;
+    let mut folder = NightFolder::open(store.path(), &campaign, shard, arguments.night.as_deref())?;
+    (folder.record.setup.is_exploring, folder.record.setup.accepted) = (campaign.is_exploring, accepted);
+    let budget = arguments.time_budget.map(|budget| budget.0).or(campaign.time_budget);
     let runner = Runner {
         interrupt: Some(stop()?),
-        budget: campaign.time_budget,
+        budget: budget.or(campaign.is_exploring.then_some(USUAL_BUDGET)),
         failures_max: arguments.stop_after.or(campaign.stop_after),
         spent_before: Duration::from_secs_f64(folder.record.spent_s),
         ..Runner::new(jobs)
     };
     let mut night = Night { campaign: &campaign, folder, labels, runner };
-    let stored = night.make_runs(shard)?;
-    let (verdict, folder) = (stored.night.verdict(), &night.folder.path);
+    let stored = if campaign.is_exploring {
+        night.explore(shard, given_jobs.is_some())?
+    } else {
+        night.make_runs(shard)?
+    };
+    let (verdict, folder) = (stored.verdict(), &night.folder.path);
     hand_over(&store, folder);
     if arguments.json {
-        println!("{}", json!({ "verdict": verdict, "folder": folder, "night": stored }));
+        println!(
+            "{}",
+            json!({ "verdict": verdict, "folder": folder, "failures": stored.failures, "night": stored })
+        );
     } else {
         print_summary(folder, stored);
     }
@@ -136,18 +183,61 @@ fn print_summary(folder: &Path, mut stored: StoredNight) {
     let night = &mut stored.night;
     let entries = night.entries.iter_mut().map(|entry| &mut entry.command);
     let canaries = night.canaries.iter_mut().map(|canary| &mut canary.command);
-    entries.chain(canaries).for_each(|command| *command = as_started(command));
+    let failures = stored.failures.iter_mut().map(|failure| &mut failure.command);
+    entries.chain(canaries).chain(failures).for_each(|command| *command = as_started(command));
     println!("page: {}", folder.join("night.html").display());
     print!("{}", stored.terminal());
 }
 
+/// The line that tells the user about a finished run.
+fn progress_line(stored: &StoredEntry) -> String {
+    let Entry { verdict, title, seconds, cause, .. } = &stored.entry;
+    let signatures = stored.facts.symptoms.iter().map(|symptom| symptom.signature.clone());
+    let why =
+        signatures.reduce(|all, next| format!("{all}, {next}")).or(cause.as_ref().map(ToString::to_string));
+    format!("{verdict} {title} in {seconds:.1} s{}", why.map(|why| format!(": {why}")).unwrap_or_default())
+}
+
 impl Night<'_> {
+    /// Draws runs until the budget is spent, and writes the summaries.
+    fn explore(&mut self, shard: Shard, has_fixed_jobs: bool) -> Result<StoredNight, Error> {
+        let journal = night_folder::journal(&self.folder.path)?;
+        self.folder.recover_runs(&[], &journal)?;
+        journal.all().iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
+        let left = self.runner.budget.unwrap_or_default().saturating_sub(self.runner.spent_before);
+        let (name, night) = (&self.folder.record.name, &self.folder.record.night);
+        tracing::info!("{name} {night}: searching for {}", Span(Duration::from_secs(left.as_secs())));
+        if self.campaign.has_canary {
+            self.find_canary()?;
+        }
+        self.folder.record.setup = explore::explore(self, shard, &journal, has_fixed_jobs)?;
+        let is_complete = Some(self.runner.spent()) >= self.runner.budget;
+        self.finish(is_complete)
+    }
+
+    /// Whether a run counts for `--stop-after`.
+    fn is_failure(&self, StoredEntry { entry, facts, .. }: &StoredEntry) -> bool {
+        let accepted = &self.folder.record.setup.accepted;
+        match &facts.symptoms[..] {
+            [] => entry.is_failure() && !self.campaign.is_exploring,
+            all => all
+                .iter()
+                .any(|one| Accepted::find(accepted, &one.signature, &facts.example.features).is_none()),
+        }
+    }
+
+    fn count(&self, stored: &StoredEntry) -> Result<(), Error> {
+        self.runner.count(self.is_failure(stored));
+        // A killed campaign must not get its whole budget again.
+        self.folder.save(self.runner.spent())
+    }
+
     /// Makes the missing runs of a shard, and writes the summaries.
     fn make_runs(&mut self, shard: Shard) -> Result<StoredNight, Error> {
         let cells = self.campaign.cells(self.folder.seed(self.campaign));
         let journal = night_folder::journal(&self.folder.path)?;
         self.folder.recover_runs(&cells, &journal)?;
-        journal.all().iter().for_each(|stored| self.runner.count(stored.entry.is_failure()));
+        journal.all().iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
         let mut share = shard.select(&cells);
         // Otherwise a time budget would leave out the same combinations every night.
         share.sort_by_key(|cell| cell.round);
@@ -162,7 +252,15 @@ impl Night<'_> {
         let tasks = share.iter().map(|&cell| (cell.key(), cell));
         self.runner.resume(&journal, tasks, |cell| self.make_cell(cell))?;
 
-        let is_complete = missing() == 0;
+        let is_foreign = |cell: &Cell| cell.system != "rafture" && self.campaign.kind == Kind::Runs;
+        let remark =
+            "The canary is a bug in the built-in node. It does not test the set-up of another system.";
+        self.folder.record.setup.notes =
+            Vec::from_iter(cells.iter().any(is_foreign).then(|| remark.to_owned()));
+        self.finish(missing() == 0)
+    }
+
+    fn finish(&mut self, is_complete: bool) -> Result<StoredNight, Error> {
         self.folder.record.stopped = self.runner.reason_to_stop().filter(|_| !is_complete);
         // A night that has reached its own limits must not continue tomorrow.
         self.folder.record.ended = is_complete || !self.runner.is_interrupted();
@@ -201,15 +299,11 @@ impl Night<'_> {
 
     fn make_cell(&self, cell: &Cell) -> Done<StoredEntry> {
         let stored = self.run(cell, &cell.key())?;
-        let Entry { verdict, seconds, cause, .. } = &stored.entry;
-        if *verdict == Verdict::Valid {
+        if stored.entry.verdict == Verdict::Valid {
             let _ = std::fs::remove_file(self.folder.log(&cell.key()));
         }
-        self.runner.count(stored.entry.is_failure());
-        // A killed campaign must not get its whole budget again.
-        self.folder.save(self.runner.spent())?;
-        let cause = cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
-        let line = format!("{verdict} {} in {seconds:.1} s{cause}", cell.title);
+        self.count(&stored)?;
+        let line = progress_line(&stored);
         Ok((stored, line))
     }
 
@@ -227,7 +321,12 @@ impl Night<'_> {
         arguments.extend(night_folder::labels(self.campaign, record, key, &self.labels));
         let process = child("run", arguments, self.folder.log(key))?;
         match process.run()? {
-            (Ok(results), _) => cell.entry(&RunFolder::open(store.join(&results.name).join(&results.run))?),
+            (Ok(results), _) => {
+                let mut stored =
+                    cell.entry(&RunFolder::open(store.join(&results.name).join(&results.run))?)?;
+                stored.facts.after_s = (10.0 * self.runner.spent().as_secs_f64()).round() / 10.0;
+                Ok(stored)
+            }
             (Err(message), seconds) => Ok(StoredEntry::new(cell.broken(&process, message, seconds), None)),
         }
     }

@@ -5,6 +5,7 @@
 //!   night.json            the campaign file, and how much time was spent
 //!   cells/17.json         the result of one run
 //!   canaries.json         planted bugs that had to be found
+//!   measured.json         what a night that draws its runs has measured first
 //!   logs/17.log           messages of a run that was not valid
 //!   night.html summary.json summary.md junit.xml
 //! ```
@@ -19,16 +20,19 @@ use std::time::{Duration, Instant, SystemTime};
 
 use nix::fcntl::{Flock, FlockArg};
 use rafture_nemesis::clean;
-use rafture_reports::campaign::{Canary, Entry, Night, StoredEntry, StoredNight};
+use rafture_reports::campaign::failures::Example;
+use rafture_reports::campaign::signature::Symptom;
+use rafture_reports::campaign::{Canary, Entry, Night, Setup, StoredEntry, StoredNight};
 use rafture_reports::store::{RunFolder, UtcTime, check_name};
 use serde::{Deserialize, Serialize};
 
 use super::campaign_file::{Campaign, Cell, mix_bits};
+use super::features;
 use crate::batch::journal::{Journal, Layout, names, read_json, unwritable, write, write_json};
 use crate::batch::runner::Shard;
 use crate::error::{Error, require};
-use crate::run::Plan;
 use crate::run::process::RunProcess;
+use crate::run::{Plan, RunArguments, flags};
 
 /// Names of the labels of each run.
 const CAMPAIGN: &str = "campaign";
@@ -36,12 +40,14 @@ const NIGHT: &str = "night";
 const CELL: &str = "cell";
 /// The value of the label `cell` for a run that looks for the canary.
 pub(super) const CANARY: &str = "canary";
+/// How that label begins for a run that only answers a question of the night.
+pub(super) const TRIAL: &str = "trial-";
 
 /// How long a run may take to end after its campaign was killed.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The content of `night.json`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Record {
     /// Name of the campaign.
     pub(super) name: String,
@@ -59,6 +65,8 @@ pub(super) struct Record {
     pub(super) ended: bool,
     /// Why some runs were not made, if so.
     pub(super) stopped: Option<String>,
+    #[serde(default)]
+    pub(super) setup: Setup,
 }
 
 #[derive(Debug)]
@@ -71,6 +79,19 @@ pub(super) struct NightFolder {
 }
 
 impl Cell {
+    /// The cell of a drawn run, without its arguments.
+    pub(super) fn drawn(index: usize, run: &RunArguments) -> Cell {
+        let (nodes, faults) =
+            (rafture_reports::counted(run.nodes as u64, "node"), run.faults.as_deref().unwrap_or_default());
+        Cell {
+            index,
+            title: format!("{} · {nodes} · {faults}", run.workload),
+            seed: run.seed,
+            system: run.system.clone(),
+            ..Cell::default()
+        }
+    }
+
     /// The name of its result and of its log, and the label of its run.
     pub(super) fn key(&self) -> String {
         self.index.to_string()
@@ -78,9 +99,16 @@ impl Cell {
 
     /// Its result, from the folder of its run.
     pub(super) fn entry(&self, folder: &RunFolder) -> Result<StoredEntry, Error> {
-        let results = folder.results()?;
-        let entry = Entry::of(self.index, self.title.clone(), &results, &folder.faults()?);
-        Ok(StoredEntry::new(entry, Some(&results)))
+        let (results, faults) = (folder.results()?, folder.faults()?);
+        let arguments: RunArguments = read_json(&folder.path().join("plan.json"))?;
+        let mut stored =
+            StoredEntry::new(Entry::of(self.index, self.title.clone(), &results, &faults), Some(&results));
+        let applied =
+            faults.iter().filter(|fault| fault.applied_ns.is_some()).map(|fault| fault.label.clone());
+        let flags = flags::of(&arguments).into_iter().map(|flag| (flag.name, flag.value)).collect();
+        stored.facts.example = Example { flags, features: features::of_run(&arguments, applied) };
+        stored.facts.symptoms = Symptom::all(&results, &faults);
+        Ok(stored)
     }
 
     /// Its result if its process ended without one.
@@ -131,6 +159,7 @@ impl NightFolder {
                 spent_s: 0.0,
                 ended: false,
                 stopped: None,
+                setup: Setup::default(),
             }
         };
         write_json(&file, &record)?;
@@ -173,13 +202,23 @@ impl NightFolder {
             let cell = plan.labels.get(CELL);
             // All tries for a canary are made again, unless its result was written down.
             let is_canary_try = cell.is_some_and(|cell| cell == CANARY) && canaries(&self.path).is_empty();
-            if !is_complete || is_canary_try {
+            let is_trial =
+                cell.and_then(|cell| cell.strip_prefix(TRIAL)).is_some_and(|key| journal.get(key).is_none());
+            if !is_complete || is_canary_try || is_trial {
                 fs::remove_dir_all(folder.path()).map_err(unwritable(folder.path()))?;
                 continue;
             }
-            let cell = cell.and_then(|cell| cells.get(cell.parse::<usize>().ok()?));
+            let cell = cell.and_then(|cell| cell.parse().ok()).and_then(|index: usize| {
+                match self.record.setup.is_exploring {
+                    true => Some(Cell::drawn(index, &plan.arguments)),
+                    false => cells.get(index).cloned(),
+                }
+            });
             if let Some(cell) = cell.filter(|cell| journal.get(&cell.key()).is_none()) {
-                journal.put(cell.key(), cell.entry(&folder)?)?;
+                let mut stored = cell.entry(&folder)?;
+                (stored.facts.after_s, stored.facts.is_drawn) =
+                    (self.record.spent_s, self.record.setup.is_exploring);
+                journal.put(cell.key(), stored)?;
                 tracing::info!("{}: found the complete run of an interrupted campaign", cell.title);
             }
         }
@@ -224,20 +263,22 @@ pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
     entries.sort_by_key(|stored| stored.entry.cell);
     // Merged shards can overlap, such as 1/2 and 1/4.
     let share: BTreeSet<_> = record.shards.iter().flat_map(|shard| shard.select(0..record.cells)).collect();
-    let (share, before) = (share.len(), previous_night(path, &record));
+    let (cells, share) =
+        if record.setup.is_exploring { (entries.len(), entries.len()) } else { (record.cells, share.len()) };
+    let before = previous_night(path, &record);
     let night = Night {
         name: record.name.clone(),
         night: record.night.clone(),
-        cells: record.cells,
+        cells,
         share,
         canaries: canaries(path),
-        stopped: record.stopped.clone().filter(|_| entries.len() < share),
-        before: before.as_ref().map(|before| before.night.as_previous()),
+        stopped: record.stopped.clone().filter(|_| entries.len() < share || record.setup.is_exploring),
+        before: before.as_ref().map(|before| before.comparable().as_previous()),
         entries: entries.iter().map(|stored| stored.entry.clone()).collect(),
     };
-    let stored = StoredNight::new(night, &entries, before.as_ref());
+    let stored = StoredNight::new(night, &entries, before.as_ref(), record.setup);
     write(&path.join("summary.md"), &stored.markdown())?;
-    write(&path.join("junit.xml"), &rafture_reports::campaign::junit(&stored.night))?;
+    write(&path.join("junit.xml"), &stored.junit())?;
     // The store is three folders above the folder of a night.
     write(&path.join("night.html"), &stored.html(&|run| format!("../../../{run}/report.html")))?;
     write_json(&path.join("summary.json"), &stored)?;
@@ -245,7 +286,7 @@ pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
 }
 
 /// The last earlier night that has a summary.
-fn previous_night(path: &Path, record: &Record) -> Option<StoredNight> {
+pub(super) fn previous_night(path: &Path, record: &Record) -> Option<StoredNight> {
     let nights = path.parent()?;
     let earlier = records(nights).into_iter().rev().filter(|other| other.started_at < record.started_at);
     let summary = |other: Record| read_json(&nights.join(other.night).join("summary.json")).ok();

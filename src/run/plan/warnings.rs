@@ -31,7 +31,7 @@ impl Plan {
     }
 
     /// The circumstance in which `flag` has no effect, if this plan has it.
-    fn ignores(&self, flag: &Flag, system: &dyn System) -> Option<&'static str> {
+    pub(crate) fn ignores(&self, flag: &Flag, system: &dyn System) -> Option<&'static str> {
         let (arguments, oracles) = (&self.arguments, self.arguments.oracles());
         Some(match &*flag.name {
             "pack" if arguments.pack && !arguments.exact => "without `--exact`",

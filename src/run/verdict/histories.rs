@@ -98,6 +98,9 @@ fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> 
     if !outcome.figures.is_empty() {
         details["figures"] = json!(outcome.figures);
     }
+    if !outcome.anomalies.is_empty() {
+        details["anomalies"] = json!(outcome.anomalies);
+    }
     if let Some(reason) = outcome.reason {
         details["reason"] = json!(reason);
     }

@@ -12,6 +12,8 @@
 mod client;
 pub mod described;
 pub mod elections;
+#[doc(hidden)]
+pub mod guarantees;
 mod http_client;
 pub mod maelstrom;
 pub(crate) mod outcome;

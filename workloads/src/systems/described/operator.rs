@@ -13,6 +13,7 @@ use super::file::probe::Probe;
 use super::file::values::Time;
 use super::plan::Plan;
 use super::system::plan_of;
+use crate::systems::guarantees::Guarantees;
 use crate::systems::{Layout, System};
 
 /// How often it looks for restarts, and repeats a step that fails.
@@ -53,6 +54,19 @@ pub fn faults(system: &dyn System) -> Vec<DescribedFault> {
         undo: fault.undo.as_ref().map(Probe::to_string),
     });
     all.collect()
+}
+
+/// `None` if the system is no description.
+pub(crate) fn guarantees(system: &dyn System) -> Option<Guarantees> {
+    let file = &plan_of(system)?.file;
+    let options = file.options.iter().flat_map(|(name, option)| {
+        option.gives_up.iter().map(move |(value, what)| (format!("{name}={value}"), *what))
+    });
+    Some(Guarantees {
+        options: options.collect(),
+        cluster_sizes: file.cluster_sizes.clone(),
+        ..Guarantees::default()
+    })
 }
 
 /// Whether a run makes certificates for a system. They are files on this machine.

@@ -17,6 +17,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::systems::AdminCommand;
+use crate::systems::guarantees::GivesUp;
 use crate::systems::package::Recipe;
 use crate::systems::rafture::Dialect;
 use expression::{Expression, Pattern};
@@ -50,6 +51,8 @@ pub(crate) struct Description {
     pub(crate) few_clients: bool,
     /// Faults that a run has only if they are asked for.
     pub(crate) avoid_faults: Vec<String>,
+    /// The numbers of nodes that a campaign may draw. By default 1 to 7.
+    pub(crate) cluster_sizes: Vec<usize>,
     /// The usual flags of `rafture run`.
     pub(crate) flags: String,
     /// A command that prints the version.
@@ -101,6 +104,9 @@ pub(crate) struct OptionDescription {
     pub(crate) values: Vec<Value>,
     #[serde(default)]
     pub(crate) summary: String,
+    /// By value.
+    #[serde(default, rename = "gives-up")]
+    pub(crate) gives_up: BTreeMap<String, GivesUp>,
 }
 
 /// `[faults.NAME]`: a fault or a maintenance action that only this system has.

@@ -14,6 +14,7 @@ use super::placeholders::names_others;
 use super::{Leader, certificates};
 use crate::etcd_method::Method;
 use crate::operation::Operation;
+use crate::systems::described::file::expression::shown;
 use crate::systems::described::file::probe::{At, Probe, Transport};
 use crate::systems::described::file::request::{Request, Sign, has_result};
 use crate::systems::described::file::timing::{PLACEHOLDERS, TimingDescription};
@@ -192,6 +193,15 @@ impl Lint<'_> {
         for (name, option) in &file.options {
             if !is_free(name) || FLAGS.contains(&&**name) {
                 self.note(&["options", name], "cannot have this name (hint: another one)");
+            } else if !option
+                .gives_up
+                .keys()
+                .all(|key| option.values.iter().any(|value| shown(value) == *key))
+            {
+                self.note(
+                    &["options", name],
+                    "has a key in `gives-up` that is not in `values` (hint: check its spelling)",
+                );
             } else if option.values.is_empty()
                 || option.values.iter().any(|one| one.is_array() || one.is_object())
             {

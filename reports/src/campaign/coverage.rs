@@ -1,0 +1,202 @@
+//! What the runs of a campaign have reached: crash points, faults by role and activity, and lines of the logs.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::signature::stable_words;
+use crate::fault::{FaultSpan, LeaderChange};
+use crate::node_log;
+use crate::results::{CRASH_POINTS, Results};
+use crate::terminal::Row;
+
+/// The role of a fault's target, and what the cluster was doing.
+const SITUATIONS: [&str; 7] =
+    ["in all", "leader", "follower", "election", "membership change", "snapshot", "compaction"];
+/// A node counts as busy with a snapshot or a compaction for so long after its log has named one.
+const ACTIVITY_NS: i64 = 100_000_000;
+/// A line is rare if fewer runs have it. The count stops here.
+const RARE_BELOW: u64 = 3;
+/// A log can have words that differ in each line.
+const LINES_MAX: usize = 5000;
+const LISTED_MAX: usize = 20;
+
+/// Counts by name. Zero means that it is possible, and was never reached.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Coverage {
+    /// By the pattern of their file.
+    pub crash_points: BTreeMap<String, BTreeMap<String, u64>>,
+    /// By kind, and then by situation.
+    pub faults: BTreeMap<String, BTreeMap<String, u64>>,
+    /// The conclusive runs with each workload, size and value of an option.
+    pub settings: BTreeMap<String, u64>,
+    log_lines: BTreeMap<String, u64>,
+}
+
+impl Coverage {
+    /// What the run in `folder` has reached.
+    pub fn of(folder: &Path, results: &Results, faults: &[FaultSpan], leaders: &[LeaderChange]) -> Coverage {
+        let mut reached = Coverage::default();
+        let points =
+            results.checkers.get("faults").and_then(|faults| faults.details.get(CRASH_POINTS)?.as_array());
+        for point in points.into_iter().flatten() {
+            let operation = point["operation"].as_str().unwrap_or_default();
+            let follows =
+                point["follows"].as_str().map(|other| format!(" after {other}")).unwrap_or_default();
+            let file = operation.rsplit(' ').next().unwrap_or_default().to_owned();
+            let hits = ["hit_before", "hit_after"].iter().filter_map(|key| point[key].as_u64()).sum();
+            reached.crash_points.entry(file).or_default().insert(format!("{operation}{follows}"), hits);
+        }
+        let mut activities = Vec::new();
+        node_log::for_each_line(folder, results, |node, line| {
+            let words = stable_words(&line.text);
+            for (stem, activity) in [("napshot", "snapshot"), ("ompact", "compaction")] {
+                activities.extend(
+                    line.time_ns.filter(|_| words.contains(stem)).map(|at| (node.to_owned(), at, activity)),
+                );
+            }
+            if !words.is_empty() && reached.log_lines.len() < LINES_MAX {
+                reached.log_lines.insert(words, 1);
+            }
+        });
+        for fault in faults.iter().filter(|fault| fault.proven()) {
+            let at_ns = fault.planned_ns;
+            let leader = leaders.iter().rfind(|leader| leader.time_ns <= at_ns.cast_signed());
+            let has_role = |leads: bool| {
+                leader.is_some_and(|leader| fault.nodes.iter().any(|node| (*node == leader.node) == leads))
+            };
+            let is_electing =
+                leaders.iter().find(|next| next.time_ns > at_ns.cast_signed()).is_some_and(|next| {
+                    let mut earlier = results.recovery.each.iter().filter(|other| other.applied_ns < at_ns);
+                    earlier.any(|other| {
+                        other.outage_began_ns < at_ns
+                            && next.time_ns <= other.outage_ended_ns.cast_signed() + ACTIVITY_NS
+                    })
+                });
+            let mut changes = faults
+                .iter()
+                .filter(|other| ["membership", "wipe"].contains(&&*other.kind) && other.proven());
+            let is_changing = changes.any(|other| other.planned_ns < at_ns && other.undone_ns > Some(at_ns));
+            let is_busy = |with: &str| {
+                activities.iter().any(|(node, since_ns, activity)| {
+                    *activity == with
+                        && fault.nodes.contains(node)
+                        && (0..ACTIVITY_NS).contains(&(at_ns.cast_signed() - since_ns))
+                })
+            };
+            let met = [
+                true,
+                has_role(true),
+                has_role(false),
+                is_electing,
+                is_changing,
+                is_busy("snapshot"),
+                is_busy("compaction"),
+            ];
+            for (situation, _) in SITUATIONS.iter().zip(met).filter(|(_, is_met)| *is_met) {
+                *reached
+                    .faults
+                    .entry(fault.kind.clone())
+                    .or_default()
+                    .entry((*situation).to_owned())
+                    .or_default() += 1;
+            }
+        }
+        reached
+    }
+
+    /// Leaves out what adds nothing to `known`. A night stores this for each of thousands of runs.
+    pub fn reduce(&mut self, known: &Coverage) {
+        let has_room = known.log_lines.len() < LINES_MAX;
+        self.log_lines
+            .retain(|line, _| known.log_lines.get(line).map_or(has_room, |runs| *runs < RARE_BELOW));
+        for (file, points) in &mut self.crash_points {
+            points.retain(|point, hits| {
+                *hits > 0 || known.crash_points.get(file).is_none_or(|all| !all.contains_key(point))
+            });
+        }
+    }
+
+    pub fn add(&mut self, other: &Coverage) {
+        let add = |sums: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>| {
+            more.iter().for_each(|(name, count)| *sums.entry(name.clone()).or_default() += count);
+        };
+        for (sums, more) in [(&mut self.crash_points, &other.crash_points), (&mut self.faults, &other.faults)]
+        {
+            more.iter().for_each(|(name, more)| add(sums.entry(name.clone()).or_default(), more));
+        }
+        add(&mut self.settings, &other.settings);
+        add(&mut self.log_lines, &other.log_lines);
+    }
+
+    pub(super) fn sentence(&self) -> String {
+        let share = |counts: Vec<u64>| {
+            format!("{} of {}", counts.iter().filter(|count| **count > 0).count(), counts.len())
+        };
+        format!(
+            "All nights so far have reached {} kinds of faults, {} settings, and {} known crash points.",
+            share(self.faults.values().map(|met| met.values().sum()).collect()),
+            share(self.settings.values().copied().collect()),
+            share(self.crash_points.values().flat_map(BTreeMap::values).copied().collect()),
+        )
+    }
+
+    /// How often each kind of fault has met each situation. The first row is the heading.
+    pub(super) fn table(&self) -> Vec<Row> {
+        let row = |(kind, met): (&String, &BTreeMap<String, u64>)| {
+            let counts =
+                SITUATIONS.map(|situation| met.get(situation).map_or_else(|| "never".into(), u64::to_string));
+            [kind.clone()].into_iter().chain(counts).collect()
+        };
+        let heading = ["fault"].into_iter().chain(SITUATIONS).map(str::to_owned).collect();
+        [heading].into_iter().chain(self.faults.iter().map(row)).collect()
+    }
+
+    /// Lists with their titles. `summary.json` has all items.
+    pub(super) fn lists(&self) -> Vec<(String, Vec<&str>)> {
+        let all: [(_, Vec<_>, _); 3] = [
+            ("Settings that were never reached", self.settings.iter().collect(), 0),
+            ("Crash points that were never hit", self.crash_points.values().flatten().collect(), 0),
+            ("Log lines of a single run", self.log_lines.iter().collect(), 1),
+        ];
+        let lists = all.into_iter().filter_map(|(title, mut items, wanted)| {
+            items.retain(|(_, count)| **count == wanted);
+            let shown = Vec::from_iter(items.iter().take(LISTED_MAX).map(|(name, _)| name.as_str()));
+            (!shown.is_empty())
+                .then(|| (format!("{title} ({} of {} shown)", shown.len(), items.len()), shown))
+        });
+        lists.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sample;
+
+    #[test]
+    fn a_fault_counts_for_the_role_and_the_activity_of_its_target() {
+        let folder = tempfile::tempdir().expect("a folder");
+        std::fs::create_dir_all(folder.path().join("nodes/n2")).expect("a folder");
+        std::fs::write(
+            folder.path().join("nodes/n2/stderr.log"),
+            "2001-09-09T01:46:40.950Z saving snapshot 17\n",
+        )
+        .expect("a file");
+        let results = Results { wall_start_ns: Some(1_000_000_000_000_000_000), ..sample::results() };
+        let fault = |kind: &str, node: &str| FaultSpan {
+            kind: kind.into(),
+            nodes: vec![node.into()],
+            planned_ns: 1_000_000_000,
+            proven_ns: Some(1_000_000_001),
+            ..FaultSpan::default()
+        };
+        let leaders = [LeaderChange { time_ns: 0, node: "n1".into(), term: 1 }];
+        let reached =
+            Coverage::of(folder.path(), &results, &[fault("kill", "n2"), fault("pause", "n1")], &leaders);
+        let rows = Vec::from_iter(reached.table()[1..].iter().map(|row| row.join(" ")));
+        assert_eq!(rows, ["kill 1 never 1 never never 1 never", "pause 1 1 never never never never never"]);
+        assert_eq!(reached.lists()[0].1, ["saving snapshot"]);
+    }
+}

@@ -1,0 +1,244 @@
+//! One entry for each failure of a night, and what the next night must remember of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rafture_checker::verdict::Verdict;
+use serde::{Deserialize, Serialize};
+
+use super::StoredEntry;
+use super::signature::Symptom;
+
+/// A failure that stays away for so many nights is forgotten. If it comes back then, it is new.
+const NIGHTS_MAX: u32 = 10;
+/// The feature of a run that has lost unsynced data, by any fault.
+pub const POWER_LOSS: &str = "power-loss";
+
+/// What a run has: kinds of faults, `system=NAME`, `workload=NAME`, `nodes=3`, and `OPTION=VALUE`.
+pub type Features = BTreeSet<String>;
+
+/// A run that can be made again.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Example {
+    /// Names and values.
+    pub flags: Vec<(String, String)>,
+    pub features: Features,
+}
+
+/// The smallest run that was found for a failure.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Shrunk {
+    pub example: Example,
+    pub command: String,
+    /// Its faults and settings that could not be left out.
+    pub needs: Vec<String>,
+    pub failed: u32,
+    pub tries: u32,
+}
+
+/// A line of the user's file of known failures.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Accepted {
+    pub signature: String,
+    /// It accepts only runs with all these features.
+    pub with: Features,
+    pub reason: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    New,
+    Seen,
+    Accepted,
+}
+
+/// The runs of a night with one signature.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Failure {
+    pub(super) signature: String,
+    pub(super) status: Status,
+    runs: usize,
+    first_after_s: f64,
+    pub command: String,
+    pub(super) system: String,
+    pub(super) sentence: String,
+    /// Why it is accepted.
+    reason: Option<String>,
+    shrunk: Option<Shrunk>,
+    needs_power_loss: bool,
+    /// The best example comes first.
+    pub(super) cells: Vec<usize>,
+}
+
+/// A failure of this night or of an earlier one.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Remembered {
+    pub signature: String,
+    pub(super) system: String,
+    pub example: Example,
+    pub shrunk: Option<Shrunk>,
+    /// Zero if this night has it.
+    pub nights_without: u32,
+    /// The valid runs of this night with all features of the example.
+    pub(super) passed: usize,
+}
+
+impl Accepted {
+    /// The position of the line that accepts a failure in a run with these features.
+    pub fn find(all: &[Accepted], signature: &str, features: &Features) -> Option<usize> {
+        all.iter().position(|line| line.signature == signature && line.with.is_subset(features))
+    }
+}
+
+impl Failure {
+    /// What it needs, how often it repeats, and how to accept it.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let repeats = self.shrunk.as_ref().map(|Shrunk { needs, failed, tries, .. }| match failed {
+            0 => format!("It came again in 0 of {tries} trials."),
+            _ => format!(
+                "The smallest run found has {}, and failed in {failed} of {tries} trials.",
+                needs.join(", ")
+            ),
+        });
+        // A missing sync is often accepted. The same loss after a mere kill is another bug.
+        let with = if self.needs_power_loss { format!(" --with {POWER_LOSS}") } else { String::new() };
+        let acceptance = match &self.reason {
+            Some(reason) => format!("Accepted: {reason}"),
+            None => format!("To accept it: `rafture campaign accept {}{with} --reason TEXT`", self.signature),
+        };
+        repeats.into_iter().chain([acceptance]).collect()
+    }
+}
+
+/// The failures in these entries, new ones first, and the memory for the next night.
+pub(super) fn sum_up(
+    entries: &[StoredEntry],
+    accepted: &[Accepted],
+    before: &[Remembered],
+) -> (Vec<Failure>, Vec<Remembered>) {
+    // The runs that a line does not accept may have another bug with the same signature. A new version keeps the failures of the old one.
+    let key = |system: &str, signature: &str, example: &Example| {
+        let system = system.split('@').next().unwrap_or_default().to_owned();
+        (system, signature.to_owned(), Accepted::find(accepted, signature, &example.features))
+    };
+    let mut groups: BTreeMap<_, Vec<(&StoredEntry, &Symptom, usize)>> = BTreeMap::new();
+    for run in entries {
+        for (rank, symptom) in run.facts.symptoms.iter().enumerate() {
+            groups
+                .entry(key(&run.entry.system, &symptom.signature, &run.facts.example))
+                .or_default()
+                .push((run, symptom, rank));
+        }
+    }
+    let mut earlier =
+        BTreeMap::from_iter(before.iter().map(|old| (key(&old.system, &old.signature, &old.example), old)));
+    let (mut failures, mut memory) = (Vec::new(), Vec::new());
+    for (key, mut runs) in groups {
+        let (old, (system, signature, line)) = (earlier.remove(&key), key);
+        // The sentence and the picture of a run show its first symptom.
+        runs.sort_by_key(|(_, _, rank)| *rank);
+        let facts = || runs.iter().map(|(run, ..)| &run.facts);
+        let (first, symptom, _) = runs[0];
+        let tonight = facts().find_map(|facts| facts.shrunk.get(&signature));
+        let example = tonight.map_or(&first.facts.example, |shrunk| &shrunk.example).clone();
+        // An earlier night's run is only the smallest one as long as it fails.
+        let still_fails = |old: &&Shrunk| facts().any(|facts| facts.example.features == old.example.features);
+        let shrunk = tonight.or(old.and_then(|old| old.shrunk.as_ref()).filter(still_fails)).cloned();
+        let has_power_loss = |example: &Example| example.features.contains(POWER_LOSS);
+        failures.push(Failure {
+            signature: signature.clone(),
+            status: match (line, old) {
+                (Some(_), _) => Status::Accepted,
+                (None, Some(_)) => Status::Seen,
+                (None, None) => Status::New,
+            },
+            runs: runs.len(),
+            first_after_s: facts().map(|facts| facts.after_s).fold(f64::INFINITY, f64::min),
+            command: tonight.map_or(&first.entry.command, |shrunk| &shrunk.command).clone(),
+            system: system.clone(),
+            sentence: symptom.sentence.clone(),
+            reason: line.map(|line| accepted[line].reason.clone()),
+            shrunk: shrunk.clone(),
+            needs_power_loss: has_power_loss(&example) && facts().all(|facts| has_power_loss(&facts.example)),
+            cells: runs.iter().map(|(run, ..)| run.entry.cell).collect(),
+        });
+        memory.push(Remembered { signature, system, example, shrunk, nights_without: 0, passed: 0 });
+    }
+    for old in earlier.into_values().filter(|old| old.nights_without < NIGHTS_MAX) {
+        let valid = entries.iter().filter(|run| run.entry.verdict == Verdict::Valid);
+        let passed = valid.filter(|run| old.example.features.is_subset(&run.facts.example.features)).count();
+        memory.push(Remembered { nights_without: old.nights_without + 1, passed, ..old.clone() });
+    }
+    failures.sort_by_key(|failure| (failure.status, std::cmp::Reverse(failure.runs)));
+    (failures, memory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Entry, Night, Setup, StoredNight};
+    use super::*;
+    use crate::sample;
+
+    /// Each run is its signature or its verdict, and then its features.
+    fn night(runs: &[&str], setup: Setup, before: Option<&StoredNight>) -> StoredNight {
+        let run = |(cell, text): (usize, &&str)| {
+            let mut words = text.split(' ').map(str::to_owned);
+            let signature = words.next().expect("a word");
+            let verdict = serde_json::from_value(signature.as_str().into()).unwrap_or(Verdict::Invalid);
+            let mut run = StoredEntry::new(
+                Entry { verdict, ..Entry::of(cell, String::new(), &sample::results(), &[]) },
+                None,
+            );
+            run.facts.symptoms.extend(
+                (verdict == Verdict::Invalid).then(|| Symptom { signature, sentence: String::new() }),
+            );
+            (run.facts.example.features, run.facts.is_drawn) = (words.collect(), setup.is_exploring);
+            run
+        };
+        let entries = Vec::from_iter(runs.iter().enumerate().map(run));
+        let night: Night = super::super::tests::night(entries.iter().map(|run| run.entry.clone()).collect());
+        StoredNight::new(night, &entries, before, setup)
+    }
+
+    #[test]
+    fn an_accepted_failure_is_green_only_with_its_features() {
+        let line = Accepted {
+            signature: "a/lost".into(),
+            with: [POWER_LOSS.into()].into(),
+            reason: "no sync".into(),
+        };
+        let setup = || Setup { accepted: vec![line.clone()], ..Setup::default() };
+        let result = |night: &StoredNight| {
+            (night.verdict(), Vec::from_iter(night.failures.iter().map(|one| one.status)))
+        };
+        let first = night(&["a/lost kill power-loss", "a/lost power-loss pause"], Setup::default(), None);
+        assert_eq!(result(&first), (Verdict::Invalid, vec![Status::New]));
+        assert!(first.terminal().contains("accept a/lost --with power-loss"), "{}", first.terminal());
+        let second = night(&["a/lost kill power-loss"], setup(), Some(&first));
+        assert_eq!(result(&second), (Verdict::Valid, vec![Status::Accepted]));
+        assert!(!second.junit().contains("<failure"));
+        let third = night(&["a/lost kill power-loss", "a/lost kill"], setup(), Some(&second));
+        assert_eq!(result(&third), (Verdict::Invalid, vec![Status::New, Status::Accepted]));
+        assert_eq!(
+            result(&night(&["a/lost kill"], setup(), Some(&third))),
+            (Verdict::Invalid, vec![Status::Seen])
+        );
+    }
+
+    #[test]
+    fn only_a_failure_that_was_tried_is_no_longer_seen() {
+        let first = night(&["a/lost kill", "a/stale pause"], Setup::default(), None);
+        let text = night(&["valid pause", "vacuous kill"], Setup::default(), Some(&first)).terminal();
+        assert!(text.contains("no longer seen in 1 run with its settings: a/stale"), "{text}");
+        assert!(text.contains("not tried: a/lost"), "{text}");
+    }
+
+    #[test]
+    fn a_night_of_drawn_runs_needs_most_of_them_to_be_conclusive() {
+        let verdict =
+            |runs: &[&str]| night(runs, Setup { is_exploring: true, ..Setup::default() }, None).verdict();
+        assert_eq!(verdict(&["valid", "valid", "valid", "harness"]), Verdict::Valid);
+        assert_eq!(verdict(&["valid", "harness"]), Verdict::Harness);
+        assert_eq!(verdict(&[]), Verdict::Vacuous);
+    }
+}

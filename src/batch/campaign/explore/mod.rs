@@ -1,0 +1,389 @@
+//! A night that chooses its own runs.
+//!
+//! | module | content |
+//! |---|---|
+//! | `space` | all runs that are possible, and fair to the system |
+//! | `measure` | the first runs, which give the pace |
+//! | `draw` | one run from a seed |
+//! | `tally` | what the runs so far have shown |
+//! | `agenda` | what comes next |
+//! | `shrink` | what a failure needs |
+//! | `gate` | how many clusters run at once |
+
+mod agenda;
+mod draw;
+mod gate;
+mod measure;
+mod shrink;
+mod space;
+mod tally;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::{Mutex, MutexGuard};
+
+use rafture_checker::verdict::Verdict;
+use rafture_reports::campaign::coverage::Coverage;
+use rafture_reports::campaign::failures::{Accepted, Example};
+use rafture_reports::campaign::signature::Symptom;
+use rafture_reports::campaign::{Setup, StoredEntry};
+use rafture_reports::{Results, RunFolder};
+
+use super::campaign_file::Cell;
+use super::night_folder::{self, TRIAL};
+use super::{Night, features};
+use crate::batch::journal::{Journal, read_json, unwritable, write_json};
+use crate::batch::runner::Shard;
+use crate::error::Error;
+use crate::run::{flags, retention, seen_leaders, traces};
+use crate::workers::{self, NO_PANIC};
+use agenda::{Agenda, Task};
+use gate::Gate;
+use measure::Measured;
+use space::{Settings, Space};
+use tally::{EXAMPLES, Key, Tally};
+
+/// The most clusters on one core.
+pub(super) const JOBS_PER_CORE: usize = 4;
+/// How often a night tries a failure of an earlier night.
+const EARLIER_TRIES: usize = 3;
+/// So many runs that prove nothing keep their reports.
+const INCONCLUSIVE_KEPT: usize = 10;
+const MEASURED_FILE: &str = "measured.json";
+
+struct Explorer<'a> {
+    night: &'a Night<'a>,
+    shard: Shard,
+    space: Space,
+    journal: &'a Journal<StoredEntry>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    measured: Measured,
+    tally: Tally,
+    agenda: Agenda,
+    /// The failures that are shrunk, or wait for that.
+    explained: BTreeSet<Key>,
+    /// The processes of this shard so far.
+    started: usize,
+    inconclusive: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// Each night has this run.
+    Reference,
+    Drawn,
+    /// It answers a question of the night, and is deleted.
+    Trial,
+}
+
+/// A run that has ended, and does not count yet.
+struct Made {
+    stored: StoredEntry,
+    results: Option<Results>,
+}
+
+/// Makes runs until the budget is spent. With `has_fixed_jobs`, the user has said how many run at once.
+pub(super) fn explore(
+    night: &Night<'_>,
+    shard: Shard,
+    journal: &Journal<StoredEntry>,
+    has_fixed_jobs: bool,
+) -> Result<Setup, Error> {
+    let explorer =
+        Explorer { night, shard, space: Space::new(night.campaign)?, journal, state: Mutex::default() };
+    explorer.recall();
+    let file = night.folder.path.join(MEASURED_FILE);
+    let measured = if file.exists() { read_json(&file)? } else { explorer.measure()? };
+    if !night.runner.is_interrupted() {
+        write_json(&file, &measured)?;
+    }
+    measured.notes.iter().for_each(|note| tracing::info!("{note}"));
+    let (cores, capacity) = (workers::processors() as f64, measured.capacity);
+    // A cluster that starts slowly keeps several cores busy meanwhile.
+    let gate = Gate::new(
+        if measured.overhead_s < 5.0 { 1.5 * cores } else { 0.5 * cores },
+        cores * JOBS_PER_CORE as f64,
+    );
+    explorer.state().measured = measured;
+
+    let mut random = explorer.random();
+    let tasks = std::iter::from_fn(|| {
+        let task = (!explorer.is_over()).then(|| explorer.next_task(&mut random))?;
+        let load = task.as_ref().map_or(0.0, |task| task.load(capacity));
+        Some((task, gate.enter(if has_fixed_jobs && load.is_finite() { 0.0 } else { load })))
+    });
+    night.runner.run(tasks, |(task, _permit)| Ok(((), explorer.work(task?, &gate)?)))?;
+    // Without its second try, such a failure would neither count nor be excused.
+    let Agenda { waiting, alone, .. } = std::mem::take(&mut explorer.state().agenda);
+    for settings in waiting.into_iter().chain(alone).take_while(|_| !night.runner.is_interrupted()) {
+        tracing::info!("{}", explorer.work(Task::Alone(settings), &gate)?);
+    }
+
+    let Measured { mut notes, refused, .. } = explorer.state().measured.clone();
+    if !refused.is_empty() {
+        let all = Vec::from_iter(refused.into_keys()).join("`, `");
+        notes.push(format!(
+            "Left out, because no cluster starts with them: `{all}`. `{MEASURED_FILE}` has the errors."
+        ));
+    }
+    Ok(Setup { notes, possible: explorer.space.possible(), ..night.folder.record.setup.clone() })
+}
+
+impl Made {
+    fn has_not_started(&self) -> bool {
+        self.results
+            .as_ref()
+            .is_some_and(|results| results.operations.is_empty() && results.verdict == Verdict::Harness)
+    }
+
+    fn starved(&self) -> f64 {
+        let machine = self.results.as_ref().and_then(|results| results.checkers.get("machine"));
+        machine.and_then(|machine| machine.details.get("starved")?.as_f64()).unwrap_or(0.0)
+    }
+
+    /// Whether it has only missed a time limit, and the other runs may be the cause.
+    fn is_doubtful(&self) -> bool {
+        let mut checkers = self.results.iter().flat_map(|results| &results.checkers);
+        let is_timed = |name: &str| ["liveness", "recovery", "nodes", "observer", "replicas"].contains(&name);
+        match self.stored.entry.verdict {
+            Verdict::Harness => {
+                checkers.any(|(name, checker)| checker.verdict == Verdict::Harness && is_timed(name))
+            }
+            Verdict::Invalid => {
+                self.stored.entry.is_overloaded
+                    && self.stored.facts.symptoms.iter().all(Symptom::is_of_liveness)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl Explorer<'_> {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect(NO_PANIC)
+    }
+
+    fn is_over(&self) -> bool {
+        self.night.runner.reason_to_stop().is_some()
+    }
+
+    fn key(&self, signature: &str, example: &Example) -> Key {
+        (
+            signature.to_owned(),
+            Accepted::find(&self.night.folder.record.setup.accepted, signature, &example.features),
+        )
+    }
+
+    fn keys(&self, run: &StoredEntry) -> Vec<Key> {
+        run.facts.symptoms.iter().map(|symptom| self.key(&symptom.signature, &run.facts.example)).collect()
+    }
+
+    fn has_news(&self, run: &StoredEntry) -> bool {
+        self.keys(run).iter().any(|key| self.state().tally.runs_with(key) == 0)
+    }
+
+    /// Takes up the memory of the previous night, and the runs of this night before an interruption.
+    fn recall(&self) {
+        let (folder, runs, state) = (&self.night.folder, self.journal.all(), &mut *self.state());
+        if let Some(mut before) = night_folder::previous_night(&folder.path, &folder.record) {
+            state.tally.coverage = before.coverage;
+            before
+                .remembered
+                .sort_by_key(|old| (self.key(&old.signature, &old.example).1.is_some(), old.nights_without));
+            for old in std::iter::repeat_n(&before.remembered, EARLIER_TRIES).flatten() {
+                let key = self.key(&old.signature, &old.example);
+                state.explained.extend(old.shrunk.as_ref().map(|_| key.clone()));
+                state.agenda.earlier.push_back((key, self.space.settings_of(&old.example)));
+            }
+        }
+        for run in &runs {
+            state
+                .explained
+                .extend(run.facts.shrunk.keys().map(|signature| self.key(signature, &run.facts.example)));
+            while self.shard.index(state.started) <= run.entry.cell {
+                state.started += 1;
+            }
+        }
+        runs.iter().for_each(|run| self.learn(state, run));
+    }
+
+    fn learn(&self, state: &mut State, run: &StoredEntry) {
+        let keys = self.keys(run);
+        state.tally.add(run, &keys);
+        state.inconclusive += usize::from(!run.entry.is_conclusive());
+        let new = keys.into_iter().filter(|key| key.1.is_none() && state.explained.insert(key.clone()));
+        state.agenda.unshrunk.extend(new.map(|(signature, _)| (signature, run.entry.cell)));
+    }
+
+    /// Returns the line for the user.
+    fn work(&self, task: Task, gate: &Gate) -> Result<String, Error> {
+        let (settings, is_alone) = match task {
+            Task::Run(settings) => (settings, self.night.runner.jobs == 1),
+            Task::Alone(settings) => {
+                self.state().agenda.waiting.take_if(|other| *other == settings);
+                (settings, true)
+            }
+            Task::Shrink(signature, cell) => {
+                let run = || self.journal.get(&cell.to_string()).expect("it has counted");
+                let shrunk = self.shrink(&signature, &run())?;
+                let needs = shrunk.as_ref().map_or_else(|| "no time".into(), |shrunk| shrunk.needs.join(" "));
+                // Under the lock, because another job may shrink another failure of the same run.
+                let (mut state, mut run) = (self.state(), run());
+                state.agenda.shrinking -= 1;
+                run.facts.shrunk.extend(shrunk.map(|shrunk| (signature.clone(), shrunk)));
+                return self
+                    .journal
+                    .put(cell.to_string(), run)
+                    .map(|()| format!("shrunk {signature}: {needs}"));
+            }
+        };
+        let mut made = self.make(&settings, Purpose::Drawn)?;
+        if made.has_not_started()
+            && let Some(setting) = self.find_refused(&settings, &made.stored.entry.sentence)?
+        {
+            return self
+                .discard(&made)
+                .map(|()| format!("no cluster starts with `{setting}`, so the night leaves it out"));
+        }
+        gate.learn(made.starved());
+        if !is_alone
+            && made.is_doubtful()
+            && (made.stored.facts.symptoms.is_empty() || self.has_news(&made.stored))
+        {
+            made.stored.facts.symptoms.clear();
+            made.stored.entry.verdict = Verdict::Harness;
+            made.stored.entry.sentence +=
+                ". The run was starved, so only a second try without other runs counts.";
+            self.state().agenda.alone.push_back(settings);
+        }
+        let line = super::progress_line(&made.stored);
+        self.count(made).map(|()| format!("{:5.0} s  {line}", self.night.runner.spent().as_secs_f64()))
+    }
+
+    /// After a failed start, tries each setting alone that has never worked. An older version lacks some options.
+    fn find_refused(&self, settings: &Settings, error: &str) -> Result<Option<String>, Error> {
+        let options = self.space.changed_options(settings).into_iter().map(|(option, _)| option);
+        let mut suspects =
+            Vec::from_iter(options.chain(settings.get("nodes").map(|nodes| format!("nodes={nodes}"))));
+        suspects.sort_by_key(|feature| !error.contains(features::kind(feature)));
+        for feature in suspects {
+            if self.is_refused(&feature)? {
+                return Ok(Some(feature));
+            }
+        }
+        Ok(None)
+    }
+
+    fn is_refused(&self, feature: &str) -> Result<bool, Error> {
+        let (flag, value) =
+            feature.strip_prefix("nodes=").map_or(("option", feature), |nodes| ("nodes", nodes));
+        let alone = self
+            .space
+            .plain()
+            .with(flag, value)
+            .with("rate", 20)
+            .with("time-limit", "100ms")
+            .with("recovery-time", "0s");
+        let is_known = self.state().measured.refused.contains_key(feature);
+        if is_known || self.state().tally.working.contains(feature) || self.space.plan(&alone).is_err() {
+            return Ok(is_known);
+        }
+        let made = self.make(&alone, Purpose::Trial)?;
+        self.discard(&made)?;
+        let state = &mut *self.state();
+        if !made.has_not_started() {
+            state.tally.working.insert(feature.to_owned());
+            return Ok(false);
+        }
+        state.measured.refused.insert(feature.to_owned(), made.stored.entry.sentence);
+        write_json(&self.night.folder.path.join(MEASURED_FILE), &state.measured).map(|()| true)
+    }
+
+    fn make(&self, settings: &Settings, purpose: Purpose) -> Result<Made, Error> {
+        let (plan, flags) = self.space.plan(settings)?;
+        let index = {
+            let started = &mut self.state().started;
+            self.shard.index(std::mem::replace(started, *started + 1))
+        };
+        let cell = Cell { arguments: flags::words(&flags), ..Cell::drawn(index, &plan.arguments) };
+        let key = if purpose == Purpose::Trial { format!("{TRIAL}{index}") } else { cell.key() };
+        let mut stored = self.night.run(&cell, &key)?;
+        stored.facts.is_drawn = purpose != Purpose::Reference;
+        if !stored.entry.is_conclusive() {
+            // A fault that never took effect is not in the ledger, but it may be why the run proves nothing.
+            stored.facts.example.features = features::of_plan(&plan);
+        }
+        let results = self.folder(&stored)?.map(|folder| folder.results()).transpose()?;
+        if results.is_some() || purpose == Purpose::Trial {
+            let _ = fs::remove_file(self.night.folder.log(&key));
+        }
+        self.state().agenda.all_s += stored.entry.seconds;
+        Ok(Made { stored, results })
+    }
+
+    fn folder(&self, run: &StoredEntry) -> Result<Option<RunFolder>, Error> {
+        Ok(run
+            .entry
+            .run
+            .as_ref()
+            .map(|name| RunFolder::open(self.night.folder.store.join(name)))
+            .transpose()?)
+    }
+
+    /// Makes a run part of the night. Only the first examples of each outcome keep their large files.
+    fn count(&self, Made { mut stored, results }: Made) -> Result<(), Error> {
+        if let Some((folder, results)) = self.folder(&stored)?.zip(results) {
+            let traced =
+                traces::leader_changes(&traces::of_run(folder.path(), results.nodes), results.clock_start_ns);
+            let leaders = seen_leaders::shown(folder.path(), traced);
+            stored.facts.reached = Coverage::of(folder.path(), &results, &folder.faults()?, &leaders);
+            let is_setting = |feature: &&String| {
+                feature.contains('=') && !feature.starts_with("system=") && stored.entry.is_conclusive()
+            };
+            stored
+                .facts
+                .reached
+                .settings
+                .extend(stored.facts.example.features.iter().filter(is_setting).map(|one| (one.clone(), 1)));
+            let state = self.state();
+            stored.facts.reached.reduce(&state.tally.coverage);
+            let examples = self.keys(&stored).iter().map(|key| state.tally.runs_with(key)).min();
+            let is_shown = !stored.facts.is_drawn
+                || !stored.entry.is_conclusive() && state.inconclusive < INCONCLUSIVE_KEPT;
+            drop(state);
+            match examples {
+                _ if self.space.is_given("keep") => {}
+                // The data of a node can be hundreds of megabytes, and tells most about a crash.
+                Some(0) if stored.facts.symptoms.iter().any(Symptom::is_crash) => {}
+                Some(0..EXAMPLES) => retention::delete_node_data(&folder)?,
+                _ if is_shown => retention::keep_reports(&folder)?,
+                _ => {
+                    retention::keep_results(&folder)?;
+                    stored.entry.run = None;
+                }
+            }
+        }
+        self.journal.put(stored.entry.cell.to_string(), stored.clone())?;
+        self.learn(&mut self.state(), &stored);
+        self.night.count(&stored)
+    }
+
+    /// A trial counts only if it has found a failure that no run has.
+    fn end_trial(&self, made: Made) -> Result<(), Error> {
+        self.state().agenda.trial_s += made.stored.entry.seconds;
+        if self.has_news(&made.stored) && !made.is_doubtful() {
+            self.count(made)
+        } else {
+            self.discard(&made)
+        }
+    }
+
+    fn discard(&self, made: &Made) -> Result<(), Error> {
+        let remove = |folder: RunFolder| fs::remove_dir_all(folder.path()).map_err(unwritable(folder.path()));
+        self.folder(&made.stored)?.map_or(Ok(()), remove)
+    }
+}

@@ -1,0 +1,98 @@
+//! Repeats a failure, and leaves out the faults and settings that it does not need.
+//!
+//! It changes only flags, so the result is a command that works anywhere. `rafture shrink` goes on to single faults.
+
+use std::collections::BTreeSet;
+
+use rafture_reports::campaign::StoredEntry;
+use rafture_reports::campaign::failures::{POWER_LOSS, Shrunk};
+
+use super::space::{Settings, Space};
+use super::{Explorer, Purpose};
+use crate::batch::campaign::features;
+use crate::error::Error;
+
+/// How often the first run is tried, and the last one.
+const REPEATS: u32 = 3;
+/// The most trials of smaller runs for one failure.
+const TRIALS_MAX: u32 = 10;
+
+impl Explorer<'_> {
+    /// `None` if the night was over before the first trial.
+    pub(super) fn shrink(&self, signature: &str, first: &StoredEntry) -> Result<Option<Shrunk>, Error> {
+        let mut best = self.space.settings_of(&first.facts.example);
+        let mut shrunk = Shrunk {
+            example: first.facts.example.clone(),
+            command: first.entry.command.clone(),
+            ..Shrunk::default()
+        };
+        let key = self.key(signature, &first.facts.example);
+        let repeat = |settings: &Settings, tally: &mut Shrunk, is_done: &dyn Fn(&Shrunk) -> bool| {
+            while !is_done(tally) && !self.is_over() && self.space.plan(settings).is_ok() {
+                let made = self.make(settings, Purpose::Trial)?;
+                tally.tries += 1;
+                if self.keys(&made.stored).contains(&key) {
+                    tally.failed += 1;
+                    (tally.example, tally.command) =
+                        (made.stored.facts.example.clone(), made.stored.entry.command.clone());
+                }
+                self.end_trial(made)?;
+            }
+            Ok::<(), Error>(())
+        };
+        repeat(&best, &mut shrunk, &|tally| tally.failed > 0 || tally.tries == REPEATS)?;
+        // A failure that needed several tries needs as many in a smaller run.
+        let (patience, mut trials, mut tried) = (shrunk.tries, 0, BTreeSet::new());
+        while shrunk.failed > 0 && trials < TRIALS_MAX {
+            let mut steps = smaller(&self.space, &best).into_iter();
+            let Some((_, candidate)) = steps.find(|(step, _)| tried.insert(step.clone())) else { break };
+            let mut tally = Shrunk::default();
+            repeat(&candidate, &mut tally, &|tally| tally.failed > 0 || tally.tries == patience)?;
+            trials += tally.tries;
+            if tally.failed > 0 {
+                (best, shrunk) = (candidate, tally);
+            }
+        }
+        repeat(&best, &mut shrunk, &|tally| tally.tries >= REPEATS)?;
+        let named = ["workload", "nodes", "faults", "files"]
+            .iter()
+            .filter_map(|name| Some(format!("{name}={}", best.get(name)?)));
+        let options = self.space.changed_options(&best).into_iter().map(|(option, _)| option);
+        shrunk.needs = named.chain(options).map(|need| format!("`{need}`")).collect();
+        Ok((shrunk.tries > 0).then_some(shrunk))
+    }
+}
+
+/// Runs with less than `run`, the largest steps first. Each has the name of its step.
+fn smaller(space: &Space, run: &Settings) -> Vec<(String, Settings)> {
+    let (faults, options) = (run.faults(), space.changed_options(run));
+    let mut all = Vec::new();
+    let mut add =
+        |step: &str, settings: Settings| all.extend((settings != *run).then(|| (step.to_owned(), settings)));
+    add("faults", run.clone().without("files").with_faults(&[]));
+    add("options", space.with_plain_options(run.clone()));
+    for fault in faults.iter().filter(|_| faults.len() > 1) {
+        add(
+            fault,
+            run.clone().with_faults(&Vec::from_iter(faults.iter().copied().filter(|other| other != fault))),
+        );
+    }
+    let as_kill = |fault: &&str| match features::of_fault(fault).contains(&POWER_LOSS.into()) {
+        true if features::kind(fault) == "crash-point" => {
+            format!("crash-point:kill{}", &fault[fault.find(['=', '@']).unwrap_or(fault.len())..])
+        }
+        true => format!("kill{}", &fault[fault.find(['=', '@']).unwrap_or(fault.len())..]),
+        false => (*fault).to_owned(),
+    };
+    if !faults.is_empty() {
+        add("kills", run.clone().with("faults", Vec::from_iter(faults.iter().map(as_kill)).join(",")));
+    }
+    let nodes = run.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(1);
+    for fewer in [3, 1].into_iter().filter(|fewer| *fewer < nodes && space.sizes.contains(fewer)) {
+        add(&format!("nodes={fewer}"), run.clone().with("nodes", fewer));
+    }
+    for (option, plain) in options.iter().filter(|_| options.len() > 1) {
+        add(option, run.clone().with("option", plain));
+    }
+    all
+}

@@ -1,0 +1,316 @@
+//! All runs that a night may make: what the system supports and guarantees, within what the campaign file fixes.
+
+use std::collections::BTreeMap;
+
+use rafture_checker::consistency::Consistency;
+use rafture_reports::campaign::coverage::Coverage;
+use rafture_reports::campaign::failures::{Example, POWER_LOSS};
+use rafture_workloads::systems::guarantees::{self, GivesUp, Guarantees};
+use rafture_workloads::systems::{Leadership, System, maelstrom};
+use rafture_workloads::workload;
+
+use crate::batch::campaign::campaign_file::{Campaign, meaning};
+use crate::batch::campaign::features;
+use crate::error::Error;
+use crate::run::flags::Flag;
+use crate::run::{Plan, RunArguments};
+
+/// The flags that a night chooses.
+const DRAWN: &str = "nodes workload option rate concurrency operation-timeout election-timeout heartbeat faults files interval \
+                     time-limit recovery-time seed";
+/// A system whose usual workload is one of these guarantees less than linearizability. For other systems they add nothing.
+const WEAK_WORKLOADS: [&str; 6] = ["g-set", "broadcast", "g-counter", "pn-counter", "at-least-once", "echo"];
+/// Each of these faults is possible and fair if the default fault before it is.
+const FURTHER_FAULTS: [(&str, &str); 5] = [
+    ("loss", "delay"),
+    ("loss", "reorder"),
+    ("loss", "duplicate"),
+    ("loss", "reset"),
+    ("membership", "wipe"),
+];
+/// These faults cause no failover.
+const MILD_FAULTS: [&str; 2] = ["delay=20ms", "slow-disk=20ms"];
+
+/// Values of flags by name. An option is under `option NAME`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Settings(BTreeMap<String, String>);
+
+pub(super) struct Space {
+    pub(super) system: Box<dyn System>,
+    /// The run that the file and the usual flags of the system make.
+    pub(super) usual: RunArguments,
+    fixed: Vec<Flag>,
+    pub(super) axes: Vec<Vec<Flag>>,
+    pub(super) sizes: Vec<usize>,
+    /// With the number of their different requests.
+    pub(super) workloads: Vec<(String, usize)>,
+    /// The first value is the plain one: the default, unless that gives up a guarantee.
+    pub(super) options: BTreeMap<&'static str, Vec<&'static str>>,
+    pub(super) faults: Vec<String>,
+    guarantees: Guarantees,
+}
+
+impl Settings {
+    pub(super) fn with(mut self, name: &str, value: impl ToString) -> Settings {
+        self.set(name, value);
+        self
+    }
+
+    pub(super) fn set(&mut self, name: &str, value: impl ToString) {
+        let value = value.to_string();
+        self.0.insert(key(name, &value), value);
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    pub(super) fn without(mut self, name: &str) -> Settings {
+        self.0.remove(name);
+        self
+    }
+
+    pub(super) fn faults(&self) -> Vec<&str> {
+        self.get("faults")
+            .into_iter()
+            .flat_map(|list| list.split(','))
+            .filter(|fault| *fault != "none")
+            .collect()
+    }
+
+    pub(super) fn with_faults(self, faults: &[&str]) -> Settings {
+        self.with("faults", if faults.is_empty() { "none".into() } else { faults.join(",") })
+    }
+}
+
+fn key(name: &str, value: &str) -> String {
+    match value.split_once('=') {
+        Some((option, _)) if name == "option" => format!("option {option}"),
+        _ => name.to_owned(),
+    }
+}
+
+impl Space {
+    pub(super) fn new(campaign: &Campaign) -> Result<Space, Error> {
+        let (mut fixed, axes) = campaign.given_flags();
+        let listed_faults = fixed.extract_if(.., |flag| flag.name == "faults").last();
+        let usual = meaning(&fixed).map_err(Error::Argument)?;
+        if fixed.iter().all(|flag| flag.name != "option") {
+            // Any `--option` replaces all options in the usual flags of a system.
+            let is_typed =
+                |option: &String| fixed.iter().any(|flag| *option == format!("{}={}", flag.name, flag.value));
+            let options = Vec::from_iter(
+                usual.options.iter().filter(|one| !is_typed(one)).map(|one| Flag::new("option", one)),
+            );
+            fixed.extend(options);
+        }
+        let system = usual.configured_system()?;
+        let (guarantees, (sizes, workloads, options, faults)) = (Guarantees::of(&*system), <_>::default());
+        let mut space = Space { system, usual, fixed, axes, sizes, workloads, options, faults, guarantees };
+        (space.sizes, space.workloads, space.options) =
+            (space.possible_sizes(), space.fair_workloads(), space.safe_options());
+        space.faults = match listed_faults {
+            Some(list) => {
+                Settings::default().with("faults", list.value).faults().into_iter().map(Into::into).collect()
+            }
+            None => space.fair_faults()?,
+        };
+        Ok(space)
+    }
+
+    /// Whether the campaign file decides a flag.
+    pub(super) fn is_given(&self, name: &str) -> bool {
+        self.fixed.iter().chain(self.axes.iter().flatten()).any(|flag| key(&flag.name, &flag.value) == name)
+    }
+
+    fn possible_sizes(&self) -> Vec<usize> {
+        match &self.guarantees.cluster_sizes[..] {
+            _ if self.is_given("nodes") || self.usual.nodes == 1 => vec![self.usual.nodes],
+            [] => (1..=7)
+                .filter(|&nodes| nodes == 1 || self.system.missing_connection(nodes).is_none())
+                .collect(),
+            sizes => sizes.to_vec(),
+        }
+    }
+
+    fn fair_workloads(&self) -> Vec<(String, usize)> {
+        let usual = &self.usual;
+        let is_special = WEAK_WORKLOADS.contains(&&*usual.workload)
+            || usual.oracles().model.is_some()
+            || maelstrom::command_of(&usual.system).is_some();
+        let only = (self.is_given("workload") || is_special)
+            .then_some(&*usual.workload)
+            .or(self.guarantees.workload);
+        let consistency: Option<Consistency> = usual.consistency.as_ref().and_then(|name| name.parse().ok());
+        let fits = |name: &str| {
+            workload::find(name).is_ok_and(|one| consistency.is_none_or(|asked| asked.fits(one.model())))
+        };
+        let mut all = guarantees::workloads_by_variety(&*self.system);
+        all.retain(|(name, _)| only.is_none() && !WEAK_WORKLOADS.contains(name) && fits(name));
+        if all.is_empty() {
+            return vec![(only.unwrap_or(&usual.workload).to_owned(), 1)];
+        }
+        // The first one is that of the plain run.
+        all.sort_by_key(|(name, _)| !usual.workload.split(',').any(|part| part == *name));
+        all.into_iter().map(|(name, variety)| (name.to_owned(), variety)).collect()
+    }
+
+    fn safe_options(&self) -> BTreeMap<&'static str, Vec<&'static str>> {
+        let open =
+            self.system.options().iter().filter(|option| !self.is_given(&format!("option {}", option.name)));
+        let safe = open.filter_map(|option| {
+            let loss =
+                |value: &&str| self.guarantees.options.get(&format!("{}={value}", option.name)).copied();
+            let mut values = option.values.to_vec();
+            values.retain(|value| loss(value) != Some(GivesUp::Consistency));
+            values.sort_by_key(loss);
+            (!values.is_empty()).then_some((option.name, values))
+        });
+        safe.collect()
+    }
+
+    /// The default faults of a long run are those that this machine allows, and that the system should survive.
+    fn fair_faults(&self) -> Result<Vec<String>, Error> {
+        let long = meaning(&self.flags(&self.plain())).map_err(Error::Argument)?;
+        let time_limit = Some(crate::duration::Span(std::time::Duration::from_secs(120)));
+        let chosen =
+            Plan::new(&RunArguments { faults: None, time_limit, upgrade_to: None, ..long })?.arguments.faults;
+        let mut all = Vec::from_iter(chosen.as_deref().unwrap_or_default().split(','));
+        for (known, further) in FURTHER_FAULTS {
+            all.extend(all.contains(&known).then_some(further));
+        }
+        if self.guarantees.lacks_safe_failover {
+            all = MILD_FAULTS.into_iter().filter(|fault| all.contains(&features::kind(fault))).collect();
+        }
+        let is_avoided = |fault: &str| {
+            features::of_fault(fault).iter().any(|name| self.system.avoided_faults().contains(name))
+        };
+        let all = all.into_iter().map(|fault| {
+            if fault == "crash-point" && is_avoided(fault) { "crash-point:kill" } else { fault }
+        });
+        Ok(all.filter(|fault| *fault != "none" && !is_avoided(fault)).map(Into::into).collect())
+    }
+
+    pub(super) fn has_fault(&self, kind: &str) -> bool {
+        self.faults.iter().any(|fault| features::kind(fault) == kind)
+    }
+
+    pub(super) fn knows_leader(&self) -> bool {
+        self.system.leadership() == Leadership::Reported
+    }
+
+    /// The simplest run: about three nodes, the usual workload, plain options, and no faults.
+    pub(super) fn plain(&self) -> Settings {
+        let nodes = self.sizes.iter().min_by_key(|nodes| nodes.abs_diff(3)).expect("there is a size");
+        let plain = Settings::default()
+            .with("nodes", nodes)
+            .with("workload", &self.workloads[0].0)
+            .with("recovery-time", "1s");
+        let plain = self.axes.iter().fold(plain, |plain, axis| plain.with(&axis[0].name, &axis[0].value));
+        self.with_plain_options(plain).with_faults(&[])
+    }
+
+    pub(super) fn with_plain_options(&self, settings: Settings) -> Settings {
+        self.options
+            .iter()
+            .fold(settings, |all, (name, values)| all.with("option", format!("{name}={}", values[0])))
+    }
+
+    /// The options that differ from the plain ones, each with its plain value.
+    pub(super) fn changed_options(&self, settings: &Settings) -> Vec<(String, String)> {
+        let pairs = self.options.iter().filter_map(|(name, values)| {
+            Some((settings.get(&format!("option {name}"))?.to_owned(), format!("{name}={}", values[0])))
+        });
+        pairs.filter(|(value, plain)| value != plain).collect()
+    }
+
+    /// The choices of a stored run. Its program and its other flags are those of an earlier night.
+    pub(super) fn settings_of(&self, example: &Example) -> Settings {
+        let is_chosen = |name: &str| {
+            DRAWN.split(' ').any(|one| one == name) || self.axes.iter().any(|axis| axis[0].name == name)
+        };
+        // A stored run leaves out what is usual.
+        let mut settings =
+            Settings::default().with("nodes", self.usual.nodes).with("workload", &self.usual.workload);
+        self.usual.faults.iter().for_each(|faults| settings.set("faults", faults));
+        for option in self.system.options().iter().filter(|option| self.options.contains_key(option.name)) {
+            settings.set("option", format!("{}={}", option.name, option.values[0]));
+        }
+        example
+            .flags
+            .iter()
+            .filter(|(name, _)| is_chosen(name))
+            .for_each(|(name, value)| settings.set(name, value));
+        settings
+    }
+
+    fn flags(&self, settings: &Settings) -> Vec<Flag> {
+        let is_fixed = |name: &str| self.fixed.iter().any(|flag| key(&flag.name, &flag.value) == name);
+        let is_default = |value: &str| {
+            self.system.options().iter().any(|one| value == format!("{}={}", one.name, one.values[0]))
+        };
+        // After a crash, a run would only wait for a dead cluster.
+        let all =
+            settings.clone().with("fail-fast", settings.get("fail-fast").unwrap_or("true")).0.into_iter();
+        let chosen = all.filter(|(name, value)| !is_fixed(name) && !is_default(value));
+        let chosen = chosen.map(|(name, value)| Flag::new(name.split(' ').next().unwrap_or_default(), value));
+        self.fixed.iter().cloned().chain(chosen).collect()
+    }
+
+    /// The plan for these settings, and the flags that have an effect on it. An error says why the night must not make it.
+    pub(super) fn plan(&self, settings: &Settings) -> Result<(Plan, Vec<Flag>), Error> {
+        let mut flags = self.flags(settings);
+        if settings.faults().iter().all(|fault| features::kind(fault) != "upgrade") {
+            flags.retain(|flag| flag.name != "upgrade-to");
+        }
+        let plan = Plan::new(&meaning(&flags).map_err(Error::Argument)?)?;
+        flags.retain(|flag| plan.ignores(flag, &*self.system).is_none());
+        let loses_durability = self.system.options().iter().any(|option| {
+            let chosen =
+                plan.arguments.options.iter().find(|one| one.starts_with(&format!("{}=", option.name)));
+            let value = chosen.cloned().unwrap_or_else(|| format!("{}={}", option.name, option.values[0]));
+            self.guarantees.options.get(&value) == Some(&GivesUp::Durability)
+        });
+        let shapes = self.system.avoided_faults().iter().filter(|name| name.contains([':', '@']));
+        let is_avoided = |fault: String| {
+            shapes.clone().any(|avoided| match avoided.split_once('@') {
+                Some((start, target)) => fault.starts_with(start) && fault.ends_with(&format!("@{target}")),
+                None => fault.starts_with(avoided),
+            })
+        };
+        let is_unfair = loses_durability && features::of_plan(&plan).contains(POWER_LOSS)
+            || plan.schedule.faults.iter().any(|planned| is_avoided(planned.fault.to_string()));
+        match is_unfair {
+            true => Err(Error::Argument(
+                "the system does not guarantee to survive these faults with these options".into(),
+            )),
+            false => Ok((plan, flags)),
+        }
+    }
+
+    /// All that the night can reach.
+    pub(super) fn possible(&self) -> Coverage {
+        let sizes =
+            self.sizes.iter().filter(|_| !self.is_given("nodes")).map(|nodes| format!("nodes={nodes}"));
+        let workloads = self
+            .workloads
+            .iter()
+            .filter(|_| !self.is_given("workload"))
+            .map(|(name, _)| format!("workload={name}"));
+        let options = self.system.options().iter().flat_map(|option| {
+            let values = self
+                .options
+                .get(option.name)
+                .into_iter()
+                .flatten()
+                .filter(|value| **value != option.values[0]);
+            values.map(|value| format!("{}={value}", option.name))
+        });
+        let mut possible = Coverage::default();
+        possible.settings.extend(sizes.chain(workloads).chain(options).map(|setting| (setting, 0)));
+        possible
+            .faults
+            .extend(self.faults.iter().map(|fault| (features::kind(fault).to_owned(), BTreeMap::new())));
+        possible
+    }
+}

@@ -1,0 +1,135 @@
+//! What a night has learned from its runs so far, and what a further run is therefore worth.
+
+use std::collections::BTreeMap;
+
+use rafture_reports::campaign::StoredEntry;
+use rafture_reports::campaign::coverage::Coverage;
+use rafture_reports::campaign::failures::{Example, Features};
+
+/// A failure with so many runs needs no further example.
+pub(super) const EXAMPLES: usize = 3;
+/// No kind of run is given up entirely, because another bug may be behind the frequent one.
+const WORTH_MIN: f64 = 0.02;
+
+/// A signature, and the line of the known failures that accepts it.
+pub(super) type Key = (String, Option<usize>);
+
+#[derive(Default)]
+pub(super) struct Tally {
+    /// The number of its runs, and the features that all of them have.
+    failures: BTreeMap<Key, (usize, Features)>,
+    /// By feature: its runs, and those of them that were of use.
+    runs: BTreeMap<String, (f64, f64)>,
+    /// Also of earlier nights.
+    pub(super) coverage: Coverage,
+    /// By file: a run that has used it, and how often the night has aimed at it.
+    files: BTreeMap<String, (Example, u32)>,
+    /// The features with which a cluster has served.
+    pub(super) working: Features,
+}
+
+impl Tally {
+    pub(super) fn runs_with(&self, key: &Key) -> usize {
+        self.failures.get(key).map_or(0, |(runs, _)| *runs)
+    }
+
+    /// `keys` are the failures of the run.
+    pub(super) fn add(&mut self, run: &StoredEntry, keys: &[Key]) {
+        let features = &run.facts.example.features;
+        let is_repetition = !keys.is_empty() && keys.iter().all(|key| self.runs_with(key) >= EXAMPLES);
+        for key in keys {
+            let (runs, common) = self.failures.entry(key.clone()).or_insert_with(|| (0, features.clone()));
+            (*runs, *common) = (*runs + 1, &*common & features);
+        }
+        for feature in features {
+            // A workload that shows one bug in most runs is often the only one that can show others.
+            let is_useful = run.entry.is_conclusive() && (!is_repetition || feature.starts_with("workload="));
+            let (runs, useful) = self.runs.entry(feature.clone()).or_default();
+            (*runs, *useful) = (*runs + 1.0, *useful + f64::from(u8::from(is_useful)));
+        }
+        if run.entry.throughput > 0.0 {
+            self.working.extend(features.iter().cloned());
+        }
+        self.coverage.add(&run.facts.reached);
+        for file in run.facts.reached.crash_points.keys().filter(|_| run.entry.is_conclusive()) {
+            self.files.entry(file.clone()).or_default().0 = run.facts.example.clone();
+        }
+    }
+
+    /// Between 0 and 1. It is low if such runs prove nothing, or have what a frequent failure needs.
+    pub(super) fn worth(&self, features: &Features) -> f64 {
+        let shares = features
+            .iter()
+            .filter_map(|feature| self.runs.get(feature))
+            .map(|(runs, useful)| (useful + 2.0) / (runs + 2.0));
+        let is_avoidable = |need: &String| {
+            !need.starts_with("workload=") && !need.starts_with("system=") && need != "nodes=3"
+        };
+        let mut frequent = self.failures.values().filter(|(runs, _)| *runs >= EXAMPLES);
+        let repeats = frequent.any(|(_, needs)| needs.is_subset(features) && needs.iter().any(is_avoidable));
+        (shares.fold(1.0, f64::min).powi(3) * if repeats { 0.3 } else { 1.0 }).max(WORTH_MIN)
+    }
+
+    /// The next file with a crash point that was never hit, and a run that uses it. The files take turns.
+    pub(super) fn next_file(&mut self) -> Option<(String, Example)> {
+        /// Some points exist only once in the life of a node.
+        const AIMS_MAX: u32 = 4;
+        let unhit = |file: &str| self.coverage.crash_points[file].values().filter(|hits| **hits == 0).count();
+        let open = self
+            .files
+            .iter_mut()
+            .filter(|(file, (_, aims))| *aims < AIMS_MAX && unhit(file) > 0 && *file != ".");
+        let (file, (example, aims)) =
+            open.min_by_key(|(file, (_, aims))| (*aims, std::cmp::Reverse(unhit(file))))?;
+        *aims += 1;
+        Some((file.clone(), example.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rafture_checker::verdict::Verdict;
+    use rafture_reports::campaign::Entry;
+
+    use super::*;
+
+    fn run(verdict: Verdict, features: &str) -> StoredEntry {
+        let entry =
+            Entry { verdict, ..Entry::broken(0, String::new(), "", String::new(), String::new(), 0.0) };
+        let mut run = StoredEntry::new(entry, None);
+        run.facts.example.features = features.split(' ').map(Into::into).collect();
+        run
+    }
+
+    #[test]
+    fn a_night_draws_around_a_frequent_failure_only_after_some_examples() {
+        let mut tally = Tally::default();
+        let worth = |tally: &Tally, features: &str| {
+            tally.worth(&run(Verdict::Valid, features).facts.example.features)
+        };
+        for features in ["kill pause", "kill loss", "kill"] {
+            assert!(worth(&tally, "kill") > 0.99);
+            tally.add(&run(Verdict::Invalid, features), &[("a/b".into(), None)]);
+            tally.add(&run(Verdict::Vacuous, "hold"), &[]);
+        }
+        assert!(
+            worth(&tally, "kill delay") < 0.5
+                && worth(&tally, "hold") < 0.1
+                && worth(&tally, "pause loss") > 0.99
+        );
+    }
+
+    #[test]
+    fn files_take_turns_until_their_crash_points_are_hit() {
+        let mut tally = Tally::default();
+        let reach = |tally: &mut Tally, file: &str, hits| {
+            let mut run = run(Verdict::Valid, "crash-point");
+            run.facts.reached.crash_points.insert(file.into(), [(format!("sync {file}"), hits)].into());
+            tally.add(&run, &[]);
+            tally.next_file().map(|(file, _)| file).unwrap_or_default()
+        };
+        let aimed =
+            [("a", 0), ("b", 0), ("a", 1), ("b", 1)].map(|(file, hits)| reach(&mut tally, file, hits));
+        assert_eq!(aimed, ["a", "b", "b", ""]);
+    }
+}

@@ -1,0 +1,36 @@
+//! What a run has, as words that a night can count, and that a user can write after `with`.
+
+use rafture_reports::campaign::failures::{Features, POWER_LOSS};
+use rafture_reports::fault::restarts_nodes;
+use rafture_workloads::systems::package;
+
+use crate::run::{Plan, RunArguments};
+
+/// The features of a run with these faults.
+pub(super) fn of_run(arguments: &RunArguments, faults: impl Iterator<Item = String>) -> Features {
+    let cluster =
+        [format!("system={}", package::split(&arguments.system).0), format!("nodes={}", arguments.nodes)];
+    let workloads = arguments.workload.split(',').map(|name| format!("workload={name}"));
+    let faults = faults.flat_map(|fault| of_fault(&fault));
+    cluster.into_iter().chain(workloads).chain(arguments.options.clone()).chain(faults).collect()
+}
+
+pub(super) fn of_plan(plan: &Plan) -> Features {
+    of_run(&plan.arguments, plan.schedule.faults.iter().map(|planned| planned.fault.to_string()))
+}
+
+/// Its kind, and the simpler kinds that it includes. A bug that needs a kill also shows in a power loss.
+pub(super) fn of_fault(fault: &str) -> Vec<String> {
+    let kind = kind(fault);
+    let loses_power = kind == "torn-write" || kind == "crash-point" && !fault.starts_with("crash-point:kill");
+    let included = [
+        restarts_nodes(kind).then_some("kill"),
+        loses_power.then_some(POWER_LOSS),
+        (kind == "wipe").then_some("membership"),
+    ];
+    included.into_iter().flatten().chain([kind]).map(str::to_owned).collect()
+}
+
+pub(super) fn kind(fault: &str) -> &str {
+    fault.split([':', '=', '@']).next().unwrap_or_default()
+}

@@ -1,0 +1,115 @@
+//! Nights that draw their own runs, and the jobs of `docs/ci.md`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+use skipped_tests::skip;
+
+use crate::command::{Load, end, rafture, reserve};
+use crate::own_system::has_python;
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// Makes a night as a CI job does: only the memory is left of the one before. Returns its exit code and its summary.
+fn night_in_ci(folder: &Path, budget: &str) -> (i32, Value) {
+    let _ = fs::remove_dir_all(folder.join("runs"));
+    let programs = Path::new(env!("CARGO_BIN_EXE_rafture")).parent().expect("a folder").display();
+    let mut script = Command::new(format!("{ROOT}/.github/actions/night/night.sh"));
+    script.env("PATH", format!("{programs}:{}", std::env::var("PATH").expect("a path")));
+    reserve(Load::Alone);
+    let ended = end(script.current_dir(folder).envs([("FILE", "night.toml"), ("TIME_BUDGET", budget)]));
+    println!("{}{}", ended.err, ended.out);
+    let kept =
+        Vec::from_iter(fs::read_dir(folder.join(".rafture-memory/n/nights")).expect("a memory").flatten());
+    assert_eq!(kept.len(), 1);
+    (
+        ended.code,
+        serde_json::from_slice(&fs::read(kept[0].path().join("summary.json")).expect("a file"))
+            .expect("JSON"),
+    )
+}
+
+fn signatures<'s>(summary: &'s Value, status: &str) -> Vec<&'s str> {
+    let failures =
+        summary["failures"].as_array().expect("a list").iter().filter(|one| one["status"] == status);
+    let mut all = Vec::from_iter(failures.filter_map(|one| one["signature"].as_str()));
+    all.sort_unstable();
+    all
+}
+
+#[test]
+#[ignore = "second tier: a server in Python"]
+fn three_nights_are_red_then_green_then_red_with_one_new_entry() {
+    if let Some(reason) = rafture_nemesis::disk::missing_requirement() {
+        return skip(&reason);
+    }
+    if !has_python() {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    for file in ["server.py", "store.toml"] {
+        fs::copy(format!("{ROOT}/tests/small-store/{file}"), folder.join(file)).expect("a copy");
+    }
+    let file = "name = 'n'\nexplore = true\nseed = 1\njobs = 3\n[run]\nsystem = 'store.toml'\nfaults = 'power-loss=100ms'\n\
+                time-limit = '3s'\ninterval = '1s'\nrate = 200\n";
+    fs::write(folder.join("night.toml"), file).expect("a file");
+    let both = ["crash/the-index-is-full-at-value", "history/lost-write"];
+
+    let (code, first) = night_in_ci(folder, "30s");
+    assert_eq!((code, signatures(&first, "new")), (1, both.to_vec()));
+    assert!(first["failures"].to_string().contains("not synced: `changes.log`"));
+    assert_eq!(first["canaries"][0]["is_found"], true);
+    let runs = fs::read_dir(folder.join("runs/n")).expect("runs").flatten();
+    let runs = runs.filter(|run| !run.path().is_symlink() && run.path().join("description.toml").exists());
+    assert_eq!(Some(runs.count()), first["entries"].as_array().map(Vec::len), "no trial is left");
+
+    for signature in both {
+        assert_eq!(
+            end(rafture(&format!("campaign accept {signature} --reason later")).current_dir(folder)).code,
+            0
+        );
+    }
+    let (code, second) = night_in_ci(folder, "20s");
+    assert_eq!((code, signatures(&second, "accepted")), (0, both.to_vec()));
+    assert_eq!(second["before"]["night"], first["night"]);
+
+    fs::write(folder.join("third-bug"), "").expect("a file");
+    let (code, third) = night_in_ci(folder, "8s");
+    assert_eq!((code, signatures(&third, "new")), (1, vec!["history/stale-read"]));
+}
+
+#[test]
+fn a_system_that_does_not_start_ends_the_night_at_once() {
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::write(folder.path().join("my.toml"), "client = 'resp'\nnode.command = ['false', '{client}']")
+        .expect("a file");
+    let ended = end(rafture("campaign --system my.toml --time-budget 8h").current_dir(folder.path()));
+    assert!(ended.code == 4 && ended.err.contains("does not work without faults"), "{}", ended.err);
+}
+
+#[test]
+#[ignore = "second tier: actionlint"]
+fn the_workflows_of_the_manual_pass_actionlint() {
+    if Command::new("actionlint").arg("-version").output().is_err() {
+        return skip("there is no program `actionlint`");
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let workflows = folder.path().join(".github/workflows");
+    fs::create_dir_all(&workflows)
+        .and_then(|()| fs::create_dir(folder.path().join(".git")))
+        .expect("folders");
+    std::os::unix::fs::symlink(ROOT, folder.path().join("rafture")).expect("a link");
+    let manual = fs::read_to_string(format!("{ROOT}/docs/ci.md")).expect("a page");
+    let blocks = manual
+        .split("```")
+        .filter_map(|block| block.strip_prefix("yaml\n"))
+        .filter(|text| text.contains("\njobs:"));
+    for (number, text) in blocks.enumerate() {
+        fs::write(workflows.join(format!("{number}.yml")), text).expect("a file");
+    }
+    let ended = end(Command::new("actionlint").current_dir(folder.path()));
+    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+}

@@ -1,0 +1,88 @@
+//! Where the guarantees of a system end. A campaign that draws its runs stays within them, so documented behaviour is no failure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+
+use super::{System, described, supported_workloads};
+use crate::workload;
+
+/// What a value of an option gives up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum GivesUp {
+    /// A power loss may take acknowledged writes.
+    Durability,
+    /// Answers may be wrong even without a power loss.
+    Consistency,
+}
+
+#[derive(Debug, Default)]
+pub struct Guarantees {
+    /// By `NAME=VALUE`.
+    pub options: BTreeMap<String, GivesUp>,
+    /// The numbers of nodes that its configuration fits. Empty if it fits all.
+    pub cluster_sizes: Vec<usize>,
+    /// The only workload that it is meant to pass, if it replicates asynchronously.
+    pub workload: Option<&'static str>,
+    /// It does not guarantee to serve, or to keep its data, when any minority fails.
+    pub lacks_safe_failover: bool,
+}
+
+impl Guarantees {
+    /// Those in the description of a system, or those of a system that is written in Rust.
+    pub fn of(system: &dyn System) -> Guarantees {
+        use GivesUp::{Consistency, Durability};
+        let with = |options: &[(&str, GivesUp)]| Guarantees {
+            options: options.iter().map(|(value, what)| ((*value).to_owned(), *what)).collect(),
+            ..Guarantees::default()
+        };
+        described::operator::guarantees(system).unwrap_or_else(|| match system.name() {
+            "etcd" => with(&[("read=serializable", Consistency), ("fsync=off", Durability)]),
+            "nats" => {
+                with(&[("read=direct", Consistency), ("sync=2m", Durability), ("sync=10s", Durability)])
+            }
+            "zookeeper" => with(&[("read=local", Consistency), ("read=sync", Consistency)]),
+            "redis" => Guarantees {
+                workload: Some("g-set"),
+                lacks_safe_failover: true,
+                ..with(&[("wait=off", Consistency)])
+            },
+            "postgres" => Guarantees { workload: Some("long-fork"), lacks_safe_failover: true, ..with(&[]) },
+            // After the loss of a quorum, an operator must start the cluster again.
+            "galera" => Guarantees { lacks_safe_failover: true, ..with(&[("snapshot=off", Consistency)]) },
+            _ => with(&[]),
+        })
+    }
+}
+
+/// The workloads that a system supports, each with the number of different requests that it sends.
+pub fn workloads_by_variety(system: &dyn System) -> Vec<(&'static str, usize)> {
+    let variety = |name: &'static str| {
+        let sample = workload::sample(&*workload::find(name).ok()?);
+        Some((name, BTreeSet::from_iter(sample.iter().map(|operation| operation.f)).len()))
+    };
+    supported_workloads(system).into_iter().filter_map(variety).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::systems::named;
+
+    #[test]
+    fn each_unsafe_value_is_a_value_of_an_option() {
+        for name in ["etcd", "etcd@3.7.4", "nats", "zookeeper", "redis", "galera", "vault", "kafka@4.4.0"] {
+            let system = named(name).expect(name);
+            let all = system
+                .options()
+                .iter()
+                .flat_map(|one| one.values.iter().map(|value| format!("{}={value}", one.name)));
+            let (all, given_up) = (Vec::from_iter(all), Guarantees::of(&*system).options);
+            assert!(
+                !given_up.is_empty() && given_up.keys().all(|value| all.contains(value)),
+                "{name}: {given_up:?}"
+            );
+        }
+    }
+}
