@@ -135,8 +135,8 @@ pub(super) fn sum_up(
     let (mut failures, mut memory) = (Vec::new(), Vec::new());
     for (key, mut runs) in groups {
         let (old, (system, signature, line)) = (earlier.remove(&key), key);
-        // The sentence and the picture of a run show its first symptom.
-        runs.sort_by_key(|(_, _, rank)| *rank);
+        // The sentence and the picture of a run show its first symptom. Later examples have no report.
+        runs.sort_by_key(|(run, _, rank)| (run.entry.run.is_none(), *rank));
         let facts = || runs.iter().map(|(run, ..)| &run.facts);
         let (first, symptom, _) = runs[0];
         let tonight = facts().find_map(|facts| facts.shrunk.get(&signature));

@@ -1,6 +1,6 @@
 //! `night.html`: one night of a campaign as a self-contained page, with links to the reports of its runs.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Markup, html};
 
 use super::failures::Status;
 use super::stored::NightTimes;
@@ -11,7 +11,7 @@ use crate::page::{self, SCRIPT, STYLE, command, document, prose, table};
 use crate::wording::{capitalized, counted, duration, rate};
 
 /// At most this many runs of one cause are listed with it. The table of all runs has the others.
-const LISTED_MAX: usize = 6;
+const LISTED_MAX: usize = 4;
 
 /// The page. `link` returns the address of a run's report for the run's folder in the store.
 pub fn html(night: &Night, link: &dyn Fn(&str) -> String) -> String {
@@ -98,7 +98,7 @@ fn card(number: usize, group: &Group<'_>, night: &Night, link: &dyn Fn(&str) -> 
             (command(&format!("command-{number}"), group.command))
             @for note in &group.notes { p { (prose(note)) } }
             p.note {
-                @for entry in group.entries.iter().take(LISTED_MAX) { (name(entry, link)) " " (PreEscaped("&nbsp; ")) }
+                @for entry in group.entries.iter().take(LISTED_MAX) { (name(entry, link)) br; }
                 @if count > LISTED_MAX { "and " (count - LISTED_MAX) " more" }
             }
         }

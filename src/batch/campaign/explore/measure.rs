@@ -141,7 +141,8 @@ impl Explorer<'_> {
                     "`{CANARY_FAULT}` is not possible here, or leaves no cluster that serves"
                 ));
             }
-            (canary.sentence, canary.command) = (stored.entry.sentence, stored.entry.command);
+            canary.sentence = "This fault erases the data of all nodes, so the run must be invalid.".into();
+            canary.command = stored.entry.command;
         }
         let path = &self.night.folder.path;
         let others = night_folder::canaries(path).into_iter().filter(|other| other.defect != CANARY_FAULT);
