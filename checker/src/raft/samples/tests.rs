@@ -374,3 +374,16 @@ fn the_catalogue_has_exactly_the_promises_that_are_checks() {
     let listed = crate::raft::rules::SAMPLES.0.iter().map(|(_, id, _)| id);
     assert_eq!(Vec::from_iter(checks.map(|(_, id)| id)), Vec::from_iter(listed));
 }
+
+#[test]
+fn the_time_in_which_no_node_answers_is_no_time_without_a_leader() {
+    let judged = |step_ms: u64| {
+        let mut run = Run::default();
+        while run.now_ms < 6000 {
+            run.say(1, json!({"term": 1, "role": "follower"})).now_ms += step_ms;
+        }
+        run.judged(|all| all.nodes.truncate(1))
+    };
+    assert_eq!(judged(20), ["pre-vote"]);
+    assert_eq!(judged(5000), NONE);
+}

@@ -177,9 +177,12 @@ impl<'c> Timing<'c> {
     /// With pre-votes, a healthy majority elects a leader whatever the other nodes do.
     fn check_election(&mut self, now: &Answer, is_healthy: bool) -> Option<Overdue> {
         let recently = now.time.saturating_sub(ANSWER_NS_MAX)..now.time;
-        let is_due = self.has_no_leader(now, &recently) && self.can_elect(is_healthy, &recently);
         // All nodes share this streak, so each answer adds only the time that no other has added.
         let credit = now.time.saturating_sub(self.leaderless.since + self.leaderless.lasted);
+        // While all nodes are down, no answer ends the streak. That time must not count.
+        let is_due = credit <= GAP_NS_MAX
+            && self.has_no_leader(now, &recently)
+            && self.can_elect(is_healthy, &recently);
         let limit = self.circumstances.catch_up;
         let since = self.leaderless.exceeds(is_due, now, credit, limit.as_nanos() as u64)?;
         let seconds = limit.as_secs_f64();
