@@ -8,6 +8,8 @@ use crate::fault::{FaultSpan, LeaderChange, restarts_nodes};
 use crate::results::{CheckerResult, Results};
 use crate::wording::duration;
 
+/// The proof of a power loss has these words before the files that have lost data.
+const LOST_FILES: &str = "not synced: ";
 const CRASHES: &str = "crashes";
 /// These partitions separate a node from the majority. With others, it still reaches some nodes.
 const CUT_OFF: [&str; 2] = ["partition:halves", "partition:isolate"];
@@ -77,8 +79,7 @@ pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange])
     let Some(restart) = restart_before(failure, faults) else { return Some(sentence) };
     let (nodes, earlier) = (restart.nodes.join(" "), began_ns.saturating_sub(restart.planned_ns));
     let proofs = restart.evidence.iter().flat_map(|evidence| evidence.split("; "));
-    let loss =
-        proofs.filter(|proof| proof.contains("unsynced block")).map(|proof| format!(" ({proof})")).next();
+    let loss = proofs.filter(|proof| proof.contains(LOST_FILES)).map(|proof| format!(" ({proof})")).next();
     Some(format!(
         "{sentence}. After the write, and {} before this operation, `{}` had stopped {nodes}{}",
         duration(earlier as f64 / 1e6),
@@ -104,7 +105,9 @@ pub(crate) fn restart_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> 
             && last_kill_ns > Some(written_ns)
             && Some(fault.planned_ns) < culprit.completed_ns
     });
-    restarts.max_by_key(|fault| (fault.kind != "kill", fault.planned_ns))
+    let has_lost =
+        |fault: &FaultSpan| fault.evidence.as_ref().is_some_and(|proof| proof.contains(LOST_FILES));
+    restarts.min_by_key(|fault| (!has_lost(fault), fault.planned_ns))
 }
 
 /// How long a fault had affected its nodes at this time. `None` if it began later or ended long before.

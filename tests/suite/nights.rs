@@ -54,11 +54,11 @@ fn three_nights_are_red_then_green_then_red_with_one_new_entry() {
         fs::copy(format!("{ROOT}/tests/small-store/{file}"), folder.join(file)).expect("a copy");
     }
     let file = "name = 'n'\nexplore = true\nseed = 1\njobs = 3\n[run]\nsystem = 'store.toml'\nfaults = 'power-loss=100ms'\n\
-                time-limit = '3s'\ninterval = '1s'\nrate = 200\n";
+                time-limit = '3s'\ninterval = '2s'\nrate = 200\n";
     fs::write(folder.join("night.toml"), file).expect("a file");
     let both = ["crash/the-index-is-full-at-value", "history/lost-write"];
 
-    let (code, first) = night_in_ci(folder, "30s");
+    let (code, first) = night_in_ci(folder, "40s");
     assert_eq!((code, signatures(&first, "new")), (1, both.to_vec()));
     assert!(first["failures"].to_string().contains("not synced: `changes.log`"));
     assert_eq!(first["canaries"][0]["is_found"], true);
@@ -72,7 +72,7 @@ fn three_nights_are_red_then_green_then_red_with_one_new_entry() {
             0
         );
     }
-    let (code, second) = night_in_ci(folder, "20s");
+    let (code, second) = night_in_ci(folder, "30s");
     assert_eq!((code, signatures(&second, "accepted")), (0, both.to_vec()));
     assert_eq!(second["before"]["night"], first["night"]);
 

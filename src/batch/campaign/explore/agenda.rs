@@ -63,12 +63,10 @@ impl Explorer<'_> {
         }
         let runner = &self.night.runner;
         let share = runner.spent().div_duration_f64(runner.budget.unwrap_or_default());
-        // The first one is tried even if the measurement has taken most of a short night.
+        // Each is tried once, even in a short night.
         while let Some((key, settings)) = agenda.earlier.pop_front() {
             if tally.runs_with(&key) == 0 && self.space.plan(&settings).is_ok() {
-                agenda.earlier.retain(|(other, _)| {
-                    share < EARLIER_SHARE || *other != key && share < 2.0 * EARLIER_SHARE
-                });
+                agenda.earlier.retain(|(other, _)| share < EARLIER_SHARE || *other != key);
                 return Ok(Task::Run(settings));
             }
         }

@@ -73,9 +73,9 @@ impl Draw<'_> {
         };
         let nodes = self.space.sizes.choose_weighted(&mut self.random, weight).expect("there is a size");
         self.settings.set("nodes", nodes);
-        // Bugs lie between two kinds of requests, so a workload counts by its pairs.
+        // Bugs lie between two kinds of requests, so a workload counts by its pairs. A transaction both reads and writes.
         let workload =
-            self.space.workloads.choose_weighted(&mut self.random, |(_, variety)| variety * variety);
+            self.space.workloads.choose_weighted(&mut self.random, |(_, variety)| variety.max(&2).pow(2));
         self.settings.set("workload", &workload.expect("there is a workload").0);
         let share = self.one_of(&[0.2, 0.6, 0.9]);
         for (name, values) in &self.space.options {
@@ -95,7 +95,7 @@ impl Draw<'_> {
     /// Returns whether the cluster is idle most of the time.
     fn load(&mut self) -> bool {
         let (usual, capacity, nodes) = (&self.space.usual, self.measured.capacity, self.nodes());
-        let share = self.one_of(&[0.0, 0.02, 0.02, 0.06, 0.06, 0.15, 1.0]);
+        let share = self.one_of(&[0.0, 0.03, 0.1, 0.1, 0.1, 0.25, 0.25, 1.0]);
         let is_idle = share == 0.0 && !self.space.is_given("rate");
         // A rate in the usual flags cannot be taken back, so it is raised to the capacity.
         if share < 1.0 || usual.rate.is_some() {

@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex};
 use crate::workers::NO_PANIC;
 
 /// A run that was starved for a larger share of its time lowers the limit.
-const STARVED_MAX: f64 = 0.15;
+const STARVED_MAX: f64 = 0.25;
 
 /// Loads are in clusters of three nodes at a moderate rate.
 pub(super) struct Gate {
