@@ -54,6 +54,11 @@ impl Shard {
     pub(super) fn index(self, own: usize) -> usize {
         own * self.of + self.number - 1
     }
+
+    /// Whether the task at this position is one of this shard.
+    pub(super) fn has(self, index: usize) -> bool {
+        index % self.of == self.number - 1
+    }
 }
 
 impl std::str::FromStr for Shard {
@@ -187,6 +192,8 @@ mod tests {
     fn shards_take_turns() {
         let tasks = |shard: &str| shard.parse::<Shard>().expect(shard).select(0..5);
         assert_eq!(["1/3", "2/3", "3/3"].map(tasks), [vec![0, 3], vec![1, 4], vec![2]]);
+        let second = Shard { number: 2, of: 3 };
+        assert!(second.index(1) == 4 && second.has(4) && !second.has(3));
         assert!(["0/2", "3/2", "1/0", "1"].iter().all(|shard| shard.parse::<Shard>().is_err()));
     }
 }

@@ -82,6 +82,33 @@ fn three_nights_are_red_then_green_then_red_with_one_new_entry() {
 }
 
 #[test]
+#[ignore = "second tier: a long run"]
+fn shards_have_seeds_of_their_own_and_are_merged_with_their_failures() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = "name = 'n'\nexplore = true\nstop-after = 1\n[run]\ndefect = 'mem-log'\nfaults = 'kill'\nrate = 200\n";
+    fs::write(folder.path().join("night.toml"), file).expect("a file");
+    let campaign = |line: &str| end(rafture(&format!("campaign {line}")).current_dir(folder.path()));
+    for shard in [1, 2] {
+        let ended = campaign(&format!(
+            "night.toml --time-budget 5m --night a --shard {shard}/2 --store s{shard} --json"
+        ));
+        let night: Value = serde_json::from_str(&ended.out).expect(&ended.err);
+        assert!(
+            night["failures"][0]["status"] == "new"
+                && night["failures"][0]["first_after_s"].as_f64() > Some(0.0),
+            "{night}"
+        );
+        let entries = night["night"]["entries"].as_array().expect("entries");
+        assert!(
+            entries.iter().all(|run| run["seed"].as_u64().is_some_and(|seed| seed % 2 == shard - 1)),
+            "{night}"
+        );
+    }
+    let merged = campaign("merge s1 s2 --store runs");
+    assert!(merged.code == 1 && merged.out.contains("To accept it"), "{}{}", merged.out, merged.err);
+}
+
+#[test]
 fn a_system_that_does_not_start_ends_the_night_at_once() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join("my.toml"), "client = 'resp'\nnode.command = ['false', '{client}']")

@@ -99,7 +99,7 @@ impl Explorer<'_> {
         }
         let (mut candidates, mut refusal) = (Vec::new(), String::from("no cluster starts"));
         for _ in 0..DRAWS_MAX {
-            let settings = draw::run(&self.space, measured, random.random_range(1..=999_999_999));
+            let settings = draw::run(&self.space, measured, self.seed(random.random_range(1..=999_999_999)));
             match self.space.plan(&settings).map(|(plan, _)| features::of_plan(&plan)) {
                 Ok(features) if features.iter().any(|one| measured.refused.contains_key(one)) => {}
                 Ok(features) => candidates.push((settings, tally.worth(&features))),
@@ -113,6 +113,11 @@ impl Explorer<'_> {
         let (settings, _) =
             chosen.map_err(|_| Error::Argument(format!("the campaign leaves no run to draw: {refusal}")))?;
         Ok(Task::Run(settings.clone()))
+    }
+
+    /// Each seed belongs to one shard. Two runs with the same seed in the same second have one name, and could not be merged.
+    pub(super) fn seed(&self, number: usize) -> u64 {
+        self.shard.index(number) as u64
     }
 
     /// Each shard, and each start of a night, has other numbers.

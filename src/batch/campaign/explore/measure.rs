@@ -41,7 +41,7 @@ impl Explorer<'_> {
     /// These runs are alone on the machine, and the same in each night. So their figures can be compared.
     pub(super) fn measure(&self) -> Result<Measured, Error> {
         let (space, usual) = (&self.space, &self.space.usual);
-        let mut loaded = space.plain().with("time-limit", "2s").with("seed", 1);
+        let mut loaded = space.plain().with("time-limit", "2s").with("seed", self.seed(1));
         usual.rate.iter().for_each(|rate| loaded.set("rate", (8.0 * rate).min(100_000.0)));
         let first = self.make(&loaded, Purpose::Reference)?;
         let Some(results) = first
@@ -94,7 +94,7 @@ impl Explorer<'_> {
     }
 
     fn light(&self) -> Settings {
-        self.space.plain().with("rate", self.space.usual.rate.unwrap_or(100.0)).with("seed", 1)
+        self.space.plain().with("rate", self.space.usual.rate.unwrap_or(100.0)).with("seed", self.seed(1))
     }
 
     /// The median outage under one fault. `None` if the night has no such fault, or the cluster has not recovered.

@@ -197,7 +197,10 @@ impl Explorer<'_> {
             for old in std::iter::repeat_n(&before.remembered, EARLIER_TRIES).flatten() {
                 let key = self.key(&old.signature, &old.example);
                 state.explained.extend(old.shrunk.as_ref().map(|_| key.clone()));
-                state.agenda.earlier.push_back((key, self.space.settings_of(&old.example)));
+                let settings = self.space.settings_of(&old.example);
+                let is_own =
+                    self.shard.has(settings.get("seed").and_then(|seed| seed.parse().ok()).unwrap_or(0));
+                state.agenda.earlier.extend(is_own.then_some((key, settings)));
             }
         }
         for run in &runs {
