@@ -365,27 +365,28 @@ fn a_planted_bug_is_found_and_explained() {
     assert!(store.path().join("latest/plots/violation.svg").exists());
 }
 
-/// The only node is paused, so the ledger has the exact length of the outage.
+/// The only node is paused. The ledger has each pause only to some milliseconds, and the node needs time to wake up. So the exact
+/// length of an outage comes from the history.
 #[test]
-fn an_outage_of_known_length_is_measured_to_ten_milliseconds() {
-    reserve(Load::Alone);
+fn an_outage_is_exactly_the_time_without_an_answer() {
     let store = tempfile::tempdir().expect("a folder");
-    let arguments = "--nodes 1 --faults pause@all --time-limit 5s --interval 1s --recovery-time 1s --seed 2 --concurrency 4 --operation-timeout 5s";
+    let arguments = "--nodes 1 --faults pause=1s@all --time-limit 6s --interval 2s --recovery-time 1s --seed 2 --concurrency 4 --operation-timeout 5s";
     let (code, results) = run(store.path(), arguments);
     assert_eq!(code, 0, "{results:#}");
-    let each = results["recovery"]["each"].as_array().expect("faults");
-    assert!(each.len() >= 3, "{each:#?}");
-    // A shared machine can delay any process, so only half of the outages must be exact.
-    let errors: Vec<f64> = each
-        .iter()
-        .map(|fault| {
-            let number = |name: &str| fault[name].as_f64().expect("a number");
-            let known_ms = (number("undone_ns") - number("applied_ns")) / 1e6;
-            (number("outage_ms") - known_ms).abs()
-        })
-        .collect();
-    let good = errors.iter().filter(|error| **error <= 10.0).count();
-    assert!(good * 2 >= errors.len(), "errors in ms: {errors:?}");
+    let history = fs::read_to_string(store.path().join("latest/history.jsonl")).expect("a history");
+    let events = history.lines().map(|line| serde_json::from_str::<Value>(line).expect("an event"));
+    let mut answers_ns = Vec::from_iter(
+        events.filter(|event| event["type"] == "ok").filter_map(|event| event["time"].as_f64()),
+    );
+    answers_ns.sort_by(f64::total_cmp);
+    // The time limit may cut a later pause short.
+    for fault in &results["recovery"]["each"].as_array().expect("faults")[..2] {
+        let number = |name: &str| fault[name].as_f64().expect("a number");
+        let middle_ns = number("applied_ns").midpoint(number("undone_ns"));
+        let next = answers_ns.partition_point(|time| *time < middle_ns);
+        let silence_ms = (answers_ns[next] - answers_ns[next - 1]) / 1e6;
+        assert!((number("outage_ms") - silence_ms).abs() < 0.001, "{silence_ms} ms: {fault:#}");
+    }
 }
 
 /// Starts a run, and waits until `is_reached` returns a value.
