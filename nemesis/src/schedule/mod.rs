@@ -5,6 +5,7 @@
 //! | [`default_faults`] | which faults a run gets if its user names none |
 //! | [`random`] | makes a schedule from a seed |
 //! | `sequences` | adds short sequences of faults that lead to rare situations |
+//! | `timed` | repeats a sequence that a list of faults gives |
 //! | [`mod@file`] | reads one from a file: `syntax` has its keys, `phases` what they mean |
 //! | [`record`] | writes any schedule as such a file |
 //! | [`window`] | the earliest and latest times of each fault, and which faults exclude each other |
@@ -22,6 +23,8 @@ pub mod record;
 pub mod reduce;
 mod sequences;
 mod syntax;
+#[doc(hidden)]
+pub mod timed;
 pub mod window;
 
 use std::collections::BTreeMap;

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use rafture_checker::situations::{Membership, NodeState, Sighting, Situation, Writing};
 use rafture_checker::trace::Role;
-use rafture_nemesis::fault::{self, FaultSpec, NodeNumber};
+use rafture_nemesis::fault::{FaultSpec, NodeNumber};
 use rafture_nemesis::schedule::guide::{Coverage, Place};
 use rafture_nemesis::schedule::window::latest_ms;
-use rafture_nemesis::schedule::{Schedule, record};
+use rafture_nemesis::schedule::{Schedule, record, timed};
 use rafture_nemesis::trigger::RaftEvent;
 use rafture_reports::{Results, RunFolder};
 use rand::SeedableRng;
@@ -127,7 +127,7 @@ impl Earlier {
         // The faults that a description defines can be parsed only after it was read.
         Plan::declare_faults(&arguments)?;
         let faults =
-            arguments.faults.as_ref().and_then(|faults| fault::parse(faults).ok()).unwrap_or_default();
+            arguments.faults.as_ref().and_then(|faults| timed::specs(faults).ok()).unwrap_or_default();
         Ok(Earlier { arguments, schedule, faults })
     }
 }
@@ -159,7 +159,7 @@ mod tests {
         let (first, varied) = search.choose(Duration::MAX);
         assert!(varied.is_none());
         let (schedule, faults) =
-            (Plan::new(&first).expect("a plan").schedule, fault::parse("kill").expect("a fault"));
+            (Plan::new(&first).expect("a plan").schedule, timed::specs("kill").expect("a fault"));
         search.add(Earlier { arguments: first, schedule, faults }, folder.path(), 1_000_000_000);
 
         let varied = search.choose(Duration::MAX).1.expect("a variation");

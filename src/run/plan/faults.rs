@@ -10,7 +10,7 @@ use rafture_nemesis::fault::{self, Available, Simulated};
 use rafture_nemesis::hosts::{Hosts, NetworkChoice};
 use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_nemesis::schedule::window::{latest_ms, windows};
-use rafture_nemesis::schedule::{Anchor, PlannedFault, SEQUENCES_FROM, Schedule, default_faults};
+use rafture_nemesis::schedule::{Anchor, PlannedFault, SEQUENCES_FROM, Schedule, default_faults, timed};
 use rafture_nemesis::trigger::{RaftEvent, Trigger, TriggerEvent};
 use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{self, Leadership, System};
@@ -120,16 +120,19 @@ fn missing_requirement<'s>(
 /// The schedule for `--faults`.
 fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) -> Result<Schedule, Error> {
     declare_faults(system)?;
-    let specs = fault::parse(&maelstrom::with_own_names(faults, arguments))
-        .map_err(|error| Error::Argument(error.to_string()))?;
+    let list = maelstrom::with_own_names(faults, arguments);
+    let specs = timed::specs(&list).map_err(|error| Error::Argument(error.to_string()))?;
     let limit = arguments.time_limit.unwrap_or(TIME_LIMIT).0;
     let RunArguments { seed, interval: Span(interval), nodes, .. } = *arguments;
     let election = pace(arguments, system, limit);
-    let schedule = match election {
+    let drawn = || match election {
         Some(election) => Schedule::targeted(seed, &specs, interval, limit, nodes, election),
         None => Schedule::random(seed, &specs, interval, limit, nodes),
     };
-    let mut schedule = schedule.map_err(|error| Error::Argument(error.to_string()))?;
+    let mut schedule = match timed::Sequence::parse(&list).map_err(Error::Argument)? {
+        Some(sequence) => sequence.repeat(seed, interval, limit, nodes).map_err(Error::Argument)?,
+        None => drawn().map_err(|error| Error::Argument(error.to_string()))?,
+    };
     let aims_at_inferred = has_inferred_leader(arguments, system)
         && election.is_some()
         && unknown_role(&schedule, Some(faults), arguments, system).is_none();
@@ -163,7 +166,7 @@ pub(super) fn unknown_role(
         // it may have been recorded with an inferred leader.
         (_, Some(faults)) if has_inferred_leader(arguments, system) => {
             declare_faults(system).ok()?;
-            (schedule.clone().without_roles(&fault::parse(faults).ok()?), "add `[leader]` to the description")
+            (schedule.clone().without_roles(&timed::specs(faults).ok()?), "add `[leader]` to the description")
         }
         _ => return None,
     };
