@@ -312,7 +312,9 @@ async fn execute_load(
                 }
                 progress.phase.set("last reads");
                 load::finish(system, layout, workloads, &recorder, keys.clone(), FINISH_TIMEOUT).await;
-                if let Some(observer) = &observer {
+                // A cluster that has never served again has failed already. Its nodes would use up each further limit.
+                let has_served = recorder.has_served(healed_ns);
+                if let Some(observer) = observer.as_ref().filter(|_| has_served) {
                     let is_absent = |node: usize| {
                         absent.borrow().iter().flatten().any(|one| one.node == layout.nodes[node].name)
                     };
@@ -320,7 +322,7 @@ async fn execute_load(
                         (0..layout.nodes.len()).filter(|&node| !is_absent(node)).collect();
                     observation::await_catching_up(observer, &present, plan, system).await;
                 }
-                if plan.arguments.has_observer() && system.promises().has(Promise::State) {
+                if has_served && plan.arguments.has_observer() && system.promises().has(Promise::State) {
                     let limit = 2 * plan.arguments.longest_outage();
                     replicas.replace(load::compare_replicas(system, layout, workloads, keys, limit).await);
                 }

@@ -63,6 +63,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use rafture_checker::models::ModelKind;
 use rafture_checker::samples::Promise;
 use rafture_checker::verdict::Verdict;
 use rafture_exact::machine::Booted;
@@ -75,7 +76,7 @@ use rafture_reports::results::{CheckerResult, Results};
 use rafture_reports::store::{RunFolder, Store, UtcTime};
 use rafture_reports::{Index, RunView, answer, counted, write_reports, write_results};
 use rafture_workloads::systems::package::Package;
-use rafture_workloads::systems::{self, Launch, Layout, System};
+use rafture_workloads::systems::{self, Launch, Layout, System, guarantees};
 use tokio::sync::watch;
 
 pub use arguments::RunArguments;
@@ -289,6 +290,13 @@ fn check_requirements(plan: &Plan, system: &dyn System) -> Result<Hosts, Error> 
         && let Some(reason) = system.missing_requirement()
     {
         return missing(format!("`{}` cannot run here: {reason}", plan.arguments.system));
+    }
+    if plan.arguments.hosts.is_none()
+        && plan.arguments.workloads()?.iter().any(|workload| workload.model() == ModelKind::Etcd)
+        && let Some(reason) =
+            version(plan, system).and_then(|version| guarantees::too_old(&version, &plan.arguments.workload))
+    {
+        return missing(reason);
     }
     let hosts = match plan.arguments.machines()? {
         Some(machines) => Hosts::remote(&machines)?,

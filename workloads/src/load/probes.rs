@@ -21,6 +21,8 @@ use crate::workload::{self, Chooser, Generator};
 const INTERVAL: Duration = Duration::from_millis(20);
 /// The same for a system that bears few connections, or whose clients are processes.
 const SPARING_INTERVAL: Duration = Duration::from_millis(200);
+/// From this election timeout on, the longer interval is exact enough. Many probes would be most of the load of each long outage.
+const SLOW_ELECTION: Duration = Duration::from_secs(8);
 /// A probe waits this long for its answer. So at most 50 are open, or 5 with the longer interval.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// So many operations of a workload are drawn to find a write.
@@ -45,7 +47,8 @@ impl<'a> Probes<'a> {
 
     /// The time between two probes.
     pub fn interval(&self) -> Duration {
-        if self.system.needs_few_clients() { SPARING_INTERVAL } else { INTERVAL }
+        let elects_slowly = self.system.election_timeout(Duration::ZERO) >= Some(SLOW_ELECTION);
+        if self.system.needs_few_clients() || elects_slowly { SPARING_INTERVAL } else { INTERVAL }
     }
 
     /// Sends probes until `stop` is true. `is_wanted` gets the start of the present gap, and says whether its end is of interest.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rafture_checker::models::ModelKind;
 use serde::Deserialize;
 
 use super::{System, described, supported_workloads};
@@ -56,6 +57,16 @@ impl Guarantees {
     }
 }
 
+/// Why a workload would accuse a program falsely. `version` is the first line that the program prints for `--version`.
+pub fn too_old(version: &str, workload: &str) -> Option<String> {
+    let number = version.strip_prefix("etcd Version: ")?;
+    let parts = Vec::from_iter(number.split('.').map_while(|part| part.parse::<u32>().ok()));
+    // An older server ignores the fields of requests that it does not know.
+    (parts.get(..2)? < &[3, 4][..] && workload::find(workload).ok()?.model() == ModelKind::Etcd).then(|| {
+        format!("the workload `{workload}` needs etcd 3.4 or later, not {number} (hint: --workload watch)")
+    })
+}
+
 /// The workloads that a system supports, each with the number of different requests that it sends.
 pub fn workloads_by_variety(system: &dyn System) -> Vec<(&'static str, usize)> {
     let variety = |name: &'static str| {
@@ -69,6 +80,22 @@ pub fn workloads_by_variety(system: &dyn System) -> Vec<(&'static str, usize)> {
 mod tests {
     use super::*;
     use crate::systems::named;
+
+    #[test]
+    fn only_the_workloads_of_etcds_own_api_need_a_newer_version() {
+        for (version, workload, is_too_old) in [
+            ("3.2.20", "revisions", true),
+            ("3.2.20", "watch", false),
+            ("3.4.0-rc.1", "revisions", false),
+            ("3.10.1", "kubernetes", false),
+        ] {
+            assert_eq!(
+                too_old(&format!("etcd Version: {version}"), workload).is_some(),
+                is_too_old,
+                "{version} {workload}"
+            );
+        }
+    }
 
     #[test]
     fn each_unsafe_value_is_a_value_of_an_option() {

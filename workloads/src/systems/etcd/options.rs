@@ -69,21 +69,25 @@ pub(super) const ALL: &[SystemOption] = &[
 
 /// A script for [`crate::systems::Launch::setup`] that adds the flags of these thresholds.
 ///
-/// Most of them begin with `experimental-` in 3.5, have both names in 3.6, and only the plain one in 3.7. An upgrade changes the version
-/// during a run, so the script asks the program at each start. `--version` fails after an unknown flag.
+/// All but those of the backend begin with `experimental-` in 3.5, have both names in 3.6, and only the plain one in 3.7. An upgrade changes
+/// the version during a run, so the script asks the program at each start. `--version` fails after an unknown flag. Each question costs a
+/// fifth of a start, so one covers all flags.
 pub(super) fn script(thresholds: &Options) -> String {
-    let chosen = thresholds.iter().filter(|(_, value)| *value != DEFAULT);
-    let flags: Vec<String> = chosen.map(|(name, value)| quoted(&format!("{name}={value}"))).collect();
-    if flags.is_empty() {
+    let flags = |prefix: &str| {
+        let chosen = thresholds.iter().filter(|(_, value)| *value != DEFAULT);
+        let flags = chosen.map(|(name, value)| {
+            quoted(&format!("--{}{name}={value}", if name.starts_with("backend-") { "" } else { prefix }))
+        });
+        Vec::from_iter(flags).join(" ")
+    };
+    let (old, new) = (flags("experimental-"), flags(""));
+    if new.is_empty() {
         return String::new();
     }
     format!(
-        r#"for flag in {}; do
-    if "$0" "--$flag" --version >/dev/null 2>&1; then set -- "$@" "--$flag"
-    elif "$0" "--experimental-$flag" --version >/dev/null 2>&1; then set -- "$@" "--experimental-$flag"
-    else echo "this version of etcd has no flag for the option $flag (hint: leave the option out)" >&2; exit 2
-    fi
-done"#,
-        flags.join(" ")
+        r#"if "$0" {old} --version >/dev/null 2>&1; then set -- "$@" {old}
+elif "$0" {new} --version >/dev/null 2>&1; then set -- "$@" {new}
+else echo this version of etcd lacks one of the flags {new} "(hint: leave its option out)" >&2; exit 2
+fi"#
     )
 }
