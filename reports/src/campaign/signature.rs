@@ -98,6 +98,9 @@ fn of_history(
     // The guarantees of watches are independent of each other. Other further anomalies may follow from the first.
     let others = checker.details.get("anomalies").and_then(Value::as_object).into_iter().flatten();
     let others = others.map(|(name, _)| name.as_str()).filter(|name| name.starts_with("watch "));
+    // A progress notification that overtakes events also makes them look lost.
+    let others =
+        others.filter(|name| anomaly != "watch not bookmarkable" || !name.starts_with("watch not reliable"));
     let other = |name: &str| {
         let mut examples = failure.necessity.split("Example of ");
         let example = examples.find_map(|text| text.strip_prefix(&format!("\"{name}\": ")));

@@ -32,5 +32,5 @@ pub(super) fn of_fault(fault: &str) -> Vec<String> {
 }
 
 pub(super) fn kind(fault: &str) -> &str {
-    fault.split([':', '=', '@']).next().unwrap_or_default()
+    fault.split([':', '=', '@', '+']).next().unwrap_or_default()
 }

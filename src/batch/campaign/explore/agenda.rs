@@ -1,7 +1,8 @@
 //! What a night does next: earlier failures first, then new runs, and between them the trials that explain a failure.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
+use rafture_nemesis::schedule::timed::Sequence;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -13,9 +14,10 @@ use super::{Explorer, State, draw};
 use crate::batch::campaign::features;
 use crate::error::Error;
 
-/// The shares of the night for earlier failures, for shrinking, and for crash points that were never hit.
+/// The shares of the night for earlier failures, for second tries, for shrinking, and for crash points that were never hit.
 const EARLIER_SHARE: f64 = 0.3;
-const TRIAL_SHARE: f64 = 0.25;
+const ALONE_SHARE: f64 = 0.25;
+const TRIAL_SHARE: f64 = 0.2;
 const CRASH_POINT_SHARE: f64 = 0.12;
 /// A run is chosen by its worth among so many.
 const CANDIDATES: usize = 4;
@@ -28,9 +30,13 @@ pub(super) struct Agenda {
     /// The one that waits for the other runs to end. The budget may end first.
     pub(super) waiting: Option<Settings>,
     pub(super) earlier: VecDeque<(Key, Settings)>,
-    /// Signatures, each with the cell of its first run.
-    pub(super) unshrunk: VecDeque<(String, usize)>,
+    /// Each with the cost and the cell of its cheapest run.
+    pub(super) unshrunk: BTreeMap<Key, (u64, usize)>,
     pub(super) shrinking: usize,
+    pub(super) needs_canary: bool,
+    /// The time that second tries have taken, and how many of them had each kind of fault.
+    pub(super) alone_s: f64,
+    retried: BTreeMap<String, usize>,
     /// The durations of all trials of shrinking, and of all processes.
     pub(super) trial_s: f64,
     pub(super) all_s: f64,
@@ -40,6 +46,23 @@ pub(super) enum Task {
     Run(Settings),
     Alone(Settings),
     Shrink(String, usize),
+    Canary,
+}
+
+impl Agenda {
+    /// One frequent failure may fill the queue, so the run with the least tried faults comes first.
+    fn next_retry(&mut self) -> Option<Settings> {
+        let kinds = |run: &Settings| {
+            Vec::from_iter(run.faults().into_iter().map(|fault| features::kind(fault).to_owned()))
+        };
+        let tries = |place: &usize| {
+            kinds(&self.alone[*place]).iter().map(|kind| self.retried.get(kind).copied()).min()
+        };
+        let run = self.alone.remove((0..self.alone.len()).min_by_key(tries)?)?;
+        kinds(&run).into_iter().for_each(|kind| *self.retried.entry(kind).or_default() += 1);
+        self.waiting = Some(run.clone());
+        Some(run)
+    }
 }
 
 impl Task {
@@ -49,19 +72,24 @@ impl Task {
             return if matches!(self, Task::Alone(_)) { Gate::ALONE } else { 1.0 };
         };
         let number = |name: &str| settings.get(name)?.parse::<f64>().ok();
-        let busy = number("rate").map_or(1.0, |rate| (rate / capacity).min(1.0).sqrt());
-        0.2 * number("nodes").unwrap_or(3.0) + 2.0 * busy
+        let nodes = number("nodes").unwrap_or(3.0);
+        let busy = number("rate").map_or(1.0, |rate| (rate / capacity * nodes / 3.0).min(1.0));
+        0.2 * nodes + 2.0 * busy
     }
 }
 
 impl Explorer<'_> {
     pub(super) fn next_task(&self, random: &mut ChaCha8Rng) -> Result<Task, Error> {
         let State { agenda, tally, measured, .. } = &mut *self.state();
-        if let Some(settings) = agenda.alone.pop_front() {
-            agenda.waiting = Some(settings.clone());
-            return Ok(Task::Alone(settings));
+        if std::mem::take(&mut agenda.needs_canary) {
+            return Ok(Task::Canary);
         }
         let runner = &self.night.runner;
+        if agenda.alone_s <= ALONE_SHARE * runner.spent().as_secs_f64()
+            && let Some(settings) = agenda.next_retry()
+        {
+            return Ok(Task::Alone(settings));
+        }
         let share = runner.spent().div_duration_f64(runner.budget.unwrap_or_default());
         // Each is tried once, even in a short night.
         while let Some((key, settings)) = agenda.earlier.pop_front() {
@@ -72,7 +100,8 @@ impl Explorer<'_> {
         }
         if agenda.shrinking <= crate::workers::processors() / 4
             && agenda.trial_s <= TRIAL_SHARE * agenda.all_s
-            && let Some((signature, cell)) = agenda.unshrunk.pop_front()
+            && let Some(key) = agenda.unshrunk.keys().min_by_key(|key| agenda.unshrunk[*key]).cloned()
+            && let Some(((signature, _), (_, cell))) = agenda.unshrunk.remove_entry(&key)
         {
             agenda.shrinking += 1;
             return Ok(Task::Shrink(signature, cell));
@@ -85,11 +114,16 @@ impl Explorer<'_> {
             let mut faults = settings.faults();
             let shape =
                 if faults.iter().any(|fault| fault.starts_with("crash-point:kill")) { ":kill" } else { "" };
-            let aimed = format!("crash-point{shape}={}@all", draw::time(4.0 * measured.failover_s));
+            let sequence = Sequence::parse(settings.get("faults").unwrap_or_default()).ok().flatten();
+            let aimed = match &sequence {
+                Some(sequence) => format!("crash-point{shape}@all+0s..{}ms", sequence.length_ms()),
+                None => {
+                    format!("crash-point{shape}={}@all", draw::time((4.0 * measured.failover_s).max(3.0)))
+                }
+            };
             faults.retain(|fault| features::kind(fault) != "crash-point");
-            faults.extend(
-                [&*aimed].into_iter().chain(self.space.has_fault("kill").then_some("kill=100ms@one")),
-            );
+            faults.push(&aimed);
+            faults.extend((sequence.is_none() && self.space.has_fault("kill")).then_some("kill=100ms@one"));
             faults.sort_unstable();
             faults.dedup();
             let settings = settings.clone().with_faults(&faults).with("files", file);

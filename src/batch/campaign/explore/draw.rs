@@ -12,12 +12,14 @@ use crate::batch::campaign::features;
 
 /// From this length on, a run has the sequences of faults in `docs/faults.md`.
 const LONG_S: f64 = 50.0;
+/// A run is longer only if the system is too slow for a few faults in this time.
+const USUAL_MAX_S: f64 = 50.0;
 const LONGEST_S: f64 = 120.0;
 
-struct Draw<'a> {
-    space: &'a Space,
-    measured: &'a Measured,
-    random: ChaCha8Rng,
+pub(super) struct Draw<'a> {
+    pub(super) space: &'a Space,
+    pub(super) measured: &'a Measured,
+    pub(super) random: ChaCha8Rng,
     settings: Settings,
 }
 
@@ -27,30 +29,36 @@ pub(super) fn run(space: &Space, measured: &Measured, seed: u64) -> Settings {
     let mut draw = Draw { space, measured, random: ChaCha8Rng::seed_from_u64(seed), settings };
     draw.cluster();
     draw.axes();
-    let is_idle = draw.load();
-    draw.faults(is_idle);
+    let share = if draw.nodes() > 2 { 0.5 } else { 0.25 };
+    let sequence = if draw.chance(share) { draw.sequence() } else { None };
+    draw.options(sequence.is_some());
+    let is_idle = draw.load(sequence.is_some());
+    match sequence {
+        Some((faults, length_s)) => draw.repeat(&faults, length_s),
+        None => draw.faults(is_idle),
+    }
     draw.axes();
     draw.settings
 }
 
-/// A duration as a flag has it, with two digits.
+/// A duration as a flag has it, to a tenth of a second.
 pub(super) fn time(seconds: f64) -> String {
-    match seconds {
-        ..3.0 => format!("{}ms", (seconds * 10.0).ceil().max(1.0) * 100.0),
-        _ => format!("{}s", seconds.ceil()),
+    match (seconds * 10.0).round().max(1.0) as u64 {
+        tenths if tenths.is_multiple_of(10) => format!("{}s", tenths / 10),
+        tenths => format!("{tenths}00ms"),
     }
 }
 
 impl Draw<'_> {
-    fn one_of<T: Clone>(&mut self, all: &[T]) -> T {
+    pub(super) fn one_of<T: Clone>(&mut self, all: &[T]) -> T {
         all.choose(&mut self.random).expect("there is a choice").clone()
     }
 
-    fn chance(&mut self, probability: f64) -> bool {
+    pub(super) fn chance(&mut self, probability: f64) -> bool {
         self.random.random_bool(probability)
     }
 
-    fn nodes(&self) -> usize {
+    pub(super) fn nodes(&self) -> usize {
         self.settings.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(1)
     }
 
@@ -68,7 +76,7 @@ impl Draw<'_> {
         let weight = |nodes: &usize| match nodes {
             1 => 12,
             3 => 32,
-            5 => 5,
+            5 => 3,
             _ => 1,
         };
         let nodes = self.space.sizes.choose_weighted(&mut self.random, weight).expect("there is a size");
@@ -77,7 +85,11 @@ impl Draw<'_> {
         let workload =
             self.space.workloads.choose_weighted(&mut self.random, |(_, variety)| variety.max(&2).pow(2));
         self.settings.set("workload", &workload.expect("there is a workload").0);
-        let share = self.one_of(&[0.2, 0.6, 0.9]);
+    }
+
+    fn options(&mut self, has_sequence: bool) {
+        // A sequence is short, so it needs the thresholds that make rare work frequent.
+        let share = if has_sequence { 0.85 } else { self.one_of(&[0.2, 0.6, 0.9]) };
         for (name, values) in &self.space.options {
             let others = values[1..].iter().map(|value| format!("{name}={value}"));
             let others = Vec::from_iter(others.filter(|option| !self.measured.refused.contains_key(option)));
@@ -93,16 +105,22 @@ impl Draw<'_> {
     }
 
     /// Returns whether the cluster is idle most of the time.
-    fn load(&mut self) -> bool {
-        let (usual, capacity, nodes) = (&self.space.usual, self.measured.capacity, self.nodes());
-        let share = self.one_of(&[0.0, 0.03, 0.1, 0.1, 0.1, 0.25, 0.25, 1.0]);
+    fn load(&mut self, has_sequence: bool) -> bool {
+        let (usual, nodes) = (&self.space.usual, self.nodes());
+        let capacity = self.measured.capacity * self.space.plain_size() as f64 / nodes as f64;
+        let shares = [0.0, 0.03, 0.1, 0.1, 0.2, 0.2, 0.3, 0.3, 1.0];
+        let mut share = self.one_of(&shares[..if has_sequence { 7 } else { shares.len() }]);
+        // With slow elections, runs are long. The CPU time for their load is better spent on more clusters.
+        if !self.chance(1.0 / self.measured.failover_s.max(1.0)) {
+            share /= self.measured.failover_s;
+        }
         let is_idle = share == 0.0 && !self.space.is_given("rate");
         // A rate in the usual flags cannot be taken back, so it is raised to the capacity.
         if share < 1.0 || usual.rate.is_some() {
             let rate = if is_idle {
                 self.one_of(&[4.0, 8.0])
             } else {
-                (share * capacity).max(capacity.min(20.0)).ceil()
+                (share * capacity).max(capacity.min(15.0)).ceil()
             };
             self.settings.set("rate", rate);
         }
@@ -110,22 +128,37 @@ impl Draw<'_> {
             let clients = self.one_of(&[
                 if nodes == 1 { 1 } else { 2 * nodes },
                 2 * nodes + 4,
-                if share < 1.0 { 4 * nodes } else { 48 },
+                if share < 1.0 { 10 * nodes } else { 48 },
             ]);
             self.settings.set("concurrency", clients);
         }
         // A patient client sees what a node answers after a fault.
-        if usual.operation_timeout.is_none() && self.chance(0.4) {
-            let timeout = self.one_of(&["1s", "2s"]);
-            self.settings.set("operation-timeout", timeout);
+        if self.chance(0.4) {
+            let usual_s = usual.operation_timeout.map_or(0.5, |timeout| timeout.0.as_secs_f64());
+            // The cluster must serve again within its limit, so clients may not all wait that long.
+            let longest_s = usual_s.max(usual.longest_outage().as_secs_f64() / 2.0);
+            let timeout_s = (usual_s * self.one_of(&[2.0, 4.0])).min(longest_s);
+            self.settings.set("operation-timeout", time(timeout_s));
         }
         is_idle
+    }
+
+    /// Sets the faults and times of a run that repeats one sequence.
+    fn repeat(&mut self, faults: &[String], length_s: f64) {
+        let Measured { failover_s, overhead_s, .. } = *self.measured;
+        let pause_s = (failover_s / 2.0).max(self.one_of(&[0.7, 1.5]));
+        let round_s = pause_s + length_s;
+        let wanted_s = (15.0 * failover_s).max(2.0 * overhead_s).clamp(15.0, USUAL_MAX_S);
+        let rounds = (wanted_s / round_s).round().max(1.0);
+        self.settings.set("faults", faults.join(","));
+        self.settings.set("interval", time(pause_s));
+        self.settings.set("time-limit", time((rounds * (round_s + 0.1)).ceil()));
     }
 
     fn faults(&mut self, is_idle: bool) {
         let Measured { failover_s, restart_s, overhead_s, .. } = *self.measured;
         let (is_long, nodes) = (self.chance(0.04), self.nodes());
-        let count = if is_long { 8 } else { self.one_of(&[0, 1, 1, 1, 1, 2, 2, 2, 2, 2, 3, 3, 3, 4]) };
+        let count = self.one_of(&[0, 1, 1, 1, 1, 2, 2, 2, 2, 2, 3, 3, 3, 4]);
         let weight = |fault: &String| match features::kind(fault) {
             "crash-point" => 5,
             "kill" | "power-loss" => 4,
@@ -140,12 +173,21 @@ impl Draw<'_> {
         let mut faults: Vec<String> = (0..count)
             .filter_map(|_| self.space.faults.choose_weighted(&mut self.random, weight).ok().cloned())
             .collect();
+        if is_long {
+            faults = self.space.faults.iter().filter(|fault| weight(fault) > 1).cloned().collect();
+        }
         let restarts = faults.iter().any(|fault| features::of_fault(fault).contains(&"kill".into()));
         let pace_s = if restarts { failover_s.max(restart_s) } else { failover_s };
-        let interval_s = pace_s * self.one_of(&[1.0, 2.0, 3.0]);
+        // A single node waits for no other, so it serves again as soon as it has started.
+        let pace_s = if nodes == 1 { pace_s.min(overhead_s.max(1.0) / 2.0) } else { pace_s };
+        let interval_s = (pace_s * self.one_of(&[1.0, 2.0, 3.0])).min(pace_s.max(USUAL_MAX_S / 5.0));
         let least_s =
             if is_long { LONG_S } else { self.one_of(&[6.0, 10.0, 16.0]) * if is_idle { 2.5 } else { 1.0 } };
-        let limit_s = (interval_s * 5.0).max(2.0 * overhead_s).clamp(least_s, LONGEST_S);
+        let limit_s = (interval_s * 5.0)
+            .min(USUAL_MAX_S.max(3.0 * interval_s))
+            .max(2.0 * overhead_s)
+            .clamp(least_s, LONGEST_S)
+            .ceil();
         // A run adds faults at critical moments only if their targets and their pace are left to it.
         let is_open = is_long || self.chance(0.3);
         if !is_open {
@@ -221,6 +263,25 @@ mod tests {
         let has = |features: &[&str]| all.iter().any(|run| features.iter().all(|one| run.contains(*one)));
         assert!(has(&["fsync=off"]) && has(&["power-loss"]) && has(&["nodes=1"]) && has(&["nodes=5"]));
         assert!(!has(&["fsync=off", "power-loss"]) && !has(&["read=serializable"]) && !has(&["partition"]));
+    }
+
+    #[test]
+    fn drawn_sequences_are_possible_and_have_only_the_faults_of_the_night() {
+        let kinds = "partition,kill,pause,snapshot,transfer,slow-disk";
+        let file = format!("name = 'n'\nexplore = true\nrun.faults = '{kinds}'");
+        let space = Space::new(&campaign_file::parse(&file).expect("a campaign")).expect("a space");
+        for failover_s in [0.3, 6.0] {
+            let measured = Measured { capacity: 1000.0, failover_s, restart_s: 1.0, ..Measured::default() };
+            let mut seen = Features::new();
+            for settings in (1..150)
+                .map(|seed| run(&space, &measured, seed))
+                .filter(|run| run.get("faults").is_some_and(|list| list.contains('+')))
+            {
+                space.plan(&settings).unwrap_or_else(|error| panic!("{error}: {settings:?}"));
+                seen.extend(settings.faults().into_iter().map(|fault| features::kind(fault).to_owned()));
+            }
+            assert_eq!(seen, kinds.split(',').map(str::to_owned).collect());
+        }
     }
 
     #[test]

@@ -1,17 +1,25 @@
-//! Lets as many clusters run at once as leave none starved. The limit follows the runs, as the window of TCP follows a network.
+//! Decides how many clusters run at once: a few in any case, and more while CPUs and memory are free.
+//!
+//! A system with slow elections mostly waits, so it gets many clusters. Their number cannot follow finished runs, because few runs end.
 
 use std::sync::{Condvar, Mutex};
+use std::time::{Duration, Instant};
 
-use crate::workers::NO_PANIC;
+use procfs::{Current, CurrentSI, KernelStats, Meminfo};
 
-/// A run that was starved for a larger share of its time lowers the limit.
-const STARVED_MAX: f64 = 0.25;
+use crate::workers::{self, NO_PANIC};
+
+/// A further cluster starts only if the CPUs are busy for less than this share of the time. The rest is for bursts, such as restarts.
+const BUSY_MAX: f64 = 0.75;
+/// On one core, the time in which the load of the latest cluster shows. On more cores, one cluster matters less.
+const OBSERVATION: Duration = Duration::from_secs(4);
 
 /// Loads are in clusters of three nodes at a moderate rate.
 pub(super) struct Gate {
-    /// The limit, and the loads of the current runs.
-    state: Mutex<(f64, Vec<f64>)>,
-    limit_max: f64,
+    /// The loads of the current runs.
+    loads: Mutex<Vec<f64>>,
+    /// So much may always run. In a container, the busy CPUs may be those of others.
+    limit: f64,
     freed: Condvar,
 }
 
@@ -21,28 +29,42 @@ impl Gate {
     /// The load of a run that must be alone.
     pub(super) const ALONE: f64 = f64::INFINITY;
 
-    pub(super) fn new(limit: f64, limit_max: f64) -> Gate {
-        Gate { state: Mutex::new((limit, Vec::new())), limit_max, freed: Condvar::new() }
+    pub(super) fn new(limit: f64) -> Gate {
+        Gate { loads: Mutex::default(), limit, freed: Condvar::new() }
     }
 
     /// Waits until there is room. A run may go beyond the limit, or the machine would stand idle before each large one.
     pub(super) fn enter(&self, load: f64) -> Permit<'_> {
-        let is_full = |(limit, loads): &mut (f64, Vec<f64>)| {
-            !loads.is_empty() && loads.iter().sum::<f64>() + load / 2.0 > *limit
-        };
-        self.freed.wait_while(self.state.lock().expect(NO_PANIC), is_full).expect(NO_PANIC).1.push(load);
+        let total = |loads: &[f64]| loads.iter().sum::<f64>() + load / 2.0;
+        let is_full = |loads: &mut Vec<f64>| !loads.is_empty() && total(loads) > self.limit;
+        let (mut loads, cores) = (self.loads.lock().expect(NO_PANIC), workers::processors());
+        while is_full(&mut loads) {
+            let (began, before_s) = (Instant::now(), busy_s());
+            loads =
+                self.freed.wait_timeout_while(loads, OBSERVATION / cores as u32, is_full).expect(NO_PANIC).0;
+            let most_s = BUSY_MAX * cores as f64 * began.elapsed().as_secs_f64();
+            let has_cpu = busy_s().zip(before_s).is_some_and(|(now_s, before_s)| now_s - before_s < most_s);
+            let has_memory =
+                Meminfo::current().is_ok_and(|memory| memory.mem_available > Some(memory.mem_total / 2));
+            if has_cpu && has_memory && total(&loads).is_finite() {
+                break;
+            }
+        }
+        loads.push(load);
         Permit(self, load)
     }
+}
 
-    pub(super) fn learn(&self, starved: f64) {
-        let limit = &mut self.state.lock().expect(NO_PANIC).0;
-        *limit = if starved > STARVED_MAX { 0.85 * *limit } else { *limit + 0.15 }.clamp(1.0, self.limit_max);
-    }
+/// The time that the CPUs of this machine have worked or waited for a disk. Programs of low priority give way, so they do not count.
+fn busy_s() -> Option<f64> {
+    let time = KernelStats::current().ok()?.total;
+    let others: u64 = [time.iowait, time.irq, time.softirq, time.steal].into_iter().flatten().sum();
+    Some((time.user + time.system + others) as f64 / procfs::ticks_per_second() as f64)
 }
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        let loads = &mut self.0.state.lock().expect(NO_PANIC).1;
+        let loads = &mut *self.0.loads.lock().expect(NO_PANIC);
         loads.remove(loads.iter().position(|load| *load == self.1).expect("it has entered"));
         self.0.freed.notify_all();
     }

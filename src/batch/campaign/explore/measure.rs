@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::Canary;
+use rafture_workloads::systems::guarantees;
 use serde::{Deserialize, Serialize};
 
 use super::draw::time;
@@ -66,12 +67,15 @@ impl Explorer<'_> {
             && !space.is_given("heartbeat");
 
         let (leader, pause_s) = (if space.knows_leader() { "leader" } else { "one" }, 2.0 * election_s);
-        let failover_s = self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 2.0 * pause_s)?;
-        let restart_s = self.outage_s("kill", "=200ms@all", 3.0 * election_s)?;
+        let failover_s = self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s)?;
+        let restart_s = self.outage_s("kill", "=200ms@all", (3.0 * election_s).min(6.0))?;
         let shown = |name: &str, seconds: Option<f64>| {
             seconds.map(|seconds| format!(", {name} of {seconds:.1} s")).unwrap_or_default()
         };
         let (failover, restart) = (shown("a failover", failover_s), shown("a restart", restart_s));
+        let too_old = |(name, _): &(String, usize)| {
+            Some((format!("workload={name}"), guarantees::too_old(results.version.as_ref()?, name)?))
+        };
         let mut measured = Measured {
             overhead_s: (results.seconds - results.time_limit_s - 1.0).max(0.0),
             capacity: results.throughput.max(10.0),
@@ -79,7 +83,7 @@ impl Explorer<'_> {
             restart_s: restart_s.unwrap_or(election_s),
             election_ms: (is_open && u128::from(safe_ms) < usual.election_timeout.low.as_millis())
                 .then_some(safe_ms),
-            refused: BTreeMap::new(),
+            refused: space.workloads.iter().filter_map(too_old).collect(),
             notes: vec![format!(
                 "Measured first: {:.0} operations a second{failover}{restart}.",
                 results.throughput
@@ -88,8 +92,6 @@ impl Explorer<'_> {
         if !space.has_fault("power-loss") {
             measured.notes.push("No run has a power loss: the file, the system or this machine rules it out (see `rafture doctor`).".into());
         }
-        let remark = self.find_own_canary(measured.restart_s)?;
-        measured.notes.extend(remark);
         Ok(measured)
     }
 
@@ -117,17 +119,24 @@ impl Explorer<'_> {
         self.count(made).map(|()| outage_ms.map(|ms| ms / 1e3))
     }
 
+    pub(super) fn has_own_canary(&self) -> bool {
+        night_folder::canaries(&self.night.folder.path).iter().any(|canary| canary.defect == CANARY_FAULT)
+    }
+
     /// Takes the data from all nodes. If the run is valid all the same, the data is elsewhere, or the clients do not read it.
-    /// Returns a sentence if that cannot be tried.
-    fn find_own_canary(&self, restart_s: f64) -> Result<Option<String>, Error> {
+    /// Returns the line for the user.
+    pub(super) fn find_own_canary(&self) -> Result<String, Error> {
         let mut canary = Canary { defect: CANARY_FAULT.into(), ..Canary::default() };
-        let limit = time(4.0 + restart_s);
+        let limit = time(4.0 + self.state().measured.restart_s);
         let settings =
             self.light().with("faults", CANARY_FAULT).with("time-limit", &limit).with("interval", "1s");
         while !canary.is_found && canary.tries < CANARY_TRIES {
             canary.tries += 1;
             let settings = settings.clone().with("seed", canary.tries);
-            let unknown = |why: &str| Ok(Some(format!("No canary has tested this set-up: {why}.")));
+            let unknown = |why: &str| {
+                self.state().canary_obstacle = Some(why.into());
+                Ok(format!("no canary: {why}"))
+            };
             if self.space.plan(&settings).is_err() || self.is_over() {
                 return unknown("the night has no room for one");
             }
@@ -144,8 +153,9 @@ impl Explorer<'_> {
             canary.sentence = "This fault erases the data of all nodes, so the run must be invalid.".into();
             canary.command = stored.entry.command;
         }
+        let line = format!("canary {CANARY_FAULT}: {}", if canary.is_found { "found" } else { "not found" });
         let path = &self.night.folder.path;
         let others = night_folder::canaries(path).into_iter().filter(|other| other.defect != CANARY_FAULT);
-        night_folder::put_canaries(path, &Vec::from_iter(others.chain([canary]))).map(|()| None)
+        night_folder::put_canaries(path, &Vec::from_iter(others.chain([canary]))).map(|()| line)
     }
 }

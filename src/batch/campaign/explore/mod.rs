@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `space` | all runs that are possible, and fair to the system |
 //! | `measure` | the first runs, which give the pace |
-//! | `draw` | one run from a seed |
+//! | `draw`, `sequence` | one run from a seed |
+//! | `refusals` | settings with which no cluster starts |
 //! | `tally` | what the runs so far have shown |
 //! | `agenda` | what comes next |
 //! | `shrink` | what a failure needs |
@@ -14,6 +15,8 @@ mod agenda;
 mod draw;
 mod gate;
 mod measure;
+mod refusals;
+mod sequence;
 mod shrink;
 mod space;
 mod tally;
@@ -44,11 +47,13 @@ use space::{Settings, Space};
 use tally::{EXAMPLES, Key, Tally};
 
 /// The most clusters on one core.
-pub(super) const JOBS_PER_CORE: usize = 4;
+pub(super) const JOBS_PER_CORE: usize = 8;
 /// How often a night tries a failure of an earlier night.
 const EARLIER_TRIES: usize = 3;
 /// So many runs that prove nothing keep their reports.
 const INCONCLUSIVE_KEPT: usize = 10;
+/// So many starved runs get their second try after the end of the budget.
+const LATE_RETRIES: usize = 3;
 const MEASURED_FILE: &str = "measured.json";
 
 struct Explorer<'a> {
@@ -69,6 +74,7 @@ struct State {
     /// The processes of this shard so far.
     started: usize,
     inconclusive: usize,
+    canary_obstacle: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -104,26 +110,31 @@ pub(super) fn explore(
     measured.notes.iter().for_each(|note| tracing::info!("{note}"));
     let (cores, capacity) = (workers::processors() as f64, measured.capacity);
     // A cluster that starts slowly keeps several cores busy meanwhile.
-    let gate = Gate::new(
-        if measured.overhead_s < 5.0 { 1.5 * cores } else { 0.5 * cores },
-        cores * JOBS_PER_CORE as f64,
-    );
+    let gate = Gate::new(if measured.overhead_s < 8.0 { 1.3 * cores } else { 0.5 * cores });
     explorer.state().measured = measured;
 
+    explorer.state().agenda.needs_canary = !explorer.has_own_canary();
     let mut random = explorer.random();
     let tasks = std::iter::from_fn(|| {
         let task = (!explorer.is_over()).then(|| explorer.next_task(&mut random))?;
         let load = task.as_ref().map_or(0.0, |task| task.load(capacity));
         Some((task, gate.enter(if has_fixed_jobs && load.is_finite() { 0.0 } else { load })))
     });
-    night.runner.run(tasks, |(task, _permit)| Ok(((), explorer.work(task?, &gate)?)))?;
+    night.runner.run(tasks, |(task, _permit)| Ok(((), explorer.work(task?)?)))?;
     // Without its second try, such a failure would neither count nor be excused.
     let Agenda { waiting, alone, .. } = std::mem::take(&mut explorer.state().agenda);
-    for settings in waiting.into_iter().chain(alone).take_while(|_| !night.runner.is_interrupted()) {
-        tracing::info!("{}", explorer.work(Task::Alone(settings), &gate)?);
+    for settings in
+        waiting.into_iter().chain(alone).take(LATE_RETRIES).take_while(|_| !night.runner.is_interrupted())
+    {
+        tracing::info!("{}", explorer.work(Task::Alone(settings))?);
     }
 
     let Measured { mut notes, refused, .. } = explorer.state().measured.clone();
+    if !explorer.has_own_canary() {
+        let why =
+            explorer.state().canary_obstacle.take().unwrap_or_else(|| "the night has no room for one".into());
+        notes.push(format!("No canary has tested this set-up: {why}."));
+    }
     if !refused.is_empty() {
         let all = Vec::from_iter(refused.into_keys()).join("`, `");
         notes.push(format!(
@@ -138,11 +149,6 @@ impl Made {
         self.results
             .as_ref()
             .is_some_and(|results| results.operations.is_empty() && results.verdict == Verdict::Harness)
-    }
-
-    fn starved(&self) -> f64 {
-        let machine = self.results.as_ref().and_then(|results| results.checkers.get("machine"));
-        machine.and_then(|machine| machine.details.get("starved")?.as_f64()).unwrap_or(0.0)
     }
 
     /// Whether it has only missed a time limit, and the other runs may be the cause.
@@ -218,18 +224,25 @@ impl Explorer<'_> {
         let keys = self.keys(run);
         state.tally.add(run, &keys);
         state.inconclusive += usize::from(!run.entry.is_conclusive());
-        let new = keys.into_iter().filter(|key| key.1.is_none() && state.explained.insert(key.clone()));
-        state.agenda.unshrunk.extend(new.map(|(signature, _)| (signature, run.entry.cell)));
+        let nodes =
+            self.space.settings_of(&run.facts.example).get("nodes").and_then(|nodes| nodes.parse().ok());
+        let example = ((run.entry.seconds * nodes.unwrap_or(1.0)) as u64, run.entry.cell);
+        for key in keys.into_iter().filter(|key| key.1.is_none()) {
+            if state.explained.insert(key.clone()) || state.agenda.unshrunk.get(&key) > Some(&example) {
+                state.agenda.unshrunk.insert(key, example);
+            }
+        }
     }
 
     /// Returns the line for the user.
-    fn work(&self, task: Task, gate: &Gate) -> Result<String, Error> {
+    fn work(&self, task: Task) -> Result<String, Error> {
         let (settings, is_alone) = match task {
             Task::Run(settings) => (settings, self.night.runner.jobs == 1),
             Task::Alone(settings) => {
                 self.state().agenda.waiting.take_if(|other| *other == settings);
                 (settings, true)
             }
+            Task::Canary => return self.find_own_canary(),
             Task::Shrink(signature, cell) => {
                 let run = || self.journal.get(&cell.to_string()).expect("it has counted");
                 let shrunk = self.shrink(&signature, &run())?;
@@ -246,16 +259,16 @@ impl Explorer<'_> {
         };
         let mut made = self.make(&settings, Purpose::Drawn)?;
         if made.has_not_started()
-            && let Some(setting) = self.find_refused(&settings, &made.stored.entry.sentence)?
+            && let Some(setting) = self.find_refused(&settings)?
         {
             return self
                 .discard(&made)
-                .map(|()| format!("no cluster starts with `{setting}`, so the night leaves it out"));
+                .map(|()| format!("no cluster starts with `{setting}`, so the night leaves that out"));
         }
-        gate.learn(made.starved());
-        if !is_alone
-            && made.is_doubtful()
-            && (made.stored.facts.symptoms.is_empty() || self.has_news(&made.stored))
+        if is_alone {
+            // The wait for the other runs takes about half as long as the run.
+            self.state().agenda.alone_s += 1.5 * made.stored.entry.seconds;
+        } else if made.is_doubtful() && (made.stored.facts.symptoms.is_empty() || self.has_news(&made.stored))
         {
             made.stored.facts.symptoms.clear();
             made.stored.entry.verdict = Verdict::Harness;
@@ -265,45 +278,6 @@ impl Explorer<'_> {
         }
         let line = super::progress_line(&made.stored);
         self.count(made).map(|()| format!("{:5.0} s  {line}", self.night.runner.spent().as_secs_f64()))
-    }
-
-    /// After a failed start, tries each setting alone that has never worked. An older version lacks some options.
-    fn find_refused(&self, settings: &Settings, error: &str) -> Result<Option<String>, Error> {
-        let options = self.space.changed_options(settings).into_iter().map(|(option, _)| option);
-        let mut suspects =
-            Vec::from_iter(options.chain(settings.get("nodes").map(|nodes| format!("nodes={nodes}"))));
-        suspects.sort_by_key(|feature| !error.contains(features::kind(feature)));
-        for feature in suspects {
-            if self.is_refused(&feature)? {
-                return Ok(Some(feature));
-            }
-        }
-        Ok(None)
-    }
-
-    fn is_refused(&self, feature: &str) -> Result<bool, Error> {
-        let (flag, value) =
-            feature.strip_prefix("nodes=").map_or(("option", feature), |nodes| ("nodes", nodes));
-        let alone = self
-            .space
-            .plain()
-            .with(flag, value)
-            .with("rate", 20)
-            .with("time-limit", "100ms")
-            .with("recovery-time", "0s");
-        let is_known = self.state().measured.refused.contains_key(feature);
-        if is_known || self.state().tally.working.contains(feature) || self.space.plan(&alone).is_err() {
-            return Ok(is_known);
-        }
-        let made = self.make(&alone, Purpose::Trial)?;
-        self.discard(&made)?;
-        let state = &mut *self.state();
-        if !made.has_not_started() {
-            state.tally.working.insert(feature.to_owned());
-            return Ok(false);
-        }
-        state.measured.refused.insert(feature.to_owned(), made.stored.entry.sentence);
-        write_json(&self.night.folder.path.join(MEASURED_FILE), &state.measured).map(|()| true)
     }
 
     fn make(&self, settings: &Settings, purpose: Purpose) -> Result<Made, Error> {

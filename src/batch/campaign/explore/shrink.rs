@@ -70,6 +70,11 @@ fn smaller(space: &Space, run: &Settings) -> Vec<(String, Settings)> {
     let mut add =
         |step: &str, settings: Settings| all.extend((settings != *run).then(|| (step.to_owned(), settings)));
     add("faults", run.clone().without("files").with_faults(&[]));
+    // Fewer nodes make each further trial cheaper.
+    let nodes = run.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(1);
+    for fewer in [3, 1].into_iter().filter(|fewer| *fewer < nodes && space.sizes.contains(fewer)) {
+        add(&format!("nodes={fewer}"), run.clone().with("nodes", fewer));
+    }
     add("options", space.with_plain_options(run.clone()));
     for fault in faults.iter().filter(|_| faults.len() > 1) {
         add(
@@ -79,17 +84,13 @@ fn smaller(space: &Space, run: &Settings) -> Vec<(String, Settings)> {
     }
     let as_kill = |fault: &&str| match features::of_fault(fault).contains(&POWER_LOSS.into()) {
         true if features::kind(fault) == "crash-point" => {
-            format!("crash-point:kill{}", &fault[fault.find(['=', '@']).unwrap_or(fault.len())..])
+            format!("crash-point:kill{}", &fault[fault.find(['=', '@', '+']).unwrap_or(fault.len())..])
         }
-        true => format!("kill{}", &fault[fault.find(['=', '@']).unwrap_or(fault.len())..]),
+        true => format!("kill{}", &fault[fault.find(['=', '@', '+']).unwrap_or(fault.len())..]),
         false => (*fault).to_owned(),
     };
     if !faults.is_empty() {
         add("kills", run.clone().with("faults", Vec::from_iter(faults.iter().map(as_kill)).join(",")));
-    }
-    let nodes = run.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(1);
-    for fewer in [3, 1].into_iter().filter(|fewer| *fewer < nodes && space.sizes.contains(fewer)) {
-        add(&format!("nodes={fewer}"), run.clone().with("nodes", fewer));
     }
     for (option, plain) in options.iter().filter(|_| options.len() > 1) {
         add(option, run.clone().with("option", plain));

@@ -199,11 +199,14 @@ impl Space {
         self.system.leadership() == Leadership::Reported
     }
 
+    pub(super) fn plain_size(&self) -> usize {
+        *self.sizes.iter().min_by_key(|nodes| nodes.abs_diff(3)).expect("there is a size")
+    }
+
     /// The simplest run: about three nodes, the usual workload, plain options, and no faults.
     pub(super) fn plain(&self) -> Settings {
-        let nodes = self.sizes.iter().min_by_key(|nodes| nodes.abs_diff(3)).expect("there is a size");
         let plain = Settings::default()
-            .with("nodes", nodes)
+            .with("nodes", self.plain_size())
             .with("workload", &self.workloads[0].0)
             .with("recovery-time", "1s");
         let plain = self.axes.iter().fold(plain, |plain, axis| plain.with(&axis[0].name, &axis[0].value));

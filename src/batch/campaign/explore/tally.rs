@@ -10,6 +10,8 @@ use rafture_reports::campaign::failures::{Example, Features};
 pub(super) const EXAMPLES: usize = 3;
 /// No kind of run is given up entirely, because another bug may be behind the frequent one.
 const WORTH_MIN: f64 = 0.02;
+/// Each feature begins as if it had so many average runs.
+const PRIOR_RUNS: f64 = 2.5;
 
 /// A signature, and the line of the known failures that accepts it.
 pub(super) type Key = (String, Option<usize>);
@@ -20,6 +22,8 @@ pub(super) struct Tally {
     failures: BTreeMap<Key, (usize, Features)>,
     /// By feature: its runs, and those of them that were of use.
     runs: BTreeMap<String, (f64, f64)>,
+    /// The same for all runs.
+    all: (f64, f64),
     /// Also of earlier nights.
     pub(super) coverage: Coverage,
     /// By file: a run that has used it, and how often the night has aimed at it.
@@ -41,6 +45,7 @@ impl Tally {
             let (runs, common) = self.failures.entry(key.clone()).or_insert_with(|| (0, features.clone()));
             (*runs, *common) = (*runs + 1, &*common & features);
         }
+        self.all = (self.all.0 + 1.0, self.all.1 + f64::from(run.entry.is_conclusive() && !is_repetition));
         for feature in features {
             // A workload that shows one bug in most runs is often the only one that can show others.
             let is_useful = run.entry.is_conclusive() && (!is_repetition || feature.starts_with("workload="));
@@ -58,10 +63,12 @@ impl Tally {
 
     /// Between 0 and 1. It is low if such runs prove nothing, or have what a frequent failure needs.
     pub(super) fn worth(&self, features: &Features) -> f64 {
+        // A failure that needs no feature lowers all shares alike. Without the mean, each untried feature would then look better.
+        let mean = (self.all.1 + PRIOR_RUNS) / (self.all.0 + PRIOR_RUNS);
         let shares = features
             .iter()
             .filter_map(|feature| self.runs.get(feature))
-            .map(|(runs, useful)| (useful + 2.0) / (runs + 2.0));
+            .map(|(runs, useful)| (useful / mean + PRIOR_RUNS) / (runs + PRIOR_RUNS));
         let is_avoidable = |need: &String| {
             !need.starts_with("workload=") && !need.starts_with("system=") && need != "nodes=3"
         };
@@ -117,6 +124,16 @@ mod tests {
                 && worth(&tally, "hold") < 0.1
                 && worth(&tally, "pause loss") > 0.99
         );
+    }
+
+    #[test]
+    fn a_failure_that_needs_no_feature_does_not_drive_the_night_to_rare_ones() {
+        let mut tally = Tally::default();
+        for features in ["kill", "pause"].repeat(20) {
+            tally.add(&run(Verdict::Invalid, features), &[("a/b".into(), None)]);
+            tally.add(&run(Verdict::Valid, features), &[]);
+        }
+        assert!(tally.worth(&["kill".into()].into()) > 0.8 * tally.worth(&["nodes=7".into()].into()));
     }
 
     #[test]
