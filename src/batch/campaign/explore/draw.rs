@@ -9,6 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use super::measure::Measured;
 use super::space::{Settings, Space};
 use crate::batch::campaign::features;
+use crate::duration::Span;
 
 /// From this length on, a run has the sequences of faults in `docs/faults.md`.
 const LONG_S: f64 = 50.0;
@@ -47,6 +48,10 @@ pub(super) fn time(seconds: f64) -> String {
         tenths if tenths.is_multiple_of(10) => format!("{}s", tenths / 10),
         tenths => format!("{tenths}00ms"),
     }
+}
+
+fn restarts_nodes(faults: &[String]) -> bool {
+    faults.iter().any(|fault| features::of_fault(fault).contains(&"kill".into()))
 }
 
 impl Draw<'_> {
@@ -145,10 +150,11 @@ impl Draw<'_> {
 
     /// Sets the faults and times of a run that repeats one sequence.
     fn repeat(&mut self, faults: &[String], length_s: f64) {
-        let Measured { failover_s, overhead_s, .. } = *self.measured;
-        let pause_s = (failover_s / 2.0).max(self.one_of(&[0.7, 1.5]));
+        let Measured { failover_s, restart_s, overhead_s, .. } = *self.measured;
+        let restart_s = if restarts_nodes(faults) && self.nodes() > 1 { restart_s } else { 0.0 };
+        let pause_s = (failover_s.max(restart_s) / 2.0).max(self.one_of(&[0.7, 1.5]));
         let round_s = pause_s + length_s;
-        let wanted_s = (15.0 * failover_s).max(2.0 * overhead_s).clamp(15.0, USUAL_MAX_S);
+        let wanted_s = (15.0 * failover_s).max(5.0 * restart_s).max(2.0 * overhead_s).clamp(15.0, USUAL_MAX_S);
         let rounds = (wanted_s / round_s).round().max(1.0);
         self.settings.set("faults", faults.join(","));
         self.settings.set("interval", time(pause_s));
@@ -176,8 +182,7 @@ impl Draw<'_> {
         if is_long {
             faults = self.space.faults.iter().filter(|fault| weight(fault) > 1).cloned().collect();
         }
-        let restarts = faults.iter().any(|fault| features::of_fault(fault).contains(&"kill".into()));
-        let pace_s = if restarts { failover_s.max(restart_s) } else { failover_s };
+        let pace_s = if restarts_nodes(&faults) { failover_s.max(restart_s) } else { failover_s };
         // A single node waits for no other, so it serves again as soon as it has started.
         let pace_s = if nodes == 1 { pace_s.min(overhead_s.max(1.0) / 2.0) } else { pace_s };
         let interval_s = (pace_s * self.one_of(&[1.0, 2.0, 3.0])).min(pace_s.max(USUAL_MAX_S / 5.0));
@@ -195,6 +200,10 @@ impl Draw<'_> {
         }
         faults.sort();
         faults.dedup();
+        // If each new leader were taken away at once, the cluster would never serve.
+        let outages = faults.iter().filter(|fault| !fault.ends_with("@follower") && features::kind(fault) != "crash-point");
+        let lengths_s = outages.filter_map(|fault| Some(fault.split(['=', '@']).nth(1)?.parse::<Span>().ok()?.0.as_secs_f64()));
+        let interval_s = lengths_s.map(|length_s| length_s + pace_s).fold(interval_s, f64::max);
         if !is_open || self.space.usual.interval.0.as_secs_f64() > limit_s / 3.0 {
             self.settings.set("interval", time(interval_s));
         }

@@ -114,8 +114,9 @@ impl Explorer<'_> {
             return Ok(None);
         }
         let made = self.make(&settings, Purpose::Reference)?;
-        let outage_ms =
-            made.stored.entry.recovery.p50_ms.filter(|_| made.stored.entry.verdict == Verdict::Valid);
+        // A long outage leaves so short a run `vacuous`.
+        let has_recovered = matches!(made.stored.entry.verdict, Verdict::Valid | Verdict::Vacuous);
+        let outage_ms = made.stored.entry.recovery.p50_ms.filter(|_| has_recovered);
         self.count(made).map(|()| outage_ms.map(|ms| ms / 1e3))
     }
 

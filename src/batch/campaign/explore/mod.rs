@@ -110,7 +110,7 @@ pub(super) fn explore(
     measured.notes.iter().for_each(|note| tracing::info!("{note}"));
     let (cores, capacity) = (workers::processors() as f64, measured.capacity);
     // A cluster that starts slowly keeps several cores busy meanwhile.
-    let gate = Gate::new(if measured.overhead_s < 8.0 { 1.3 * cores } else { 0.5 * cores });
+    let gate = Gate::new(if measured.overhead_s < 4.0 { 1.3 * cores } else { 0.5 * cores });
     explorer.state().measured = measured;
 
     explorer.state().agenda.needs_canary = !explorer.has_own_canary();
