@@ -41,17 +41,28 @@ pub struct TimingLimits {
 
 /// The configuration of systems that this suite cannot run: name and result.
 pub fn others(timing: &Timing) -> Vec<(&'static str, Result<TimingConfig, String>)> {
+    others_with_reply(timing, Duration::ZERO)
+}
+
+/// The same where a follower can take `reply` to answer an append. A timing with which a system cannot work there is raised.
+#[doc(hidden)]
+pub fn others_with_reply(
+    timing: &Timing,
+    reply: Duration,
+) -> Vec<(&'static str, Result<TimingConfig, String>)> {
+    // The lease of hashicorp/raft is half a timeout, and a heartbeat takes a fifth. The rest must hold two replies.
+    let with_lease = timing.election_timeout.0.max(7 * reply);
     vec![
-        ("hashicorp/raft", hashicorp(timing)),
-        ("openraft", openraft(timing)),
+        ("hashicorp/raft", hashicorp(with_lease)),
+        ("openraft", openraft(timing, reply)),
         ("TiKV", tikv(timing)),
-        ("Vault", vault(timing)),
+        ("Vault", vault(with_lease)),
     ]
 }
 
 /// `Config` of hashicorp/raft. It rejects timeouts below 5 ms.
-fn hashicorp(timing: &Timing) -> Result<TimingConfig, String> {
-    let timeout_ms = whole_milliseconds(timing.election_timeout.0);
+fn hashicorp(shortest: Duration) -> Result<TimingConfig, String> {
+    let timeout_ms = whole_milliseconds(shortest);
     if timeout_ms < 5 {
         return Err("hashicorp/raft does not support timeouts below 5ms".into());
     }
@@ -60,69 +71,87 @@ fn hashicorp(timing: &Timing) -> Result<TimingConfig, String> {
     let line = format!(
         "HeartbeatTimeout: {timeout_ms}*time.Millisecond, ElectionTimeout: {timeout_ms}*time.Millisecond, LeaderLeaseTimeout: {lease_ms}*time.Millisecond"
     );
-    let note = format!(
-        "The heartbeat is {} to {}, a tenth to a fifth of the timeout, and cannot be configured. A follower checks after one to two timeouts whether it has heard from the leader within the last one, so an election starts after one to three timeouts.",
-        format_duration(timeout / 10),
-        format_duration(timeout / 5)
-    );
+    let note = "Take the other fields from `DefaultConfig()`. A follower notices a failure after one to three timeouts.".to_owned();
     let effective = Timing { election_timeout: (timeout, 3 * timeout), heartbeat: timeout / 5 };
     Ok(TimingConfig { lines: vec![line], note: Some(note), effective })
 }
 
 /// The integrated storage of Vault. Its multiplier scales the defaults of hashicorp/raft: timeouts of 1 s, and a lease of 500 ms.
-fn vault(timing: &Timing) -> Result<TimingConfig, String> {
-    let shortest = timing.election_timeout.0;
+fn vault(shortest: Duration) -> Result<TimingConfig, String> {
     if !(Duration::from_secs(1)..=Duration::from_secs(10)).contains(&shortest) {
         return Err("Vault supports shortest election timeouts of 1s to 10s".into());
     }
     let multiplier = shortest.as_secs_f64().ceil() as u64;
     let timeout = Duration::from_secs(multiplier);
     let effective = Timing { election_timeout: (timeout, 3 * timeout), heartbeat: timeout / 5 };
-    Ok(rounded(timing, effective, format!("performance_multiplier = {multiplier}")))
+    let note = "The line belongs into the block `storage \"raft\"`. After the election, Vault needs more time to become active.";
+    Ok(TimingConfig {
+        lines: vec![format!("performance_multiplier = {multiplier}")],
+        note: Some(note.into()),
+        effective,
+    })
 }
 
-/// `Config` of openraft, in milliseconds.
-fn openraft(timing: &Timing) -> Result<TimingConfig, String> {
-    let (low, high) = timing.election_timeout;
-    let [heartbeat_ms, low_ms, high_ms] = [timing.heartbeat, low, high].map(whole_milliseconds);
-    if !(1..low_ms).contains(&heartbeat_ms) || high_ms <= low_ms {
-        return Err("openraft needs whole milliseconds, and heartbeat < shortest < longest timeout".into());
+/// `Config` of openraft in milliseconds, with the proportions of its defaults.
+fn openraft(timing: &Timing, reply: Duration) -> Result<TimingConfig, String> {
+    // It gives up an append after one heartbeat, and an append may wait for the one before it.
+    let heartbeat_ms =
+        (timing.election_timeout.0.as_millis() as u64).div_ceil(9).max(whole_milliseconds(2 * reply));
+    if heartbeat_ms == 0 {
+        return Err("openraft needs whole milliseconds".into());
     }
+    let (min_ms, max_ms, snapshot_ms) = (3 * heartbeat_ms, 6 * heartbeat_ms, 4 * heartbeat_ms.max(50));
     let line = format!(
-        "heartbeat_interval: {heartbeat_ms}, election_timeout_min: {low_ms}, election_timeout_max: {high_ms}"
+        "heartbeat_interval: {heartbeat_ms}, election_timeout_min: {min_ms}, election_timeout_max: {max_ms}, install_snapshot_timeout: {snapshot_ms}"
     );
-    let [heartbeat, low, high] = [heartbeat_ms, low_ms, high_ms].map(Duration::from_millis);
-    Ok(rounded(timing, Timing { election_timeout: (low, high), heartbeat }, line))
+    let note = "A follower waits for `election_timeout_max` and then for its random timeout. An append must end within one heartbeat.";
+    let [heartbeat, low, high] = [heartbeat_ms, max_ms + min_ms, 2 * max_ms].map(Duration::from_millis);
+    Ok(TimingConfig {
+        lines: vec![line],
+        note: Some(note.into()),
+        effective: Timing { election_timeout: (low, high), heartbeat },
+    })
 }
 
-/// `raftstore` in TiKV's configuration file. A heartbeat is one tick, and timeouts are whole ticks.
+/// TiKV's configuration file. A heartbeat is two ticks, as by default, and timeouts are whole ticks.
 fn tikv(timing: &Timing) -> Result<TimingConfig, String> {
     let (low, high) = timing.election_timeout;
-    let tick_ms = whole_milliseconds(timing.heartbeat);
+    let tick_ms = whole_milliseconds(timing.heartbeat / 2);
     if tick_ms == 0 {
         return Err("TiKV needs a heartbeat of whole milliseconds".into());
     }
     let tick = Duration::from_millis(tick_ms);
     let ticks = |time: Duration| (time.as_secs_f64() / tick.as_secs_f64()).round() as u32;
-    let (least, most) = (ticks(low).max(2), ticks(high).max(3));
+    let (least, most) = (ticks(low).max(3), ticks(high));
     // The upper end is exclusive, so a range needs two ticks.
     let most = most.max(least + 1);
     // TiKV does not start if a lease is longer than the election timeout less one tick (`validate` in its `store/config.rs`).
     let lease_ms = u64::from(least - 1) * tick_ms;
-    let line = format!(
-        "raftstore: {{ raft-base-tick-interval: \"{tick_ms}ms\", raft-heartbeat-ticks: 1, raft-election-timeout-ticks: {least}, raft-min-election-timeout-ticks: {least}, raft-max-election-timeout-ticks: {most}, raft-store-max-leader-lease: \"{lease_ms}ms\" }}"
-    );
-    Ok(rounded(timing, Timing { election_timeout: (least * tick, most * tick), heartbeat: tick }, line))
-}
-
-/// The configuration `line` of a system that rounds. The note says so if that changes anything.
-fn rounded(requested: &Timing, effective: Timing, line: String) -> TimingConfig {
-    let (low, high) = effective.election_timeout;
-    let note = (*requested != effective).then(|| {
-        let (range, heartbeat) = (format_range(low, high), format_duration(effective.heartbeat));
-        format!("The nearest possible timing is {range} with a heartbeat of {heartbeat}.")
-    });
-    TimingConfig { lines: vec![line], note, effective }
+    let mut lines = vec![
+        "[raftstore]".into(),
+        format!("raft-base-tick-interval = \"{tick_ms}ms\""),
+        "raft-heartbeat-ticks = 2".into(),
+        format!("raft-election-timeout-ticks = {least}"),
+        format!("raft-store-max-leader-lease = \"{lease_ms}ms\""),
+    ];
+    lines.extend((most != 2 * least).then(|| format!("raft-max-election-timeout-ticks = {most}")));
+    // It refuses a check for stale peers (by default 5 min) within two timeouts, and a keepalive (10 s) within two heartbeats.
+    let stale_ms = 2 * u64::from(least) * tick_ms;
+    if stale_ms > 300_000 {
+        lines.extend(
+            ["peer-stale-state-check-interval", "abnormal-leader-missing-duration"]
+                .map(|key| format!("{key} = \"{stale_ms}ms\"")),
+        );
+    }
+    if 4 * tick_ms > 10_000 {
+        lines.extend(["[server]".into(), format!("grpc-keepalive-time = \"{}ms\"", 4 * tick_ms)]);
+    }
+    let effective = Timing { election_timeout: (least * tick, most * tick), heartbeat: 2 * tick };
+    let mut note = "All lines belong together.".to_owned();
+    if effective != *timing {
+        note += &format!(" In whole ticks, the timeouts are {}.", format_range(least * tick, most * tick));
+    }
+    Ok(TimingConfig { lines, note: Some(note), effective })
 }
 
 /// The nearest whole milliseconds.
@@ -201,32 +230,32 @@ mod tests {
     }
 
     #[test]
-    fn others_come_as_near_as_possible() {
-        let lines = |requested: &Timing| -> Vec<(Vec<String>, Option<String>)> {
-            let all = others(requested).into_iter();
-            all.filter_map(|(_, config)| config.ok().map(|config| (config.lines, config.note))).collect()
+    fn others_are_raised_until_they_work_on_the_network() {
+        let all = |requested: Timing, reply_ms| -> Vec<TimingConfig> {
+            others_with_reply(&requested, Duration::from_millis(reply_ms))
+                .into_iter()
+                .filter_map(|(_, config)| config.ok())
+                .collect()
         };
-        let exact = lines(&timing(150_000, 300_000, 50_000));
-        assert_eq!(exact.len(), 3);
-        assert!(exact[0].0[0].starts_with("HeartbeatTimeout: 150*time.Millisecond"));
-        assert!(exact[0].1.is_some(), "its heartbeat is fixed");
+        let [near, far] = [1, 80].map(|reply_ms| all(timing(450_000, 900_000, 90_000), reply_ms));
+        assert!(
+            near[1].lines[0]
+                .starts_with("heartbeat_interval: 50, election_timeout_min: 150, election_timeout_max: 300,")
+        );
         assert_eq!(
-            exact[1],
-            (
-                vec!["heartbeat_interval: 50, election_timeout_min: 150, election_timeout_max: 300".into()],
-                None
-            )
+            (near[1].effective, far[1].effective),
+            (timing(450_000, 600_000, 50_000), timing(1_440_000, 1_920_000, 160_000))
         );
-        assert!(
-            exact[2].0[0].contains("raft-min-election-timeout-ticks: 3, raft-max-election-timeout-ticks: 6")
-        );
-        assert!(
-            exact[2].0[0].contains("raft-store-max-leader-lease: \"100ms\""),
-            "one tick less than the timeout"
-        );
-        assert_eq!(exact[2].1, None);
-        assert_eq!(lines(&timing(2_300_000, 4_600_000, 460_000))[3].0, ["performance_multiplier = 3"]);
-        assert!(lines(&timing(150_000, 300_000, 40_000))[2].1.is_some(), "the timeouts are not whole ticks");
-        assert_eq!(lines(&timing(900, 1_800, 100)).len(), 0, "none supports less than a millisecond");
+        assert!(far[0].lines[0].ends_with("LeaderLeaseTimeout: 280*time.Millisecond"));
+        assert_eq!(all(timing(2_300_000, 4_600_000, 460_000), 0)[3].lines, ["performance_multiplier = 3"]);
+        assert_eq!(all(timing(900, 1_800, 100), 0), [], "none supports less than a millisecond");
+    }
+
+    #[test]
+    fn the_lines_of_tikv_are_toml_with_the_keys_that_depend_on_the_tick() {
+        let lines = tikv(&timing(30_000_000, 60_000_000, 6_000_000)).expect("a configuration").lines;
+        let file: toml::Table = toml::from_str(&lines.join("\n")).expect("TOML");
+        assert_eq!(file["raftstore"]["raft-store-max-leader-lease"].as_str(), Some("27000ms"));
+        assert_eq!(file["server"]["grpc-keepalive-time"].as_str(), Some("12000ms"));
     }
 }
