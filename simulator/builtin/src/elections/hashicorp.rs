@@ -3,6 +3,7 @@
 //! - A follower does not wait for T after the last message. It looks every T to 2T whether that message is older than T.
 //! - A follower refuses all votes until it has noticed the failure itself.
 //! - A node saves its term and the two parts of its vote one after the other, and does nothing else meanwhile.
+//! - Followers have no connections to each other, and a new leader needs further ones. Each takes a round trip to open.
 //!
 //! The model takes all logs as equal, and the old leader as silent.
 
@@ -37,6 +38,7 @@ struct Node {
     /// The last term in which it has voted.
     voted: u64,
     has_noticed: bool,
+    has_connections: bool,
     /// The last message of the leader, or the last vote that it has granted.
     contact: u64,
     timer: u64,
@@ -129,8 +131,11 @@ impl Election<'_> {
             (self.nodes[node].term, self.nodes[node].voted) = (round.term, round.term);
             self.sync(node, 1);
         }
+        let has_connections = std::mem::replace(&mut self.nodes[node].has_connections, true);
         for other in self.survivors().filter(|&other| other != node) {
-            self.send(node, other, Event::Request { from: node, round });
+            let handshake = if has_connections { 0 } else { self.setup.round_trip(node, other) };
+            let at = self.nodes[node].busy + handshake + self.delay(node, other);
+            self.events.push(at, (other, Event::Request { from: node, round }));
         }
         self.sync(node, if round.is_pre_vote { 0 } else { 2 });
         self.nodes[node].campaign = Some((round, 1));
@@ -187,7 +192,9 @@ impl Election<'_> {
             self.sync(leader, 1);
             let mut replies = Vec::new();
             for &node in &followers {
-                let arrives = self.nodes[leader].busy + self.delay(leader, node);
+                // Heartbeats, single appends and the pipeline each take a connection from a pool. It is assumed to be empty.
+                let handshake = self.setup.round_trip(leader, node);
+                let arrives = self.nodes[leader].busy + handshake + self.delay(leader, node);
                 self.nodes[node].busy = self.nodes[node].busy.max(arrives);
                 self.sync(node, 1);
                 replies.push(self.nodes[node].busy + self.delay(node, leader));
