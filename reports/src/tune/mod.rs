@@ -27,7 +27,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub use experiment::{Experiment, write_experiment};
 pub use labels::timing as timing_label;
 pub(crate) use labels::{heartbeat, timeout};
-pub use section::Section;
+pub use section::{DIAGNOSIS, Section};
 pub use terminal::{terminal, terminal_with_sections};
 pub(crate) use write::RECORD;
 pub use write::{write, write_with_record, write_with_sections};

@@ -6,6 +6,10 @@ use crate::page::markdown::{self, cell};
 use crate::page::{figures, picture, prose};
 use crate::plot::{Chart, draw_chart};
 
+/// The title of the section that stands before the recommendation. It has only paragraphs.
+#[doc(hidden)]
+pub const DIAGNOSIS: &str = "Diagnosis";
+
 /// One further result.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Section {
@@ -17,6 +21,14 @@ pub struct Section {
     pub paragraphs: Vec<String>,
     /// Only the page shows these.
     pub charts: Vec<Chart>,
+}
+
+/// The paragraphs of the diagnosis, and the other sections.
+pub(super) fn split(sections: &[Section]) -> (&[String], &[Section]) {
+    match sections {
+        [first, others @ ..] if first.title == DIAGNOSIS => (&first.paragraphs, others),
+        _ => (&[], sections),
+    }
 }
 
 impl Section {

@@ -1,6 +1,6 @@
 //! The summary on the terminal: the recommendation with the lines to configure, then one row for each setting.
 
-use super::{Section, Tuning, labels};
+use super::{Section, Tuning, labels, section};
 use crate::terminal::{Screen, paint, push_table};
 use crate::wording::visible;
 
@@ -21,6 +21,12 @@ pub fn terminal_with_sections(tuning: &Tuning, sections: &[Section], screen: Scr
     let heading = format!("{} · {} nodes · {}", tuning.system, tuning.nodes, tuning.network.description);
     out.painted(&heading, BOLD);
     out.blank();
+    let (diagnosis, sections) = section::split(sections);
+    if !diagnosis.is_empty() {
+        out.painted("diagnosis", BOLD);
+        diagnosis.iter().for_each(|paragraph| out.wrapped("  - ", paragraph));
+        out.blank();
+    }
     match &tuning.recommendation {
         Some(recommendation) => {
             out.painted(&format!("recommended: {}", labels::timing(&recommendation.timing)), GOOD);
@@ -29,8 +35,9 @@ pub fn terminal_with_sections(tuning: &Tuning, sections: &[Section], screen: Scr
             out.wrapped("  ", &labels::default(tuning).unwrap_or_default());
             out.wrapped("  ", &labels::longer_stalls(recommendation).unwrap_or_default());
             out.wrapped("  ", &labels::checks(tuning).unwrap_or_default());
-            // Of the other systems, only those that can have this timing are worth a place here.
-            let all = recommendation.configuration.iter().enumerate();
+            // Of the other systems, only those that can have this timing are worth a place here. Who has named a system needs none.
+            let shown = if tuning.system == "rafture" { usize::MAX } else { 1 };
+            let all = recommendation.configuration.iter().enumerate().take(shown);
             for (_, configuration) in all.filter(|(number, one)| *number == 0 || !one.lines.is_empty()) {
                 out.blank();
                 out.exact("  ", &format!("{}:", configuration.system));

@@ -10,7 +10,8 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::Value;
 
-use super::{Section, Source, Timing, Trial, Tuning, json, markdown, page, plot, trials};
+use super::{Section, Source, Timing, Trial, Tuning, json, markdown, page, plot, section, trials};
+use crate::page::markdown::cell;
 use crate::store::{RunFolder, StoreError};
 use crate::write::ReportError;
 
@@ -58,7 +59,12 @@ pub fn write_with_sections(
     let timings: Vec<Timing> = tuning.settings.iter().map(|setting| setting.timing).collect();
     write_data(&folder, record, &timings, all)?;
     crate::plot::write(&folder, &plots, &plot::NAMES)?;
-    let summary = markdown::summary(tuning) + &sections.iter().map(Section::markdown).collect::<String>();
+    let (diagnosis, sections) = section::split(sections);
+    let parts = diagnosis
+        .iter()
+        .map(|paragraph| format!("{}\n\n", cell(paragraph)))
+        .chain([markdown::summary(tuning)]);
+    let summary: String = parts.chain(sections.iter().map(Section::markdown)).collect();
     folder.write_atomic("summary.md", summary.as_bytes())?;
     folder.write_atomic("report.html", report.as_bytes())?;
     Ok(())

@@ -25,7 +25,9 @@ pub(super) fn html(tuning: &Tuning, plots: &[Plot], has_simulated: bool, section
         None => format!("election timeouts of {}", tuning.system),
     };
     let pictures = Pictures::of(plots);
+    let (diagnosis, sections) = super::section::split(sections);
     let main = html! {
+        (recommendation::diagnosis(diagnosis))
         (recommendation::section(tuning))
         @for section in sections { (section.html()) }
         (settings::section(tuning, &pictures))

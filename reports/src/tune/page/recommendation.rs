@@ -6,8 +6,19 @@ use super::folded;
 use crate::page::Column::{Number, Text};
 use crate::page::prose;
 use crate::tune::labels;
-use crate::tune::{Configuration, Recommendation, Setting, Tuning};
+use crate::tune::{Configuration, DIAGNOSIS, Recommendation, Setting, Tuning};
 use crate::wording::duration;
+
+pub(super) fn diagnosis(paragraphs: &[String]) -> Markup {
+    html! {
+        @if !paragraphs.is_empty() {
+            section.diagnosis aria-label=(DIAGNOSIS) {
+                p.eyebrow { (DIAGNOSIS) }
+                ul.lead { @for paragraph in paragraphs { li { (prose(paragraph)) } } }
+            }
+        }
+    }
+}
 
 pub(super) fn section(tuning: &Tuning) -> Markup {
     html! {
