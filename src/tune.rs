@@ -120,7 +120,7 @@ pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
     let (began, started) = (Instant::now(), SystemTime::now());
     let plan = arguments.plan(run::pairs("option", &arguments.option)?)?;
     run::warn(plan.system.warnings());
-    if !arguments.is_simulated_only() && arguments.study.is_empty() {
+    if !plan.is_simulated_only && arguments.study.is_empty() {
         run::packages::install_system(&plan.system_name)?;
         run::process::prepare_run(arguments.network);
     }

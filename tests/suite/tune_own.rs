@@ -133,17 +133,80 @@ fn files_as_people_save_them_give_the_same_result_or_a_cause() {
     for (files, code, text) in [
         ("--metrics m restarted", 254, "not of one incarnation of one node"),
         ("--metrics m m", 254, "have the same counts"),
-        ("--metrics copied", 254, "(hint: --interval 10m)"),
+        ("--metrics copied", 254, "(hint: give --interval;"),
         ("--metrics copied --interval 1h", 0, "syncs"),
         ("--metrics other", 254, "it has my_disk_wal_fsync_duration_seconds"),
         ("--metrics other --sync-metric my_disk_wal_fsync_duration_seconds", 0, "1030"),
         ("--metrics other --sync-metric my_disk", 254, "does not end with a unit"),
         ("--metrics column", 254, "use --syncs or --round-trips"),
-        ("--syncs column --interval 1m --metrics ping", 0, "(the median of the files)"),
+        ("--syncs column --interval 1m --metrics ping", 0, "ping → a"),
         ("--metrics ping --rtt 1ms", 254, "the files have round trips"),
+        ("--matrix /dev/zero", 254, "more than 64 MiB"),
         ("--sync 2.7s", 254, "--stall 2700ms"),
     ] {
         assert_ends(&tune(folder, &simulate(files)), code, text);
+    }
+}
+
+/// `case.txt` has the arguments, the exit code, the reason, and patterns for the output.
+#[test]
+fn the_files_of_operators_are_read_right_or_refused() {
+    let store = tempfile::tempdir().expect("a folder");
+    let all = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/run-cases")).expect("cases").flatten();
+    let cases: Vec<_> =
+        all.filter(|entry| entry.file_name().to_string_lossy().starts_with("tune-")).collect();
+    assert!(!cases.is_empty());
+    for case in cases {
+        let text = fs::read_to_string(case.path().join("case.txt")).expect("a case");
+        let lines: Vec<&str> = text.lines().collect();
+        let ended = end(rafture(lines[0]).arg("--store").arg(store.path()).current_dir(case.path()));
+        assert_eq!(ended.code.to_string(), lines[1], "{text}{}", ended.err);
+        for (rule, pattern) in lines[3..].iter().filter_map(|line| line.split_once(": ")) {
+            let is_found = regex::Regex::new(pattern).expect("a pattern").is_match(&ended.out);
+            assert_eq!(is_found, rule == "must", "{text}{}", ended.out);
+        }
+    }
+}
+
+#[test]
+fn the_advice_goes_below_the_guidance_only_on_request_and_says_what_decides() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for (flags, shortest_ms, sentence) in [
+        ("etcd", 1000.0, "The default of etcd is fine: keep it."),
+        ("etcd --rtt 150ms", 1500.0, "The advice is then election timeout 3400–6800 ms"),
+        (
+            "etcd --candidates 400ms..800ms",
+            400.0,
+            "Because of your flags, the recommendation is below 1.00 s",
+        ),
+        ("nomad --rtt 400ms --candidates 1s..3s,5s..15s", 5000.0, "so each leader steps down"),
+    ] {
+        let found = record(
+            folder.path(),
+            &format!("--sim --nodes 3 --sync 1ms --trials 30 --failures kill --system {flags}"),
+        );
+        assert_eq!(found["recommendation"]["election_timeout_ms"][0], shortest_ms, "{flags}");
+        let summary =
+            fs::read_to_string(folder.path().join("runs/tunings/latest/summary.md")).expect("a summary");
+        assert!(
+            summary.split("## Recommended").next().is_some_and(|first| first.contains(sentence)),
+            "{summary}"
+        );
+    }
+}
+
+#[test]
+fn the_lines_for_other_systems_fit_the_network() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let found = record(folder.path(), "--sim --nodes 3 --rtt 80ms --sync 1ms --trials 30 --failures kill");
+    let all = found["recommendation"]["configuration"].to_string();
+    for part in [
+        "ETCD_ELECTION_TIMEOUT=1000 ",
+        "heartbeat_interval: 164,",
+        "LeaderLeaseTimeout: 500*",
+        "the lease on all nodes first",
+    ] {
+        assert!(all.contains(part), "{part}: {all}");
     }
 }
 

@@ -1,17 +1,15 @@
 //! From the plan to a recommendation: simulates all settings, tries the best ones with real clusters, and says what the advice depends on.
 
-use rafture_reports::tune::recommend::{self, Choice};
+use rafture_reports::tune::recommend::Choice;
 use rafture_reports::tune::{
-    Check, Configuration, Elections, LongerStalls, Recommendation, Setting, Source, Steady, Target, Timing,
-    Trial, Tuning,
+    Check, Elections, LongerStalls, Recommendation, Setting, Source, Steady, Target, Timing, Trial, Tuning,
 };
-use rafture_workloads::systems::{self, timing};
 
 use super::measured::report::{self, Longer};
 use super::progress::Progress;
 use super::results::{Results, outage};
 use super::simulated::{Simulator, split_votes};
-use super::timing::{milliseconds, reported_timing, system_timing};
+use super::timing::{milliseconds, reported_timing};
 use super::work::{Found, Work};
 use super::{Error, TrialPlan, real, remote_site};
 
@@ -20,7 +18,7 @@ impl Work<'_> {
     pub(super) fn recommend(&self, tuning: &mut Tuning) -> Result<Found, Error> {
         let mut results: Vec<Results> = self.plan.timings.iter().map(|_| Results::default()).collect();
         (tuning.settings, tuning.default) = (self.try_all(&mut results)?, self.plan.default);
-        match recommend::recommend(&tuning.settings, self.plan.target) {
+        match self.choose(&tuning.settings) {
             Choice::Unmet(why) => {
                 tuning.unmet = Some(why);
                 let assumes_stalls = !self.arguments.real && self.plan.stalls.per_hour > 0.0;
@@ -36,7 +34,7 @@ impl Work<'_> {
                     setting: index,
                     reason,
                     longer_stalls: self.longer_stalls(index, &tuning.settings, &results),
-                    configuration: self.configuration(&setting.timing),
+                    configuration: self.configurations(&setting.timing),
                 });
                 tuning.checks = self.checks(&tuning.settings[index].timing)?;
             }
@@ -53,6 +51,13 @@ impl Work<'_> {
 
     /// The simulation has two kinds of elections, and a described system may have a third.
     fn model_warning(&self, tuning: &Tuning) -> Option<String> {
+        if let Some(name) = self.plan.stood_for() {
+            let source = if self.plan.is_simulated_only { "a simulation" } else { "real nodes" };
+            return Some(format!(
+                "no cluster of {name} was started: the figures come from {source} of {} with its timeouts, and real outages can be much longer",
+                self.plan.system_name
+            ));
+        }
         let is_simulated = tuning.settings.iter().any(|setting| setting.source == Source::Simulated);
         let is_modelled = self.plan.system.timing_limits().is_none_or(|system| system.elects_like_hashicorp);
         (is_simulated && !is_modelled).then(|| {
@@ -71,7 +76,10 @@ impl Work<'_> {
             found.sections.push(section);
             found.record.push((key, value));
         };
+        add("diagnosis", self.diagnosis(tuning, results)?);
         if let Some(measurements) = &self.plan.measurements {
+            add("readings", report::readings(measurements));
+            add("assumptions", self.assumptions(measurements));
             let longer = recommendation.and_then(|best| {
                 let (per_hour, recommended) =
                     self.with_other(best.setting, &tuning.settings, results, |one| &one.longer_open)?;
@@ -90,7 +98,7 @@ impl Work<'_> {
             );
         }
         let rounds = self.arguments.restarts.unwrap_or(1);
-        if rounds > 0 && !self.arguments.is_simulated_only() {
+        if rounds > 0 && !self.plan.is_simulated_only {
             let _progress = Progress::start("restarts");
             let restarts = real::measure_restarts(&self.trial_plan(&[*timing])?, rounds, &self.stop)?;
             add("restarts", restarts.report());
@@ -130,7 +138,7 @@ impl Work<'_> {
             .zip(results)
             .map(|(setting, results)| results.with_other(setting, other(results)));
         let changed: Vec<Setting> = changed.collect::<Option<_>>()?;
-        let timing = match recommend::recommend(&changed, self.plan.target) {
+        let timing = match self.choose(&changed) {
             Choice::Best(index, _) => Some(changed[index].timing),
             Choice::Unmet(_) => None,
         };
@@ -153,7 +161,7 @@ impl Work<'_> {
     fn check(&self, timing: &Timing, seed: u64) -> Result<Check, Error> {
         let simulator = self.simulator(timing, 0, seed)?;
         let (source, measured, target) = match self.plan.target {
-            Target::OutageMs(target) if self.arguments.is_simulated_only() => {
+            Target::OutageMs(target) if self.plan.is_simulated_only => {
                 let trials = self.plan.failures.iter().map(|&failure| simulator.fail(failure));
                 let trials: Vec<Vec<Trial>> = trials.collect::<Result<_, _>>()?;
                 (Source::Simulated, outage(Some(&Elections::of(trials.iter().flatten())))[1], target)
@@ -180,11 +188,13 @@ impl Work<'_> {
         }
         let round_trip_ms = self.plan.network.round_trip_ms_max();
         let setting = |index: usize, results: &[Results]| {
-            results[index].setting(&self.plan.timings[index], round_trip_ms)
+            let mut setting = results[index].setting(&self.plan.timings[index], round_trip_ms);
+            setting.warnings.extend(self.obstacle(&setting.timing).map(str::to_owned));
+            setting
         };
         let mut settings: Vec<Setting> = (0..results.len()).map(|index| setting(index, results)).collect();
-        while !self.arguments.is_simulated_only() {
-            let mut wanted: Vec<usize> = match recommend::recommend(&settings, self.plan.target) {
+        while !self.plan.is_simulated_only {
+            let mut wanted: Vec<usize> = match self.choose(&settings) {
                 Choice::Unmet(_) if !self.arguments.real => Vec::new(),
                 Choice::Best(best, _) if self.arguments.candidates.is_empty() => vec![best],
                 Choice::Best(..) | Choice::Unmet(_) => (0..settings.len()).collect(),
@@ -230,7 +240,12 @@ impl Work<'_> {
         Ok(())
     }
 
-    fn simulator(&self, timing: &Timing, setting: usize, seed: u64) -> Result<Simulator<'_>, Error> {
+    pub(super) fn simulator(
+        &self,
+        timing: &Timing,
+        setting: usize,
+        seed: u64,
+    ) -> Result<Simulator<'_>, Error> {
         Ok(Simulator::new(self, &self.real_timing(timing)?, setting, seed))
     }
 
@@ -239,28 +254,7 @@ impl Work<'_> {
         if self.library.is_some() {
             return Ok(*timing);
         }
-        let config = self.plan.system.timing_config(&system_timing(timing)).map_err(Error::Argument)?;
+        let config = self.plan.timing_config(timing).map_err(Error::Argument)?;
         Ok(reported_timing(&config.effective))
-    }
-
-    /// How to configure the timing: first in the measured system, then in others.
-    fn configuration(&self, timing: &Timing) -> Vec<Configuration> {
-        if let Some(library) = &self.library {
-            return vec![library.borrow().configuration(timing)];
-        }
-        let timing = system_timing(timing);
-        let others = systems::all();
-        let others = others.iter().filter(|other| other.name() != self.plan.system.name());
-        let all = std::iter::once(&self.plan.system)
-            .chain(others)
-            .map(|system| (system.name(), system.timing_config(&timing)));
-        // The timing of a described system is its own, and says nothing about others.
-        all.chain(timing::others(&timing))
-            .take(if self.plan.system.timing_limits().is_some() { 1 } else { usize::MAX })
-            .map(|(system, told)| match told {
-                Ok(told) => Configuration { system: system.into(), lines: told.lines, note: told.note },
-                Err(why) => Configuration { system: system.into(), lines: Vec::new(), note: Some(why) },
-            })
-            .collect()
     }
 }

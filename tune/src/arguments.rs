@@ -8,13 +8,16 @@ use clap::builder::{BoolishValueParser, PossibleValue, PossibleValuesParser, Typ
 use rafture_nemesis::duration::{Range, Span};
 use rafture_nemesis::hosts::NetworkChoice;
 use rafture_reports::tune::{Failure, Target, Timing};
-use rafture_workloads::systems::{self, Options, System};
+use rafture_workloads::systems::timing::TimingConfig;
+use rafture_workloads::systems::{self, Options, System, package};
 
-use super::measured::{MeasuredArguments, Measurements, OPEN_FACTORS};
+use super::limits::{Floor, TIMEOUT_MS_MAX};
+use super::measured::{MeasuredArguments, Measurements};
 use super::network::Network;
 use super::simulated::Stalls;
 use super::timing::{milliseconds, reported_timing, system_timing};
-use super::{figure16, studies};
+use super::vendor::Vendor;
+use super::{figure16, lines, studies};
 use crate::error::{Error, require};
 
 const RTT: Duration = Duration::from_millis(1);
@@ -96,10 +99,10 @@ pub struct TuneArguments {
     /// Measure round trips from this machine to these servers, one for each node
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT", conflicts_with = "rtt")]
     pub(super) hosts: Vec<String>,
-    /// Ranges of election timeouts to try, besides the system's default; all get real trials [default: 12 ranges that suit the network, with real trials for the best]
+    /// Ranges of election timeouts to try, besides the system's default; all get real trials [default: up to 12 ranges that suit the network and the vendor's guidance, with real trials for the best]
     #[arg(long, value_delimiter = ',', value_name = "LOW..HIGH")]
     pub(super) candidates: Vec<Range>,
-    /// Time between heartbeats [default: a fifth of the shortest timeout]
+    /// Time between heartbeats [default: a fifth of the shortest timeout; a tenth for the default ranges of etcd]
     #[arg(long)]
     pub(super) heartbeat: Option<Span>,
     /// How leaders fail
@@ -114,7 +117,7 @@ pub struct TuneArguments {
     /// How long to observe real clusters without failures, under each kind of disturbance
     #[arg(long, default_value = "3s")]
     pub(super) steady: Span,
-    /// In simulation: how often per hour each process stalls, because of its machine, garbage collection or disk [default: 60, or 0 if measured syncs stall the leader]
+    /// In simulation: how often per hour each process stalls, because of its machine, garbage collection or disk [default: 60]
     #[arg(long, value_name = "PER HOUR")]
     stalls: Option<f64>,
     /// In simulation: mean duration of a stall, with an exponential distribution
@@ -176,6 +179,15 @@ pub struct Plan {
     pub system: Box<dyn System>,
     /// As `--system` has it, which may be a path.
     pub system_name: String,
+    /// Whether no real clusters are started.
+    pub is_simulated_only: bool,
+    /// If it has a stand-in, that is `system`.
+    pub(super) vendor: Option<&'static Vendor>,
+    pub(super) floor: Floor,
+    /// Whether simulated nodes use PreVote.
+    pub(super) pre_vote: bool,
+    /// So many of the first `timings` are from `--candidates`.
+    pub(super) named: usize,
     pub(super) measurements: Option<Measurements>,
     /// The index in `timings` of the setting with which the measurements were made.
     pub(super) current: Option<usize>,
@@ -194,6 +206,20 @@ pub struct Plan {
     /// Simulated stalls.
     pub(super) steady_trials: u64,
     pub(super) options: Options,
+}
+
+impl Plan {
+    /// The system that the advice is for, if another one stands in for it.
+    pub(super) fn stood_for(&self) -> Option<&'static str> {
+        self.vendor.filter(|vendor| vendor.stand_in.is_some()).map(|vendor| vendor.name)
+    }
+
+    pub(super) fn timing_config(&self, timing: &Timing) -> Result<TimingConfig, String> {
+        match self.stood_for() {
+            Some(name) => lines::advised(name, &system_timing(timing), Duration::ZERO),
+            None => self.system.timing_config(&system_timing(timing)),
+        }
+    }
 }
 
 impl TuneArguments {
@@ -248,12 +274,37 @@ impl TuneArguments {
         let measured_system =
             measurements.as_ref().and_then(Measurements::system).filter(|_| self.adaptor.is_none());
         let name = self.system.as_deref().or(measured_system).unwrap_or("rafture");
+        let (bare_name, version) = package::split(name);
+        let vendor = Vendor::of(bare_name);
+        let stand_in = vendor.and_then(|vendor| vendor.stand_in);
+        let name = stand_in.unwrap_or(name);
         let system = systems::configured(name, &options).map_err(Error::Argument)?;
+        let limits = system.timing_limits();
+        require(
+            !(self.real && stand_in.is_some() && limits.is_some()),
+            &format!(
+                "`{bare_name}` can only be simulated (hint: omit --real, or give a description with `[timing]`)"
+            ),
+        )?;
+        let is_simulated_only = self.sim || self.adaptor.is_some() || stand_in.is_some() && !self.real;
+        let version = version.or(measurements.as_ref().and_then(|all| all.version.as_deref()));
+        let versioned = vendor.or(measured_system.and_then(Vendor::of)).zip(version);
+        let usual_pre_vote = versioned
+            .map(|(vendor, version)| vendor.has_pre_vote(version))
+            .or(limits.map(|limits| limits.pre_vote));
+        let target = match (self.target_outage, self.target_false_elections) {
+            (Some(Span(outage)), _) => Target::OutageMs(milliseconds(outage)),
+            (None, rate) => Target::FalseElectionsPerHour(rate.unwrap_or(1.0 / 24.0)),
+        };
+        let highest_ms = limits.map_or(f64::INFINITY, |limits| milliseconds(limits.shortest.1));
+        let floor =
+            Floor::new(vendor, network.round_trip_ms_max(), measurements.as_ref(), target, highest_ms);
         let mut timings = if self.figure16 {
             figure16::chosen(&self.candidates).map(|_| Vec::new())?
         } else {
-            self.timings(&network, measurements.as_ref(), &*system)?
+            self.timings(&network, measurements.as_ref(), &*system, floor)?
         };
+        let named = self.candidates.len().min(timings.len());
         let mut place = |timing: Timing| {
             timings.iter().position(|other| *other == timing).unwrap_or_else(|| {
                 timings.push(timing);
@@ -261,13 +312,12 @@ impl TuneArguments {
             })
         };
         let default = system.default_timing().filter(|_| self.adaptor.is_none());
-        let default = default.map(|timing| place(reported_timing(&timing)));
+        let default = stand_in
+            .and(vendor)
+            .map(|vendor| vendor.default)
+            .or(default.as_ref().map(reported_timing))
+            .map(&mut place);
         let current = self.measured.current.map(|range| self.timing(range, &*system)).transpose()?.map(place);
-        for timing in &timings {
-            let impossible =
-                |why| Error::Argument(format!("{why} (hint: other --candidates, or another --heartbeat)"));
-            system.timing_config(&system_timing(timing)).map_err(impossible)?;
-        }
         let failures: Vec<Failure> =
             Failure::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect();
         let each = self.simulated_trials.map(|all| all.div_ceil(failures.len() as u64));
@@ -276,12 +326,14 @@ impl TuneArguments {
             (None, Some(_)) => MEASURED_TRIALS,
             (None, None) => SIMULATED_TRIALS,
         };
-        let steady_trials = self.trials.filter(|_| self.is_simulated_only()).unwrap_or(usual);
-        // A process that stands still during a sync shows in the measured syncs.
-        let has_measured_stalls = measurements.as_ref().is_some_and(Measurements::stall_leader);
-        let stalls = self.stalls.unwrap_or(if has_measured_stalls { 0.0 } else { STALLS });
+        let steady_trials = self.trials.filter(|_| is_simulated_only).unwrap_or(usual);
         let usual_trials = if system.timing_limits().is_some() { DESCRIBED_TRIALS } else { TRIALS };
-        Ok(Plan {
+        let plan = Plan {
+            is_simulated_only,
+            vendor,
+            floor,
+            named,
+            pre_vote: self.pre_vote.or(usual_pre_vote).unwrap_or(true),
             system_name: name.to_owned(),
             current: current.or(default),
             remote: self.remote(network.nodes())?,
@@ -290,17 +342,20 @@ impl TuneArguments {
             default,
             network,
             failures,
-            target: match (self.target_outage, self.target_false_elections) {
-                (Some(Span(outage)), _) => Target::OutageMs(milliseconds(outage)),
-                (None, rate) => Target::FalseElectionsPerHour(rate.unwrap_or(1.0 / 24.0)),
-            },
-            stalls: Stalls { per_hour: stalls, mean: self.stall.0 },
+            target,
+            stalls: Stalls { per_hour: self.stalls.unwrap_or(STALLS), mean: self.stall.0 },
             trials: self.trials.unwrap_or(usual_trials),
             simulated_trials: each.unwrap_or(steady_trials),
             steady_trials,
             options,
             system,
-        })
+        };
+        for timing in &plan.timings {
+            let impossible =
+                |why| Error::Argument(format!("{why} (hint: other --candidates, or another --heartbeat)"));
+            plan.timing_config(timing).map_err(impossible)?;
+        }
+        Ok(plan)
     }
 
     /// Simulated failures for each curve of Figure 16, and for each point of a study.
@@ -308,9 +363,17 @@ impl TuneArguments {
         self.simulated_trials.map_or(figure16::TRIALS, |all| (all / 5).max(100))
     }
 
-    /// Whether no real clusters are started.
-    pub fn is_simulated_only(&self) -> bool {
-        self.sim || self.adaptor.is_some()
+    /// Whether the advice may go below the vendor's guidance.
+    pub(super) fn asks_for_less(&self) -> bool {
+        !self.candidates.is_empty() || self.target_outage.is_some()
+    }
+
+    pub(super) fn names_system(&self) -> bool {
+        self.system.is_some() || self.adaptor.is_some()
+    }
+
+    pub(super) fn gives_network(&self) -> bool {
+        self.rtt.is_some() || self.matrix.is_some() || !self.hosts.is_empty()
     }
 
     fn remote(&self, nodes: usize) -> Result<Vec<usize>, Error> {
@@ -326,8 +389,8 @@ impl TuneArguments {
     fn network(&self, measurements: Option<&Measurements>) -> Result<Network, Error> {
         let jitter = self.jitter.map(|jitter| jitter.0);
         let measured =
-            measurements.and_then(|all| Some((all.round_trips.distribution(OPEN_FACTORS[0])?, all.loss)));
-        let is_given = self.rtt.or(self.jitter).is_some() || self.matrix.is_some() || !self.hosts.is_empty();
+            measurements.and_then(|all| Some((all.models[0].round_trips.as_ref()?, all.loss.unwrap_or(0.0))));
+        let is_given = self.gives_network() || self.jitter.is_some();
         require(
             measured.is_none() || !is_given,
             "the files have round trips (hint: omit --rtt, --jitter, --matrix and --hosts)",
@@ -362,6 +425,7 @@ impl TuneArguments {
         network: &Network,
         measurements: Option<&Measurements>,
         system: &dyn System,
+        floor: Floor,
     ) -> Result<Vec<Timing>, Error> {
         let limits = system.timing_limits().map(|limits| limits.shortest);
         require(
@@ -373,19 +437,28 @@ impl TuneArguments {
         let lowest_ms = limits.map_or(0.0, |(lowest, _)| milliseconds(lowest));
         let first_ms =
             (5.0 * network.round_trip_ms_max()).max(longest_ms / RANGE_STEP.powi(11)).max(lowest_ms);
-        let within =
-            |range: Range| limits.map_or(range.low, |(lowest, highest)| range.low.clamp(lowest, highest));
-        let ranges = match &self.candidates[..] {
-            [] => default_ranges(first_ms)
-                .into_iter()
-                .map(within)
-                .map(|low| Range { low, high: 2 * low })
-                .collect(),
-            ranges => ranges.to_vec(),
+        // A target for outages may need less than the floor. Without a vendor, the table shows shorter settings too.
+        let first_ms = match floor.vendor {
+            Some(_) if self.target_outage.is_none() => two_digits(first_ms.max(floor.ms()), f64::ceil),
+            _ => first_ms.max(floor.ms() / RANGE_STEP.powi(9)),
         };
-        let mut timings: Vec<Timing> =
-            ranges.iter().map(|range| self.timing(*range, system)).collect::<Result<_, _>>()?;
-        if limits.is_some() {
+        let highest =
+            floor.vendor.map_or(Duration::from_secs(300), |_| Duration::from_millis(TIMEOUT_MS_MAX as u64));
+        let (lowest, highest) = limits.unwrap_or((Duration::ZERO, highest));
+        let default = |range: Range| {
+            let low = range.low.clamp(lowest, highest);
+            // Within its guidance, a system keeps the proportions of its default.
+            let is_scaled = limits.is_none() && self.heartbeat.is_none() && milliseconds(low) >= floor.ms();
+            match floor.vendor.filter(|_| is_scaled) {
+                Some(vendor) => Ok(vendor.scaled(low.as_millis() as f64)),
+                None => self.timing(Range { low, high: 2 * low }, system),
+            }
+        };
+        let mut timings: Vec<Timing> = match &self.candidates[..] {
+            [] => default_ranges(first_ms).into_iter().map(default).collect::<Result<_, _>>()?,
+            ranges => ranges.iter().map(|range| self.timing(*range, system)).collect::<Result<_, _>>()?,
+        };
+        if limits.is_some() || self.candidates.is_empty() {
             timings.dedup();
         }
         Ok(timings)
@@ -430,11 +503,15 @@ impl TuneArguments {
 fn default_ranges(first_ms: f64) -> Vec<Range> {
     let low = |step: i32| {
         let exact = first_ms.max(12.0) * RANGE_STEP.powi(step);
-        // Two digits are easier to remember.
-        let unit = 10_f64.powf(exact.log10().floor() - 1.0);
-        Duration::from_millis(((exact / unit).round() * unit) as u64)
+        Duration::from_millis(two_digits(exact, f64::round) as u64)
     };
     (0..12).map(low).map(|low| Range { low, high: 2 * low }).collect()
+}
+
+/// Two digits are easier to remember.
+fn two_digits(exact: f64, round: fn(f64) -> f64) -> f64 {
+    let unit = 10_f64.powf(exact.log10().floor() - 1.0);
+    round(exact / unit) * unit
 }
 
 /// Accepts the names of all kinds of failures.

@@ -7,14 +7,19 @@
 //! | `work` | carries out a plan |
 //! | `real`, `simulated`, `library` | trials with real processes, in simulation, and through an adaptor |
 //! | `results`, `advice`, `remote_site` | from the trials to a recommendation; `rafture_reports::tune` chooses the setting |
+//! | `vendor`, `limits` | the guidance of each system, and which settings may be recommended |
+//! | `diagnosis`, `lines` | what the reports say first, and the lines to copy |
 //! | `figure16`, `studies` | experiments without a recommendation |
 //! | `parallel`, `progress`, `timing`, `error` | the thread pool, the progress bar, conversions and errors |
 
 mod advice;
 mod arguments;
+mod diagnosis;
 mod error;
 mod figure16;
 mod library;
+mod limits;
+mod lines;
 mod measured;
 mod network;
 mod parallel;
@@ -26,6 +31,7 @@ mod simulated;
 mod studies;
 mod sync;
 mod timing;
+mod vendor;
 mod work;
 
 #[doc(hidden)]

@@ -3,7 +3,6 @@
 //! A matrix contains round trips in milliseconds, as `ping` shows them. Each direction takes half of one.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -13,6 +12,7 @@ use rafture_reports::tune::NetworkFacts;
 use rafture_sim::elections::{Delay, Distribution, LinkSpec};
 
 use crate::error::Error;
+use crate::measured::text;
 use crate::timing::milliseconds;
 
 /// A network with published round trips.
@@ -76,7 +76,7 @@ impl Network {
         let [median, slow] =
             [0.5, 0.1].map(|share| Duration::from_nanos(round_trips.exceeded_by(share) as u64));
         Network {
-            source: Some("the median of the files".into()),
+            source: Some("the estimated median of the slowest link".into()),
             ..Network::uniform(nodes, median, (slow - median) / 4, loss)
         }
     }
@@ -186,7 +186,7 @@ impl Known {
 /// Reads rows of milliseconds, separated by spaces or commas; `#` starts a comment.
 fn read(path: &Path) -> Result<Vec<Vec<f64>>, Error> {
     let name = path.display();
-    let text = fs::read_to_string(path).map_err(|error| {
+    let (text, _) = text::read(path).map_err(|error| {
         let known = KNOWN.map(|known| known.name).join(", ");
         Error::Argument(format!("cannot read the matrix `{name}`: {error} (hint: a file, or one of {known})"))
     })?;
@@ -197,7 +197,10 @@ fn parse(text: &str) -> Result<Vec<Vec<f64>>, (usize, String)> {
     let mut rows: Vec<(usize, Vec<f64>)> = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         let content = line.split('#').next().unwrap_or_default();
-        let words = content.split([' ', '\t', ',', ';']).filter(|word| !word.is_empty());
+        let words = content
+            .split([' ', '\t', ',', ';'])
+            .map(|word| word.trim_matches('"'))
+            .filter(|word| !word.is_empty());
         let row: Result<Vec<f64>, String> = words.map(round_trip_ms).collect();
         let row = row.map_err(|complaint| (number, complaint))?;
         if !row.is_empty() {
@@ -227,7 +230,7 @@ fn parse(text: &str) -> Result<Vec<Vec<f64>>, (usize, String)> {
 
 fn round_trip_ms(word: &str) -> Result<f64, String> {
     let ms = word.trim_end_matches("ms").parse().ok().filter(|ms| (0.0..=60_000.0).contains(ms));
-    ms.ok_or_else(|| format!("`{word}` is not a round trip (hint: milliseconds, 0 to 60000)"))
+    ms.ok_or_else(|| format!("`{}` is not a round trip (hint: milliseconds, 0 to 60000)", text::start(word)))
 }
 
 /// Connects to a host several times, which takes one round trip each. Returns the times in milliseconds, sorted.

@@ -7,15 +7,16 @@ use std::thread;
 use std::time::Duration;
 
 use rafture_reports::tune::statistics::share_interval;
-use rafture_reports::tune::{Failure, Source, Steady, Timing, Trial};
+use rafture_reports::tune::{Failure, Source, Spread, Steady, Timing, Trial};
 use rafture_sim::elections::closed_form::split_vote_share;
-use rafture_sim::elections::{self, Cause, Conditions, Settled, Setup};
+use rafture_sim::elections::{self, Cause, Conditions, Distribution, Settled, Setup};
 use serde_json::{Value, json};
 
 use crate::error::Error;
 use crate::library::HARMLESS_SHARE;
-use crate::measured::{Measurements, OPEN_FACTORS};
+use crate::measured::{Measurements, Model, stretched};
 use crate::results::{record, steady};
+use crate::vendor::Election;
 use crate::work::Work;
 use crate::{Plan, parallel};
 
@@ -30,6 +31,19 @@ const SPLIT_VOTES_LOW_MS: f64 = 150.0;
 /// The widths of the ranges for which split votes are counted, in delays of a message.
 const WIDTHS: [f64; 12] = [1.0, 1.5, 2.0, 3.0, 4.0, 6.0, 8.0, 12.0, 16.0, 24.0, 32.0, 48.0];
 
+/// Kills from which the median outage of another system is estimated.
+const MEDIAN_TRIALS: u64 = 400;
+/// This avoids an infinite duration; it is less than once in 100 billion years.
+pub(super) const RAREST_PER_HOUR: f64 = 1e-15;
+
+/// What false elections depend on.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Figure {
+    Stalls,
+    Syncs,
+    RoundTrips,
+}
+
 /// Simulates one setting.
 pub(super) struct Simulator<'a> {
     work: &'a Work<'a>,
@@ -38,6 +52,8 @@ pub(super) struct Simulator<'a> {
     /// The index of the setting.
     setting: usize,
     base_seed: u64,
+    /// This figure is twice as bad in the time without failures.
+    doubled: Option<Figure>,
 }
 
 /// How often each process stalls, and how long on average. The duration has an exponential distribution.
@@ -70,16 +86,47 @@ impl<'a> Simulator<'a> {
         let [low, high] = timing.election_timeout_ms;
         let links = work.plan.network.links();
         let uniform = Setup::uniform(links.len(), (ns(low), ns(high)), ns(timing.heartbeat_ms), links[0][1]);
-        let usual = described.map(|system| system.pre_vote).or(measurements.and_then(|all| all.pre_vote));
-        let pre_vote = work.arguments.pre_vote.or(usual).unwrap_or(true);
-        let setup = Setup { links, sync: work.syncs.wanted, pre_vote, ..uniform };
+        let setup = Setup { links, sync: work.syncs.wanted, pre_vote: work.plan.pre_vote, ..uniform };
 
-        let [syncs, round_trips] =
-            measurements.map(|all| all.distributions(OPEN_FACTORS[0])).unwrap_or_default();
-        let lease_ns = described.and_then(|system| system.lease_share).map(|share| ns(share * low));
+        let Model { syncs, round_trips, .. } =
+            measurements.map(|all| all.models[0].clone()).unwrap_or_default();
+        // A leader waits for the answer to a heartbeat before the next one, so a round trip of its lease is always used up.
+        let lease_share = described.and_then(|system| system.lease_share);
+        let lease_ns = lease_share.map(|share| ns(share * low - work.plan.network.round_trip_ms_max()));
         let elects_like_hashicorp = described.is_some_and(|system| system.elects_like_hashicorp);
         let conditions = Conditions { syncs, round_trips, lease_ns, elects_like_hashicorp };
-        Simulator { work, setup, conditions, setting, base_seed }
+        Simulator { work, setup, conditions, setting, base_seed, doubled: None }
+    }
+
+    pub(super) fn doubled(mut self, figure: Figure) -> Simulator<'a> {
+        if figure == Figure::RoundTrips {
+            for link in self.setup.links.iter_mut().flatten() {
+                link.delay.base_ns *= 2;
+                link.delay.tail_ns *= 2;
+            }
+            let round_trip_ns = (1e6 * self.work.plan.network.round_trip_ms_max()) as u64;
+            self.conditions.lease_ns = self.conditions.lease_ns.map(|ns| ns.saturating_sub(round_trip_ns));
+        }
+        Simulator { doubled: Some(figure), ..self }
+    }
+
+    fn factor(&self, figure: Figure) -> f64 {
+        if self.doubled == Some(figure) { 2.0 } else { 1.0 }
+    }
+
+    /// After a kill, in another system on the same network and disks.
+    pub(super) fn median_outage_ms(mut self, election: Election) -> f64 {
+        self.setup.pre_vote = election != Election::Plain;
+        self.conditions.elects_like_hashicorp = election == Election::Hashicorp;
+        let trials = fail(
+            &Settled::with(&self.setup, &self.conditions),
+            elections::Failure::Kill,
+            self.first_seed(16),
+            MEDIAN_TRIALS,
+        );
+        let outages =
+            trials.iter().flatten().map(|trial| trial.write_ns.map_or(f64::INFINITY, |ns| ns as f64 / 1e6));
+        Spread::of(outages.collect()).map_or(f64::INFINITY, |spread| spread.p50)
     }
 
     /// Each kind of simulation has its own number as `purpose`, so that their trials are independent.
@@ -108,7 +155,7 @@ impl<'a> Simulator<'a> {
     pub(super) fn steady(&self) -> Result<Vec<Steady>, Error> {
         let Plan { network, measurements, stalls, steady_trials, .. } = &self.work.plan;
         let mut all = self.with_process_stalls(*stalls, *steady_trials)?;
-        all.extend(self.with_measured(OPEN_FACTORS[0])?);
+        all.extend(self.with_measured(0)?);
         let has_measured_jitter = measurements.as_ref().is_some_and(|all| all.round_trips.count() > 0.0);
         let varies = network.jitter > Duration::ZERO && !has_measured_jitter || network.loss > 0.0;
         // If every message takes the same time, only stalls can delay a heartbeat.
@@ -127,20 +174,23 @@ impl<'a> Simulator<'a> {
     /// The rate of false elections if the durations in the open buckets of the measurements are longer; none without such buckets.
     pub(super) fn longer_open(&self) -> Result<Vec<Steady>, Error> {
         let is_open = self.work.plan.measurements.as_ref().is_some_and(Measurements::has_open_bucket);
-        if is_open { self.with_measured(OPEN_FACTORS[1]) } else { Ok(Vec::new()) }
+        if is_open { self.with_measured(1) } else { Ok(Vec::new()) }
     }
 
     fn with_process_stalls(&self, stalls: Stalls, count: u64) -> Result<Vec<Steady>, Error> {
-        let cause = Cause::Process(stalls.mean.as_nanos() as f64);
+        let cause = Cause::Process(self.factor(Figure::Stalls) * stalls.mean.as_nanos() as f64);
         let per_hour = self.setup.nodes() as f64 * stalls.per_hour;
         (per_hour > 0.0).then(|| self.with_stalls(cause, per_hour, count)).into_iter().collect()
     }
 
-    fn with_measured(&self, open_factor: f64) -> Result<Vec<Steady>, Error> {
+    /// `model` is an index in [`Measurements::models`].
+    fn with_measured(&self, model: usize) -> Result<Vec<Steady>, Error> {
         let Some(measurements) = &self.work.plan.measurements else { return Ok(Vec::new()) };
-        let [syncs, round_trips] = measurements.distributions(open_factor);
-        let syncs = syncs.filter(|_| measurements.stall_leader());
-        let slow_syncs = syncs.as_ref().map(Cause::Sync).zip(measurements.syncs_per_hour());
+        let Model { syncs, spikes, .. } = &measurements.models[model];
+        let scaled = |all: &Option<Distribution>, figure| stretched(all.as_ref()?, 0.0, self.factor(figure));
+        let round_trips = scaled(spikes, Figure::RoundTrips);
+        let syncs = scaled(syncs, Figure::Syncs).filter(|_| measurements.stall_leader());
+        let slow_syncs = syncs.as_ref().map(Cause::Sync).zip(measurements.syncs_per_hour);
         let late_packets = round_trips.as_ref().map(|all| (Cause::Network(all), self.setup.nodes() as f64));
         let simulate = |(cause, per_hour)| self.with_stalls(cause, per_hour, self.work.plan.steady_trials);
         slow_syncs.into_iter().chain(late_packets).map(simulate).collect()
@@ -168,8 +218,7 @@ impl<'a> Simulator<'a> {
             }),
         };
         let elections = found.iter().map(|found| found.elections).sum();
-        // This avoids an infinite duration; it is less than once in 100 billion years.
-        let per_hour = (per_hour * found[0].harmful_share).max(1e-15);
+        let per_hour = (per_hour * found[0].harmful_share).max(RAREST_PER_HOUR);
         let hours = count as f64 / per_hour;
         // The number of stalls is fixed, so the interval is that of a share and not that of a rate.
         let per_hour_interval = share_interval(elections, count).map(|share| share * per_hour);

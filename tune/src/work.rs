@@ -10,8 +10,8 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::error::{Error, stopped};
-use crate::measured::OPEN_FACTORS;
 use crate::sync::{self, Syncs};
+use crate::vendor::Vendor;
 use crate::{Library, Plan, TrialPlan, TuneArguments, figure16, studies};
 
 /// What all steps need.
@@ -49,11 +49,11 @@ pub fn tune(
 ) -> Result<(Tuning, Found), Error> {
     let mut syncs = Syncs::measure(workplace, [arguments.sync, arguments.sync_jitter])?;
     if let Some(measurements) = &plan.measurements
-        && let Some(measured) = measurements.syncs.distribution(OPEN_FACTORS[0])
+        && let Some(measured) = &measurements.models[0].syncs
     {
-        syncs = syncs.like(&measured, measurements.syncs_each());
+        syncs = syncs.like(measured, measurements.syncs_each());
     }
-    let needs_fuse = !arguments.is_simulated_only() && syncs.disk_condition().is_some();
+    let needs_fuse = !plan.is_simulated_only && syncs.disk_condition().is_some();
     if let Some(missing) = disk::missing_requirement().filter(|_| needs_fuse) {
         let message = format!("other disks are not possible here: {missing} (hint: --sim, or omit --sync)");
         return Err(Error::Cluster(message));
@@ -64,6 +64,8 @@ pub fn tune(
         plan.timings.push(library.timing);
         plan.current = plan.current.or(plan.default);
         plan.system_name = library.name().to_owned();
+        plan.vendor = Vendor::of("openraft").filter(|_| library.name().starts_with("openraft 0.9"));
+        plan.floor.vendor = plan.vendor;
     }
     let work = Work { arguments, plan, library: library.map(RefCell::new), workplace, syncs, stop };
     let mut tuning = work.without_results();
@@ -80,14 +82,29 @@ pub fn tune(
 impl Work<'_> {
     fn without_results(&self) -> Tuning {
         let mut network = self.plan.network.facts();
-        network.description += &format!(", {}", sync::description(self.syncs.wanted));
-        let slow_disk = self.syncs.warning().filter(|_| !self.arguments.is_simulated_only());
+        let mut syncs = sync::description(self.syncs.wanted);
+        if let Some(files) = &self.plan.measurements {
+            // Next to measurements, an assumption must not look like one.
+            if files.round_trips.count() == 0.0 && !self.arguments.gives_network() {
+                network.description.insert_str(0, "assumed ");
+            }
+            if files.loss.is_none() {
+                network.description = network.description.replace("no loss", "loss not measured");
+            }
+            syncs = if files.syncs.count() > 0.0 {
+                "syncs as in the files".into()
+            } else {
+                format!("assumed {syncs}")
+            };
+        }
+        network.description += &format!(", {syncs}");
+        let slow_disk = self.syncs.warning().filter(|_| !self.plan.is_simulated_only);
         Tuning {
             command: String::new(),
             seed: self.arguments.seed,
             started: String::new(),
             seconds: 0.0,
-            system: self.plan.system_name.clone(),
+            system: self.plan.stood_for().unwrap_or(&self.plan.system_name).to_owned(),
             nodes: self.plan.network.nodes(),
             network,
             target: self.plan.target,

@@ -2,22 +2,30 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `prometheus`, `scrape` | a file of `/metrics`, and the names under which each system has its durations |
-//! | `lists` | the output of `ping`, and a column of durations |
-//! | `durations` | all of these in one form |
-//! | `report` | what the reports say about them |
+//! | `text` | encodings, and the prompts of a paste |
+//! | `prometheus`, `json`, `grafana`, `fio`, `ping`, `lists` | one format each |
+//! | `products`, `scrape` | the metrics of each system, and the node and the moment of each series |
+//! | `reading`, `durations` | all of these in one form |
+//! | `findings`, `report` | what the reports say about them |
 
 mod durations;
+mod findings;
+mod fio;
+mod grafana;
+mod json;
 mod lists;
+mod ping;
+mod products;
 mod prometheus;
+mod reading;
 pub(super) mod report;
 mod scrape;
+#[cfg(test)]
+mod tests;
+pub(super) mod text;
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
 
 use clap::{ArgGroup, Args};
 use rafture_nemesis::duration::{Range, Span, time_limit};
@@ -25,11 +33,13 @@ use rafture_reports::text_drawing::plain;
 use rafture_sim::elections::Distribution;
 
 use crate::error::{Error, require};
-pub(super) use durations::Durations;
-use prometheus::Timer;
-use scrape::{Period, Product, Scrape};
+pub(super) use durations::{Durations, stretched};
+use products::Product;
+use reading::{INTERVAL_HINT, Kind, Reading};
+use scrape::Scrapes;
 
-const BYTES_MAX: u64 = 64 << 20;
+/// A new probe has an eighth of the weight in the moving average of etcd.
+const SPIKE_FACTOR: f64 = 8.0;
 /// Durations in an open last bucket are taken to be up to this many times its bound. The second factor shows how much that matters.
 pub(super) const OPEN_FACTORS: [f64; 2] = [2.0, 10.0];
 
@@ -39,16 +49,16 @@ type Problem = (usize, String);
 #[derive(Debug, Args)]
 #[command(next_help_heading = "From measurements", group = ArgGroup::new("measurements").multiple(true))]
 pub(super) struct MeasuredArguments {
-    /// Files saved from `/metrics` of the nodes, or from `ping`. Two files of one node give the time between them
+    /// Files saved from `/metrics`, the API of Prometheus, or `ping`. Two files of one node give the time between them; NODE=FILE names the node
     #[arg(long, num_args = 1.., value_name = "FILE", group = "measurements")]
     metrics: Vec<PathBuf>,
-    /// Files with the duration of one sync on each line
+    /// Files with the duration of one sync on each line, or from fio or Grafana
     #[arg(long, num_args = 1.., value_name = "FILE", group = "measurements")]
     syncs: Vec<PathBuf>,
-    /// Files with one round trip on each line, or from `ping`
+    /// Files with one round trip on each line, or from `ping` or Grafana
     #[arg(long, num_args = 1.., value_name = "FILE", group = "measurements")]
     round_trips: Vec<PathBuf>,
-    /// The histogram or summary of syncs [default: that of etcd, TiKV, Consul, Nomad or rafture]
+    /// The histogram or summary of syncs [default: that of etcd, TiKV, CockroachDB, Consul, Nomad, Vault or rafture]
     #[arg(long, value_name = "NAME[:UNIT]", value_parser = scrape::metric, requires = "metrics")]
     sync_metric: Option<(String, f64)>,
     /// The histogram or summary of round trips
@@ -65,150 +75,212 @@ pub(super) struct MeasuredArguments {
     pub(super) current: Option<Range>,
 }
 
-/// The measurements of all nodes together.
+/// The measurements of all nodes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Measurements {
     product: Option<&'static Product>,
+    pub(super) version: Option<String>,
+    has_wal: bool,
+    readings: Vec<Reading>,
+    /// The nodes with syncs, each with the seconds that they cover.
+    disks: BTreeMap<String, Option<f64>>,
+    /// Those of all readings together.
     pub(super) syncs: Durations,
     pub(super) round_trips: Durations,
-    /// The share of lost pings.
-    pub(super) loss: f64,
-    /// Whether the version that the files name uses PreVote by default.
-    pub(super) pre_vote: Option<bool>,
-    /// Whether only quantiles are known of some durations.
-    has_summaries: bool,
-    /// The time that the syncs of each node cover, if it is known.
-    seconds: Vec<Option<f64>>,
-    /// The most that a node has counted, and the seconds in which it did.
-    leader_changes: Option<(f64, f64)>,
+    /// The syncs of an average node.
+    pub(super) syncs_per_hour: Option<f64>,
+    /// The highest share of lost pings.
+    pub(super) loss: Option<f64>,
+    /// One for each of [`OPEN_FACTORS`].
+    pub(super) models: [Model; 2],
+}
+
+/// What the simulation draws from.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Model {
+    pub(super) syncs: Option<Distribution>,
+    /// Those of the slowest link.
+    pub(super) round_trips: Option<Distribution>,
+    /// The same with the spikes that averages hide.
+    pub(super) spikes: Option<Distribution>,
+}
+
+/// A file on the command line.
+struct Input {
+    number: usize,
+    path: PathBuf,
+    name: String,
+    node: Option<String>,
+    /// What its flag says that it has.
+    kind: Option<Kind>,
+}
+
+impl Input {
+    /// `argument` is `FILE` or `NODE=FILE`.
+    fn new(number: usize, argument: &Path, kind: Option<Kind>) -> Input {
+        let named = argument.to_str().and_then(|text| text.split_once('=')).filter(|_| !argument.exists());
+        let path = named.map_or(argument, |(_, file)| Path::new(file));
+        Input {
+            number,
+            path: path.into(),
+            name: path.display().to_string(),
+            node: named.map(|(node, _)| node.into()),
+            kind,
+        }
+    }
 }
 
 impl MeasuredArguments {
     /// `None` without any file.
     pub(super) fn read(&self) -> Result<Option<Measurements>, Error> {
-        let (mut all, mut periods, mut nodes) =
-            (Measurements::default(), Vec::new(), BTreeMap::<_, Vec<Scrape>>::new());
         let flags = [
-            (Kind::Metrics, &self.metrics),
-            (Kind::Syncs, &self.syncs),
-            (Kind::RoundTrips, &self.round_trips),
+            (None, &self.metrics),
+            (Some(Kind::Syncs), &self.syncs),
+            (Some(Kind::RoundTrips), &self.round_trips),
         ];
         let files = flags.into_iter().flat_map(|(kind, files)| files.iter().map(move |file| (file, kind)));
-        for (number, (file, kind)) in files.enumerate() {
-            let (text, saved) = read(file).map_err(|source| Error::UnreadableFile(file.clone(), source))?;
-            let invalid = |(line, problem): Problem| {
-                Error::InvalidFile(file.clone(), format!("{line}:1: {}", plain(&problem)))
-            };
-            let refuse = |problem: &str| Err(invalid((1, problem.into())));
-            let timer = |values| {
-                Some(Timer { durations: Durations::of_values(values), is_summary: false, sum: None })
-            };
-            let column = || lists::column(&text).map(timer).map_err(invalid);
-            match (kind, lists::ping(&text), prometheus::is_metrics(&text)) {
-                (Kind::Metrics, _, true) => {
-                    let scrape =
-                        Scrape::of(file.display().to_string(), &text, saved, self).map_err(invalid)?;
-                    if *all.product.get_or_insert(scrape.product) != scrape.product {
-                        return refuse("it is of another system than the files before it");
-                    }
-                    all.pre_vote = all.pre_vote.or(scrape.pre_vote);
-                    nodes.entry(scrape.node.clone().ok_or(number)).or_default().push(scrape);
-                }
-                (_, _, true) => return refuse("it has metrics of Prometheus (hint: --metrics)"),
-                (Kind::Metrics | Kind::RoundTrips, Some((times, loss)), _) => {
-                    all.loss = all.loss.max(loss);
-                    periods.push(Period { round_trips: timer(times), ..Period::default() });
-                }
-                (Kind::Metrics, None, _) => {
-                    return refuse(
-                        "it has neither metrics in the text format of Prometheus, nor replies to `ping` \
-                         (hint: for a column of durations, use --syncs or --round-trips)",
-                    );
-                }
-                (Kind::Syncs, ..) => periods.push(Period { syncs: column()?, ..Period::default() }),
-                (Kind::RoundTrips, ..) => {
-                    periods.push(Period { round_trips: column()?, ..Period::default() });
-                }
-            }
-        }
-        for mut scrapes in nodes.into_values() {
-            scrapes.sort_by(|one, other| one.progress().total_cmp(&other.progress()));
-            let last = scrapes.pop().expect("a node has a file");
-            periods.push(match scrapes.first() {
-                Some(first) => last.since(first).map_err(Error::Argument)?,
-                None => last.since_start(),
-            });
-        }
-        if periods.is_empty() {
+        let inputs: Vec<Input> =
+            files.enumerate().map(|(number, (file, kind))| Input::new(number, file, kind)).collect();
+        if inputs.is_empty() {
             return Ok(None);
         }
-        periods.into_iter().for_each(|period| all.add(period, self.interval));
-        let has_durations = all.syncs.count() + all.round_trips.count() > 0.0;
+        let (mut scrapes, mut readings) = (Scrapes::default(), Vec::new());
+        for input in &inputs {
+            let (text, saved) = text::read(&input.path)
+                .map_err(|source| Error::UnreadableFile(input.path.clone(), source))?;
+            let invalid = |(line, problem): Problem| {
+                Error::InvalidFile(input.path.clone(), format!("{line}:1: {}", plain(&problem)))
+            };
+            let mut metrics = self.wanted();
+            let own = parse(&text, input.kind, &mut metrics).map_err(invalid)?;
+            drop(text);
+            match input.kind {
+                None if own.is_empty() => scrapes.add(input, &metrics, saved, self).map_err(invalid)?,
+                Some(kind) if own.first().is_none_or(|first| first.kind != kind) => {
+                    return Err(invalid((1, format!("it is no list of {} (hint: --metrics)", kind.name()))));
+                }
+                _ => {}
+            }
+            for mut reading in own {
+                if reading.node.is_empty() || input.node.is_some() {
+                    let heading = std::mem::replace(
+                        &mut reading.node,
+                        input.node.as_ref().unwrap_or(&input.name).clone(),
+                    );
+                    reading.series += &heading;
+                }
+                readings.push(Reading { files: vec![input.name.clone()], ..reading });
+            }
+        }
+        let mut all = Measurements {
+            product: scrapes.product,
+            version: scrapes.version.take(),
+            has_wal: scrapes.has_wal,
+            ..Measurements::default()
+        };
+        let refused = |why: String| Error::Argument(plain(&why));
+        all.readings = scrapes.readings().map_err(refused)?;
+        all.readings.extend(readings);
+        for reading in &mut all.readings {
+            self.interval.into_iter().for_each(|interval| reading.cover(interval));
+            reading.check(all.product.map_or(1.0, |product| product.writers)).map_err(refused)?;
+        }
+        all.combine();
+        let has_durations = all.models[0].syncs.is_some() || all.models[0].round_trips.is_some();
         require(
             has_durations,
             "the files have no sync and no round trip (hint: save them while clients write)",
         )?;
-        require(
-            !all.stall_leader() || all.syncs_per_hour().is_some(),
-            "the files do not say how long the syncs were measured; a copy of a file loses its time (hint: --interval 10m)",
-        )?;
+        if let Some(untimed) =
+            all.of(Kind::Syncs).find(|one| one.seconds.is_none()).filter(|_| all.stall_leader())
+        {
+            return Err(refused(format!(
+                "`{}` does not say how long its syncs were measured (hint: {INTERVAL_HINT})",
+                untimed.files[0]
+            )));
+        }
         Ok(Some(all))
     }
 }
 
-#[derive(Clone, Copy)]
-enum Kind {
-    Metrics,
-    Syncs,
-    RoundTrips,
-}
-
-/// The text of a file as shells and spreadsheets save it, and its time in seconds since 1970.
-fn read(file: &Path) -> io::Result<(String, Option<f64>)> {
-    let all = |source: &mut dyn Read| {
-        let mut bytes = Vec::new();
-        source.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 > BYTES_MAX {
-            Err(io::Error::other("it has more than 64 MiB"))
-        } else {
-            Ok(bytes)
+/// Finds the format of a file. Series of Prometheus go into `metrics`, because other files may have other moments of them.
+fn parse(
+    text: &str,
+    kind: Option<Kind>,
+    metrics: &mut prometheus::Metrics<'_>,
+) -> Result<Vec<Reading>, Problem> {
+    if json::start(text).is_some() {
+        json::read(text, metrics)
+    } else if prometheus::is_metrics(text) {
+        metrics.parse(text).map(|()| Vec::new())
+    } else if let Some(table) = grafana::Table::of(text) {
+        match kind.filter(|_| !table.has_buckets()) {
+            Some(kind) => table.readings(kind),
+            None => table.add_to(metrics).map(|()| Vec::new()),
         }
-    };
-    let mut file = File::open(file)?;
-    let mut bytes = all(&mut file)?;
-    if bytes.starts_with(&[0x1f, 0x8b]) {
-        bytes = all(&mut flate2::read::MultiGzDecoder::new(&bytes[..]))?;
+    } else if fio::is_fio(text) {
+        fio::read(text)
+    } else if ping::is_ping(text) {
+        ping::read(text)
+    } else if let Some(kind) = kind {
+        let (values, has_decimal_commas) = lists::column(text)?;
+        let notes =
+            Vec::from_iter(has_decimal_commas.then(|| "Commas were read as decimal points.".to_owned()));
+        Ok(vec![Reading { notes, ..Reading::of_values(kind, values) }])
+    } else {
+        let hint = "for a column of durations, use --syncs or --round-trips";
+        Err((
+            1,
+            format!("it has neither metrics of Prometheus, nor the output of `ping` or fio (hint: {hint})"),
+        ))
     }
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    let text = match bytes[..] {
-        [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => wide(u16::from_be_bytes),
-        _ => String::from_utf8_lossy(&bytes).into_owned(),
-    };
-    let saved = file.metadata()?.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    Ok((
-        text.replace("\r\n", "\n").replace('\r', "\n").replace('\u{feff}', ""),
-        saved.map(|time| time.as_secs_f64()),
-    ))
 }
 
 impl Measurements {
-    fn add(&mut self, period: Period, interval: Option<Span>) {
-        // Two files that were copied together are less than a second apart.
-        let seconds =
-            interval.map(|span| span.0.as_secs_f64()).or(period.seconds.filter(|seconds| *seconds >= 1.0));
-        self.seconds.extend(period.syncs.iter().map(|_| seconds));
-        for (all, timer) in [(&mut self.syncs, period.syncs), (&mut self.round_trips, period.round_trips)] {
-            self.has_summaries |= timer.as_ref().is_some_and(|timer| timer.is_summary);
-            timer.iter().for_each(|timer| all.add(&timer.all_durations()));
-        }
-        let both = self.leader_changes.into_iter().chain(period.leader_changes.zip(seconds));
-        self.leader_changes = both.max_by(|one, other| one.0.total_cmp(&other.0));
+    /// The readings of a kind that have counted something.
+    fn of(&self, kind: Kind) -> impl Iterator<Item = &Reading> {
+        self.readings.iter().filter(move |one| one.kind == kind && one.count() > 0.0)
     }
 
-    /// The system that the metrics are from, if rafture can run it.
+    /// Computes all that follows from the readings.
+    fn combine(&mut self) {
+        // Each node counts with its rate. Otherwise a month of a healthy node would hide an hour of a slow one.
+        let (mut hourly, mut links) = (Some(Durations::default()), Vec::new());
+        for reading in self.readings.iter().filter(|one| one.kind != Kind::LeaderChanges && one.count() > 0.0)
+        {
+            let durations = reading.timer.modelled();
+            if reading.kind == Kind::RoundTrips {
+                self.round_trips.add(&durations);
+                links.push(durations);
+                continue;
+            }
+            self.syncs.add(&durations);
+            self.disks.entry(reading.node.clone()).or_insert(reading.seconds);
+            match (&mut hourly, reading.seconds) {
+                (Some(hourly), Some(seconds)) => {
+                    hourly.add(&durations.scaled_to(durations.count() * 3600.0 / seconds))
+                }
+                _ => hourly = None,
+            }
+        }
+        self.syncs_per_hour =
+            self.hours().and(hourly.as_ref()).map(|all| all.count() / self.disks.len() as f64);
+        self.loss = self.readings.iter().filter_map(|one| one.loss).reduce(f64::max);
+        let spike_factor = if self.has_only_averages() { SPIKE_FACTOR } else { 1.0 };
+        self.models = OPEN_FACTORS.map(|factor| {
+            let round_trips = durations::slowest(links.iter().filter_map(|link| link.distribution(factor)));
+            // Half of the probes of etcd open a connection first, so twice the median is no spike yet.
+            let spikes =
+                round_trips.as_ref().and_then(|all| stretched(all, 2.0 * all.exceeded_by(0.5), spike_factor));
+            Model { syncs: hourly.as_ref().unwrap_or(&self.syncs).distribution(factor), round_trips, spikes }
+        });
+    }
+
+    fn has_only_averages(&self) -> bool {
+        self.round_trips.count() > 0.0 && self.of(Kind::RoundTrips).all(|one| one.is_smoothed)
+    }
+
+    /// The system that the metrics are from.
     pub(super) fn system(&self) -> Option<&'static str> {
         self.product?.system
     }
@@ -220,23 +292,20 @@ impl Measurements {
 
     /// The syncs in each measured duration.
     pub(super) fn syncs_each(&self) -> f64 {
-        self.product.map_or(1.0, |product| product.syncs_each)
+        self.product.filter(|_| !self.has_wal).map_or(1.0, |product| product.syncs_each)
     }
 
     /// The hours of all nodes together.
     fn hours(&self) -> Option<f64> {
-        let seconds = self.seconds.iter().copied().sum::<Option<f64>>()?;
+        let seconds = self.disks.values().copied().sum::<Option<f64>>()?;
         (seconds > 0.0).then_some(seconds / 3600.0)
     }
 
-    /// The syncs of one node.
-    pub(super) fn syncs_per_hour(&self) -> Option<f64> {
-        Some(self.syncs.count() / self.hours()?)
-    }
-
-    /// Syncs and round trips.
-    pub(super) fn distributions(&self, open_factor: f64) -> [Option<Distribution>; 2] {
-        [&self.syncs, &self.round_trips].map(|durations| durations.distribution(open_factor))
+    /// The most that a node has counted, and the seconds in which it did.
+    fn leader_changes(&self) -> Option<(f64, f64)> {
+        let all = self.readings.iter().filter(|one| one.kind == Kind::LeaderChanges);
+        all.filter_map(|one| Some((one.count().round(), one.seconds?)))
+            .max_by(|one, other| one.0.total_cmp(&other.0))
     }
 
     /// Whether the lengths of some durations that can cause elections are not known.
@@ -246,8 +315,23 @@ impl Measurements {
 
     /// The longest duration that can cause an election, in milliseconds.
     pub(super) fn longest_ms(&self) -> f64 {
-        let [syncs, round_trips] = self.distributions(OPEN_FACTORS[0]);
-        let all = syncs.filter(|_| self.stall_leader()).into_iter().chain(round_trips);
+        let Model { syncs, spikes, .. } = &self.models[0];
+        let all = syncs.iter().filter(|_| self.stall_leader()).chain(spikes);
         all.map(|durations| durations.exceeded_by(0.0) / 1e6).fold(0.0, f64::max)
+    }
+
+    /// The estimated longest sync of the files that can miss a stall with this rate. Of an event that happens three times on average, one
+    /// of twenty measurements has none.
+    pub(super) fn longest_unproven_ms(&self, per_hour: f64) -> f64 {
+        let can_miss =
+            |one: &&Reading| one.is_smoothed || one.seconds.unwrap_or(0.0) / 3600.0 * per_hour < 3.0;
+        let longest = |one: &Reading| {
+            Some(one.timer.modelled().distribution(OPEN_FACTORS[0])?.exceeded_by(0.5 / one.count()) / 1e6)
+        };
+        if self.stall_leader() {
+            self.of(Kind::Syncs).filter(can_miss).filter_map(longest).fold(0.0, f64::max)
+        } else {
+            0.0
+        }
     }
 }

@@ -1,111 +1,55 @@
-//! What one file of metrics says about its node, and what two files of one node say about the time between them.
+//! Which node and which moment each series belongs to, and what happened between its moments.
+//!
+//! Two states are subtracted only if the files or the user say that they are of one node.
 
-use super::durations::Durations;
-use super::prometheus::{Metrics, Timer};
-use super::{MeasuredArguments, Problem, lists};
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::durations::{Durations, Timer};
+use super::products::{ETCD_ROUND_TRIPS, OTHER, OWN_QUANTILES, OWN_SYNCS, PRODUCTS, Product};
+use super::prometheus::Metrics;
+use super::{Input, Kind, MeasuredArguments, Problem, Reading, lists};
 
 /// Go collects its garbage at least every two minutes. A file whose time is farther from the last collection was copied. In seconds.
 const COLLECTION_MAX: f64 = 180.0;
+const COLLECTED: &str = "go_memstats_last_gc_time_seconds";
+const STARTED: &str = "process_start_time_seconds";
+const UPTIME: &str = "sys_uptime";
 
-/// The names under which a system has its metrics.
-#[derive(Debug, PartialEq)]
-pub(crate) struct Product {
-    /// As `--system` has it, if rafture can run it.
-    pub(crate) system: Option<&'static str>,
-    /// Each with its unit in seconds. The first histogram with durations counts, or the summary with the most.
-    syncs: &'static [(&'static str, f64)],
-    round_trips: &'static [(&'static str, f64)],
-    /// It counts the first leader too.
-    leader_changes: &'static str,
-    /// A metric and a label that tell nodes apart.
-    node: (&'static str, &'static str),
-    /// Its leader sends no heartbeat while it waits for a sync.
-    pub(crate) waits_for_syncs: bool,
-    /// The number of syncs in each measured duration. A commit of BoltDB has two.
-    pub(crate) syncs_each: f64,
+/// The metrics of all files.
+#[derive(Default)]
+pub(super) struct Scrapes<'a> {
+    pub(super) product: Option<&'static Product>,
+    pub(super) version: Option<String>,
+    pub(super) has_wal: bool,
+    nodes: BTreeMap<Node, BTreeMap<Key<'a>, Vec<State<'a>>>>,
 }
 
-/// For a system that is not known, the worse case is assumed.
-const OTHER: Product = Product {
-    system: None,
-    syncs: &[],
-    round_trips: &[],
-    leader_changes: "",
-    node: ("", ""),
-    waits_for_syncs: true,
-    syncs_each: 1.0,
-};
+/// What tells a node from others.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Node {
+    /// Its name and its ID. One of them may be empty.
+    Named(String, String),
+    /// The start of its process, as bits.
+    Started(u64),
+    /// Nothing but the number of its file.
+    Unknown(usize),
+}
 
-static PRODUCTS: [Product; 6] = [
-    Product {
-        system: Some("etcd"),
-        syncs: &[("etcd_disk_wal_fsync_duration_seconds", 1.0)],
-        round_trips: &[("etcd_network_peer_round_trip_time_seconds", 1.0)],
-        leader_changes: "etcd_server_leader_changes_seen_total",
-        node: ("etcd_server_id", "server_id"),
-        ..OTHER
-    },
-    // TiKV, with Raft Engine or with RocksDB.
-    Product {
-        syncs: &[
-            ("raft_engine_sync_log_duration_seconds", 1.0),
-            ("tikv_raftstore_append_log_duration_seconds", 1.0),
-        ],
-        ..OTHER
-    },
-    Product {
-        system: Some("rafture"),
-        syncs: &[(OWN_SYNCS, 1.0)],
-        leader_changes: "rafture_term",
-        node: ("rafture_id", "value"),
-        waits_for_syncs: false,
-        ..OTHER
-    },
-    Product {
-        system: Some("consul"),
-        syncs: &[("consul_raft_leader_dispatchLog", 1e-3), ("consul_raft_rpc_appendEntries_storeLogs", 1e-3)],
-        waits_for_syncs: false,
-        syncs_each: 2.0,
-        ..OTHER
-    },
-    Product {
-        system: Some("nomad"),
-        syncs: &[("nomad_raft_leader_dispatchLog", 1e-3), ("nomad_raft_rpc_appendEntries_storeLogs", 1e-3)],
-        waits_for_syncs: false,
-        syncs_each: 2.0,
-        ..OTHER
-    },
-    OTHER,
-];
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key<'a> {
+    kind: Kind,
+    metric: &'a str,
+    labels: String,
+}
 
-/// The built-in node has the number of its syncs, and a gauge for each of three quantiles.
-const OWN_SYNCS: &str = "rafture_syncs";
-const OWN_QUANTILES: [(f64, &str); 3] =
-    [(0.5, "rafture_sync_p50_us"), (0.99, "rafture_sync_p99_us"), (1.0, "rafture_sync_max_us")];
-
-#[derive(Debug, Clone)]
-pub(super) struct Scrape {
-    pub(super) file: String,
-    pub(super) product: &'static Product,
-    /// What tells its node from others, if anything does.
-    pub(super) node: Option<String>,
-    /// Whether its version uses PreVote by default, if that is known.
-    pub(super) pre_vote: Option<bool>,
-    /// The start of its process, and the time of the file, in seconds since 1970.
+/// A series at one moment.
+struct State<'a> {
+    input: &'a Input,
+    /// The start of its process, the timestamp of its samples, and its best known time. All are seconds on one clock.
     started: Option<f64>,
+    stamp: Option<f64>,
     time: Option<f64>,
-    syncs: Option<Timer>,
-    round_trips: Option<Timer>,
-    leader_changes: Option<f64>,
-}
-
-/// What happened on one node.
-#[derive(Debug, Default)]
-pub(super) struct Period {
-    pub(super) seconds: Option<f64>,
-    pub(super) syncs: Option<Timer>,
-    pub(super) round_trips: Option<Timer>,
-    pub(super) leader_changes: Option<f64>,
+    timer: Timer,
 }
 
 /// A metric that a flag names: `NAME` with its unit at its end, or `NAME:UNIT`.
@@ -118,159 +62,281 @@ pub(super) fn metric(text: &str) -> Result<(String, f64), String> {
         .ok_or_else(|| format!("`{name}` does not end with a unit (hint: {name}:ms, or {name}:s)"))
 }
 
-fn timer(metrics: &Metrics<'_>, (name, unit): (&str, f64)) -> Result<Option<Timer>, Problem> {
-    if name != OWN_SYNCS {
-        return metrics.timer(name, unit);
+impl MeasuredArguments {
+    /// Each metric with its unit.
+    fn metrics_of(&self, product: &'static Product) -> Vec<(Kind, &str, f64)> {
+        let changes = self.leader_changes_metric.as_deref().unwrap_or(product.leader_changes);
+        let mut all = vec![(Kind::LeaderChanges, changes, 1.0)];
+        for (kind, named, usual) in [
+            (Kind::Syncs, &self.sync_metric, product.syncs),
+            (Kind::RoundTrips, &self.rtt_metric, product.round_trips),
+        ] {
+            match named {
+                Some((name, unit)) => all.push((kind, name, *unit)),
+                None => all.extend(usual.iter().map(|name| (kind, *name, product.unit))),
+            }
+        }
+        all
     }
-    let mut quantiles = Vec::new();
-    for (share, name) in OWN_QUANTILES {
-        quantiles.extend(metrics.value(name)?.map(|us| (share, us / 1e6)));
+
+    fn named(&self) -> impl Iterator<Item = &str> {
+        let timers = self.sync_metric.iter().chain(&self.rtt_metric).map(|(name, _)| name);
+        timers.chain(&self.leader_changes_metric).map(String::as_str)
     }
-    let durations = metrics.value(name)?.and_then(|count| Durations::of_quantiles(&quantiles, count));
-    Ok(durations.map(|durations| Timer { durations, is_summary: true, sum: None }))
+
+    /// An empty place for the metrics of a file.
+    pub(super) fn wanted(&self) -> Metrics<'_> {
+        let mut names = vec![COLLECTED, STARTED, UPTIME];
+        names.extend(OWN_QUANTILES.map(|(_, name)| name));
+        names.extend(self.named());
+        for product in &PRODUCTS {
+            names.extend(
+                [
+                    product.syncs,
+                    product.round_trips,
+                    &[product.leader_changes, product.node.0, product.version.0],
+                ]
+                .concat(),
+            );
+        }
+        Metrics::new(names)
+    }
 }
 
-/// etcd has it on since version 3.5.
-fn has_pre_vote(etcd_version: &str) -> bool {
-    etcd_version.split('.').take(2).map(|part| part.parse().unwrap_or(u32::MAX)).ge([3, 5])
-}
-
-impl Scrape {
+impl<'a> Scrapes<'a> {
     /// `saved` is the time of the file in seconds since 1970.
-    pub(super) fn of(
-        file: String,
-        text: &str,
+    pub(super) fn add(
+        &mut self,
+        input: &'a Input,
+        metrics: &Metrics<'_>,
         saved: Option<f64>,
+        arguments: &'a MeasuredArguments,
+    ) -> Result<(), Problem> {
+        let product = self.product_of(metrics, arguments)?;
+        self.has_wal |= metrics.has_wal;
+        for (kind, metric, unit) in arguments.metrics_of(product) {
+            for (instance, labels, series) in metrics.all(metric) {
+                let value = |name: &str| metrics.value(name, instance);
+                let mut states = series.states(metric, unit)?;
+                if metric == OWN_SYNCS {
+                    let quantile = |(share, name): &(f64, &str)| Some((*share, value(name).ok()?? / 1e6));
+                    let quantiles: Vec<_> = OWN_QUANTILES.iter().filter_map(quantile).collect();
+                    for (_, Timer { durations, .. }) in &mut states {
+                        *durations =
+                            Durations::of_quantiles(&quantiles, durations.count()).unwrap_or_default();
+                    }
+                } else if kind != Kind::LeaderChanges && !series.is_timer() {
+                    return Err((
+                        1,
+                        format!("`{metric}` has neither buckets nor quantiles (hint: save all its lines)"),
+                    ));
+                }
+                let (started, uptime) = (value(STARTED)?, value(UPTIME)?);
+                let collected = value(COLLECTED)?.filter(|time| *time > 0.0);
+                let saved =
+                    saved.filter(|saved| collected.is_none_or(|time| (saved - time).abs() < COLLECTION_MAX));
+                let node = match (&input.node, instance, metrics.label(product.node, instance)) {
+                    (Some(name), ..) => Node::Named(name.clone(), instance.into()),
+                    (None, "", None) => {
+                        started.map_or(Node::Unknown(input.number), |time| Node::Started(time.to_bits()))
+                    }
+                    (None, name, id) => Node::Named(name.into(), id.unwrap_or_default().into()),
+                };
+                let uptime = uptime.filter(|_| states.len() == 1);
+                let state = |(stamp, timer)| State {
+                    input,
+                    started: uptime.map(|_| 0.0).or(started),
+                    stamp,
+                    time: uptime.or(stamp).or(saved),
+                    timer,
+                };
+                let key = Key { kind, metric, labels: labels.into() };
+                self.nodes
+                    .entry(node)
+                    .or_default()
+                    .entry(key)
+                    .or_insert_with(|| Vec::with_capacity(1))
+                    .extend(states.into_iter().map(state));
+                self.version = self
+                    .version
+                    .take()
+                    .or_else(|| metrics.label(product.version, instance).map(str::to_owned));
+            }
+        }
+        Ok(())
+    }
+
+    fn product_of(
+        &mut self,
+        metrics: &Metrics<'_>,
         arguments: &MeasuredArguments,
-    ) -> Result<Scrape, Problem> {
-        let metrics = Metrics::parse(text)?;
-        let has = |product: &&Product| {
-            product
-                .syncs
-                .iter()
-                .chain(product.round_trips)
-                .any(|&own| !matches!(timer(&metrics, own), Ok(None)))
+    ) -> Result<&'static Product, Problem> {
+        let has = |name: &&str| metrics.all(name).next().is_some();
+        let mut found = PRODUCTS.iter().filter(|product| {
+            product.syncs.iter().chain(product.round_trips).any(has) || has(&product.leader_changes)
+        });
+        let product = found.next().unwrap_or(&OTHER);
+        let is_named = arguments.sync_metric.is_some() || arguments.rtt_metric.is_some();
+        let missing = match arguments.named().find(|name| !has(name)) {
+            Some(name) => Some(format!("`{name}`")),
+            None => (*product == OTHER && !is_named).then(|| "known metric of syncs or round trips".into()),
         };
-        let product = PRODUCTS.iter().find(has).unwrap_or(&PRODUCTS[PRODUCTS.len() - 1]);
-        let missing = |what: String| {
-            let is_likely = |name: &&str| {
-                ["sync", "disk", "wal", "trip", "rtt"].iter().any(|word| name.to_lowercase().contains(word))
-            };
-            let likely: Vec<&str> = metrics.timers().filter(is_likely).take(5).collect();
-            let likely =
-                if likely.is_empty() { String::new() } else { format!("; it has {}", likely.join(", ")) };
-            (
+        if let Some(what) = missing {
+            let likely = Vec::from_iter(metrics.likely.iter().map(String::as_str)).join(", ");
+            let likely = if likely.is_empty() { likely } else { format!("; it has {likely}") };
+            return Err((
                 1,
                 format!(
                     "it has no {what} (hint: name a histogram or a summary with --sync-metric or --rtt-metric{likely})"
                 ),
-            )
-        };
-        let find = |named: &Option<(String, f64)>, usual: &[(&str, f64)]| match named {
-            Some((name, unit)) => {
-                timer(&metrics, (name, *unit))?.map(Some).ok_or_else(|| missing(format!("`{name}`")))
+            ));
+        }
+        if found.next().is_some() && !is_named || *self.product.get_or_insert(product) != product {
+            return Err((
+                1,
+                "the files have metrics of several systems (hint: keep only those of one)".into(),
+            ));
+        }
+        Ok(product)
+    }
+
+    /// What each series has counted, or why that is not known.
+    pub(super) fn readings(self) -> Result<Vec<Reading>, String> {
+        self.check_unknown()?;
+        let (has_several, mut all) = (self.nodes.len() > 1, Vec::new());
+        for (node, series) in self.nodes {
+            let mut own = Vec::new();
+            for (key, states) in series {
+                own.push((key.metric, reading(key, states)?));
             }
-            None => {
-                let all: Vec<_> = usual.iter().map(|&own| timer(&metrics, own)).collect::<Result<_, _>>()?;
-                // A node of Consul has one summary from its time as the leader, and one from that as a follower.
-                let is_better = |first: &Timer, next: &Timer| {
-                    first.durations.count() <= if first.is_summary { next.durations.count() } else { 0.0 }
-                };
-                Ok(all
-                    .into_iter()
-                    .flatten()
-                    .reduce(|first, next| if is_better(&first, &next) { next } else { first }))
+            if own.iter().all(|(_, one)| one.count() == 0.0)
+                && let [first, .., last] = &own[0].1.files[..]
+            {
+                return Err(format!(
+                    "`{first}` and `{last}` have the same counts (hint: save the second file some minutes later)"
+                ));
             }
-        };
-        let (syncs, round_trips) =
-            (find(&arguments.sync_metric, product.syncs)?, find(&arguments.rtt_metric, product.round_trips)?);
-        if syncs.is_none() && round_trips.is_none() {
-            return Err(missing("known metric of syncs or round trips".into()));
-        }
-        let leader_changes = match &arguments.leader_changes_metric {
-            Some(name) => Some(metrics.value(name)?.ok_or_else(|| (1, format!("it has no `{name}`")))?),
-            None => metrics.value(product.leader_changes)?,
-        };
-        let started = metrics.value("process_start_time_seconds")?;
-        let collected = metrics.value("go_memstats_last_gc_time_seconds")?.filter(|time| *time > 0.0);
-        let saved = saved.filter(|saved| {
-            collected.is_none_or(|time| (-COLLECTION_MAX..COLLECTION_MAX).contains(&(saved - time)))
-        });
-        let node = metrics.label(product.node.0, product.node.1).map(str::to_owned);
-        let node = node.or_else(|| started.map(|time| time.to_string()));
-        Ok(Scrape {
-            file,
-            product,
-            node,
-            pre_vote: metrics.label("etcd_server_version", "server_version").map(has_pre_vote),
-            started,
-            time: metrics.time().or(saved),
-            syncs,
-            round_trips,
-            leader_changes,
-        })
-    }
-
-    /// It grows with time.
-    pub(super) fn progress(&self) -> f64 {
-        self.syncs.iter().chain(&self.round_trips).map(|timer| timer.durations.count()).sum()
-    }
-
-    /// All since the start of its process.
-    pub(super) fn since_start(self) -> Period {
-        Period {
-            seconds: self.time.zip(self.started).map(|(time, started)| time - started),
-            syncs: self.syncs,
-            round_trips: self.round_trips,
-            leader_changes: self.leader_changes.map(|count| (count - 1.0).max(0.0)),
-        }
-    }
-
-    /// All since an earlier file of the same node, or why that is not known.
-    pub(super) fn since(&self, earlier: &Scrape) -> Result<Period, String> {
-        let wrong = |what: &str| format!("`{}` and `{}` {what}", earlier.file, self.file);
-        let restarted = || {
-            wrong(
-                "are not of one incarnation of one node (hint: give only the later file of a node that has restarted)",
-            )
-        };
-        if self.started.zip(earlier.started).is_some_and(|(own, other)| (own - other).abs() > 1.0) {
-            return Err(restarted());
-        }
-        if self.progress() == earlier.progress() {
-            return Err(wrong("have the same counts (hint: save the second file some minutes later)"));
-        }
-        let since =
-            |later: &Option<Timer>, earlier: &Option<Timer>| match later.as_ref().zip(earlier.as_ref()) {
-                Some((Timer { durations, is_summary, sum }, earlier)) => {
-                    let new = if *is_summary {
-                        Some(durations.scaled_to((durations.count() - earlier.durations.count()).max(0.0)))
-                    } else {
-                        durations.since(&earlier.durations)
-                    };
-                    let sum = sum.zip(earlier.sum).map(|(later, earlier)| later - earlier);
-                    new.map(|durations| Some(Timer { durations, is_summary: *is_summary, sum }))
-                        .ok_or_else(restarted)
-                }
-                None => Ok(later.clone()),
+            // A node of Consul has one summary from its time as the leader, and one from that as a follower.
+            let syncs = own.iter().filter(|(_, one)| one.kind == Kind::Syncs);
+            let is_better = |first: &Reading, next: &Reading| {
+                first.count() <= if first.timer.is_summary { next.count() } else { 0.0 }
             };
-        Ok(Period {
-            seconds: self.time.zip(earlier.time).map(|(later, earlier)| later - earlier),
-            syncs: since(&self.syncs, &earlier.syncs)?,
-            round_trips: since(&self.round_trips, &earlier.round_trips)?,
-            leader_changes: self
-                .leader_changes
-                .zip(earlier.leader_changes)
-                .map(|(later, earlier)| later - earlier),
-        })
+            let chosen = syncs
+                .reduce(|first, next| if is_better(&first.1, &next.1) { next } else { first })
+                .map(|(metric, _)| *metric);
+            own.retain(|(metric, one)| one.kind != Kind::Syncs || Some(*metric) == chosen);
+            let files = own[0].1.files.clone();
+            let (name, note) = match node {
+                Node::Named(name, id) => (format!("{name} {id}").trim().to_owned(), None),
+                Node::Started(_) => (
+                    files[0].clone(),
+                    (files.len() > 1).then_some("Files with the same start of the process count as one node"),
+                ),
+                Node::Unknown(_) => (
+                    files[0].clone(),
+                    has_several.then_some("A file that names no node counts as a node of its own"),
+                ),
+            };
+            own[0].1.notes.extend(note.map(|note| format!("{note}. `--metrics NODE=FILE` names the node.")));
+            all.extend(own.into_iter().map(|(_, one)| Reading { node: name.clone(), ..one }));
+        }
+        shorten_labels(&mut all);
+        Ok(all)
+    }
+
+    /// After `grep`, a file does not name its node. If no bucket of another file is lower, both may be of one node.
+    fn check_unknown(&self) -> Result<(), String> {
+        let is_later = |later: &BTreeMap<Key<'a>, Vec<State<'a>>>,
+                        earlier: &BTreeMap<Key<'a>, Vec<State<'a>>>| {
+            let pairs = later
+                .iter()
+                .filter_map(|(key, states)| Some((&states[0].timer, &earlier.get(key)?[0].timer)));
+            let histograms = pairs.filter(|(later, _)| !later.is_summary);
+            let growth: Option<f64> =
+                histograms.map(|(later, earlier)| Some(later.since(earlier)?.durations.count())).sum();
+            growth > Some(0.0)
+        };
+        for (_, one) in self.nodes.range(Node::Unknown(0)..) {
+            if let Some(other) =
+                self.nodes.values().find(|other| is_later(one, other) || is_later(other, one))
+            {
+                let [one, other] = [one, other]
+                    .map(|series| series.values().next().map_or("", |states| &states[0].input.name));
+                return Err(format!(
+                    "`{one}` and `{other}` may be two nodes, or two moments of one node (hint: name the node of each, as in --metrics n1={one} n1={other})"
+                ));
+            }
+        }
+        Ok(())
     }
 }
 
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn etcd_has_pre_vote_since_3_5() {
-        let versions = ["3.4.23", "3.5.0", "3.10.1", "4.0.0", "unknown"];
-        assert_eq!(versions.map(super::has_pre_vote), [false, true, true, true, true]);
+/// Keeps the peer of each series, and the labels that tell it from other series of its node.
+fn shorten_labels(all: &mut [Reading]) {
+    for group in all.chunk_by_mut(|one, next| (&one.node, one.kind) == (&next.node, next.kind)) {
+        let mut common: BTreeSet<String> = group[0].series.split(',').map(str::to_owned).collect();
+        common.retain(|pair| {
+            !pair.starts_with("To=") && group.iter().all(|one| one.series.split(',').any(|own| own == pair))
+        });
+        for one in group {
+            let own = one.series.split(',').filter(|pair| !common.contains(*pair));
+            one.series = own.map(|pair| pair.trim_start_matches("To=")).collect::<Vec<_>>().join(",");
+        }
     }
+}
+
+/// All between the first state and the last one. With only one, all since the start of its process.
+fn reading(Key { kind, metric, labels }: Key<'_>, mut states: Vec<State<'_>>) -> Result<Reading, String> {
+    // The time of a file changes when it is copied, but counts only grow.
+    let has_stamps = states.iter().all(|state| state.stamp.is_some());
+    let order = |state: &State<'_>| {
+        (state.stamp.filter(|_| has_stamps).unwrap_or(state.timer.durations.count()), state.time)
+    };
+    states.sort_by(|one, other| order(one).partial_cmp(&order(other)).unwrap_or(std::cmp::Ordering::Equal));
+    let (first, last) = (&states[0], &states[states.len() - 1]);
+    let files = vec![first.input.name.clone()];
+    let mut reading = Reading {
+        kind,
+        series: labels,
+        files,
+        metric: metric.into(),
+        is_smoothed: metric == ETCD_ROUND_TRIPS,
+        ..Reading::default()
+    };
+    let began = if states.len() == 1 { first.started } else { first.time };
+    // Two files that were copied together are less than a second apart.
+    reading.seconds =
+        last.time.zip(began).map(|(ended, began)| ended - began).filter(|seconds| *seconds >= 1.0);
+    if states.len() == 1 {
+        reading.timer = states.remove(0).timer;
+        if kind == Kind::LeaderChanges {
+            // The first leader is no change.
+            reading.timer.durations = reading.timer.durations.scaled_to((reading.count() - 1.0).max(0.0));
+        }
+        return Ok(reading);
+    }
+    reading.timer = Timer { is_summary: last.timer.is_summary, sum: Some(0.0), ..Timer::default() };
+    for (earlier, later) in states.iter().zip(&states[1..]) {
+        let is_range = earlier.input.number == later.input.number;
+        let has_restarted =
+            later.started.zip(earlier.started).is_some_and(|(own, other)| (own - other).abs() > 1.0);
+        match later.timer.since(&earlier.timer).filter(|_| !has_restarted) {
+            Some(new) => reading.timer.add(&new),
+            None if is_range => {
+                reading.timer.add(&later.timer);
+                reading.notes = vec!["The counts fall within the range. That is read as a restart, after which they begin at 0.".into()];
+            }
+            None => {
+                let hint =
+                    "give only the later file of a node that has restarted, or name two nodes with NODE=FILE";
+                return Err(format!(
+                    "`{}` and `{}` are not of one incarnation of one node (hint: {hint})",
+                    earlier.input.name, later.input.name
+                ));
+            }
+        }
+        reading.is_timed |= is_range;
+        reading.files.extend((!is_range).then(|| later.input.name.clone()));
+    }
+    Ok(reading)
 }
