@@ -3,7 +3,7 @@
 //! - A follower does not wait for T after the last message. It looks every T to 2T whether that message is older than T.
 //! - A follower refuses all votes until it has noticed the failure itself.
 //! - A node saves its term and the two parts of its vote one after the other, and does nothing else meanwhile.
-//! - Followers have no connections to each other, and a new leader needs further ones. Each takes a round trip to open.
+//! - Followers have no connections to each other. A candidate needs a round trip to open one.
 //!
 //! The model takes all logs as equal, and the old leader as silent.
 
@@ -18,6 +18,8 @@ use super::{Conditions, Setup, Trial};
 const COMMIT_INTERVAL: u64 = 75_000_000;
 /// The leader fails after this many timeouts, so that the followers look at unrelated moments by then.
 const HEALTHY_TIMEOUTS: u64 = 30;
+/// By its log, a new leader of Nomad 1.11 is ready about nine round trips after its election. Two of them are the commits of the model.
+const TAKEOVER_ROUND_TRIPS: u64 = 7;
 
 #[derive(Clone, Copy, PartialEq)]
 struct Round {
@@ -192,9 +194,7 @@ impl Election<'_> {
             self.sync(leader, 1);
             let mut replies = Vec::new();
             for &node in &followers {
-                // Heartbeats, single appends and the pipeline each take a connection from a pool. It is assumed to be empty.
-                let handshake = self.setup.round_trip(leader, node);
-                let arrives = self.nodes[leader].busy + handshake + self.delay(leader, node);
+                let arrives = self.nodes[leader].busy + self.delay(leader, node);
                 self.nodes[node].busy = self.nodes[node].busy.max(arrives);
                 self.sync(node, 1);
                 replies.push(self.nodes[node].busy + self.delay(node, leader));
@@ -202,7 +202,10 @@ impl Election<'_> {
             replies.sort_unstable();
             self.nodes[leader].busy = replies[self.quorum() - 2];
         }
-        [heard, self.nodes[leader].busy]
+        let mut round_trips: Vec<u64> =
+            followers.iter().map(|&node| self.setup.round_trip(leader, node)).collect();
+        round_trips.sort_unstable();
+        [heard, self.nodes[leader].busy + TAKEOVER_ROUND_TRIPS * round_trips[self.quorum() - 2]]
     }
 
     fn set_timer(&mut self, node: usize, now: u64) {
