@@ -90,7 +90,7 @@ impl Work<'_> {
         let best = tuning.recommendation.as_ref().map(|best| best.setting);
         let per_hour = setting.false_elections_per_hour;
         let judgement = match (self.obstacle(&setting.timing), plan.target) {
-            (Some(why), _) => format!("does not work here: {why}"),
+            (Some(why), _) => format!("is not safe here: {why}"),
             (_, Target::FalseElectionsPerHour(target)) if per_hour > target => {
                 format!("has too many false elections here: about {}", frequency(per_hour))
             }

@@ -104,7 +104,7 @@ impl Work<'_> {
                 .ok()?
                 .effective;
             return (milliseconds(possible.heartbeat) > wanted.heartbeat_ms + 1.0)
-                .then_some("appends would time out on this network");
+                .then_some("appends can time out, because a heartbeat is less than twice their time");
         }
         let lease_ms = self.plan.system.timing_limits()?.lease_share? * timing.election_timeout_ms[0];
         (lease_ms <= timing.heartbeat_ms + f64::from(factor) * self.plan.network.round_trip_ms_max())

@@ -99,11 +99,17 @@ impl<'a> Table<'a> {
             let name = names.and_then(|column| row.get(column)).cloned().unwrap_or_default();
             let (named_unit, columns) = (unit(&name), by_name.entry(name).or_default());
             for (column, cell) in row.iter().enumerate() {
-                let is_gap = matches!(cell.as_str(), "" | "-" | "NaN" | "null" | "undefined");
-                if column != self.time && Some(column) != names && !is_gap {
+                let is_gap = matches!(cell.as_str(), "" | "-" | "NaN" | "n/a" | "null" | "undefined");
+                let is_padding = is_gap && self.headings.get(column).is_none_or(String::is_empty);
+                if column == self.time || Some(column) == names || is_padding {
+                    continue;
+                }
+                // A series without any value gets its row in the report too.
+                let samples = columns.entry(column).or_default();
+                if !is_gap {
                     let value =
                         value(cell, units[column].or(named_unit)).map_err(|problem| (number, problem))?;
-                    columns.entry(column).or_default().push((time, value));
+                    samples.push((time, value));
                 }
             }
         }
@@ -113,7 +119,7 @@ impl<'a> Table<'a> {
                 |column: usize| if name.is_empty() { &self.headings[column] } else { &name }.clone();
             all.extend(columns.into_iter().map(|(column, samples)| ((heading(column), column), samples)));
         }
-        Ok(all)
+        if all.is_empty() { Err((self.line, "no row follows these headings".into())) } else { Ok(all) }
     }
 
     /// Whether its columns have counts and no durations.

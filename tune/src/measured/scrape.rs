@@ -99,7 +99,7 @@ impl MeasuredArguments {
                 .concat(),
             );
         }
-        Metrics::new(names)
+        Metrics::new(names.into_iter().filter(|name| !name.is_empty()))
     }
 }
 

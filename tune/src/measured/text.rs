@@ -5,6 +5,8 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
+use rafture_reports::text_drawing::plain;
+
 const BYTES_MAX: u64 = 64 << 20;
 
 /// The text, and the time of the file in seconds since 1970.
@@ -40,6 +42,13 @@ pub(crate) fn read(file: &Path) -> io::Result<(String, Option<f64>)> {
         if text.contains(odd) {
             text = text.replace(odd, usual);
         }
+    }
+    if text.contains('\u{1b}') {
+        // Prompts and `grep` have colours.
+        text = text
+            .lines()
+            .map(|line| line.split('\t').map(plain).collect::<Vec<_>>().join("\t") + "\n")
+            .collect();
     }
     let saved = file.metadata()?.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     Ok((text, saved.map(|time| time.as_secs_f64())))
