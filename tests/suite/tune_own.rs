@@ -90,9 +90,10 @@ fn consul_and_nomad_get_their_own_elections_and_the_stalls_behind_a_summary() {
     let timeouts = |found: &Value| found["candidates"][0]["outage_p50_ms"].as_f64().expect("a time") / 2000.0;
     let (consul, nomad) = (found("consul", ""), found("nomad", ""));
     assert!((2.7..3.3).contains(&timeouts(&consul)), "{}", timeouts(&consul));
-    for with_pre_vote in [&nomad, &found("consul", "--pre-vote on")] {
-        assert!((1.9..2.3).contains(&timeouts(with_pre_vote)), "{}", timeouts(with_pre_vote));
-    }
+    let with_pre_vote = timeouts(&found("consul", "--pre-vote on"));
+    assert!((1.9..2.3).contains(&with_pre_vote), "{with_pre_vote}");
+    // A new leader of Nomad waits for a second, which is half a timeout here.
+    assert!((timeouts(&nomad) - with_pre_vote - 0.5).abs() < 0.01, "{}", timeouts(&nomad));
     let longest = consul["measurements"]["syncs"]["share_above_ms"].as_array().and_then(|all| all.last());
     assert_eq!(longest.and_then(|point| point[0].as_f64()).map(|ms| (ms / 100.0).round()), Some(20.0));
 }

@@ -281,7 +281,7 @@ impl TuneArguments {
         let system = systems::configured(name, &options).map_err(Error::Argument)?;
         let limits = system.timing_limits();
         require(
-            !(self.real && stand_in.is_some() && limits.is_some()),
+            !self.real || stand_in.is_none() || limits.is_none(),
             &format!(
                 "`{bare_name}` can only be simulated (hint: omit --real, or give a description with `[timing]`)"
             ),

@@ -147,7 +147,14 @@ impl<'a> Simulator<'a> {
             Some(library) => library.borrow_mut().fail(&self.setup, failure, first_seed, count)?,
             None => fail(&Settled::with(&self.setup, &self.conditions), kind, first_seed, count),
         };
-        let record = |(number, trial)| Some(record(trial?, Source::Simulated, self.setting, failure, number));
+        let takeover_ns = self.work.plan.vendor.map_or(0, |vendor| (1e6 * vendor.takeover_ms) as u64);
+        let served = |trial: elections::Trial| elections::Trial {
+            write_ns: trial.write_ns.map(|ns| ns + takeover_ns),
+            ..trial
+        };
+        let record = |(number, trial): (u64, Option<_>)| {
+            Some(record(served(trial?), Source::Simulated, self.setting, failure, number))
+        };
         Ok((0..).zip(trials).filter_map(record).collect())
     }
 

@@ -12,6 +12,8 @@ pub(crate) struct Vendor {
     /// The shortest election timeout that it advises for production. That is its default, unless its manual names a shorter one.
     pub(crate) shortest_ms: f64,
     pub(crate) election: Election,
+    /// How long a new leader waits before it serves clients.
+    pub(crate) takeover_ms: f64,
     /// The first version with PreVote.
     pre_vote_since: [u32; 2],
     /// The system with the same election, if rafture cannot run this one with a timing.
@@ -40,6 +42,7 @@ const fn vendor(name: &'static str, election_timeout_ms: [f64; 2], heartbeat_ms:
         default: Timing { heartbeat_ms, election_timeout_ms },
         shortest_ms: election_timeout_ms[0],
         election: Election::PreVote,
+        takeover_ms: 0.0,
         pre_vote_since: [0, 0],
         stand_in: None,
         rolling: TWO_ROUNDS,
@@ -60,7 +63,8 @@ static VENDORS: [Vendor; 10] = [
     Vendor { pre_vote_since: [3, 5], ..vendor("etcd", [1000.0, 2000.0], 100.0) },
     hashicorp("hashicorp/raft", 1000.0),
     Vendor { pre_vote_since: [1, 20], ..hashicorp("consul", 5000.0) },
-    Vendor { pre_vote_since: [1, 9], ..hashicorp("nomad", 1000.0) },
+    // Its autopilot first asks the failed server for its health, and gives up after a second.
+    Vendor { pre_vote_since: [1, 9], takeover_ms: 1000.0, ..hashicorp("nomad", 1000.0) },
     Vendor { pre_vote_since: [1, 18], stand_in: Some("nomad"), ..hashicorp("Vault", 5000.0) },
     Vendor {
         election: Election::Plain,

@@ -166,7 +166,7 @@ impl<'a> Table<'a> {
             let reading = Reading::of_values(kind, samples.iter().map(|(_, seconds)| *seconds));
             let note = "Each row counts as one duration. A panel of quantiles or averages hides the longest ones, so the buckets of the histogram are better.";
             Reading {
-                node: text::start(&heading),
+                node: heading,
                 seconds,
                 is_timed: seconds.is_some(),
                 is_smoothed: true,

@@ -4,7 +4,6 @@ use rafture_nemesis::duration::Span;
 use rafture_reports::tune::duration;
 
 use super::durations::{Durations, Timer};
-use super::text;
 
 /// No cluster works if half of its syncs or round trips take longer.
 const MEDIAN_MS_MAX: f64 = 60_000.0;
@@ -54,6 +53,11 @@ pub(super) fn span(seconds: f64) -> String {
     format!("{:.1} {name}", seconds / unit)
 }
 
+/// Long paths and series differ at their ends.
+fn end(name: &str) -> String {
+    name.char_indices().nth_back(60).map_or_else(|| name.to_owned(), |(at, _)| format!("…{}", &name[at..]))
+}
+
 impl Reading {
     /// From single durations in seconds.
     pub(super) fn of_values(kind: Kind, values: impl IntoIterator<Item = f64>) -> Reading {
@@ -69,7 +73,7 @@ impl Reading {
     }
 
     pub(super) fn name(&self) -> String {
-        let [node, series] = [&self.node, &self.series].map(|name| text::start(name));
+        let [node, series] = [&self.node, &self.series].map(|name| end(name));
         match self.kind {
             _ if series.is_empty() => node,
             Kind::RoundTrips => format!("{node} → {series}"),
@@ -81,9 +85,11 @@ impl Reading {
     pub(super) fn cover(&mut self, interval: Span) {
         let given = interval.0.as_secs_f64();
         if let Some(own) = self.seconds.filter(|own| (own / given - 1.0).abs() > 0.1) {
-            let used = if self.is_timed { "The files count" } else { "The flag counts" };
-            self.notes
-                .push(format!("The files say {}, and `--interval` says {interval}. {used}.", span(own)));
+            let used = if self.is_timed { "files" } else { "flag" };
+            self.notes.push(format!(
+                "The files say {}, and `--interval` says {interval}. The time of the {used} is used.",
+                span(own)
+            ));
         }
         if !self.is_timed {
             self.seconds = Some(given);

@@ -68,7 +68,7 @@ fn recommended(tuning: &Tuning, recommendation: &Recommendation) -> Markup {
             h2 { "Configuration" }
             div.advice {
                 @for (number, configuration) in recommendation.configuration.iter().enumerate() {
-                    (lines(number, configuration))
+                    @if number == 0 || !configuration.lines.is_empty() { (lines(number, configuration)) }
                 }
             }
         }

@@ -18,8 +18,6 @@ use super::{Conditions, Setup, Trial};
 const COMMIT_INTERVAL: u64 = 75_000_000;
 /// The leader fails after this many timeouts, so that the followers look at unrelated moments by then.
 const HEALTHY_TIMEOUTS: u64 = 30;
-/// By its log, a new leader of Nomad 1.11 is ready about nine round trips after its election. Two of them are the commits of the model.
-const TAKEOVER_ROUND_TRIPS: u64 = 7;
 
 #[derive(Clone, Copy, PartialEq)]
 struct Round {
@@ -202,10 +200,7 @@ impl Election<'_> {
             replies.sort_unstable();
             self.nodes[leader].busy = replies[self.quorum() - 2];
         }
-        let mut round_trips: Vec<u64> =
-            followers.iter().map(|&node| self.setup.round_trip(leader, node)).collect();
-        round_trips.sort_unstable();
-        [heard, self.nodes[leader].busy + TAKEOVER_ROUND_TRIPS * round_trips[self.quorum() - 2]]
+        [heard, self.nodes[leader].busy]
     }
 
     fn set_timer(&mut self, node: usize, now: u64) {
