@@ -3,6 +3,7 @@
 //! - A follower does not wait for T after the last message. It looks every T to 2T whether that message is older than T.
 //! - A follower refuses all votes until it has noticed the failure itself.
 //! - A node saves its term and the two parts of its vote one after the other, and does nothing else meanwhile.
+//! - Followers have no connections to each other. A candidate needs a round trip to open one.
 //!
 //! The model takes all logs as equal, and the old leader as silent.
 
@@ -37,6 +38,7 @@ struct Node {
     /// The last term in which it has voted.
     voted: u64,
     has_noticed: bool,
+    has_connections: bool,
     /// The last message of the leader, or the last vote that it has granted.
     contact: u64,
     timer: u64,
@@ -129,8 +131,11 @@ impl Election<'_> {
             (self.nodes[node].term, self.nodes[node].voted) = (round.term, round.term);
             self.sync(node, 1);
         }
+        let has_connections = std::mem::replace(&mut self.nodes[node].has_connections, true);
         for other in self.survivors().filter(|&other| other != node) {
-            self.send(node, other, Event::Request { from: node, round });
+            let handshake = if has_connections { 0 } else { self.setup.round_trip(node, other) };
+            let at = self.nodes[node].busy + handshake + self.delay(node, other);
+            self.events.push(at, (other, Event::Request { from: node, round }));
         }
         self.sync(node, if round.is_pre_vote { 0 } else { 2 });
         self.nodes[node].campaign = Some((round, 1));
