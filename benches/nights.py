@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what a night finds by itself: the table in docs/track-record.md. All rows take about 12 hours.
+"""Measures what a night finds by itself (docs/track-record.md). All nights take about 12 hours.
 
 Usage: benches/nights.py RAFTURE FOLDER [SYSTEM ...]
 
@@ -37,46 +37,131 @@ BEHIND = "^(write at a lower revision|revision went back|lost write|stale read|h
 CUT_OFF = "partition pause hold loss"
 BUGS = [
     Bug("etcd-future-watch-panics", "etcd@3.2.20", "revision should not exceed"),
-    Bug("etcd-state-saved-before-snapshot", "etcd@3.4.7", r"state\.commit \d+ is out of range"),
-    Bug("etcd-single-node-loses-write", "etcd@3.4.16", BEHIND, "nodes=1 kill", "workload=revisions workload=kubernetes"),
-    Bug("etcd-applied-index-without-entry", "etcd@3.5.0", BEHIND, "kill", "nodes=1 workload=revisions"),
+    Bug(
+        "etcd-state-saved-before-snapshot",
+        "etcd@3.4.7",
+        r"state\.commit \d+ is out of range",
+    ),
+    Bug(
+        "etcd-single-node-loses-write",
+        "etcd@3.4.16",
+        BEHIND,
+        "nodes=1 kill",
+        "workload=revisions workload=kubernetes",
+    ),
+    Bug(
+        "etcd-applied-index-without-entry",
+        "etcd@3.5.0",
+        BEHIND,
+        "kill",
+        "nodes=1 workload=revisions",
+    ),
     Bug("etcd-permissions-after-snapshot", "etcd@3.5.5", "^wrong permission"),
-    Bug("etcd-defragmentation-repeats-entries", "etcd@3.5.5", "^write at a higher revision", "kill"),
+    Bug(
+        "etcd-defragmentation-repeats-entries",
+        "etcd@3.5.5",
+        "^write at a higher revision",
+        "kill",
+    ),
     Bug("etcd-progress-overtakes-events", "etcd@3.5.7", "^watch not bookmarkable"),
-    Bug("etcd-watch-goes-back", "etcd@3.5.7", "^watch not (unique|ordered)", lacks="nodes=1"),
-    Bug("etcd-slow-watch-loses-events", "etcd@3.5.11", "^watch not reliable below a compaction"),
+    Bug(
+        "etcd-watch-goes-back",
+        "etcd@3.5.7",
+        "^watch not (unique|ordered)",
+        lacks="nodes=1",
+    ),
+    Bug(
+        "etcd-slow-watch-loses-events",
+        "etcd@3.5.11",
+        "^watch not reliable below a compaction",
+    ),
     Bug("etcd-revision-falls-after-compaction", "etcd@3.5.11", BEHIND, "nodes=1 kill"),
-    Bug("etcd-watch-misses-compacted-delete", "etcd@3.5.15", "^watch not reliable at a compaction"),
-    Bug("etcd-watch-misses-delete-after-crash", "etcd@3.5.16", "^watch not reliable at a compaction", "kill"),
-    Bug("etcd-future-watch-gets-progress", "etcd@3.5.21", "^watch progress before the start"),
-    Bug("etcd-future-watch-gets-events", "etcd@3.5.21", "^watch event before the start"),
-    Bug("etcd-defragmentation-replaces-snapshot", "etcd@3.5.21", "failed to recover v3 backend|snapshot file doesn"),
-    Bug("etcd-stale-read-after-pause", "etcd@3.6.8", "^stale read", lacks="workload=revisions"),
-    Bug("etcd-rejected-transaction-writes", "etcd@3.6.14", "^rejected write took effect"),
-    Bug("nats-transfer-erases-vote", "nats@2.12.3", r"lost its vote for `\w+` in term \d+$", "transfer"),
-    Bug("nats-new-leader-stale-read", "nats@2.10.26", "^(stale read|lost write)", "workload=register", CUT_OFF),
-    Bug("nomad-transfer-blocks-writes", "nomad@1.11.3", "^no .*operation succeeded", "transfer"),
+    Bug(
+        "etcd-watch-misses-compacted-delete",
+        "etcd@3.5.15",
+        "^watch not reliable at a compaction",
+    ),
+    Bug(
+        "etcd-watch-misses-delete-after-crash",
+        "etcd@3.5.16",
+        "^watch not reliable at a compaction",
+        "kill",
+    ),
+    Bug(
+        "etcd-future-watch-gets-progress",
+        "etcd@3.5.21",
+        "^watch progress before the start",
+    ),
+    Bug(
+        "etcd-future-watch-gets-events", "etcd@3.5.21", "^watch event before the start"
+    ),
+    Bug(
+        "etcd-defragmentation-replaces-snapshot",
+        "etcd@3.5.21",
+        "failed to recover v3 backend|snapshot file doesn",
+    ),
+    Bug(
+        "etcd-stale-read-after-pause",
+        "etcd@3.6.8",
+        "^stale read",
+        lacks="workload=revisions",
+    ),
+    Bug(
+        "etcd-rejected-transaction-writes", "etcd@3.6.14", "^rejected write took effect"
+    ),
+    Bug(
+        "nats-transfer-erases-vote",
+        "nats@2.12.3",
+        r"lost its vote for `\w+` in term \d+$",
+        "transfer",
+    ),
+    Bug(
+        "nats-new-leader-stale-read",
+        "nats@2.10.26",
+        "^(stale read|lost write)",
+        "workload=register",
+        CUT_OFF,
+    ),
+    Bug(
+        "nomad-transfer-blocks-writes",
+        "nomad@1.11.3",
+        "^no .*operation succeeded",
+        "transfer",
+    ),
     Bug("nomad-endless-snapshots", "nomad@1.11.3", "stays at entry|stayed different"),
 ]
 # Each failure of the long nights must be traced: it is a false positive, or a new bug.
 BUDGETS = {
     **{bug.system: "20m" for bug in BUGS},
-    **dict.fromkeys(["etcd@3.7.4", "nats@2.15.1", "zookeeper@3.9.6", "kafka@4.4.0", "vault@2.0.1"], "1h"),
+    **dict.fromkeys(
+        ["etcd@3.7.4", "nats@2.15.1", "zookeeper@3.9.6", "kafka@4.4.0", "vault@2.0.1"],
+        "1h",
+    ),
     "examples/rafture.toml": "2h",
 }
 
 
 def runs_in(store: Path) -> list[Run]:
     """The finished runs, in the order of their ends."""
-    runs = [json.loads(file.read_text()) for file in store.glob("*/nights/*/cells/*.json")]
-    return sorted((run | run.get("facts", {}) for run in runs), key=lambda run: run.get("after_s", 0))
+    runs = [
+        json.loads(file.read_text()) for file in store.glob("*/nights/*/cells/*.json")
+    ]
+    return sorted(
+        (run | run.get("facts", {}) for run in runs),
+        key=lambda run: run.get("after_s", 0),
+    )
 
 
 def first_with(bug: Bug, runs: list[Run]) -> Run | None:
     for run in runs:
-        if any(re.search(bug.sentence, one["sentence"], re.IGNORECASE) for one in run.get("symptoms", [])):
+        if any(
+            re.search(bug.sentence, one["sentence"], re.IGNORECASE)
+            for one in run.get("symptoms", [])
+        ):
             features = set(run["example"]["features"])
-            if features.issuperset(bug.needs.split()) and features.isdisjoint(bug.lacks.split()):
+            if features.issuperset(bug.needs.split()) and features.isdisjoint(
+                bug.lacks.split()
+            ):
                 return run
     return None
 
@@ -84,16 +169,33 @@ def first_with(bug: Bug, runs: list[Run]) -> Run | None:
 def search(rafture: str, system: str, store: Path, bugs: list[Bug]) -> None:
     """Makes the night, or the rest of it. `memory.txt` gets the peak memory of its main process."""
     store.mkdir(parents=True, exist_ok=True)
-    command = [rafture, "campaign", "--system", system, "--time-budget", BUDGETS[system], "--store", str(store)]
-    with (store / "log").open("a") as log, (store / "memory.txt").open("a") as memory:
-        with subprocess.Popen(command, stdout=log, stderr=log) as night:
-            while night.poll() is None:
-                print(*re.findall(r"VmHWM:\s*(.*)", Path(f"/proc/{night.pid}/status").read_text()), file=memory)
-                runs = runs_in(store) if bugs else []
-                if runs and all(first_with(bug, runs) for bug in bugs):
-                    night.send_signal(signal.SIGINT)
-                    break
-                time.sleep(5)
+    command = [
+        rafture,
+        "campaign",
+        "--system",
+        system,
+        "--time-budget",
+        BUDGETS[system],
+        "--store",
+        str(store),
+    ]
+    with (
+        (store / "log").open("a") as log,
+        (store / "memory.txt").open("a") as memory,
+        subprocess.Popen(command, stdout=log, stderr=log) as night,
+    ):
+        while night.poll() is None:
+            print(
+                *re.findall(
+                    r"VmHWM:\s*(.*)", Path(f"/proc/{night.pid}/status").read_text()
+                ),
+                file=memory,
+            )
+            runs = runs_in(store) if bugs else []
+            if runs and all(first_with(bug, runs) for bug in bugs):
+                night.send_signal(signal.SIGINT)
+                break
+            time.sleep(5)
     # After a signal or a failure of the set-up, the next start goes on with this night.
     if 0 <= night.returncode < 4:
         (store / "done").touch()
@@ -103,18 +205,33 @@ def main() -> None:
     if len(sys.argv) < 3 or not set(sys.argv[3:]) <= set(BUDGETS):
         sys.exit(f"{__doc__}\nSystems: {' '.join(BUDGETS)}")
     for system in sys.argv[3:] or BUDGETS:
-        store, bugs = Path(sys.argv[2], Path(system).name), [bug for bug in BUGS if bug.system == system]
+        store, bugs = (
+            Path(sys.argv[2], Path(system).name),
+            [bug for bug in BUGS if bug.system == system],
+        )
         if not (store / "done").exists():
             search(sys.argv[1], system, store, bugs)
         runs = runs_in(store)
         unclear = sum(run["verdict"] not in ("valid", "invalid") for run in runs)
         megabytes = sum(file.lstat().st_blocks for file in store.rglob("*")) * 512 / 1e6
-        state = "" if (store / "done").exists() else f"; not finished, see {store / 'log'}"
-        print(f"{system}: {len(runs)} runs, {unclear} without a verdict, {megabytes:.0f} MB{state}")
-        print("  failures:", *sorted({one["signature"] for run in runs for one in run.get("symptoms", [])}))
+        state = (
+            "" if (store / "done").exists() else f"; not finished, see {store / 'log'}"
+        )
+        print(
+            f"{system}: {len(runs)} runs, {unclear} without a verdict, {megabytes:.0f} MB{state}"
+        )
+        print(
+            "  failures:",
+            *sorted(
+                {one["signature"] for run in runs for one in run.get("symptoms", [])}
+            ),
+        )
         for bug in bugs:
             run = first_with(bug, runs)
-            print(f"  {bug.name}:", f"after {run['after_s']:.0f} s: {run['command']}" if run else "missed")
+            print(
+                f"  {bug.name}:",
+                f"after {run['after_s']:.0f} s: {run['command']}" if run else "missed",
+            )
         sys.stdout.flush()
 
 

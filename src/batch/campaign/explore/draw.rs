@@ -154,7 +154,8 @@ impl Draw<'_> {
         let restart_s = if restarts_nodes(faults) && self.nodes() > 1 { restart_s } else { 0.0 };
         let pause_s = (failover_s.max(restart_s) / 2.0).max(self.one_of(&[0.7, 1.5]));
         let round_s = pause_s + length_s;
-        let wanted_s = (15.0 * failover_s).max(5.0 * restart_s).max(2.0 * overhead_s).clamp(15.0, USUAL_MAX_S);
+        let wanted_s =
+            (15.0 * failover_s).max(5.0 * restart_s).max(2.0 * overhead_s).clamp(15.0, USUAL_MAX_S);
         let rounds = (wanted_s / round_s).round().max(1.0);
         self.settings.set("faults", faults.join(","));
         self.settings.set("interval", time(pause_s));
@@ -201,8 +202,11 @@ impl Draw<'_> {
         faults.sort();
         faults.dedup();
         // If each new leader were taken away at once, the cluster would never serve.
-        let outages = faults.iter().filter(|fault| !fault.ends_with("@follower") && features::kind(fault) != "crash-point");
-        let lengths_s = outages.filter_map(|fault| Some(fault.split(['=', '@']).nth(1)?.parse::<Span>().ok()?.0.as_secs_f64()));
+        let outages = faults
+            .iter()
+            .filter(|fault| !fault.ends_with("@follower") && features::kind(fault) != "crash-point");
+        let lengths_s = outages
+            .filter_map(|fault| Some(fault.split(['=', '@']).nth(1)?.parse::<Span>().ok()?.0.as_secs_f64()));
         let interval_s = lengths_s.map(|length_s| length_s + pace_s).fold(interval_s, f64::max);
         if !is_open || self.space.usual.interval.0.as_secs_f64() > limit_s / 3.0 {
             self.settings.set("interval", time(interval_s));

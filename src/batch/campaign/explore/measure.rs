@@ -42,7 +42,9 @@ impl Explorer<'_> {
     /// These runs are alone on the machine, and the same in each night. So their figures can be compared.
     pub(super) fn measure(&self) -> Result<Measured, Error> {
         let (space, usual) = (&self.space, &self.space.usual);
-        let mut loaded = space.plain().with("time-limit", "2s").with("seed", self.seed(1));
+        // A client process spends its first seconds on its start.
+        let limit = if space.system.client_command().is_empty() { "2s" } else { "15s" };
+        let mut loaded = space.plain().with("time-limit", limit).with("seed", self.seed(1));
         usual.rate.iter().for_each(|rate| loaded.set("rate", (8.0 * rate).min(100_000.0)));
         let first = self.make(&loaded, Purpose::Reference)?;
         let Some(results) = first
