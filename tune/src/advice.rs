@@ -193,7 +193,10 @@ impl Work<'_> {
             setting
         };
         let mut settings: Vec<Setting> = (0..results.len()).map(|index| setting(index, results)).collect();
-        while !self.plan.is_simulated_only {
+        if self.plan.is_simulated_only {
+            return Ok(settings);
+        }
+        loop {
             let mut wanted: Vec<usize> = match self.choose(&settings) {
                 Choice::Unmet(_) if !self.arguments.real => Vec::new(),
                 Choice::Best(best, _) if self.arguments.candidates.is_empty() => vec![best],

@@ -134,7 +134,7 @@ impl Durations {
                 }
             };
             (0..parts).for_each(|part| {
-                *all.0.entry((bound(part), bound(part + 1))).or_default() += count / f64::from(parts)
+                *all.0.entry((bound(part), bound(part + 1))).or_default() += count / f64::from(parts);
             });
         }
         all

@@ -31,7 +31,7 @@ fn cells(reader: &mut Reader, line: &str) -> Vec<String> {
         match result {
             ReadFieldResult::InputEmpty => {}
             ReadFieldResult::Field { .. } => {
-                cells.push(String::from_utf8_lossy(&cell[..std::mem::take(&mut length)]).trim().to_owned())
+                cells.push(String::from_utf8_lossy(&cell[..std::mem::take(&mut length)]).trim().to_owned());
             }
             ReadFieldResult::OutputFull | ReadFieldResult::End => return cells,
         }

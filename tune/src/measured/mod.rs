@@ -258,7 +258,7 @@ impl Measurements {
             self.disks.entry(reading.node.clone()).or_insert(reading.seconds);
             match (&mut hourly, reading.seconds) {
                 (Some(hourly), Some(seconds)) => {
-                    hourly.add(&durations.scaled_to(durations.count() * 3600.0 / seconds))
+                    hourly.add(&durations.scaled_to(durations.count() * 3600.0 / seconds));
                 }
                 _ => hourly = None,
             }
