@@ -25,8 +25,11 @@ impl Draw<'_> {
             _ => self.slow_recovery(),
         }?;
         let start = |seconds: f64| if seconds > 0.0 { time(seconds) } else { "0s".into() };
-        let faults =
-            steps.iter().map(|(fault, from_s, to_s)| format!("{fault}+{}..{}", start(*from_s), time(*to_s)));
+        let faults = steps.iter().map(|(fault, from_s, to_s)| {
+            // Rounding must not take the whole length of a short fault.
+            let earliest_end_s = ((from_s * 10.0).round() + 1.0) / 10.0;
+            format!("{fault}+{}..{}", start(*from_s), time(to_s.max(earliest_end_s)))
+        });
         Some((faults.collect(), steps.iter().map(|step| step.2).fold(0.0, f64::max)))
     }
 
