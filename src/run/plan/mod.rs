@@ -134,7 +134,8 @@ impl Plan {
 
     /// Whether the user has left the pace of the faults to the suite. Then they follow the time that a restart takes.
     pub(super) fn has_open_pace(&self) -> bool {
-        self.arguments.faults.is_some() && self.arguments.has_default_interval()
+        let is_random = |list: &str| rafture_nemesis::schedule::timed::split(list).1.is_none();
+        self.arguments.faults.as_deref().is_some_and(is_random) && self.arguments.has_default_interval()
     }
 
     /// Whether its faults are those of a run without `--faults`. They are chosen again, so that the command of a run, which names them,

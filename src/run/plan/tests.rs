@@ -253,3 +253,11 @@ fn a_wrong_argument_is_one_line() {
     }
     assert!(plan("--faults meteor").is_err_and(|error| error.contains("meteor")));
 }
+
+#[test]
+fn no_fault_of_a_sequence_gives_way_to_a_slow_restart() {
+    for (faults, is_open) in [("kill,pause", true), ("kill+0s..1s,pause+1s..2s", false)] {
+        let plan = Plan::new(&RunArguments { faults: Some(faults.into()), ..RunArguments::default() });
+        assert_eq!(plan.expect(faults).has_open_pace(), is_open);
+    }
+}
