@@ -99,7 +99,7 @@ pub struct TuneArguments {
     /// Measure round trips from this machine to these servers, one for each node
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT", conflicts_with = "rtt")]
     pub(super) hosts: Vec<String>,
-    /// Ranges of election timeouts to try, besides the system's default; all get real trials [default: up to 12 ranges that suit the network and the vendor's guidance, with real trials for the best]
+    /// Ranges of election timeouts to try, besides the system's default. Each gets real trials [default: up to 12 safe ranges; only the best gets real trials]
     #[arg(long, value_delimiter = ',', value_name = "LOW..HIGH")]
     pub(super) candidates: Vec<Range>,
     /// Time between heartbeats [default: a fifth of the shortest timeout; a tenth for the default ranges of etcd]

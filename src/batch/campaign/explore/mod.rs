@@ -123,13 +123,19 @@ pub(super) fn explore(
     night.runner.run(tasks, |(task, _permit)| Ok(((), explorer.work(task?)?)))?;
     // Without its second try, such a failure would neither count nor be excused.
     let Agenda { waiting, alone, .. } = std::mem::take(&mut explorer.state().agenda);
+    let mut untried = usize::from(waiting.is_some()) + alone.len();
     for settings in
         waiting.into_iter().chain(alone).take(LATE_RETRIES).take_while(|_| !night.runner.is_interrupted())
     {
         tracing::info!("{}", explorer.work(Task::Alone(settings))?);
+        untried -= 1;
     }
 
     let Measured { mut notes, refused, .. } = explorer.state().measured.clone();
+    if untried > 0 {
+        let runs = rafture_reports::counted(untried as u64, "starved run");
+        notes.push(format!("{runs} missed a time limit and got no second try, so a liveness bug may be hidden (hint: --jobs 1)."));
+    }
     if !explorer.has_own_canary() {
         let why =
             explorer.state().canary_obstacle.take().unwrap_or_else(|| "the night has no room for one".into());
@@ -138,7 +144,7 @@ pub(super) fn explore(
     if !refused.is_empty() {
         let all = Vec::from_iter(refused.into_keys()).join("`, `");
         notes.push(format!(
-            "Left out, because no cluster starts with them: `{all}`. `{MEASURED_FILE}` has the errors."
+            "Left out, because they do not work with this program: `{all}`. `{MEASURED_FILE}` has the errors."
         ));
     }
     Ok(Setup { notes, possible: explorer.space.possible(), ..night.folder.record.setup.clone() })
