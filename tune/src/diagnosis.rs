@@ -221,6 +221,10 @@ impl Work<'_> {
             "The files are too short or too coarse to rule out rare stalls. So a sync of {}, about twice their longest, is taken to be possible.",
             duration(plan.floor.unseen_ms)
         );
+        let loss = format!(
+            "The files do not rule out packet loss. So a heartbeat is taken to need a retransmission at times, and that needs a timeout of {}.",
+            duration(plan.floor.loss_ms())
+        );
         let pre_vote = format!(
             "The files name no version. PreVote is taken to be {} (`--pre-vote`).",
             if plan.pre_vote { "on" } else { "off" }
@@ -236,10 +240,7 @@ impl Work<'_> {
                 files.round_trips.count() == 0.0 && !arguments.gives_network(),
                 "The files have no round trips. All nodes are taken to be in one data centre, 1 ms apart (`--rtt`, `--round-trips`).",
             ),
-            (
-                files.loss.is_none() && arguments.loss == 0.0,
-                "Packet loss was not measured, and none is simulated (`--loss`, or a file of `ping`).",
-            ),
+            (plan.floor.loss_ms() > 0.0, &loss),
             (files.version.is_none() && arguments.pre_vote.is_none() && self.library.is_none(), &pre_vote),
         ];
         let own = all.into_iter().filter(|(holds, _)| *holds).map(|(_, text)| text.to_owned());

@@ -12,6 +12,10 @@ use crate::work::Work;
 
 /// A longer time than that of the files is assumed to have a sync that is this many times as long as their longest.
 const UNSEEN_FACTOR: f64 = 2.0;
+/// The shortest retransmission timeout of TCP in Linux.
+const RETRANSMISSION_MS: f64 = 200.0;
+/// Up to this share of an election timeout passes before a heartbeat is even sent.
+const HEARTBEAT_SHARE: f64 = 1.0 / 3.0;
 /// A library must have a stable leader in this share of its trials.
 const STABLE_SHARE: f64 = 0.9;
 /// No default range begins higher, because etcd accepts no longer timeout.
@@ -24,6 +28,8 @@ pub(crate) struct Floor {
     round_trip_ms: f64,
     /// The sync that the files may have missed.
     pub(crate) unseen_ms: f64,
+    /// Files that show no packet loss do not rule it out. It is too rare for a simulation, so it is a limit.
+    assumes_loss: bool,
     /// The highest value that the system accepts.
     highest_ms: f64,
 }
@@ -42,23 +48,34 @@ impl Floor {
             }
             _ => 0.0,
         };
-        Floor { vendor, round_trip_ms, unseen_ms, highest_ms: highest_ms.min(TIMEOUT_MS_MAX) }
+        let assumes_loss = measurements.is_some_and(|all| all.loss.is_none_or(|loss| loss == 0.0));
+        Floor { vendor, round_trip_ms, unseen_ms, assumes_loss, highest_ms: highest_ms.min(TIMEOUT_MS_MAX) }
     }
 
     pub(crate) fn guidance_ms(self) -> f64 {
         self.vendor.map_or(0.0, |vendor| vendor.floor_ms(self.round_trip_ms))
     }
 
+    /// The timeout that outlasts the retransmission of a heartbeat. It is 0 if the files have measured losses.
+    pub(crate) fn loss_ms(self) -> f64 {
+        let late_ms = RETRANSMISSION_MS + 2.0 * self.round_trip_ms;
+        if self.assumes_loss { late_ms / (1.0 - HEARTBEAT_SHARE) } else { 0.0 }
+    }
+
+    fn network_ms(self) -> f64 {
+        self.guidance_ms().max(self.loss_ms())
+    }
+
     pub(crate) fn ms(self) -> f64 {
-        self.guidance_ms().max(self.unseen_ms).min(self.highest_ms)
+        self.network_ms().max(self.unseen_ms).min(self.highest_ms)
     }
 
     /// The figure that sets it. `None` if that is the vendor's shortest timeout.
     pub(crate) fn figure(self) -> Option<Figure> {
-        if self.unseen_ms > self.guidance_ms() {
+        if self.unseen_ms > self.network_ms() {
             return Some(Figure::Syncs);
         }
-        (self.guidance_ms() > self.vendor?.shortest_ms).then_some(Figure::RoundTrips)
+        (self.network_ms() > self.vendor.map_or(0.0, |vendor| vendor.shortest_ms)).then_some(Figure::RoundTrips)
     }
 
     pub(crate) fn doubled(self, figure: Figure) -> Floor {
@@ -73,6 +90,7 @@ impl Floor {
     pub(crate) fn reason(self) -> String {
         let why = match self.figure() {
             Some(Figure::Syncs) => "twice the longest sync, because the files can miss rare stalls".into(),
+            Some(_) if self.loss_ms() > self.guidance_ms() => "the time to retransmit a lost heartbeat".into(),
             Some(_) => "ten round trips, as the tuning guide of etcd asks".into(),
             None => format!("the guidance of {}", self.vendor.map_or("", |vendor| vendor.name)),
         };
