@@ -47,7 +47,7 @@ pub(crate) fn png(scene: &Scene) -> Result<Vec<u8>, RenderError> {
     let mut encoder = png::Encoder::new(&mut file, width, height);
     encoder.set_color(png::ColorType::Indexed);
     encoder.set_palette(palette);
-    encoder.set_compression(png::Compression::High);
+    encoder.set_compression(png::Compression::Balanced);
     encoder.set_filter(png::Filter::NoFilter);
     let mut writer = encoder.write_header().map_err(RenderError::because)?;
     writer.write_image_data(&indexes).map_err(RenderError::because)?;
