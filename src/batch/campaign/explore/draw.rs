@@ -2,6 +2,7 @@
 //!
 //! All times are multiples of what the night has measured, so nothing here knows a system.
 
+use rafture_workloads::workload;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -16,18 +17,23 @@ const LONG_S: f64 = 50.0;
 /// A run is longer only if the system is too slow for a few faults in this time.
 const USUAL_MAX_S: f64 = 50.0;
 const LONGEST_S: f64 = 120.0;
+/// With fewer operations a second, a workload may never succeed with one of its requests.
+const WORKLOAD_RATE_MIN: f64 = 30.0;
 
 pub(super) struct Draw<'a> {
     pub(super) space: &'a Space,
     pub(super) measured: &'a Measured,
     pub(super) random: ChaCha8Rng,
+    /// A node of the sequence must miss so many writes that the others compact their logs.
+    pub(super) needs_writes: bool,
     settings: Settings,
 }
 
 /// The result may be a run that is not possible, or not fair: [`Space::plan`] decides.
 pub(super) fn run(space: &Space, measured: &Measured, seed: u64) -> Settings {
     let settings = space.plain().with("seed", seed);
-    let mut draw = Draw { space, measured, random: ChaCha8Rng::seed_from_u64(seed), settings };
+    let mut draw =
+        Draw { space, measured, random: ChaCha8Rng::seed_from_u64(seed), needs_writes: false, settings };
     draw.cluster();
     draw.axes();
     let share = if draw.nodes() > 2 { 0.5 } else { 0.25 };
@@ -114,7 +120,11 @@ impl Draw<'_> {
         let (usual, nodes) = (&self.space.usual, self.nodes());
         let capacity = self.measured.capacity * self.space.plain_size() as f64 / nodes as f64;
         let shares = [0.0, 0.03, 0.1, 0.1, 0.2, 0.2, 0.3, 0.3, 1.0];
-        let mut share = self.one_of(&shares[..if has_sequence { 7 } else { shares.len() }]);
+        let mut share = self.one_of(match (has_sequence, self.needs_writes) {
+            (true, true) => &shares[4..8],
+            (true, false) => &shares[..7],
+            (false, _) => &shares,
+        });
         // With slow elections, runs are long. The CPU time for their load is better spent on more clusters.
         if !self.chance(1.0 / self.measured.failover_s.max(1.0)) {
             share /= self.measured.failover_s;
@@ -130,12 +140,14 @@ impl Draw<'_> {
             self.settings.set("rate", rate);
         }
         if self.space.system.client_command().is_empty() {
+            let workloads = self.mix_workloads(share * capacity);
             let clients = self.one_of(&[
                 if nodes == 1 { 1 } else { 2 * nodes },
                 2 * nodes + 4,
                 if share < 1.0 { 10 * nodes } else { 48 },
             ]);
-            self.settings.set("concurrency", clients);
+            self.settings
+                .set("concurrency", if workloads > 1 { clients.max(2 * nodes * workloads) } else { clients });
         }
         // A patient client sees what a node answers after a fault.
         if self.chance(0.4) {
@@ -146,6 +158,22 @@ impl Draw<'_> {
             self.settings.set("operation-timeout", time(timeout_s));
         }
         is_idle
+    }
+
+    /// Adds workloads as far as the rate allows, and returns their number. Few runs reach a rare state, so each should ask much of it.
+    fn mix_workloads(&mut self, rate: f64) -> usize {
+        let count = self.one_of(&[1, 3, 4, 6]).min((rate / WORKLOAD_RATE_MIN) as usize);
+        let mut names = vec![self.settings.get("workload").unwrap_or_default().to_owned()];
+        while names.len() < count {
+            let fits = |name: &&String| {
+                !names.contains(name) && workload::named(&format!("{},{name}", names[0])).is_ok()
+            };
+            let others = Vec::from_iter(self.space.workloads.iter().map(|(name, _)| name).filter(fits));
+            let Some(&other) = others.choose(&mut self.random) else { break };
+            names.push(other.clone());
+        }
+        self.settings.set("workload", names.join(","));
+        names.len()
     }
 
     /// Sets the faults and times of a run that repeats one sequence.
@@ -275,6 +303,9 @@ mod tests {
         let all = drawn("run = { system = 'etcd', faults = 'pause,torn-write' }");
         let has = |features: &[&str]| all.iter().any(|run| features.iter().all(|one| run.contains(*one)));
         assert!(has(&["fsync=off"]) && has(&["power-loss"]) && has(&["nodes=1"]) && has(&["nodes=5"]));
+        let is_mixed = |run: &&Features| run.iter().filter(|one| one.starts_with("workload=")).count() > 1;
+        let mixed = Vec::from_iter(all.iter().filter(is_mixed));
+        assert!(!mixed.is_empty() && mixed.iter().all(|run| !run.contains("workload=revisions")));
         assert!(!has(&["fsync=off", "power-loss"]) && !has(&["read=serializable"]) && !has(&["partition"]));
     }
 

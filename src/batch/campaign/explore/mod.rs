@@ -112,6 +112,7 @@ pub(super) fn explore(
     // A cluster that starts slowly keeps several cores busy meanwhile.
     let gate = Gate::new(if measured.overhead_s < 4.0 { 1.3 * cores } else { 0.5 * cores });
     explorer.state().measured = measured;
+    explorer.try_options()?;
 
     explorer.state().agenda.needs_canary = !explorer.has_own_canary();
     let mut random = explorer.random();
@@ -265,11 +266,9 @@ impl Explorer<'_> {
         };
         let mut made = self.make(&settings, Purpose::Drawn)?;
         if made.has_not_started()
-            && let Some(setting) = self.find_refused(&settings)?
+            && let Some(line) = self.find_refused(&settings)?
         {
-            return self
-                .discard(&made)
-                .map(|()| format!("no cluster starts with `{setting}`, so the night leaves that out"));
+            return self.discard(&made).map(|()| line);
         }
         if is_alone {
             // The wait for the other runs takes about half as long as the run.

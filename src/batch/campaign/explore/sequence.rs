@@ -50,6 +50,7 @@ impl Draw<'_> {
             true => ("leader".to_owned(), "old-leader".to_owned()),
             false => (format!("n{nodes}"), format!("n{nodes}")),
         };
+        self.needs_writes = snapshot.is_none();
         let back_s = failover_s.max(0.7) * self.one_of(&[1.5, 2.0, 3.0]);
         let mut steps = vec![(format!("{}@{absent}", self.allowed(&ABSENCES)?), 0.0, back_s)];
         let late_s = back_s * self.one_of(&[0.7, 0.85]);

@@ -15,7 +15,7 @@ use crate::error::Error;
 /// How often the first run is tried, and the last one.
 const REPEATS: u32 = 3;
 /// The most trials of smaller runs for one failure.
-const TRIALS_MAX: u32 = 10;
+const TRIALS_MAX: u32 = 12;
 
 impl Explorer<'_> {
     /// `None` if the night was over before the first trial.
@@ -74,6 +74,10 @@ fn smaller(space: &Space, run: &Settings) -> Vec<(String, Settings)> {
     let nodes = run.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(1);
     for fewer in [3, 1].into_iter().filter(|fewer| *fewer < nodes && space.sizes.contains(fewer)) {
         add(&format!("nodes={fewer}"), run.clone().with("nodes", fewer));
+    }
+    let workloads = Vec::from_iter(run.get("workload").unwrap_or_default().split(','));
+    for half in workloads.chunks(workloads.len().div_ceil(2)).map(|half| half.join(",")) {
+        add(&half, run.clone().with("workload", &half));
     }
     add("options", space.with_plain_options(run.clone()));
     for fault in faults.iter().filter(|_| faults.len() > 1) {

@@ -13,6 +13,9 @@ const WORTH_MIN: f64 = 0.02;
 /// Each feature begins as if it had so many average runs.
 const PRIOR_RUNS: f64 = 2.5;
 
+/// How often the night aims at one file. Some points exist only once in the life of a node.
+const AIMS_MAX: u32 = 4;
+
 /// A signature, and the line of the known failures that accepts it.
 pub(super) type Key = (String, Option<usize>);
 
@@ -56,8 +59,18 @@ impl Tally {
             self.working.extend(features.iter().cloned());
         }
         self.coverage.add(&run.facts.reached);
+        let example = &run.facts.example;
+        if let Some((_, aimed)) = example.flags.iter().find(|(name, _)| name == "files") {
+            // Such a run is no example for other files, or all aimed runs would descend from a few.
+            let is_futile = !run.entry.is_conclusive();
+            self.files
+                .get_mut(aimed)
+                .into_iter()
+                .for_each(|(_, aims)| *aims += u32::from(is_futile) * AIMS_MAX / 2);
+            return;
+        }
         for file in run.facts.reached.crash_points.keys().filter(|_| run.entry.is_conclusive()) {
-            self.files.entry(file.clone()).or_default().0 = run.facts.example.clone();
+            self.files.entry(file.clone()).or_default().0 = example.clone();
         }
     }
 
@@ -79,8 +92,6 @@ impl Tally {
 
     /// The next file with a crash point that was never hit, and a run that uses it. The files take turns.
     pub(super) fn next_file(&mut self) -> Option<(String, Example)> {
-        /// Some points exist only once in the life of a node.
-        const AIMS_MAX: u32 = 4;
         let unhit = |file: &str| self.coverage.crash_points[file].values().filter(|hits| **hits == 0).count();
         let open = self
             .files
