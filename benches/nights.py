@@ -128,7 +128,12 @@ BUGS = [
         "^no .*operation succeeded",
         "transfer",
     ),
-    Bug("nomad-endless-snapshots", "nomad@1.11.3", "stays at entry|stayed different"),
+    Bug(
+        "nomad-endless-snapshots",
+        "nomad@1.11.3",
+        "stays at entry|stayed different",
+        "snapshot",
+    ),
 ]
 # Each failure of the long nights must be traced: it is a false positive, or a new bug.
 BUDGETS = {

@@ -147,7 +147,13 @@ pub(super) fn child(
     arguments: Vec<String>,
     log: PathBuf,
 ) -> Result<RunProcess, Error> {
-    Ok(RunProcess { rafture: std::env::current_exe()?, subcommand, arguments, log })
+    let rafture = std::env::current_exe()?;
+    if !rafture.exists() {
+        return Err(Error::Cluster(
+            "the program rafture was replaced or removed while it ran (hint: start it again)".into(),
+        ));
+    }
+    Ok(RunProcess { rafture, subcommand, arguments, log })
 }
 
 fn progress(line: String, count: usize, total: Option<usize>, elapsed: Duration) -> String {

@@ -34,6 +34,8 @@ pub(super) struct Agenda {
     pub(super) unshrunk: BTreeMap<Key, (u64, usize)>,
     pub(super) shrinking: usize,
     pub(super) needs_canary: bool,
+    /// The runs that were drawn so far.
+    turn: usize,
     /// The time that second tries have taken, and how many of them had each kind of fault.
     pub(super) alone_s: f64,
     retried: BTreeMap<String, usize>,
@@ -132,8 +134,11 @@ impl Explorer<'_> {
             }
         }
         let (mut candidates, mut refusal) = (Vec::new(), String::from("no cluster starts"));
-        for _ in 0..DRAWS_MAX {
-            let settings = draw::run(&self.space, measured, self.seed(random.random_range(1..=999_999_999)));
+        for number in 0..DRAWS_MAX {
+            // No run of this turn may be possible.
+            let turn = agenda.turn + number / (5 * CANDIDATES);
+            let settings =
+                draw::run(&self.space, measured, self.seed(random.random_range(1..=999_999_999)), turn);
             match self.space.plan(&settings).map(|(plan, _)| features::of_plan(&plan)) {
                 Ok(features) if features.iter().any(|one| measured.refused.contains_key(one)) => {}
                 Ok(features) => candidates.push((settings, tally.worth(&features))),
@@ -143,6 +148,7 @@ impl Explorer<'_> {
                 break;
             }
         }
+        agenda.turn += 1;
         let chosen = candidates.choose_weighted(random, |(_, worth)| *worth);
         let (settings, _) =
             chosen.map_err(|_| Error::Argument(format!("the campaign leaves no run to draw: {refusal}")))?;

@@ -8,6 +8,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::measure::Measured;
+use super::sequence::Family;
 use super::space::{Settings, Space};
 use crate::batch::campaign::features;
 use crate::duration::Span;
@@ -30,14 +31,14 @@ pub(super) struct Draw<'a> {
 }
 
 /// The result may be a run that is not possible, or not fair: [`Space::plan`] decides.
-pub(super) fn run(space: &Space, measured: &Measured, seed: u64) -> Settings {
+pub(super) fn run(space: &Space, measured: &Measured, seed: u64, turn: usize) -> Settings {
     let settings = space.plain().with("seed", seed);
     let mut draw =
         Draw { space, measured, random: ChaCha8Rng::seed_from_u64(seed), needs_writes: false, settings };
-    draw.cluster();
+    let family = Family::in_turn(turn);
+    draw.cluster(family.is_some_and(|family| family != Family::SlowRecovery));
     draw.axes();
-    let share = if draw.nodes() > 2 { 0.5 } else { 0.25 };
-    let sequence = if draw.chance(share) { draw.sequence() } else { None };
+    let sequence = family.and_then(|family| draw.sequence(family));
     draw.options(sequence.is_some());
     let is_idle = draw.load(sequence.is_some());
     match sequence {
@@ -82,10 +83,11 @@ impl Draw<'_> {
         }
     }
 
-    fn cluster(&mut self) {
+    fn cluster(&mut self, loses_node: bool) {
         // Three nodes show most bugs. A single node is cheap, and often has code of its own.
         let weight = |nodes: &usize| match nodes {
-            1 => 12,
+            1 | 2 if loses_node && self.space.plain_size() > 2 => 0,
+            1 => 18,
             3 => 32,
             5 => 3,
             _ => 1,
@@ -293,8 +295,8 @@ mod tests {
             campaign_file::parse(&format!("name = 'n'\nexplore = true\n{keys}")).expect("a campaign");
         let space = Space::new(&campaign).expect("a space");
         let measured = Measured { capacity: 1000.0, failover_s: 0.5, restart_s: 1.0, ..Measured::default() };
-        assert_eq!(run(&space, &measured, 7), run(&space, &measured, 7));
-        let plans = (1..100).filter_map(|seed| space.plan(&run(&space, &measured, seed)).ok());
+        assert_eq!(run(&space, &measured, 7, 1), run(&space, &measured, 7, 1));
+        let plans = (1..100).filter_map(|seed| space.plan(&run(&space, &measured, seed, seed as usize)).ok());
         plans.map(|(plan, _)| features::of_plan(&plan)).collect()
     }
 
@@ -318,7 +320,7 @@ mod tests {
             let measured = Measured { capacity: 1000.0, failover_s, restart_s: 1.0, ..Measured::default() };
             let mut seen = Features::new();
             for settings in (1..150)
-                .map(|seed| run(&space, &measured, seed))
+                .map(|seed| run(&space, &measured, seed, seed as usize))
                 .filter(|run| run.get("faults").is_some_and(|list| list.contains('+')))
             {
                 space.plan(&settings).unwrap_or_else(|error| panic!("{error}: {settings:?}"));

@@ -20,7 +20,11 @@ pub(super) struct Gate {
     loads: Mutex<Vec<f64>>,
     /// So much may always run. In a container, the busy CPUs may be those of others.
     limit: f64,
+    /// The user has said how many runs go at once, so only a run that must be alone waits.
+    is_open: bool,
     freed: Condvar,
+    /// Nothing passes a run that waits.
+    turn: Mutex<()>,
 }
 
 pub(super) struct Permit<'g>(&'g Gate, f64);
@@ -29,12 +33,14 @@ impl Gate {
     /// The load of a run that must be alone.
     pub(super) const ALONE: f64 = f64::INFINITY;
 
-    pub(super) fn new(limit: f64) -> Gate {
-        Gate { loads: Mutex::default(), limit, freed: Condvar::new() }
+    pub(super) fn new(limit: f64, is_open: bool) -> Gate {
+        Gate { loads: Mutex::default(), limit, is_open, freed: Condvar::new(), turn: Mutex::default() }
     }
 
     /// Waits until there is room. A run may go beyond the limit, or the machine would stand idle before each large one.
     pub(super) fn enter(&self, load: f64) -> Permit<'_> {
+        let (_turn, load) =
+            (self.turn.lock().expect(NO_PANIC), if self.is_open && load.is_finite() { 0.0 } else { load });
         let total = |loads: &[f64]| loads.iter().sum::<f64>() + load / 2.0;
         let is_full = |loads: &mut Vec<f64>| !loads.is_empty() && total(loads) > self.limit;
         let (mut loads, cores) = (self.loads.lock().expect(NO_PANIC), workers::processors());
@@ -67,5 +73,32 @@ impl Drop for Permit<'_> {
         let loads = &mut *self.0.loads.lock().expect(NO_PANIC);
         loads.remove(loads.iter().position(|load| *load == self.1).expect("it has entered"));
         self.0.freed.notify_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use super::*;
+
+    #[test]
+    fn a_run_that_must_be_alone_comes_between_two_trials() {
+        let (gate, order) = (Gate::new(10.0, false), Mutex::new(Vec::new()));
+        let enter = |name, load| {
+            let _permit = gate.enter(load);
+            order.lock().expect(NO_PANIC).push(name);
+        };
+        let first = gate.enter(1.0);
+        thread::scope(|scope| {
+            let alone = scope.spawn(|| enter("alone", Gate::ALONE));
+            while gate.turn.try_lock().is_ok() && !alone.is_finished() {
+                thread::yield_now();
+            }
+            order.lock().expect(NO_PANIC).push("first");
+            drop(first);
+            enter("second", 1.0);
+        });
+        assert_eq!(*order.lock().expect(NO_PANIC), ["first", "alone", "second"]);
     }
 }

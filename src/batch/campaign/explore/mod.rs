@@ -8,6 +8,7 @@
 //! | `refusals` | settings with which no cluster starts |
 //! | `tally` | what the runs so far have shown |
 //! | `agenda` | what comes next |
+//! | `retry` | the second try of a starved run |
 //! | `shrink` | what a failure needs |
 //! | `gate` | how many clusters run at once |
 
@@ -16,6 +17,7 @@ mod draw;
 mod gate;
 mod measure;
 mod refusals;
+mod retry;
 mod sequence;
 mod shrink;
 mod space;
@@ -110,7 +112,7 @@ pub(super) fn explore(
     measured.notes.iter().for_each(|note| tracing::info!("{note}"));
     let (cores, capacity) = (workers::processors() as f64, measured.capacity);
     // A cluster that starts slowly keeps several cores busy meanwhile.
-    let gate = Gate::new(if measured.overhead_s < 4.0 { 1.3 * cores } else { 0.5 * cores });
+    let gate = Gate::new(if measured.overhead_s < 4.0 { 1.3 * cores } else { 0.5 * cores }, has_fixed_jobs);
     explorer.state().measured = measured;
     explorer.try_options()?;
 
@@ -118,17 +120,19 @@ pub(super) fn explore(
     let mut random = explorer.random();
     let tasks = std::iter::from_fn(|| {
         let task = (!explorer.is_over()).then(|| explorer.next_task(&mut random))?;
-        let load = task.as_ref().map_or(0.0, |task| task.load(capacity));
-        Some((task, gate.enter(if has_fixed_jobs && load.is_finite() { 0.0 } else { load })))
+        // Each trial of shrinking enters by itself. Otherwise the machine would stand idle for a retry until the last one.
+        let whole = task.as_ref().ok().filter(|task| !matches!(task, Task::Shrink(..)));
+        let permit = whole.map(|task| gate.enter(task.load(capacity)));
+        Some((task, permit))
     });
-    night.runner.run(tasks, |(task, _permit)| Ok(((), explorer.work(task?)?)))?;
+    night.runner.run(tasks, |(task, _permit)| Ok(((), explorer.work(task?, &gate)?)))?;
     // Without its second try, such a failure would neither count nor be excused.
     let Agenda { waiting, alone, .. } = std::mem::take(&mut explorer.state().agenda);
     let mut untried = usize::from(waiting.is_some()) + alone.len();
     for settings in
         waiting.into_iter().chain(alone).take(LATE_RETRIES).take_while(|_| !night.runner.is_interrupted())
     {
-        tracing::info!("{}", explorer.work(Task::Alone(settings))?);
+        tracing::info!("{}", explorer.retry(&settings)?);
         untried -= 1;
     }
 
@@ -242,17 +246,17 @@ impl Explorer<'_> {
     }
 
     /// Returns the line for the user.
-    fn work(&self, task: Task) -> Result<String, Error> {
-        let (settings, is_alone) = match task {
-            Task::Run(settings) => (settings, self.night.runner.jobs == 1),
+    fn work(&self, task: Task, gate: &Gate) -> Result<String, Error> {
+        let settings = match task {
+            Task::Run(settings) => settings,
             Task::Alone(settings) => {
                 self.state().agenda.waiting.take_if(|other| *other == settings);
-                (settings, true)
+                return self.retry(&settings);
             }
             Task::Canary => return self.find_own_canary(),
             Task::Shrink(signature, cell) => {
                 let run = || self.journal.get(&cell.to_string()).expect("it has counted");
-                let shrunk = self.shrink(&signature, &run())?;
+                let shrunk = self.shrink(&signature, &run(), gate)?;
                 let needs = shrunk.as_ref().map_or_else(|| "no time".into(), |shrunk| shrunk.needs.join(" "));
                 // Under the lock, because another job may shrink another failure of the same run.
                 let (mut state, mut run) = (self.state(), run());
@@ -270,17 +274,22 @@ impl Explorer<'_> {
         {
             return self.discard(&made).map(|()| line);
         }
-        if is_alone {
-            // The wait for the other runs takes about half as long as the run.
-            self.state().agenda.alone_s += 1.5 * made.stored.entry.seconds;
-        } else if made.is_doubtful() && (made.stored.facts.symptoms.is_empty() || self.has_news(&made.stored))
+        if self.night.runner.jobs > 1
+            && made.is_doubtful()
+            && (made.stored.facts.symptoms.is_empty() || self.has_news(&made.stored))
         {
             made.stored.facts.symptoms.clear();
             made.stored.entry.verdict = Verdict::Harness;
-            made.stored.entry.sentence +=
-                ". The run was starved, so only a second try without other runs counts.";
+            let sentence = made.stored.entry.sentence.trim_end_matches('.');
+            made.stored.entry.sentence =
+                format!("{sentence}. The run was starved, so only a second try without other runs counts.");
             self.state().agenda.alone.push_back(settings);
         }
+        self.announce(made)
+    }
+
+    /// Counts a run, and returns its line for the user.
+    fn announce(&self, made: Made) -> Result<String, Error> {
         let line = super::progress_line(&made.stored);
         self.count(made).map(|()| format!("{:5.0} s  {line}", self.night.runner.spent().as_secs_f64()))
     }

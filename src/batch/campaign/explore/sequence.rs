@@ -16,13 +16,33 @@ const ABSENCES: [&str; 6] =
 /// A fault with its start and its end in seconds.
 type Step = (String, f64, f64);
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Family {
+    CatchUp,
+    InterruptedCommand,
+    SlowRecovery,
+}
+
+impl Family {
+    /// The families take turns with runs that have no sequence. A slow system gets so few runs that chance would leave a family out.
+    pub(super) fn in_turn(turn: usize) -> Option<Family> {
+        let [catch_up, command, recovery] =
+            [Family::CatchUp, Family::InterruptedCommand, Family::SlowRecovery].map(Some);
+        let all = [
+            None, catch_up, None, recovery, command, None, catch_up, None, recovery, None, catch_up, command,
+        ];
+        all[turn % all.len()]
+    }
+}
+
 impl Draw<'_> {
-    /// The faults, and the length of one round. `None` if the night lacks the faults of the family that was drawn.
-    pub(super) fn sequence(&mut self) -> Option<(Vec<String>, f64)> {
-        let steps = match self.one_of(&[0, 0, 0, 1, 1, 2, 2]) {
-            0 if self.nodes() > 2 => self.catch_up(),
-            1 if self.nodes() > 2 => self.interrupted_command(),
-            _ => self.slow_recovery(),
+    /// The faults, and the length of one round. `None` if the night lacks the nodes or the faults for this family.
+    pub(super) fn sequence(&mut self, family: Family) -> Option<(Vec<String>, f64)> {
+        let steps = match family {
+            Family::SlowRecovery => self.slow_recovery(),
+            _ if self.nodes() < 3 => None,
+            Family::CatchUp => self.catch_up(),
+            Family::InterruptedCommand => self.interrupted_command(),
         }?;
         let start = |seconds: f64| if seconds > 0.0 { time(seconds) } else { "0s".into() };
         let faults = steps.iter().map(|(fault, from_s, to_s)| {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::failures::{POWER_LOSS, Shrunk};
 
+use super::gate::Gate;
 use super::space::{Settings, Space};
 use super::{Explorer, Purpose};
 use crate::batch::campaign::features;
@@ -19,7 +20,12 @@ const TRIALS_MAX: u32 = 12;
 
 impl Explorer<'_> {
     /// `None` if the night was over before the first trial.
-    pub(super) fn shrink(&self, signature: &str, first: &StoredEntry) -> Result<Option<Shrunk>, Error> {
+    pub(super) fn shrink(
+        &self,
+        signature: &str,
+        first: &StoredEntry,
+        gate: &Gate,
+    ) -> Result<Option<Shrunk>, Error> {
         let mut best = self.space.settings_of(&first.facts.example);
         let mut shrunk = Shrunk {
             example: first.facts.example.clone(),
@@ -29,6 +35,7 @@ impl Explorer<'_> {
         let key = self.key(signature, &first.facts.example);
         let repeat = |settings: &Settings, tally: &mut Shrunk, is_done: &dyn Fn(&Shrunk) -> bool| {
             while !is_done(tally) && !self.is_over() && self.space.plan(settings).is_ok() {
+                let _permit = gate.enter(1.0);
                 let made = self.make(settings, Purpose::Trial)?;
                 tally.tries += 1;
                 if self.keys(&made.stored).contains(&key) {
