@@ -58,6 +58,8 @@ impl Drop for Process {
         // Both fail only if it is gone already.
         let _ = killpg(self.id(), Signal::SIGKILL);
         let _ = self.0.wait();
+        // A subreaper has inherited the children of a shell. Their CPU time counts only when they are waited for.
+        while waitid(Id::PGid(self.id()), WaitPidFlag::WEXITED).is_ok() {}
     }
 }
 

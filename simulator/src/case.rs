@@ -44,6 +44,12 @@ pub struct Case {
     /// Without this key, the case is strict: each warning is a violation like any other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) warnings: Option<Vec<String>>,
+    /// The waits of its steps end early when the cluster is idle.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) skips_idle: bool,
+    /// The checks of liveness wait only a part of their time. That is enough for a trial of shrinking, but proves nothing.
+    #[serde(skip)]
+    pub(crate) is_hasty: bool,
     pub(crate) steps: Vec<Step>,
 }
 
@@ -242,6 +248,8 @@ impl Case {
             without: subject.turned_off.clone(),
             passes: Vec::new(),
             warnings: (!subject.is_strict).then(Vec::new),
+            skips_idle: false,
+            is_hasty: false,
             steps: Vec::new(),
         }
     }

@@ -213,8 +213,7 @@ impl Layout<'_> {
         let watched =
             if self.violation.check == Switch::Progress { self.violation.nodes } else { NodeSet::NONE };
         let last = status.last.map(|last| format!("last {last}, ")).unwrap_or_default();
-        let notes =
-            [format!("{last}commit {}, list {}", state.commit(), state.length), state.followers(watched)];
+        let notes = [format!("{last}{}", state.progress()), state.followers(watched)];
         let notes = notes.into_iter().chain(members).chain(answers.iter().take(3).cloned());
         let notes: Vec<String> = notes.filter(|note| !note.is_empty()).collect();
         let log_y = y + (2 + notes.len()) * LINE + 5;

@@ -19,6 +19,8 @@ use crate::{ProtocolError, Subject};
 
 /// This many random cases are run twice.
 const REPEATS: usize = 12;
+const UNSENT: &str =
+    "no snapshot was sent, because the log still had all entries (hint: a first setting that keeps none)";
 
 /// A part of a status: its name, whether a status has it, and what it adds besides the checks in the catalogue.
 type Part = (&'static str, fn(&Status) -> bool, &'static str);
@@ -180,7 +182,8 @@ impl Doctor<'_> {
         };
         let works = judged.is_ok();
         let (Ok(text) | Err(text)) = judged;
-        self.tell(part, if works { TrialResult::Works } else { TrialResult::Fails }, text);
+        let success = if text == UNSENT { TrialResult::Absent } else { TrialResult::Works };
+        self.tell(part, if works { success } else { TrialResult::Fails }, text);
         for warning in &outcome.warnings {
             if self.warned.insert(warning.signature().to_owned()) {
                 self.tell("warning", TrialResult::Absent, warning.to_string());
@@ -211,9 +214,13 @@ impl Doctor<'_> {
             ];
             self.try_part("snapshot", actions, |events| {
                 let mut outputs = events.iter().flat_map(|event| &event.outputs);
-                let how =
-                    if outputs.any(|output| output.starts_with("restores")) { "with" } else { "without" };
-                Ok(format!("a node that was partitioned catches up {how} a snapshot"))
+                let has_restored = outputs.any(|output| output.starts_with("restores"));
+                Ok(if has_restored {
+                    "a node that was partitioned catches up with a snapshot"
+                } else {
+                    UNSENT
+                }
+                .into())
             })?;
         }
         if self.has(Switch::Transfer.name()) {
@@ -264,6 +271,10 @@ impl Doctor<'_> {
         for case in cases {
             let one = play(self.nodes, self.subject, &case, true)?.events;
             let other = play(twin, self.subject, &case, true)?.events;
+            // A log may have addresses and wall-clock times.
+            let [one, other] = [one, other].map(|events| {
+                Vec::from_iter(events.into_iter().map(|event| Event { notes: Vec::new(), ..event }))
+            });
             let difference =
                 (0..one.len().max(other.len())).find(|&place| one.get(place) != other.get(place));
             if let Some(place) = difference {

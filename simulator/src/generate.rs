@@ -28,6 +28,8 @@ mod percent {
     pub(super) const CHECKS_MAJORITY: u64 = 20;
     /// Cases that test leader stability, and cases that test a leadership transfer.
     pub(super) const CHECKS_LEADER: u64 = 5;
+    /// Cases that skip idle time, if nodes have threads. Their timers make such time as costly as any other.
+    pub(super) const SKIPS_IDLE: u64 = 90;
     /// Steps without a delay.
     pub(super) const AT_ONCE: u64 = 20;
     /// The same after an event. The state that it has caused may last only for one message.
@@ -88,6 +90,8 @@ struct Swarm {
     probing: u64,
     /// The percentage of leadership transfers and membership changes that meet a new partition.
     disturbing: u64,
+    /// The percentage of requests in the middle of which the leader fails.
+    interrupting: u64,
 }
 
 impl Generator<'_> {
@@ -106,12 +110,15 @@ impl Generator<'_> {
         if self.random.percent(percent::BEGINS_WITH_LEADER) {
             case.steps[0].until = Some(Until::Leader);
         }
+        case.skips_idle = subject.switches(&case.settings, &[]).has(Switch::Threads)
+            && self.random.percent(percent::SKIPS_IDLE);
         case
     }
 
     fn add_steps(&mut self, case: &mut Case, count: u64) {
         let swarm = self.swarm(case);
-        for _ in 0..count {
+        let mut left = 0..count;
+        while left.next().is_some() {
             let until = self.random.percent(swarm.awaiting).then(|| self.until(&swarm));
             let chance = if until.is_some() { percent::AT_ONCE_AFTER_EVENT } else { percent::AT_ONCE };
             let at_once = self.random.percent(chance);
@@ -120,6 +127,7 @@ impl Generator<'_> {
             let is_fault = action
                 .switch()
                 .is_some_and(|switch| switch.group() == Group::Fault || switch == Switch::Transfer);
+            let is_request = action.switch().is_none_or(|switch| switch.group() != Group::Fault);
             let mut step = Step { until, after, action, seed: self.random.next() as u32 };
             let disturbance = self.disturbance(&step.action, &swarm);
             let is_disturbed = disturbance.is_some();
@@ -131,6 +139,8 @@ impl Generator<'_> {
             case.steps.push(step);
             if is_fault && (is_disturbed || self.random.percent(swarm.probing)) {
                 self.add_probe(case, &swarm);
+            } else if is_request && swarm.interrupting > 0 && self.random.percent(swarm.interrupting) {
+                left.start += self.add_failover(case, &swarm);
             }
         }
         let has = |switches: &[Switch]| switches.iter().all(|&switch| swarm.switches.has(switch));
@@ -173,6 +183,30 @@ impl Generator<'_> {
         }
     }
 
+    /// The leader fails within a round trip, for long enough to be replaced. It returns with old messages and new requests.
+    /// Returns the number of steps.
+    fn add_failover(&mut self, case: &mut Case, swarm: &Swarm) -> u64 {
+        let (timeout, before, leader) = (self.subject.timeout(), case.steps.len(), Target::of(Aim::Leader));
+        let lasts = self.random.between(timeout, 3 * timeout);
+        let links = Links { of: leader.clone(), with: Target::of(Aim::All), way: Way::Both, kind: None };
+        let mut faults = vec![
+            Action::Hold { links: links.clone(), lasts },
+            Action::Partition { links, lasts },
+            Action::Pause { at: leader, lasts },
+        ];
+        faults.retain(|fault| fault.switch().is_some_and(|switch| swarm.switches.has(switch)));
+        if faults.is_empty() {
+            return 0;
+        }
+        let (action, after) = (self.random.pick(&faults).clone(), self.random.below(2 * swarm.latency));
+        case.steps.push(Step { until: None, after, action, seed: self.random.next() as u32 });
+        self.add_probe(case, swarm);
+        let (action, after) =
+            (Action::Propose { at: Target::of(Aim::OldLeader), count: 1 }, self.random.below(lasts));
+        case.steps.push(Step { until: None, after, action, seed: self.random.next() as u32 });
+        (case.steps.len() - before) as u64
+    }
+
     fn swarm(&mut self, case: &Case) -> Swarm {
         let is_avoided = |name: &str| {
             self.avoided.iter().any(|avoided| matches!(avoided, Need::Named(own) if own == name))
@@ -196,6 +230,8 @@ impl Generator<'_> {
         choices.extend(std::iter::repeat_n(Choice::Propose, proposals as usize));
         let timeout = self.subject.timeout();
         Swarm {
+            // Nodes with threads get far fewer runs, so they cannot leave this to chance.
+            interrupting: if switches.has(Switch::Threads) { *self.random.pick(&[0, 0, 15, 40]) } else { 0 },
             switches,
             choices,
             nodes: case.nodes as u64,

@@ -8,9 +8,6 @@ use crate::record::EventKind;
 use crate::switch::Switch;
 use crate::world::{NEVER, World};
 
-/// No change leaves fewer voters.
-const VOTERS_MIN: usize = 2;
-
 /// Asks `node` to add up to `count` nodes and to remove `leaving`, as far as that makes sense for the members that it knows.
 pub(crate) fn change(world: &mut World<'_>, node: usize, count: usize, as_learners: bool, leaving: NodeSet) {
     let status = world.status(node);
@@ -28,7 +25,8 @@ pub(crate) fn change(world: &mut World<'_>, node: usize, count: usize, as_learne
     let removed: NodeSet = ((leaving & members) - added).iter().take(limit - added.len()).collect();
     let (add, new_learners) = if as_learners { (NodeSet::NONE, added) } else { (added, NodeSet::NONE) };
     let next_voters = (voters | add) - removed;
-    if voters.is_empty() || (added | removed).is_empty() || next_voters.len() < VOTERS_MIN.min(voters.len()) {
+    let fewest = if world.switches.has(Switch::SingleVoter) { 1 } else { 2 };
+    if voters.is_empty() || (added | removed).is_empty() || next_voters.len() < voters.len().min(fewest) {
         return;
     }
     let parts = [(add, "add", ""), (new_learners, "add", " as learner"), (removed, "remove", "")];

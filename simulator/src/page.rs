@@ -18,8 +18,8 @@ pub fn page(
     outcome: &Outcome,
     command: &str,
 ) -> String {
-    let events = &outcome.events;
-    let trace = events.iter().skip(events.len().saturating_sub(TRACE_LINES));
+    let lines = outcome.trace();
+    let trace = lines.iter().skip(lines.len().saturating_sub(TRACE_LINES));
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
@@ -52,10 +52,14 @@ pub fn page(
                      and is filled if the node knows it to be committed. Most messages that change nothing are left out. Point at a step to see all of it."
                 }
                 figure { (PreEscaped(diagram(violation, outcome))) }
+                @if !outcome.stacks.is_empty() {
+                    h2 { "Where the threads wait" }
+                    pre { @for stack in &outcome.stacks { (stack) "\n" } }
+                }
                 h2 { "Repeat it" }
                 pre { (command) }
                 details {
-                    summary { "The last " (trace.len()) " of " (events.len()) " events" }
+                    summary { "The last " (trace.len()) " of " (lines.len()) " lines of the trace" }
                     pre { @for event in trace { (event) "\n" } }
                 }
             } }

@@ -6,6 +6,7 @@ use rafture_adaptor::{Input, Micros};
 use crate::case::{Action, Case, Step, Until, duration};
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::record::{Event, EventKind};
+use crate::story::{is_stuck, story};
 use crate::subject::Subject;
 use crate::target::{Cast, Links, Target, Way};
 use crate::violation::Violation;
@@ -39,13 +40,25 @@ pub struct Outcome {
     /// The same for each warning.
     pub(crate) warned_in: Vec<(usize, bool)>,
     pub(crate) kinds: Vec<&'static str>,
+    /// After a violation of liveness: where the threads of its nodes wait.
+    #[doc(hidden)]
+    pub stacks: Vec<String>,
+    /// The violation is the end of the adaptor's process. It is this error unless it repeats.
+    death: Option<ProtocolError>,
 }
 
+/// Of the time in which a cluster is stuck, a trace has so many of the first events, and so many of the last.
+const STUCK_EVENTS: usize = 150;
+
 impl Outcome {
-    pub(crate) fn of(world: World<'_>) -> Result<Outcome, ProtocolError> {
+    pub(crate) fn of(mut world: World<'_>) -> Result<Outcome, ProtocolError> {
+        let (stacks, mut death) = (world.stacks_if_stuck(), None);
+        let with_case = |error| ProtocolError { case: Some(Box::new(world.case.clone())), ..error };
         let violation = match world.end {
-            Some(End::Error(error)) => {
-                return Err(ProtocolError { case: Some(Box::new(world.case.clone())), ..error });
+            Some(End::Error(error)) => return Err(with_case(error)),
+            Some(End::Death(violation, error)) => {
+                death = Some(with_case(error));
+                Some(violation)
             }
             Some(End::Violation(violation)) => Some(violation),
             None => None,
@@ -61,8 +74,38 @@ impl Outcome {
             time: world.now,
             events: world.events.unwrap_or_default(),
             kinds: world.kinds,
+            stacks,
+            death,
             ..Outcome::default()
         })
+    }
+
+    /// If the adaptor has died, it must do so at the same step of the run `again`. Otherwise the machine may be the cause.
+    pub(crate) fn confirm(&self, again: impl FnOnce() -> Option<Outcome>) -> Result<(), ProtocolError> {
+        let repeats = || again().is_some_and(|again| again.death.is_some() && again.steps == self.steps);
+        self.death.clone().filter(|_| !repeats()).map_or(Ok(()), Err)
+    }
+
+    /// The events of a recorded run with their notes. A cluster that is stuck only repeats itself, so the middle of that time is left out.
+    #[doc(hidden)]
+    pub fn trace(&self) -> Vec<String> {
+        let (events, is_stuck) =
+            (&self.events, self.violation.as_ref().is_some_and(is_stuck) || !self.stacks.is_empty());
+        let healed = events.iter().rposition(|event| event.kind == EventKind::Action).filter(|_| is_stuck);
+        let gap =
+            healed.map_or(0..0, |place| place + STUCK_EVENTS..events.len().saturating_sub(STUCK_EVENTS));
+        let lines = |events: &[Event]| Vec::from_iter(events.iter().flat_map(Event::lines));
+        if gap.len() < STUCK_EVENTS {
+            return lines(events);
+        }
+        let remark = format!("{:11} -- {} events are left out", "", gap.len());
+        [lines(&events[..gap.start]), vec![remark], lines(&events[gap.end..])].concat()
+    }
+
+    /// The events of a recorded run that its picture shows.
+    #[doc(hidden)]
+    pub fn story(&self, violation: &Violation) -> Vec<&Event> {
+        story(&self.events, violation).shown.into_iter().map(|place| &self.events[place]).collect()
     }
 
     /// The faults and requests of a recorded run, with their times and nodes.
@@ -82,18 +125,28 @@ pub fn play(
     case: &Case,
     is_recorded: bool,
 ) -> Result<Outcome, ProtocolError> {
-    let mut world = World::new(nodes, subject, case, is_recorded);
+    let outcome = play_in(World::new(nodes, subject, case, is_recorded))?;
+    outcome.confirm(|| play_in(World::new(nodes, subject, case, false)).ok())?;
+    Ok(outcome)
+}
+
+fn play_in(mut world: World<'_>) -> Result<Outcome, ProtocolError> {
+    let case = world.case;
     let (mut ended_in, mut warned_in) = ((0, false), Vec::new());
     for (number, Step { until, after, action, seed }) in case.steps.iter().enumerate() {
         if let Some(until) = until {
             let is_slow = matches!(until, Until::Leader | Until::Candidate);
             world.wait_until(until, world.timeout * if is_slow { 3 } else { 1 });
         }
-        world.wait(*after);
+        world.wait_for(*after, World::skips_wait);
         warned_in.resize(world.warnings.len(), (number, false));
         ended_in = (number, world.end.is_none());
         if world.end.is_none() {
             world.reseed(*seed);
+            world.changed_at = world.now;
+            if action.name().is_some() {
+                world.set_healed(false);
+            }
             members::stop_removed(&mut world, false);
             act(&mut world, action);
             warned_in.resize(world.warnings.len(), (number, true));
@@ -155,6 +208,8 @@ fn act(world: &mut World<'_>, action: &Action) {
             }
         }
         Action::Call { name, at, peer } => {
+            // It may be a fault of the adaptor.
+            world.faulty_until = world.faulty_until.max(world.now + world.timeout);
             let peer = id(peer.nodes(&cast).iter().next().unwrap_or(cast.leader));
             for node in announce(world, nodes(at), &|| format!("call {name} at {}, with n{peer}", nodes(at)))
             {
@@ -183,6 +238,7 @@ fn act(world: &mut World<'_>, action: &Action) {
             }
         }
         Action::SlowDisk { at, lasts } => {
+            world.faulty_until = world.faulty_until.max(world.now + lasts);
             for node in announce(world, nodes(at), &|| {
                 format!("no write of {} ends for {}", nodes(at), duration(*lasts))
             }) {

@@ -8,6 +8,8 @@ use crate::node_set::{NodeSet, id};
 
 /// The text of a message is cut after this many characters.
 const TEXT_MAX: usize = 400;
+/// The most notes of one step.
+const NOTES_MAX: usize = 200;
 
 /// One thing that happened in a run. Its text is one line of the trace.
 #[derive(Debug, Clone, PartialEq)]
@@ -28,6 +30,8 @@ pub struct Event {
     pub(crate) answers: Vec<String>,
     /// Its other outputs.
     pub(crate) outputs: Vec<String>,
+    /// What the node has logged.
+    pub(crate) notes: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,14 +68,30 @@ impl Event {
             state: None,
             answers: Vec::new(),
             outputs: Vec::new(),
+            notes: Vec::new(),
         }
     }
 
     pub(crate) fn set_text(&mut self, text: Option<&str>) {
-        let text = text.unwrap_or_default();
-        self.text = text.chars().take(TEXT_MAX).collect();
-        self.text.extend((self.text.len() < text.len()).then_some('…'));
+        self.text = cut(text.unwrap_or_default());
     }
+
+    pub(crate) fn set_notes(&mut self, notes: &[String]) {
+        self.notes =
+            notes.iter().take(NOTES_MAX).map(|note| cut(note).replace(char::is_control, " ")).collect();
+        self.notes.extend((notes.len() > NOTES_MAX).then(|| "…".into()));
+    }
+
+    /// Its line of the trace, and a line for each note.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        [self.to_string()].into_iter().chain(self.notes.iter().map(|note| format!("{:14} | {note}", "")))
+    }
+}
+
+fn cut(text: &str) -> String {
+    let mut start: String = text.chars().take(TEXT_MAX).collect();
+    start.extend((start.len() < text.len()).then_some('…'));
+    start
 }
 
 impl State {
@@ -80,9 +100,20 @@ impl State {
         self.status.commit.or(self.status.applied).unwrap_or(0)
     }
 
+    /// Such as `commit 7, list 5`.
+    pub(crate) fn progress(&self) -> String {
+        let index = match (self.status.commit, self.status.applied) {
+            (Some(commit), _) => format!("commit {commit}, "),
+            (None, Some(applied)) => format!("applied {applied}, "),
+            (None, None) => String::new(),
+        };
+        format!("{index}list {}", self.length)
+    }
+
     /// Such as `leader, term 3`.
     pub(crate) fn standing(&self) -> String {
         let role = self.status.role.map(|role| match role {
+            Role::Follower if self.status.leads.is_some() => "not leader".to_owned(),
             Role::Follower => "follower".to_owned(),
             Role::PreCandidate => "pre-candidate".to_owned(),
             Role::Candidate => "candidate".to_owned(),
@@ -121,7 +152,7 @@ impl fmt::Display for State {
             self.standing(),
             status.vote.map(|vote| format!("vote n{vote}")).unwrap_or_default(),
             status.last.map(|last| format!("last {last}{last_term}")).unwrap_or_default(),
-            format!("commit {}, list {}", self.commit(), self.length),
+            self.progress(),
             self.members(),
             self.followers(NodeSet::first(crate::node_set::NODES_MAX)),
         ];

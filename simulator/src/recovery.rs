@@ -15,6 +15,8 @@ use crate::world::{Effect, Impairment, NEVER, World};
 
 /// The limit of each check, in election timeouts. Each entry of the longest log adds one.
 const LIMIT: u64 = 60;
+/// A hasty case divides the limit by this.
+const HASTE: u64 = 6;
 /// A leader is stable if it leads for this many election timeouts.
 const STABLE: u64 = 3;
 /// Conditions are looked at this many times in an election timeout.
@@ -29,9 +31,8 @@ pub(crate) fn heal(world: &mut World<'_>) {
     if world.switches.has(Switch::CatchUp) {
         demand(world, "after the last fault", |world| lag(world, Switch::CatchUp));
     }
-    serve(world, Switch::Serves, world.cluster);
     if world.switches.has(Switch::Serves) {
-        demand(world, "after a new command was acknowledged", |world| lag(world, Switch::Serves));
+        serve_all(world);
     }
     if world.switches.has(Switch::Members) {
         demand(world, "after the last fault", disagreement);
@@ -41,6 +42,26 @@ pub(crate) fn heal(world: &mut World<'_>) {
             let (request, node) = world.checks.lists.unanswered(members_of(world))?;
             Some(Flaw::new(Switch::Replies, "", node, format!("has not answered request {request}")))
         });
+    }
+}
+
+/// A new command must reach all members.
+///
+/// Without the check `catch-up`, a leader may need a command of its own term for that. So each new leader gets one.
+fn serve_all(world: &mut World<'_>) {
+    let term = |world: &World<'_>| {
+        world.leader_among(world.cluster).map(|leader| (leader, world.status(leader).term))
+    };
+    for round in 1.. {
+        let (asked, may_repeat) = (term(world), round < LIMIT && !world.switches.has(Switch::CatchUp));
+        let is_new = |world: &World<'_>| may_repeat && term(world).is_some_and(|now| Some(now) != asked);
+        serve(world, Switch::Serves, world.cluster);
+        let flaw = |world: &World<'_>| lag(world, Switch::Serves).filter(|_| !is_new(world));
+        if !demand(world, "after a new command was acknowledged", flaw)
+            || lag(world, Switch::Serves).is_none()
+        {
+            return;
+        }
     }
 }
 
@@ -189,7 +210,7 @@ pub(crate) fn check_transfer(world: &mut World<'_>) {
         world.record(None, EventKind::Action, || format!("ask n{from} to transfer the leadership to n{to}"));
         world.request(leader, Input::Transfer { to }, || format!("is asked to transfer to n{to}"));
         // After a longer time, the node may have won a usual election.
-        let time_max = world.timeout / 3 + 8 * (world.case.latency + world.case.sync);
+        let time_max = world.timeout / 3 + 8 * (world.latency + world.case.sync);
         if world.wait_for(time_max, |world| world.leaders().has(next)) {
             return;
         }
@@ -235,8 +256,17 @@ impl Flaw {
             }
             variant = Some(Variant::Witness);
         }
+        // Without indexes, a command that only a follower has applied looks like a slow leader. The next command tells them apart.
+        if let Some(leader) = nodes.iter().next().filter(|_| detail == "leader-behind" && variant.is_none())
+            && world.status(leader).applied.and(world.status(leader).last).is_none()
+        {
+            world.propose(leader, None);
+            world.wait(world.timeout);
+        }
         let stuck = nodes.iter().next().filter(|_| nodes.len() == 1 && detail == "behind");
-        let kinds = stuck.map(|node| world.nodes[node].inputs.messages(LIMIT / 4)).unwrap_or_default();
+        let kinds = stuck
+            .map(|node| world.nodes[node].inputs.messages(hastened(world, LIMIT / 4)))
+            .unwrap_or_default();
         let gets = if kinds.is_empty() {
             String::new()
         } else {
@@ -265,11 +295,19 @@ fn blocking_witness(world: &World<'_>) -> Option<usize> {
 
 fn limit(world: &World<'_>) -> Micros {
     let longest = world.cluster.iter().map(|node| world.status(node).last.unwrap_or(0)).max().unwrap_or(0);
-    (LIMIT + longest.max(world.checks.lists.length() as u64)) * world.timeout
+    hastened(world, LIMIT + longest.max(world.checks.lists.length() as u64)) * world.timeout
+}
+
+fn hastened(world: &World<'_>, count: u64) -> u64 {
+    if world.case.is_hasty { count.div_ceil(HASTE) } else { count }
 }
 
 /// What the operator does about nodes that are no members, after waiting for this time.
 fn operate(world: &mut World<'_>, waited: Micros, limit: Micros) {
+    // Stuck nodes often exchange messages as fast as they can. On the slowest network, that takes the fewest steps.
+    if world.case.skips_idle && waited > STABLE * world.timeout {
+        world.latency = world.latency_max;
+    }
     if waited > limit / 2 {
         members::stop_outsiders(world);
     }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 
-use rafture_adaptor::host::{Moment, Nodes, Opaque, Output, Report, Sent, Stop};
-use rafture_adaptor::protocol::{AtNode, Control, Item, Reply, VERSION, What};
-use rafture_adaptor::{Answer, Description, Input, Start};
+use rafture_adaptor::host::{Moment, Nodes, Opaque, Output, Program, Report, Sent, Stop};
+use rafture_adaptor::protocol::{AtNode, Control, Item, VERSION, What};
+use rafture_adaptor::{Answer, Description, Input, Micros, Start, Status};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -29,6 +29,22 @@ pub struct Remote {
     exchange: Exchange,
     request: Vec<u8>,
     kinds: BTreeSet<&'static str>,
+    notes: Vec<String>,
+    is_healed: bool,
+    has_died: bool,
+}
+
+/// [`rafture_adaptor::protocol::Reply`] with notes. That type is released, so it cannot get a field.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Reply<'a> {
+    #[serde(default, borrow)]
+    outputs: Vec<Item<'a, &'a RawValue>>,
+    status: Option<Status>,
+    deadline: Option<Micros>,
+    error: Option<String>,
+    #[serde(default)]
+    notes: Vec<String>,
 }
 
 type Json = Box<RawValue>;
@@ -40,15 +56,27 @@ fn json(value: &Opaque) -> &RawValue {
 impl Remote {
     /// The nodes of the program at the other end of `exchange`.
     pub fn new(exchange: Exchange) -> Remote {
-        Remote { exchange, request: Vec::new(), kinds: BTreeSet::new() }
+        let (request, kinds, notes) = Default::default();
+        Remote { exchange, request, kinds, notes, is_healed: false, has_died: false }
     }
 
     fn ask(&mut self, name: &str, request: &impl Serialize) -> Result<String, Stop> {
         self.request.clear();
         serde_json::to_writer(&mut self.request, request).expect("a request is JSON");
+        if self.is_healed {
+            self.request.pop();
+            self.request.extend(br#","healed":true}"#);
+        }
         self.request.push(b'\n');
-        (self.exchange)(&self.request)
-            .map_err(|what| Stop::Broken(format!("at a request `{name}`, the adaptor {what}")))
+        let reply = (self.exchange)(&self.request);
+        self.has_died = reply.as_ref().is_err_and(|what| Remote::is_death(what));
+        reply.map_err(|what| Stop::Broken(format!("at a request `{name}`, the adaptor {what}")))
+    }
+
+    /// Whether an error of an [`Exchange`] says that the process has ended.
+    #[doc(hidden)]
+    pub fn is_death(what: &str) -> bool {
+        what.starts_with("ended") || what.starts_with("was killed")
     }
 
     fn call(
@@ -59,7 +87,8 @@ impl Remote {
         report: &mut Report,
     ) -> Result<(), Stop> {
         let line = self.ask(name, &AtNode { body, node: at.node, now: at.now, random: at.random })?;
-        let Reply::<&RawValue> { outputs, status, deadline, error } = parse(name, &line)?;
+        let Reply { outputs, status, deadline, error, notes } = parse(name, &line)?;
+        self.notes = notes;
         if let Some(error) = error {
             return Err(Stop::Failed(error));
         }
@@ -71,7 +100,7 @@ impl Remote {
                 .outputs
                 .push(self.output(item, report.is_verbose).map_err(|problem| wrong(name, &problem, &line))?);
         }
-        status.into_iter().for_each(|status| report.status = status.into_owned());
+        status.into_iter().for_each(|status| report.status = status);
         report.deadline = deadline.or(report.deadline);
         Ok(())
     }
@@ -144,8 +173,9 @@ impl Nodes for Remote {
     }
 
     fn reset(&mut self) -> Result<(), Stop> {
+        (self.is_healed, self.notes) = (false, Vec::new());
         let line = self.ask("reset", &Control::<()>::Reset)?;
-        parse::<Reply<'_, &RawValue>>("reset", &line)?.error.map_or(Ok(()), |error| Err(Stop::Failed(error)))
+        parse::<Reply<'_>>("reset", &line)?.error.map_or(Ok(()), |error| Err(Stop::Failed(error)))
     }
 
     fn start(
@@ -170,5 +200,27 @@ impl Nodes for Remote {
 
     fn crash(&mut self, at: Moment, power_loss: bool) -> Result<(), Stop> {
         self.call("crash", at, Control::<()>::Crash { power_loss }, &mut Report::default())
+    }
+
+    fn program(&mut self) -> Option<&mut dyn Program> {
+        Some(self)
+    }
+}
+
+impl Program for Remote {
+    fn take_notes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.notes)
+    }
+
+    fn set_healed(&mut self, is_healed: bool) {
+        self.is_healed = is_healed;
+    }
+
+    fn stacks(&mut self, at: Moment) -> Result<(), Stop> {
+        self.call("stacks", at, serde_json::json!({ "type": "stacks" }), &mut Report::default())
+    }
+
+    fn has_died(&self) -> bool {
+        self.has_died
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! A warning ends no run of a search. It is kept apart from a violation with the same signature, so it cannot hide that violation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rafture_adaptor::Value;
 
@@ -17,7 +17,11 @@ use crate::known::{Known, need};
 use crate::play::Outcome;
 use crate::random::Random;
 use crate::subject::{Settings, Subject};
+use crate::switch::{Group, Switch};
 use crate::violation::Violation;
+
+/// So many runs of each signature are kept, because they may have different causes.
+const SPARES_MAX: usize = 200;
 
 /// A violation, and the smallest known case that ends with it.
 #[derive(Debug, Clone)]
@@ -57,6 +61,8 @@ pub struct Search {
     known: Known,
     findings: BTreeMap<String, Finding>,
     warnings: BTreeMap<String, Finding>,
+    /// By signature: runs that are not accepted and not shrunk, each with its ingredients.
+    spares: BTreeMap<String, Vec<(BTreeSet<String>, Finding)>>,
     totals: Totals,
     kinds: Vec<String>,
     /// A case that shows a violation without any before it. So far that violation is known only after others.
@@ -111,6 +117,21 @@ impl Finding {
         (self.case.passes.len(), self.violation.variant.is_some(), self.case.size(), self.case.nodes)
     }
 
+    /// What tells its case from those of other bugs: settings, requests and calls. Most faults can stand for each other, so few of them count.
+    #[doc(hidden)]
+    pub fn ingredients(&self, subject: &Subject) -> BTreeSet<String> {
+        let is_distinct = |name: &&str| {
+            Switch::named(name).is_none_or(|one| {
+                one.group() != Group::Fault || matches!(one, Switch::Kill | Switch::Duplicate)
+            })
+        };
+        let names = self.case.steps.iter().filter_map(|step| step.action.name()).filter(is_distinct);
+        names
+            .map(str::to_owned)
+            .chain(self.case.unusual_settings(subject).map(|(name, value)| need(name, value)))
+            .collect()
+    }
+
     fn needs_of_case(&self, subject: &Subject) -> Vec<Need> {
         let names = self.case.steps.iter().filter_map(|step| step.action.name());
         let settings = self.case.unusual_settings(subject).map(|(name, _)| Need::Setting(name.clone()));
@@ -127,6 +148,7 @@ impl Search {
             known: Known::default(),
             findings: BTreeMap::new(),
             warnings: BTreeMap::new(),
+            spares: BTreeMap::new(),
             totals: Totals::default(),
             kinds: Vec::new(),
             again: None,
@@ -203,7 +225,42 @@ impl Search {
         if first.is_some_and(Finding::may_be_consequence) {
             self.again = Some(Case { passes: Vec::new(), ..case.clone() });
         }
-        self.note(Finding::of(case, outcome)?)
+        let found = Finding::of(case, outcome)?;
+        self.keep_spare(&found);
+        self.note(found)
+    }
+
+    /// When there are too many, the most typical runs go. So a frequent cause does not push a rare one out.
+    fn keep_spare(&mut self, found: &Finding) {
+        if found.may_be_consequence() || self.accepts(found) {
+            return;
+        }
+        let spares = self.spares.entry(found.violation.signature().to_owned()).or_default();
+        spares.push((found.ingredients(&self.subject), found.clone()));
+        if spares.len() == SPARES_MAX {
+            let mut counts = BTreeMap::<String, usize>::new();
+            spares
+                .iter()
+                .flat_map(|(own, _)| own)
+                .for_each(|one| *counts.entry(one.clone()).or_default() += 1);
+            spares.sort_by_cached_key(|(own, _)| own.iter().map(|one| counts[one].pow(4)).sum::<usize>());
+            spares.truncate(SPARES_MAX * 3 / 4);
+        }
+    }
+
+    /// Takes a run with the signature of these shrunk findings that lacks an ingredient of each. It may show another bug.
+    #[doc(hidden)]
+    pub fn take_unexplained(&mut self, causes: &[Finding]) -> Option<Finding> {
+        let needs = Vec::from_iter(causes.iter().map(|cause| cause.ingredients(&self.subject)));
+        let spares = self.spares.get_mut(causes.first()?.violation.signature())?;
+        // A setting often stays in a shrunk case only for the timing, so a missing step counts more.
+        let distance = |own: &BTreeSet<String>| {
+            let weight = |need: &String| if need.contains('=') { 1 } else { 3 };
+            needs.iter().map(|needs| needs.difference(own).map(weight).sum::<usize>()).min()
+        };
+        spares.retain(|(own, _)| distance(own) > Some(0));
+        spares.sort_by_cached_key(|(own, found)| (distance(own), std::cmp::Reverse(found.weight())));
+        spares.pop().map(|(_, found)| found)
     }
 
     /// The findings or the warnings, whichever this one belongs to.

@@ -1,11 +1,15 @@
 //! Shrinks the case of a finding, as long as it ends with the same signature.
 
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
 use rafture_adaptor::host::Nodes;
 
 use crate::ProtocolError;
-use crate::case::{Action, Case, Step};
+use crate::case::{Action, Case, Step, Until};
 use crate::play::play;
 use crate::search::Finding;
+use crate::story::is_stuck;
 use crate::subject::Subject;
 use crate::target::Target;
 
@@ -16,6 +20,10 @@ struct Shrinker<'a> {
     nodes: &'a mut dyn Nodes,
     subject: &'a Subject,
     best: Finding,
+    /// Each that was the best one before, in order.
+    earlier: Vec<Finding>,
+    /// The hashes of the cases that were run. Later rounds come back to many of them.
+    tried: BTreeSet<u64>,
     has_time: &'a mut dyn FnMut() -> bool,
 }
 
@@ -29,23 +37,48 @@ pub fn shrink(
     finding: Finding,
     has_time: &mut dyn FnMut() -> bool,
 ) -> Result<Finding, ProtocolError> {
-    let mut shrinker = Shrinker { nodes, subject, best: finding, has_time };
-    for reseeds in [0, RESEEDS] {
-        loop {
-            let before = shrinker.best.case.clone();
-            shrinker.remove_kinds()?;
-            shrinker.remove_steps(reseeds)?;
-            shrinker.simplify_cluster(reseeds)?;
-            shrinker.simplify_steps()?;
-            if shrinker.best.case == before {
-                break;
-            }
+    let mut shrinker =
+        Shrinker { nodes, subject, best: finding, earlier: Vec::new(), tried: BTreeSet::new(), has_time };
+    // Most of a stuck run is the wait for its limit.
+    if is_stuck(&shrinker.best.violation) && shrinker.try_change(|case| case.is_hasty = true)? {
+        shrinker.shrink()?;
+        if shrinker.confirm()? {
+            return Ok(shrinker.best);
         }
     }
-    Ok(shrinker.best)
+    shrinker.shrink().map(|()| shrinker.best)
 }
 
 impl Shrinker<'_> {
+    fn shrink(&mut self) -> Result<(), ProtocolError> {
+        self.keep_last_steps()?;
+        for reseeds in [0, RESEEDS] {
+            loop {
+                let before = self.best.case.clone();
+                self.remove_kinds()?;
+                self.remove_steps(reseeds)?;
+                self.simplify_cluster(reseeds)?;
+                self.simplify_steps()?;
+                if self.best.case == before {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Goes back to a case that also fails with the whole limit. Returns whether the smallest one does.
+    fn confirm(&mut self) -> Result<bool, ProtocolError> {
+        let (mut earlier, mut is_smallest) = (std::mem::take(&mut self.earlier), true);
+        while self.best.case.is_hasty
+            && !self.take_if_same(Case { is_hasty: false, ..self.best.case.clone() })?
+        {
+            earlier.truncate(earlier.len().div_ceil(2));
+            (self.best, is_smallest) = (earlier.pop().expect("the first case is not hasty"), false);
+        }
+        Ok(is_smallest)
+    }
+
     /// Takes the changed case if it fails in the same way.
     fn try_change(&mut self, change: impl FnOnce(&mut Case)) -> Result<bool, ProtocolError> {
         let mut case = self.best.case.clone();
@@ -54,9 +87,15 @@ impl Shrinker<'_> {
         if case == self.best.case || !(self.has_time)() || case.fit(self.subject).is_err() {
             return Ok(false);
         }
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((case.to_string(), case.is_hasty));
+        Ok(self.tried.insert(hash) && self.take_if_same(case)?)
+    }
+
+    fn take_if_same(&mut self, case: Case) -> Result<bool, ProtocolError> {
         let outcome = play(self.nodes, self.subject, &case, false)?;
         let same = Finding::of(case, &outcome).filter(|found| found.violation.is_like(&self.best.violation));
         let Some(found) = same else { return Ok(false) };
+        self.earlier.push(self.best.clone());
         (self.best.violation, self.best.case) = (found.violation, found.case);
         Ok(true)
     }
@@ -84,10 +123,25 @@ impl Shrinker<'_> {
         Ok(false)
     }
 
+    /// The last steps are often enough. Such trials are short, and a success makes all later ones short too.
+    fn keep_last_steps(&mut self) -> Result<(), ProtocolError> {
+        let length = self.best.case.steps.len();
+        for kept in [4, 8, 16, 32].into_iter().filter(|kept| 2 * kept <= length) {
+            let cut = |case: &mut Case| {
+                case.steps.drain(..length - kept);
+                case.steps[0].until = Some(Until::Leader);
+            };
+            if self.try_change(cut)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Most steps of a long case are of kinds that it does not need at all.
     fn remove_kinds(&mut self) -> Result<(), ProtocolError> {
         let names = self.best.case.steps.iter().filter_map(|step| step.action.name().map(str::to_owned));
-        for name in names.collect::<std::collections::BTreeSet<_>>() {
+        for name in names.collect::<BTreeSet<_>>() {
             self.try_change(|case| {
                 case.steps
                     .iter_mut()
@@ -134,9 +188,10 @@ impl Shrinker<'_> {
                 })?;
             }
         }
-        let fewest = self.subject.description.nodes.iter().copied().min().unwrap_or(1);
-        if fewest < self.best.case.nodes {
-            self.try_with_seeds(0, 4 * reseeds, |case| case.nodes = fewest)?;
+        for fewer in BTreeSet::from_iter(self.subject.description.nodes.iter().copied()) {
+            if fewer < self.best.case.nodes {
+                self.try_with_seeds(0, 4 * reseeds, |case| case.nodes = fewer)?;
+            }
         }
         Ok(())
     }

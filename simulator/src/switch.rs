@@ -29,7 +29,8 @@ switches! {
     Fault: Kill "kill", PowerLoss "power-loss", Pause "pause", SlowDisk "slow-disk", Clock "clock",
         Partition "partition", Loss "loss", Hold "hold", Delay "delay", Duplicate "duplicate";
     Feature: Read "read", Snapshot "snapshot", Transfer "transfer", Change "change",
-        JointChange "joint-change", Learners "learners", Rejoin "rejoin", Retry "retry";
+        JointChange "joint-change", Learners "learners", Rejoin "rejoin", Retry "retry",
+        SingleVoter "single-voter", Threads "threads";
     Check: Failure "failure", ElectionSafety "one-leader", Term "term", Vote "vote", Commit "commit",
         Completeness "durable", Log "log", State "state", Quorum "quorum", OwnTerm "own-term",
         Progress "progress", Answer "answer", Once "once", FreshRead "fresh-read", CatchUp "catch-up",

@@ -1,5 +1,6 @@
 //! Stores the case and the page of each finding, and prints it.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -7,10 +8,12 @@ use rafture_checker::raft::rules::STEPS;
 use rafture_reports::store::replace;
 use rafture_reports::text_drawing::plain;
 use rafture_reports::{counted, visible};
+use rafture_simulator::scenario::course;
 use rafture_simulator::{Case, Known, Outcome, ProtocolError, Subject, Violation, diagram, page};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
+use super::lesson;
 use super::program::Adaptor;
 use crate::command_line::{as_started, quoted};
 use crate::error::Error;
@@ -62,6 +65,8 @@ pub(super) struct Shown<'a> {
     pub(super) is_known: bool,
     /// The settings that all its runs had.
     pub(super) needs: Vec<String>,
+    /// Further cases with this signature, each with what it does not need.
+    pub(super) others: Vec<(&'a Case, BTreeSet<String>)>,
     pub(super) runs: u64,
     pub(super) seen: Seen,
 }
@@ -99,6 +104,18 @@ pub(crate) struct Line {
     after: Vec<String>,
     pub(crate) case: PathBuf,
     pub(crate) page: Option<PathBuf>,
+    #[serde(default)]
+    stacks: Vec<String>,
+    #[serde(default)]
+    others: Vec<Other>,
+}
+
+/// A case with the same signature that may show another bug.
+#[derive(Serialize, Deserialize)]
+struct Other {
+    without: BTreeSet<String>,
+    case: PathBuf,
+    command: String,
 }
 
 impl Printer<'_> {
@@ -157,7 +174,15 @@ impl Printer<'_> {
     }
 
     pub(super) fn print(&self, shown: &Shown<'_>) -> Result<(), Error> {
-        let Shown { violation, case, outcome, standing, is_known, ref needs, runs, seen } = *shown;
+        let Shown { violation, case, outcome, standing, is_known, ref needs, ref others, runs, seen } =
+            *shown;
+        let other = |(case, without): &(&Case, BTreeSet<String>)| {
+            self.save(violation.signature(), case).map(|(case, command)| Other {
+                without: without.clone(),
+                case,
+                command,
+            })
+        };
         let (file, command) = self.save(violation.signature(), case)?;
         let page_file = file.with_file_name("report.html");
         if let Some(outcome) = outcome {
@@ -189,11 +214,16 @@ impl Printer<'_> {
                 .collect(),
             case: file,
             page: outcome.map(|_| page_file),
+            stacks: outcome.map(|outcome| outcome.stacks.clone()).unwrap_or_default(),
+            others: others.iter().map(other).collect::<Result<_, _>>()?,
         };
         if self.json {
             println!("{}", serde_json::to_string(&line).map_err(std::io::Error::other)?);
         } else {
-            let text = line.text(violation, &case.cluster(self.subject));
+            let lesson = outcome
+                .filter(|_| self.adaptor.lab.is_some())
+                .map(|outcome| lesson::of(violation, outcome, &course::beyond_tester(case)));
+            let text = line.text(violation, &case.cluster(self.subject), lesson.unwrap_or_default());
             text.iter().for_each(|line| println!("{}", plain(line)));
         }
         if let Some(warning) = self.known.warning_of_breadth(violation, self.subject.name(), case) {
@@ -209,7 +239,7 @@ impl Line {
         output.split(|&byte| byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok())
     }
 
-    fn text(&self, violation: &Violation, cluster: &str) -> Vec<String> {
+    fn text(&self, violation: &Violation, cluster: &str, lesson: Vec<String>) -> Vec<String> {
         let runs = counted(self.runs, "run");
         if self.known {
             return vec![format!("known: {} in {runs}", self.signature)];
@@ -228,6 +258,7 @@ impl Line {
         lines.extend(self.after.iter().map(|passed| format!("  it may be a consequence of {passed}")));
         lines.push(format!("  with {cluster}"));
         lines.extend(self.schedule.iter().map(|step| format!("    {step}")));
+        lines.extend(lesson.into_iter().chain(stacks(&self.stacks)));
         lines.push(match &self.page {
             Some(page) => format!("  page: {}", page.display()),
             None => {
@@ -238,9 +269,23 @@ impl Line {
         if !self.needs.is_empty() {
             lines.push(format!("  its line for --known: {} with {}", self.signature, self.needs.join(" ")));
         }
-        lines.extend([format!("  repeat: {}", as_started(&self.command)), String::new()]);
+        lines.push(format!("  repeat: {}", as_started(&self.command)));
+        for Other { without, command, .. } in &self.others {
+            let without = Vec::from_iter(without.iter().map(String::as_str)).join(", ");
+            lines
+                .push(format!("  also without {without}, which may be another bug: {}", as_started(command)));
+        }
+        lines.push(String::new());
         lines
     }
+}
+
+/// The first stacks, for the terminal.
+pub(super) fn stacks(all: &[String]) -> impl Iterator<Item = String> {
+    const SHOWN: usize = 20;
+    let heading = (!all.is_empty()).then(|| "  where the threads wait:".to_owned());
+    let rest = (all.len() > SHOWN).then(|| format!("    and at {} more places", all.len() - SHOWN));
+    heading.into_iter().chain(all.iter().take(SHOWN).map(|stack| format!("    {stack}"))).chain(rest)
 }
 
 /// Other cases get other names, so a command stays right.
@@ -251,7 +296,7 @@ fn name(signature: &str, case: &str) -> String {
     format!("{letters}-{:08x}", sum.sum())
 }
 
-fn write(file: &Path, text: &str) -> Result<(), Error> {
+pub(super) fn write(file: &Path, text: &str) -> Result<(), Error> {
     let written =
         fs::create_dir_all(file.parent().unwrap_or(file)).and_then(|()| replace(file, text.as_bytes()));
     written.map_err(|source| Error::UnwritableFile(file.to_owned(), source))

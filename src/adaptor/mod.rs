@@ -6,9 +6,14 @@
 //! | `search` | runs a search on several threads, within a budget |
 //! | `findings` | stores and prints what was found |
 //! | `scenarios` | runs and prints the named scenarios, also without an adaptor |
+//! | `lab`, `lesson` | `--lab`: its scenarios, and its explanations |
+//! | `go_sources` | the copy of the Go package |
 //! | `template` | what `rafture init --adaptor` writes |
 
 pub(crate) mod findings;
+mod go_sources;
+mod lab;
+mod lesson;
 mod program;
 pub(crate) mod scenarios;
 mod search;
@@ -47,47 +52,56 @@ pub(crate) struct AdaptorArguments {
     #[arg(
         long,
         value_name = "COMMAND",
+        group = "library",
         conflicts_with_all = ["vary", "time_limit", "workload", "interval", "election_timeout", "heartbeat"]
     )]
     adaptor: Option<String>,
+    /// A solution of MIT's Raft lab (6.5840 or 6.824), unchanged: runs the lab's scenarios, then searches
+    #[arg(
+        long,
+        value_name = "FOLDER",
+        group = "library",
+        conflicts_with_all = ["vary", "time_limit", "workload", "interval", "election_timeout", "heartbeat", "defect"]
+    )]
+    lab: Option<String>,
     /// Search for this long [default: 1m, or no limit with --seeds or --cpu-time]
-    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "adaptor", conflicts_with = "scenario")]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "library", conflicts_with = "scenario")]
     budget: Option<Span>,
     /// Search until rafture and the adaptor have used this much CPU time, however busy the machine is
-    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "adaptor", conflicts_with = "scenario")]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "library", conflicts_with = "scenario")]
     #[arg(alias = "processor-time")]
     cpu_time: Option<Span>,
     /// Go on until a signature matches this regular expression; other violations still fail the search; repeatable
-    #[arg(long, value_name = "PATTERN", value_parser = pattern, requires = "adaptor", conflicts_with_all = ["scenario", "keep_going"])]
+    #[arg(long, value_name = "PATTERN", value_parser = pattern, requires = "library", conflicts_with_all = ["scenario", "keep_going"])]
     look_for: Vec<Regex>,
     /// Go on after a finding, and keep the smallest case of each signature
-    #[arg(long, requires = "adaptor", conflicts_with = "scenario")]
+    #[arg(long, requires = "library", conflicts_with = "scenario")]
     keep_going: bool,
     /// A file with one accepted finding on each line, such as `fresh-read with lease=true`; only other findings fail
-    #[arg(long, value_name = "FILE", requires = "adaptor", conflicts_with = "scenario")]
+    #[arg(long, value_name = "FILE", requires = "library", conflicts_with = "scenario")]
     known: Option<PathBuf>,
     /// Fail also for a rule that is stricter than safety, such as a next index behind the match index; otherwise that is a warning
-    #[arg(long, requires = "adaptor")]
+    #[arg(long, requires = "library")]
     strict: bool,
     /// Repeat a case that a search has saved
     #[arg(
         long,
         value_name = "FILE",
-        requires = "adaptor",
+        requires = "library",
         conflicts_with_all = ["budget", "cpu_time", "keep_going", "plain", "option", "seed", "seeds", "first", "nodes", "faults", "scenario"]
     )]
     case: Option<PathBuf>,
     /// Turn faults, features, calls or checks off, such as `kill,match-index`
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "adaptor")]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "library")]
     without: Vec<String>,
     /// Give a setting of the adaptor one value in all runs; repeatable
-    #[arg(long, alias = "set", value_name = "NAME=VALUE", requires = "adaptor")]
+    #[arg(long, alias = "set", value_name = "NAME=VALUE", requires = "library")]
     option: Vec<String>,
     /// Folder of all runs; the case and the page of each finding go into STORE/NAME/findings
-    #[arg(long, default_value = "runs", value_name = "FOLDER", requires = "adaptor")]
+    #[arg(long, default_value = "runs", value_name = "FOLDER", requires = "library")]
     store: PathBuf,
     /// Name of the folder in the store
-    #[arg(long, default_value = "sim", value_name = "NAME", requires = "adaptor")]
+    #[arg(long, default_value = "sim", value_name = "NAME", requires = "library")]
     name: String,
 }
 
@@ -142,12 +156,27 @@ impl Shared {
 
 impl AdaptorArguments {
     pub(crate) fn is_given(&self) -> bool {
-        self.adaptor.is_some()
+        self.adaptor.is_some() || self.lab.is_some()
+    }
+
+    /// The flags that change a scenario, each after a space.
+    fn narrowing(&self) -> String {
+        let flags = [("option", &self.option), ("without", &self.without)];
+        let flags = flags.into_iter().flat_map(|(name, values)| {
+            values.iter().map(move |value| format!(" --{name} {}", quoted(value)))
+        });
+        flags.chain(self.strict.then(|| " --strict".into())).collect()
     }
 
     /// The library as the flags narrow it.
     fn subject(&self, shared: &Shared, instance: &mut Instance) -> Result<Subject, Error> {
-        let mut subject = instance.subject()?;
+        let mut subject = instance.subject().map_err(|error| match &self.lab {
+            // Go's own words are on the terminal already, with their line breaks.
+            Some(folder) if instance.nodes.program().is_some_and(|program| program.has_died()) => {
+                Error::Cluster(format!("cannot run the solution in `{folder}`; the lines above say why"))
+            }
+            _ => error,
+        })?;
         let mut narrow = || {
             self.without.iter().try_for_each(|name| subject.turn_off(name.trim()))?;
             shared.nodes.map_or(Ok(()), |nodes| subject.fix_nodes(nodes))?;
@@ -199,7 +228,10 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared) -> Result<
         let all = scenario::all().into_iter().map(|one| [one.name, one.source, one.summary]);
         return Ok(scenarios::list(all, shared.json));
     }
-    let adaptor = Adaptor::new(arguments.adaptor.as_deref().unwrap_or_default(), shared.defect, !is_one_run)?;
+    let command =
+        arguments.lab.as_deref().map(lab::command).transpose()?.or_else(|| arguments.adaptor.clone());
+    let mut adaptor = Adaptor::new(&command.unwrap_or_default(), shared.defect, !is_one_run)?;
+    adaptor.lab.clone_from(&arguments.lab);
     let mut instance = adaptor.start(true)?;
     let subject = arguments.subject(shared, &mut instance)?;
     if let Some(warning) = known.warning_of_library(subject.name()) {
@@ -215,11 +247,18 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared) -> Result<
         json: shared.json,
     };
     if let Some(scenarios) = scenarios {
+        let is_whole_lab = adaptor.lab.is_some() && scenarios.len() > 1;
+        let scenarios = if is_whole_lab { scenario::course::scenarios(&subject) } else { scenarios };
         return scenarios::run(&scenarios, instance, &subject, shared);
     }
     if let Some(case) = case {
         return replay(case, instance, &printer, shared.trace);
     }
+    let of_lab = adaptor
+        .lab
+        .as_ref()
+        .map(|_| lab::scenarios(&mut instance, &printer, shared.first_seed(), &arguments.narrowing()));
+    let of_lab = of_lab.transpose()?;
     let has_other_limit = shared.seeds.is_some() || arguments.cpu_time.is_some();
     let limits = Limits {
         budget: arguments.budget.map(|budget| budget.0).or((!has_other_limit).then_some(BUDGET)),
@@ -227,10 +266,16 @@ pub(crate) fn simulate(arguments: &AdaptorArguments, shared: &Shared) -> Result<
         runs: shared.seeds,
         threads: shared.jobs(),
         keeps_going: arguments.keep_going,
+        expects_answers: of_lab != Some(Verdict::Valid) || scenario::course::replicates(&subject),
         stop: adaptor.stop.clone(),
     };
     let search = Search::new(&subject, shared.first_seed()).accepting(&known);
-    search::search(instance, &printer, search, &limits)
+    let verdict = search::search(instance, &printer, search, &limits)?;
+    if of_lab == Some(Verdict::Invalid) && verdict != Verdict::Invalid {
+        printer.say("invalid: the search has found nothing, but a scenario has failed");
+        return Ok(Verdict::Invalid);
+    }
+    Ok(verdict)
 }
 
 fn replay(
@@ -246,7 +291,7 @@ fn replay(
     }
     let outcome = play(&mut *instance.nodes, printer.subject, &case, true).map_err(harness)?;
     drop(instance);
-    for event in outcome.events.iter().filter(|_| is_traced) {
+    for event in outcome.trace().iter().filter(|_| is_traced) {
         if printer.json { eprintln!("{event}") } else { println!("{event}") }
     }
     for warning in &outcome.warnings {
@@ -265,6 +310,7 @@ fn replay(
         standing,
         is_known: standing == Standing::Accepted,
         needs: Vec::new(),
+        others: Vec::new(),
         runs: 1,
         seen: findings::Seen::default(),
     })?;

@@ -1,12 +1,15 @@
 //! Starts an adaptor. The built-in node runs in this process, and any other adaptor is a program.
 
+use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use nix::sys::prctl::set_child_subreaper;
 use nix::sys::signal::Signal;
 use nix::time::{ClockId, clock_getcpuclockid};
 use nix::unistd::Pid;
@@ -20,7 +23,7 @@ use tokio::sync::watch;
 use crate::command_line::quoted;
 use crate::error::{Error, require};
 use crate::interrupt;
-use crate::line_program::Process;
+use crate::line_program::{Pipes, Process};
 use crate::run::process;
 
 /// The longest time for a reply. For the first one, it begins again whenever the program writes to standard error.
@@ -35,6 +38,8 @@ const SCRATCH_PREFIX: &str = "rafture-adaptor-";
 /// What `--adaptor` names.
 pub(crate) struct Adaptor {
     command: String,
+    /// The folder of `--lab`.
+    pub(super) lab: Option<String>,
     defect: Option<Defect>,
     /// Says when the user has pressed Ctrl-C.
     pub(crate) stop: watch::Receiver<bool>,
@@ -45,7 +50,79 @@ pub(crate) struct Adaptor {
 /// A running adaptor. Its program and its files are gone when this is dropped.
 pub(crate) struct Instance {
     pub(crate) nodes: Box<dyn Nodes>,
-    program: Option<(Process, TempDir, File)>,
+    program: Option<(Rc<RefCell<Program>>, TempDir, File)>,
+}
+
+/// The process of an adaptor. After it has died, the next run starts a new one.
+struct Program {
+    line: String,
+    scratch: PathBuf,
+    process: Process,
+    pipes: Pipes,
+    pin: Pin,
+    /// The first request, which a new process gets too.
+    greeting: Option<Vec<u8>>,
+    has_died: bool,
+    /// The CPU time of the processes that have died.
+    earlier: Duration,
+    finishes_runs: bool,
+}
+
+impl Program {
+    fn start(line: String, scratch: PathBuf, finishes_runs: bool) -> io::Result<Program> {
+        let mut command = Command::new("sh");
+        // Otherwise the order of Python's sets of strings differs from process to process.
+        command.args(["-c", &line]).env(SCRATCH, &scratch).env("PYTHONHASHSEED", "0");
+        let (process, pipes) = Process::start(command)?;
+        let (pin, earlier) = (Pin::new(process.id()), Duration::ZERO);
+        Ok(Program {
+            line,
+            scratch,
+            process,
+            pipes,
+            pin,
+            greeting: None,
+            has_died: false,
+            earlier,
+            finishes_runs,
+        })
+    }
+
+    fn restart(&mut self) -> Result<(), String> {
+        self.pin.release();
+        let new = Program::start(self.line.clone(), self.scratch.clone(), self.finishes_runs);
+        let new = new.map_err(|error| format!("cannot start again: {error}"))?;
+        let mut old = std::mem::replace(self, new);
+        (self.earlier, self.pipes.stop) = (old.cpu_time(), old.pipes.stop.take());
+        self.exchange(&old.greeting.unwrap_or_default()).map(drop)
+    }
+
+    fn exchange(&mut self, request: &[u8]) -> Result<String, String> {
+        let is_new_run = request.starts_with(br#"{"type":"reset""#);
+        if is_new_run {
+            if self.has_died {
+                self.restart()?;
+            }
+            self.pipes.stop.take_if(|_| self.finishes_runs);
+            self.pipes.forget_errors();
+            self.pin.release_if_due();
+        }
+        let time = if self.greeting.is_some() { REPLY_TIME } else { FIRST_REPLY_TIME };
+        self.greeting.get_or_insert_with(|| request.to_vec());
+        let reply = self.pipes.ask(request, time).map_err(|(what, words)| what + &words);
+        if is_new_run {
+            self.pin.hold();
+        }
+        reply.inspect_err(|what| self.has_died = Remote::is_death(what))
+    }
+
+    /// Children that have ended, such as a compiler, do not count.
+    fn cpu_time(&self) -> Duration {
+        // Only the first thread of each process has a clock by its number.
+        let clocks =
+            threads(self.process.id()).into_iter().filter_map(|thread| clock_getcpuclockid(thread).ok());
+        self.earlier + clocks.filter_map(|clock| clock.now().ok()).map(Duration::from).sum::<Duration>()
+    }
 }
 
 impl Adaptor {
@@ -59,16 +136,21 @@ impl Adaptor {
             "`--defect` is for the built-in node (hint: --adaptor rafture)",
         )?;
         process::end_with_parent(Signal::SIGTERM);
+        // Without it, `time` misses the programs that a shell has started.
+        let _ = set_child_subreaper(true);
         let stop = interrupt::watch(if finishes_runs {
             "the findings so far are printed"
         } else {
             "the adaptor is stopped"
         })?;
-        Ok(Adaptor { command: command.to_owned(), defect, stop, finishes_runs })
+        Ok(Adaptor { command: command.to_owned(), lab: None, defect, stop, finishes_runs })
     }
 
     /// The flags that name it.
     pub(super) fn flags(&self) -> String {
+        if let Some(folder) = &self.lab {
+            return format!("--lab {}", quoted(folder));
+        }
         let defect = self.defect.map(|defect| format!(" --defect {defect}")).unwrap_or_default();
         format!("--adaptor {}{defect}", quoted(&self.command))
     }
@@ -88,33 +170,15 @@ impl Adaptor {
         } else {
             self.command.clone()
         };
-        let mut command = Command::new("sh");
-        // Otherwise the order of Python's sets of strings differs from process to process.
-        command.args(["-c", &line]).env(SCRATCH, scratch.path()).env("PYTHONHASHSEED", "0");
-        let (process, mut pipes) = Process::start(command)?;
+        let mut program = Program::start(line, scratch.path().to_owned(), self.finishes_runs)?;
         if is_first {
-            pipes.expect_progress();
+            program.pipes.expect_progress();
         }
-        pipes.stop = Some(self.stop.clone());
-        let finishes_runs = self.finishes_runs;
-        let (mut pin, mut time) = (Pin::new(process.id()), FIRST_REPLY_TIME);
-        let exchange = move |request: &[u8]| {
-            let is_new_run = request.starts_with(br#"{"type":"reset""#);
-            if is_new_run {
-                pipes.stop.take_if(|_| finishes_runs);
-                pipes.forget_errors();
-                pin.release_if_due();
-            }
-            let reply = pipes.ask(request, std::mem::replace(&mut time, REPLY_TIME));
-            if is_new_run {
-                pin.hold();
-            }
-            reply.map_err(|(what, words)| what + &words)
-        };
-        Ok(Instance {
-            nodes: Box::new(Remote::new(Box::new(exchange))),
-            program: Some((process, scratch, lock)),
-        })
+        program.pipes.stop = Some(self.stop.clone());
+        let program = Rc::new(RefCell::new(program));
+        let shared = Rc::clone(&program);
+        let remote = Remote::new(Box::new(move |request| shared.borrow_mut().exchange(request)));
+        Ok(Instance { nodes: Box::new(remote), program: Some((program, scratch, lock)) })
     }
 }
 
@@ -144,13 +208,10 @@ impl Instance {
         Subject::of(&mut *self.nodes).map_err(super::harness)
     }
 
-    /// The CPU time of this thread and of the program so far. Children that have ended, such as a compiler, do not count.
+    /// The CPU time of this thread and of the program so far.
     pub(super) fn cpu_time(&self) -> Duration {
-        // Only the first thread of each process has a clock by its number.
-        let threads = self.program.iter().flat_map(|(process, ..)| threads(process.id()));
-        let clocks = threads.filter_map(|thread| clock_getcpuclockid(thread).ok());
-        let clocks = clocks.chain([ClockId::CLOCK_THREAD_CPUTIME_ID]);
-        clocks.filter_map(|clock| clock.now().ok()).map(Duration::from).sum()
+        let own = ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default();
+        own + self.program.as_ref().map(|(program, ..)| program.borrow().cpu_time()).unwrap_or_default()
     }
 }
 

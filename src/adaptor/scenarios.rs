@@ -10,8 +10,8 @@ use rafture_simulator::Subject;
 use rafture_simulator::scenario::{self, Ending, Scenario};
 use serde_json::{Value, json};
 
-use super::Shared;
 use super::program::Instance;
+use super::{Shared, findings};
 use crate::error::Error;
 
 /// The results so far, as text and as JSON.
@@ -84,7 +84,19 @@ pub(super) fn run(
     for scenario in scenarios {
         let (name, began, seed) = (scenario.name, Instant::now(), shared.first_seed());
         let ending = scenario::run(scenario, &mut *instance.nodes, subject, seed, shared.trace);
-        let (outcome, expected) = match ending.map_err(|error| Error::Cluster(format!("{name}: {error}")))? {
+        let ending = match ending {
+            Ok(ending) => ending,
+            Err(error) => {
+                // Ctrl-C also ends here, and the results so far must not be lost.
+                drop(instance);
+                if !results.objects.is_empty() {
+                    results.verdicts.push(Verdict::Harness);
+                    results.print(shared);
+                }
+                return Err(Error::Cluster(format!("{name}: {error}")));
+            }
+        };
+        let (outcome, expected) = match ending {
             Ending::Played(outcome, expected) => (outcome, expected),
             Ending::Skipped(lack) => {
                 results.lines.push(format!("{name:<28} skipped: it needs {lack}"));
@@ -95,7 +107,8 @@ pub(super) fn run(
         let finding = outcome.violation.as_ref().map(ToString::to_string).or(expected);
         let (simulated_s, messages) = (outcome.time as f64 / 1e6, outcome.messages);
         let warnings = outcome.warnings.iter().map(ToString::to_string).collect();
-        results.lines.extend(outcome.events.iter().map(ToString::to_string));
+        results.lines.extend(outcome.trace());
+        results.lines.extend(findings::stacks(&outcome.stacks).filter(|_| shared.trace));
         results.add(Played { name, began, finding, simulated_s, messages }, ("warnings", warnings), "");
         let new = outcome.warnings.iter().filter(|warning| warned.insert(warning.signature().to_owned()));
         results.lines.extend(new.map(|warning| format!("  warning: {warning}")));

@@ -30,6 +30,12 @@ const WARNING_SHRINK_RUNS: u32 = 200;
 const SHRINK_TIME: Duration = Duration::from_secs(6);
 /// The least time for all findings together, also after a short search.
 const SHRINK_TIME_MIN: Duration = Duration::from_secs(15);
+/// Shrinking ends with the budget. But a late finding gets at least this time.
+const GRACE_TIME: Duration = Duration::from_secs(5);
+/// A search that keeps going leaves at most this share of its budget for shrinking.
+const RESERVED_SHARE: f64 = 0.25;
+/// So many further runs of a signature are shrunk, because they may have other causes.
+const OTHER_CAUSES: usize = 3;
 /// A case is run this many times until it counts as one that does not repeat.
 const REPLAYS: usize = 3;
 
@@ -40,6 +46,8 @@ pub(super) struct Limits {
     pub(super) runs: Option<u64>,
     pub(super) threads: usize,
     pub(super) keeps_going: bool,
+    /// A solution of the first part of the lab only elects, and its scenarios have shown that it does.
+    pub(super) expects_answers: bool,
     pub(super) stop: watch::Receiver<bool>,
 }
 
@@ -56,6 +64,8 @@ struct Work<'a> {
     /// The part of that in which they have shrunk cases.
     shrinking_cpu_time: AtomicU64,
     is_over: AtomicBool,
+    /// The findings that will be shrunk after a search that keeps going.
+    unshrunk: AtomicU64,
     seen: Mutex<BTreeMap<(String, bool), Seen>>,
     /// The files with the first case of each new finding. They are removed when the findings are printed.
     drafts: Mutex<Vec<PathBuf>>,
@@ -78,6 +88,7 @@ pub(super) fn search(
         cpu_time: AtomicU64::new(0),
         shrinking_cpu_time: AtomicU64::new(0),
         is_over: AtomicBool::new(false),
+        unshrunk: AtomicU64::new(0),
         seen: Mutex::default(),
         drafts: Mutex::default(),
     };
@@ -117,7 +128,7 @@ pub(super) fn search(
             Verdict::Invalid,
             format!("nothing that --look-for asks for, but {}", counted(unsought, "other finding")),
         ),
-        0 if totals.acknowledged == 0 => {
+        0 if totals.acknowledged == 0 && limits.expects_answers => {
             (Verdict::Vacuous, "no request was ever done (hint: `rafture doctor --adaptor`)".into())
         }
         0 => (Verdict::Valid, "no new finding".into()),
@@ -158,11 +169,20 @@ impl Work<'_> {
         self.printer.standing(&found.violation, &found.case, found.may_be_consequence(), found.is_warning())
     }
 
+    /// What is left of the time limits, if up to `reserved` is set aside. `None` without such a limit.
+    fn time_left(&self, reserved: Duration) -> Option<Duration> {
+        let limits = [(self.limits.budget, self.began.elapsed()), (self.limits.cpu_time, self.cpu_time())];
+        let left = |limit: Duration, used: Duration| {
+            limit.saturating_sub(used + reserved.min(limit.mul_f64(RESERVED_SHARE)))
+        };
+        limits.into_iter().filter_map(|(limit, used)| Some(left(limit?, used))).min()
+    }
+
     fn goes_on(&self) -> bool {
-        let Limits { budget, cpu_time, runs, stop, .. } = self.limits;
+        let Limits { runs, stop, .. } = self.limits;
         let number = self.runs.fetch_add(1, Relaxed);
-        let has_time = budget.is_none_or(|budget| self.began.elapsed() < budget)
-            && cpu_time.is_none_or(|time| self.cpu_time() < time);
+        let reserved = SHRINK_TIME_MIN * self.unshrunk.load(Relaxed) as u32;
+        let has_time = self.time_left(reserved) != Some(Duration::ZERO);
         let has_runs = runs.is_none_or(|runs| number < runs);
         (number == 0 || has_time) && has_runs && !self.is_over.load(Relaxed) && !*stop.borrow()
     }
@@ -214,8 +234,9 @@ impl Work<'_> {
 
     fn shrink_a_little(&self, instance: &mut Instance, found: Finding) -> Result<(), ProtocolError> {
         let (began, mut left) = (Instant::now(), 0..FIRST_SHRINK_RUNS);
-        let smaller =
-            shrink(&mut *instance.nodes, self.printer.subject, found, &mut || left.next().is_some())?;
+        let time = self.time_left(Duration::ZERO).map_or(Duration::MAX, |left| left.mul_f64(RESERVED_SHARE));
+        let mut has_time = || left.next().is_some() && began.elapsed() < time && !*self.limits.stop.borrow();
+        let smaller = shrink(&mut *instance.nodes, self.printer.subject, found, &mut has_time)?;
         self.shrinking.fetch_add(began.elapsed().as_micros() as u64, Relaxed);
         self.search().improve(smaller);
         Ok(())
@@ -237,6 +258,33 @@ impl Work<'_> {
         let is_done =
             !self.limits.keeps_going && new().next().is_some() && self.printer.sought.iter().all(has);
         self.is_over.fetch_or(is_done, Relaxed);
+        self.unshrunk.store(if self.limits.keeps_going { new().count() as u64 } else { 0 }, Relaxed);
+    }
+
+    /// A smaller case may break the adaptor, or be one that is accepted. Then the larger one stays.
+    fn shrunk(&self, instance: &mut Instance, found: Finding, runs: u32, time: Duration) -> Finding {
+        let (began, mut left) = (Instant::now(), 0..runs);
+        let mut has_time = || left.next().is_some() && began.elapsed() < time && !*self.limits.stop.borrow();
+        let smaller = shrink(&mut *instance.nodes, self.printer.subject, found.clone(), &mut has_time).ok();
+        smaller.filter(|smaller| self.standing(smaller) == self.standing(&found)).unwrap_or(found)
+    }
+
+    /// Shrunk cases with the signature of `found`. Each lacks something that `found` and the others need.
+    fn other_causes(&self, instance: &mut Instance, found: &Finding, time: Duration) -> Vec<Finding> {
+        let (end, mut causes) = (Instant::now() + time, vec![found.clone()]);
+        let ingredients = |one: &Finding| one.ingredients(self.printer.subject);
+        for left in (1..=OTHER_CAUSES as u32).rev() {
+            let Some(spare) = self.search().take_unexplained(&causes) else { break };
+            let other = self.shrunk(
+                instance,
+                spare,
+                SHRINK_RUNS,
+                end.saturating_duration_since(Instant::now()) / left,
+            );
+            causes.extract_if(1.., |cause| ingredients(&other).is_subset(&ingredients(cause))).for_each(drop);
+            causes.push(other);
+        }
+        causes.split_off(1)
     }
 
     /// Shrinks each finding, and prints it. Returns the standing of each.
@@ -254,6 +302,7 @@ impl Work<'_> {
         // Small cases need less than their share, and leave the rest to the large ones.
         new.sort_by_key(|found| found.case.size());
         let time = (SHRINK_TIME * count).clamp(searched / 3, searched).max(SHRINK_TIME_MIN);
+        let time = self.time_left(Duration::ZERO).map_or(time, |left| time.min(left.max(GRACE_TIME)));
         if time > SHRINK_TIME_MIN && count > 0 && !*self.limits.stop.borrow() {
             let (findings, seconds) = (counted(u64::from(count), "finding"), time.as_secs());
             tracing::info!("shrinking {findings} for at most {seconds} s; Ctrl-C ends that early");
@@ -262,7 +311,7 @@ impl Work<'_> {
         let warnings = others.iter().filter(|found| self.standing(found) == Standing::Warning).count();
         let (mut all, mut shares) = (Vec::new(), count + warnings as u32);
         for found in others.into_iter().chain(new) {
-            let (nodes, standing) = (&mut *instance.nodes, self.standing(&found));
+            let standing = self.standing(&found);
             let runs = match standing {
                 Standing::New => SHRINK_RUNS,
                 Standing::Warning => WARNING_SHRINK_RUNS,
@@ -270,24 +319,25 @@ impl Work<'_> {
             };
             let share = end.saturating_duration_since(Instant::now()) / shares.max(1);
             shares -= u32::from(runs > 0);
-            let (deadline, mut left) = (Instant::now() + share, 0..runs);
-            let mut has_time =
-                || left.next().is_some() && Instant::now() < deadline && !*self.limits.stop.borrow();
-            // A smaller case may break the adaptor, or be one that is accepted. Then the larger one is printed.
-            let smaller = shrink(nodes, printer.subject, found.clone(), &mut has_time).ok();
-            let found = smaller.filter(|smaller| self.standing(smaller) == standing).unwrap_or(found);
+            let (began, has_others) =
+                (Instant::now(), self.limits.keeps_going && standing == Standing::New && found.runs > 1);
+            let found =
+                self.shrunk(&mut instance, found, runs, if has_others { share * 2 / 3 } else { share });
+            let others = has_others
+                .then(|| self.other_causes(&mut instance, &found, share.saturating_sub(began.elapsed())));
+            let nodes = &mut *instance.nodes;
             let mut replays =
                 (0..REPLAYS).map_while(|_| play(nodes, printer.subject, &found.case, true).ok());
             let signature = found.violation.signature();
             let outcome = replays.find(|outcome| {
                 outcome.violation.as_ref().is_some_and(|again| again.signature() == signature)
             });
-            all.push((found, outcome));
+            all.push((found, outcome, others.unwrap_or_default()));
         }
         // A closed output ends this process at once, so the program must be gone before that.
         drop(instance);
-        all.sort_by(|(one, _), (other, _)| seconds(one).total_cmp(&seconds(other)));
-        for (found, outcome) in &all {
+        all.sort_by(|(one, ..), (other, ..)| seconds(one).total_cmp(&seconds(other)));
+        for (found, outcome, others) in &all {
             let violation =
                 outcome.as_ref().and_then(|outcome| outcome.violation.as_ref()).unwrap_or(&found.violation);
             let standing = self.standing(found);
@@ -298,10 +348,13 @@ impl Work<'_> {
                 standing,
                 is_known: standing == Standing::Accepted || standing == Standing::Unsought && count > 0,
                 needs: found.shared_settings(),
+                others: Vec::from_iter(others.iter().map(|other| {
+                    (&other.case, &found.ingredients(printer.subject) - &other.ingredients(printer.subject))
+                })),
                 runs: found.runs,
                 seen: seen(found),
             })?;
         }
-        Ok(all.iter().map(|(found, _)| self.standing(found)).collect())
+        Ok(all.iter().map(|(found, ..)| self.standing(found)).collect())
     }
 }

@@ -9,6 +9,7 @@ use clap::ValueEnum;
 use rafture_adaptor::SOURCES;
 use rafture_checker::verdict::Verdict;
 
+use super::go_sources;
 use crate::command_line::{as_started, quoted};
 use crate::error::Error;
 
@@ -42,8 +43,12 @@ fn files(language: Language) -> Vec<(String, String)> {
             ("rafture_adaptor.py", include_str!("../../adaptors/python/rafture_adaptor.py").into()),
         ],
         Language::Go => vec![
-            run(&building("go build -o adaptor .", "./adaptor")),
-            ("go.mod", "module adaptor\n\ngo 1.19\n".into()),
+            run("exec sh rafture/run"),
+            (
+                "go.mod",
+                "module adaptor\n\ngo 1.25\n\nrequire rafture v0.0.0\n\nreplace rafture => ./rafture\n"
+                    .into(),
+            ),
             ("main.go", include_str!("template/main.go").into()),
         ],
         Language::Rust => vec![
@@ -53,6 +58,9 @@ fn files(language: Language) -> Vec<(String, String)> {
         ],
     };
     let own = own.into_iter().map(|(name, text)| (name.to_owned(), text));
+    let package = if matches!(language, Language::Go) { go_sources::PACKAGE } else { &[] };
+    let own =
+        own.chain(package.iter().map(|&(path, text)| (path.replacen("go/", "rafture/", 1), text.to_owned())));
     own.chain(matches!(language, Language::Rust).then(interface).into_iter().flatten()).collect()
 }
 

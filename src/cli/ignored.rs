@@ -46,12 +46,13 @@ fn modes<'a>(command: &Command, value: &dyn Fn(&str) -> Option<&'a str>) -> Vec<
     let is_turned = |name, on| value(name).map(boolean) == Some(Ok(on));
     match command {
         Command::Sim(_) => {
-            let is_built_in = !has("adaptor");
+            let is_built_in = !has("adaptor lab");
             let is_one_run = has("case") || is_built_in && has("seed");
             vec![
                 (is_built_in, "without `--adaptor`", "budget processor-time look-for keep-going known"),
                 (is_built_in, "without `--adaptor`", "strict case without set store name"),
                 (has("adaptor"), "with `--adaptor`", "plain"),
+                (has("lab"), "with `--lab`", "plain"),
                 (has("scenario"), "with `--scenario`", "time-limit workload interval threads"),
                 (has("scenario"), "with `--scenario`", "election-timeout heartbeat store name"),
                 (has("scenario") && is_built_in, "with `--scenario`", "first nodes faults"),

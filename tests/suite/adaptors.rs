@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::command::{Ended, end, rafture, skip};
 
-fn shipped(name: &str) -> PathBuf {
+pub(crate) fn shipped(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("adaptors").join(name)
 }
 
@@ -21,13 +21,13 @@ pub(crate) fn has(program: &str, argument: &str) -> bool {
 }
 
 /// A command in `folder`, with an adaptor.
-fn with(folder: &Path, arguments: &str, adaptor: impl AsRef<std::ffi::OsStr>) -> Command {
+pub(crate) fn with(folder: &Path, arguments: &str, adaptor: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = rafture(arguments);
     command.arg("--adaptor").arg(adaptor).current_dir(folder).env_remove("VERSION");
     command
 }
 
-fn findings(ended: &Ended) -> Vec<Value> {
+pub(crate) fn findings(ended: &Ended) -> Vec<Value> {
     ended.out.lines().map(|line| serde_json::from_str(line).expect("each line is a finding")).collect()
 }
 
@@ -355,6 +355,36 @@ fn an_adaptor_that_breaks_the_protocol_is_named_and_not_accused() {
     });
     let idle = end(&mut with(folder.path(), "sim --seeds 3 --without serves,majority", replies("{}")));
     assert_ends(&idle, 3, "no request was ever done");
+}
+
+#[test]
+fn an_adaptor_that_dies_is_a_finding_only_if_that_repeats() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let search = |at_proposal: &str| {
+        let adaptor = format!(
+            r#"read l; echo '{{"protocol":1,"name":"x","election_timeout":300000}}'
+            while read l; do case $l in *propose*) {at_proposal};; esac; echo '{{}}'; done"#
+        );
+        end(&mut with(folder.path(), "sim --jobs 1 --seeds 3", adaptor))
+    };
+    let always = search("echo boom >&2; exit 7");
+    assert_ends(&always, 1, "failure/died/propose");
+    assert_ends(&always, 1, "exit code 7; it wrote: boom");
+    assert_ends(&search("mkdir once && exit 7"), 4, "ended with exit code 7");
+}
+
+#[test]
+fn two_causes_of_one_signature_each_get_a_case() {
+    let adaptor = r#"read l; echo '{"protocol":1,"name":"x","election_timeout":300000,"calls":["one","two"],"without":["serves","majority"]}'
+        while read l; do case $l in *'"call"'*) echo '{"error":"boom"}';; *) echo '{}';; esac; done"#;
+    let folder = tempfile::tempdir().expect("a folder");
+    let ended = end(&mut with(folder.path(), "sim --jobs 1 --seeds 40 --keep-going --json", adaptor));
+    let [finding] = &findings(&ended)[..] else { panic!("{}{}", ended.out, ended.err) };
+    let text = |of: &Value| {
+        fs::read_to_string(folder.path().join(of["case"].as_str().expect("a path"))).expect("a case")
+    };
+    let (other, lacked) = (&finding["others"][0], finding["others"][0]["without"][0].to_string());
+    assert!(text(finding).contains(&lacked) && !text(other).contains(&lacked), "{finding}");
 }
 
 #[test]

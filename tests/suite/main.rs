@@ -14,6 +14,7 @@ mod etcd;
 mod exact;
 mod fault_cases;
 mod faults;
+mod go;
 mod hosts;
 mod maelstrom;
 mod nights;

@@ -98,6 +98,24 @@ pub trait Nodes {
     fn step(&mut self, at: Moment, input: Input<Opaque>, report: &mut Report) -> Result<(), Stop>;
     /// See [`Adaptor::crash`].
     fn crash(&mut self, at: Moment, power_loss: bool) -> Result<(), Stop>;
+    /// The further abilities of an adaptor that is a program.
+    #[doc(hidden)]
+    fn program(&mut self) -> Option<&mut dyn Program> {
+        None
+    }
+}
+
+/// What the protocol has beyond [`Adaptor`].
+#[doc(hidden)]
+pub trait Program {
+    /// The notes of the last reply.
+    fn take_notes(&mut self) -> Vec<String>;
+    /// Whether later requests say that the faults have ended.
+    fn set_healed(&mut self, is_healed: bool);
+    /// Asks where the threads of a node wait. The answer comes as notes, and a deadlock is a failure.
+    fn stacks(&mut self, at: Moment) -> Result<(), Stop>;
+    /// Whether the process has ended at the last request.
+    fn has_died(&self) -> bool;
 }
 
 /// The nodes of an adaptor in this process.

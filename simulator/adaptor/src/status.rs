@@ -13,6 +13,9 @@ pub struct Status {
     pub term: Option<u64>,
     /// Its role.
     pub role: Option<Role>,
+    /// In place of `role`, for a library that does not tell followers from candidates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leads: Option<bool>,
     /// The candidate that it has voted for in this term.
     pub vote: Option<NodeId>,
     /// The node that it takes for the leader.

@@ -17,7 +17,7 @@ mod samples;
 use rafture_adaptor::{Role, Status};
 
 use crate::node_set::{NODES_MAX, NodeSet};
-use crate::switch::Switches;
+use crate::switch::{Switch, Switches};
 use crate::violation::Violation;
 pub(crate) use lists::Lists;
 pub(crate) use logs::Logs;
@@ -98,7 +98,7 @@ impl Checks {
             statuses: Default::default(),
             lists: Lists::default(),
             logs: Logs::default(),
-            quorums: Quorums::new(initial),
+            quorums: Quorums::new(initial, switches.has(Switch::Threads)),
             samples: Samples::new(initial.len(), switches, changes_members),
             settled_voters: Default::default(),
             active: NodeSet::NONE,
@@ -126,7 +126,7 @@ impl Checks {
         after: &Status,
         found: &mut Vec<Violation>,
     ) {
-        if after.role != Some(Role::Follower) {
+        if after.role != Some(Role::Follower) || after.leads.is_some() {
             self.active = self.active | NodeSet::only(node);
         }
         if after.witness {
@@ -191,7 +191,7 @@ fn copy(from: &Status, to: &mut Status) {
     }
     (to.term, to.role, to.vote, to.leader) = (from.term, from.role, from.vote, from.leader);
     (to.last, to.commit, to.applied, to.hash) = (from.last, from.commit, from.applied, from.hash);
-    to.witness = from.witness;
+    (to.witness, to.leads) = (from.witness, from.leads);
     copy_list(&from.terms, &mut to.terms);
     copy_list(&from.voters, &mut to.voters);
     copy_list(&from.old_voters, &mut to.old_voters);

@@ -1,7 +1,8 @@
 //! What a leader may count: votes and entries that are on disk.
 //!
 //! Writes are opaque, but the simulator knows when they end. What a node's status gained in a step with a write is not on its disk until
-//! that write is done. All the rest is taken to be on disk. That may be too much, and then a check misses a bug. It is never too little.
+//! that write is done, unless the step also reports the end of an earlier write.
+//! All the rest is taken to be on disk. That may be too much, and then a check misses a bug. It is never too little.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,6 +23,10 @@ pub(crate) struct Quorums {
     votes: BTreeMap<(u64, NodeId), NodeSet>,
     /// The first leader of each term.
     leaders: BTreeMap<u64, usize>,
+    /// With threads, one step may handle several requests. Its status then shows only the last vote.
+    has_threads: bool,
+    /// The voters of each node before its last change. One thread may have counted with them before another one shows the result.
+    earlier_voters: [Option<(NodeSet, NodeSet)>; NODES_MAX],
 }
 
 /// The writes of a step.
@@ -72,8 +77,8 @@ impl Stored<&[u64]> {
 }
 
 impl Quorums {
-    pub(super) fn new(initial: NodeSet) -> Quorums {
-        Quorums { initial, ..Quorums::default() }
+    pub(super) fn new(initial: NodeSet, has_threads: bool) -> Quorums {
+        Quorums { initial, has_threads, ..Quorums::default() }
     }
 
     /// Notes the writes of a step of a running node, whose status went from `before` to `after`.
@@ -120,6 +125,9 @@ impl Quorums {
         let Transition { node, before, after, .. } = *step;
         if (before.term, before.vote) != (after.term, after.vote) {
             self.note_vote(node, after);
+        }
+        if self.has_threads && (step.changes_members() || !step.stays_leader()) {
+            self.earlier_voters[node] = step.stays_leader().then(|| self.voters(before));
         }
         if !leads(after) {
             return;
@@ -171,7 +179,9 @@ impl Quorums {
     /// A step may change the members after it has counted, or before.
     fn is_quorum(&self, step: &Transition<'_>, nodes: NodeSet) -> bool {
         let both = [step.before, step.after].map(|status| self.voters(status));
-        both.iter().any(|&(new, old)| nodes.is_majority_of(new) && nodes.is_majority_of(old))
+        both.iter()
+            .chain(&self.earlier_voters[step.node])
+            .any(|&(new, old)| nodes.is_majority_of(new) && nodes.is_majority_of(old))
     }
 
     fn all_voters(&self, step: &Transition<'_>) -> NodeSet {
@@ -185,7 +195,9 @@ impl Quorums {
             let disk = disk(voter);
             voter == step.node || disk.term > Some(term) || (disk.term, disk.vote) == (Some(term), Some(vote))
         };
-        let stored: NodeSet = self.votes.get(&(term, vote))?.iter().filter(is_stored).collect();
+        let voted =
+            if self.has_threads { NodeSet::first(NODES_MAX) } else { *self.votes.get(&(term, vote))? };
+        let stored: NodeSet = voted.iter().filter(is_stored).collect();
         (!self.is_quorum(step, stored)).then(|| {
             let (leader, voters) = (step.name(), self.all_voters(step));
             let sentence =
@@ -278,7 +290,7 @@ mod tests {
 
     /// Whether n1 may have the match index 3 for n2. n2 has gone through these statuses, with a write in its first step that is not done.
     fn may_match(follower: &[Status]) -> bool {
-        let mut quorums = Quorums::new(NodeSet::of_ids(&[1, 2]));
+        let mut quorums = Quorums::new(NodeSet::of_ids(&[1, 2]), false);
         for (number, pair) in follower.windows(2).enumerate() {
             quorums.wrote(1, if number == 0 { Wrote::Begun } else { Wrote::Nothing }, &pair[0], &pair[1]);
         }

@@ -167,6 +167,7 @@ fn count(lab: &mut Lab<'_>) -> Result<(), String> {
     ensure(lab.calls() <= 2 * 42, || format!("{} calls for ten commands", lab.calls()))?;
     lab.wait(100);
     lab.reset_message_count();
-    lab.wait(ELECTION);
+    // The labs count in a real second, however long the election timeout is.
+    lab.world.wait(lab.time(ELECTION).min(1_000_000));
     ensure(lab.calls() <= 2 * 60, || format!("{} calls in an idle second", lab.calls()))
 }

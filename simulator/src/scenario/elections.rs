@@ -26,7 +26,13 @@ pub(super) const SCENARIOS: [Scenario; 3] = [
 ];
 
 fn initial(lab: &mut Lab<'_>) -> Result<(), String> {
-    lab.one(3)?;
+    if lab.promises(Switch::Serves) {
+        lab.one(3)?;
+    } else {
+        // The first part of the lab has no commands.
+        lab.one_leader()?;
+        lab.wait(ELECTION);
+    }
     let leader = lab.one_leader()?;
     let term = lab.term(leader);
     ensure(term != Some(0), || "the term is 0".into())?;

@@ -8,8 +8,12 @@
 //! | `elections`, `agreement`, `persistence`, `snapshots` | labs 2A to 2D |
 //! | `service` | the key-value service of labs 3 and 4 |
 //! | `lessons` | what teaches Raft |
+//!
+//! `course` explains failures in the terms of the labs.
 
 mod agreement;
+#[doc(hidden)]
+pub mod course;
 mod elections;
 mod lab;
 mod lessons;
@@ -96,10 +100,25 @@ pub fn run(
             Need::On(_) | Need::Datagrams => {}
         }
     }
-    let mut lab = Lab::new(World::new(nodes, subject, &case, is_recorded));
+    let ending = play(World::new(nodes, subject, &case, is_recorded), script)?;
+    if let Ending::Played(outcome, _) = &ending {
+        outcome.confirm(|| match play(World::new(nodes, subject, &case, false), script) {
+            Ok(Ending::Played(again, _)) => Some(*again),
+            _ => None,
+        })?;
+    }
+    Ok(ending)
+}
+
+fn play(world: World<'_>, script: fn(&mut Lab<'_>) -> Result<(), String>) -> Result<Ending, ProtocolError> {
+    let mut lab = Lab::new(world);
     if !lab.has_roles() {
         return Outcome::of(lab.world).map(|_| Ending::Skipped("`role` in the status".into()));
     }
-    let expected = script(&mut lab).err();
-    Ok(Ending::Played(Box::new(Outcome::of(lab.world)?), expected))
+    let (expected, mut world) = (script(&mut lab).err(), lab.world);
+    let stacks =
+        if expected.is_some() && world.end.is_none() { world.stacks(world.cluster) } else { Vec::new() };
+    let mut outcome = Outcome::of(world)?;
+    outcome.stacks.extend(stacks);
+    Ok(Ending::Played(Box::new(outcome), expected))
 }

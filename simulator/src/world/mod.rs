@@ -1,11 +1,12 @@
 //! The simulated world and its virtual time: one event after the other.
 //!
 //! `steps` gives inputs to nodes and carries their outputs out. `network` decides the fate of messages. `node` has the clock and the disk
-//! of one node. Nothing here knows a library.
+//! of one node. `threads` has the extras for nodes with threads. Nothing here knows a library.
 
 mod network;
 mod node;
 mod steps;
+mod threads;
 
 use rafture_adaptor::host::{Nodes, Opaque, Stop};
 use rafture_adaptor::{Input, Micros, Start, Status};
@@ -63,6 +64,13 @@ pub(crate) struct World<'a> {
     pub(crate) core: NodeSet,
     /// The nodes that another node has listed as members.
     pub(crate) listed: NodeSet,
+    /// The last action, change of a status or end of a fault.
+    pub(crate) changed_at: Micros,
+    /// No fault lasts longer.
+    pub(crate) faulty_until: Micros,
+    /// The longest delay of a message without faults: in this run, and that the library allows.
+    pub(crate) latency: Micros,
+    pub(crate) latency_max: Micros,
     network: Network,
     start: Start,
     queue: Queue<Happening>,
@@ -79,6 +87,8 @@ pub(crate) struct World<'a> {
 pub(crate) enum End {
     Violation(Violation),
     Error(ProtocolError),
+    /// The process of the adaptor has ended. It is the violation if that repeats, and otherwise the error.
+    Death(Violation, ProtocolError),
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -150,6 +160,10 @@ impl<'a> World<'a> {
             configurations: vec![initial],
             core: initial,
             listed: initial,
+            changed_at: 0,
+            faulty_until: 0,
+            latency: case.latency,
+            latency_max: subject.latency().max(case.latency),
             network: Network::new(subject.description.network),
             start,
             queue: Queue::EMPTY,
@@ -180,8 +194,15 @@ impl<'a> World<'a> {
     /// Waits for an event, but not longer than `time`.
     pub(crate) fn wait_until(&mut self, until: &'a Until, time: Micros) {
         self.awaited = Some(until);
-        self.wait_for(time, |world| world.awaited.is_none());
+        self.wait_for(time, |world| world.awaited.is_none() || world.skips_wait());
         self.awaited = None;
+    }
+
+    /// Whether the case skips idle time, and nothing has changed for so long that nothing will.
+    pub(crate) fn skips_wait(&self) -> bool {
+        // A fault may show only when a timer expires.
+        let patience = if self.now < self.faulty_until { self.timeout * 5 / 4 } else { self.timeout / 6 };
+        self.case.skips_idle && self.now - self.changed_at > patience && !self.leaders().is_empty()
     }
 
     /// Waits until a condition holds, but not longer than `time`. Returns whether it holds.
@@ -226,12 +247,18 @@ impl<'a> World<'a> {
     /// The end of a fault that begins now.
     pub(crate) fn expiry(&mut self, lasts: Micros) -> Micros {
         let at = (self.now + lasts).min(NEVER);
+        self.faulty_until = self.faulty_until.max(at);
         self.queue.push(at, Happening::Expiry);
         at
     }
 
     /// Ends the faults that last until `time` at most.
     pub(crate) fn end_faults(&mut self, time: Micros) {
+        self.changed_at = self.now;
+        // Only a check or a storm ends faults before their time.
+        if time > self.now {
+            self.set_healed(true);
+        }
         for node in self.cluster.iter() {
             let (now, own) = (self.now, &mut self.nodes[node]);
             own.crash_in_step.take_if(|_| own.down_until <= time);
@@ -304,6 +331,15 @@ impl<'a> World<'a> {
         match result {
             Ok(()) => return true,
             Err(Stop::Failed(error)) => self.report(Violation::failure(node, &error).after(input)),
+            Err(Stop::Broken(text))
+                if input != "reset" && self.adaptor.program().is_some_and(|program| program.has_died()) =>
+            {
+                let (name, error) = (NodeSet::only(node), ProtocolError::new(text));
+                let mut violation =
+                    Violation::new(Switch::Failure, "died", name, format!("{name} failed: {error}"));
+                violation.time = self.now;
+                self.end.get_or_insert(End::Death(violation.after(input), error));
+            }
             Err(Stop::Broken(text)) => drop(self.end.get_or_insert(End::Error(ProtocolError::new(text)))),
         }
         false

@@ -145,7 +145,7 @@ impl World<'_> {
         let (to, sender) = (sent.to as usize - 1, &mut self.nodes[from]);
         let connection = self.network.links[from][to].connection;
         let envelope = Envelope { from, sent, source, sender_life: sender.life, connection };
-        let latency = self.case.latency;
+        let latency = self.latency;
         let (mut at, mut again) = (self.now + sender.random.between(latency / 4 + 1, latency), None);
         for fault in self.network.impairments.iter().filter(|fault| fault.hits(&envelope)) {
             match fault.effect {

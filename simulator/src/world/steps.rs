@@ -1,7 +1,7 @@
 //! The steps of nodes: an input goes to the adaptor, its outputs are carried out, and the checks see the result.
 
 use rafture_adaptor::host::{Moment, Opaque, Output, Report, Stop};
-use rafture_adaptor::{Answer, Input, NodeId, Status};
+use rafture_adaptor::{Answer, Input, NodeId, Role, Status};
 
 use super::network::Envelope;
 use super::node::Waiting;
@@ -133,7 +133,7 @@ impl World<'_> {
         self.give(node, Input::Tick);
     }
 
-    fn moment(&mut self, node: usize) -> Moment {
+    pub(super) fn moment(&mut self, node: usize) -> Moment {
         let own = &mut self.nodes[node];
         Moment { node: id(node), now: own.clock(self.now), random: own.random.next() as u32 }
     }
@@ -148,8 +148,17 @@ impl World<'_> {
 
     fn finish_step(&mut self, node: usize, input: &'static str, result: Result<(), Stop>) {
         self.counts.steps += 1;
+        if let Some(event) = self.events.as_mut().and_then(|events| events.last_mut())
+            && let Some(program) = self.adaptor.program()
+        {
+            event.set_notes(&program.take_notes());
+        }
+        self.nodes[node].inputs.add(input);
+        let (follows_write, input) = (input == "written", self.signed(input));
         let own = &mut self.nodes[node];
-        own.inputs.add(input);
+        if let Some(leads) = own.report.status.leads {
+            own.report.status.role = Some(if leads { Role::Leader } else { Role::Follower });
+        }
         let is_changed = !is_same(&own.report.status, &self.checks.statuses[node]);
         let result = result.and_then(|()| check_report(&own.report, is_changed).map_err(Stop::Broken));
         if !self.accept(node, input, result) {
@@ -174,8 +183,13 @@ impl World<'_> {
             if input != "start" {
                 let (before, after) = (&self.checks.statuses[node], &self.nodes[node].report.status);
                 self.checks.quorums.wrote(node, wrote, before, after);
+                if follows_write && wrote == Wrote::Begun {
+                    // A node with blocking writes shows the finished write only now, while it begins the next one.
+                    self.checks.quorums.wrote(node, Wrote::Nothing, before, after);
+                }
             }
             if is_changed {
+                self.changed_at = self.now;
                 self.observe(node, input);
             }
         }

@@ -1,149 +1,117 @@
 // An adaptor to begin with. Its protocol is the smallest that is correct: node 1 always leads, and a majority stores each command.
 //
-// Put your library in the place of that protocol. The manual has the interface: docs/adaptor-protocol.md.
+// Put your library in the place of that protocol. Its goroutines, timers and locks can stay as they are. See docs/go.md in the manual.
 package main
 
 import (
-	"encoding/json"
-	"fmt"
-	"os"
-	"sort"
+	"slices"
+	"sync"
+	"time"
+
+	"rafture"
 )
 
 const (
 	leader    = 1
-	heartbeat = 100_000 // in microseconds, like all times
+	heartbeat = 100 * time.Millisecond
 )
 
-type object = map[string]any
-
-// Without elections, a majority that lacks node 1 cannot serve. Remove "without" for a real library.
-var description = object{"protocol": 1, "name": "my-library", "election_timeout": 300_000, "without": []string{"majority"}}
-
-// request is one line from the simulator. Its type decides which fields it has.
-type request struct {
-	Type             string
-	Node, From       int
-	Now, Random      uint64
-	Voters           []int
-	Saved            []uint64
-	Message          message
-	Request, Command uint64
+// A test can give this to rafture.Search or rafture.Replay.
+var adaptor = rafture.Adaptor{
+	Name:            "my-library",
+	ElectionTimeout: 300 * time.Millisecond,
+	// Without elections, a majority that lacks node 1 cannot serve. Remove this for a real library.
+	Without: []string{"majority"},
+	// The import paths of your library. Goroutines switch and stall at its locks and channels.
+	Tested: []string{"main"},
+	Start:  start,
 }
 
-type message struct {
-	Kind  string
-	Log   []uint64
-	Count int // the commit index of an "append", or the stored entries of a "stored"
+func main() { rafture.Serve(adaptor) }
+
+type appendRequest struct {
+	Log    []uint64
+	Commit int
 }
 
-// reply is what a node does in one step.
-type reply struct {
-	Outputs  []object `json:"outputs,omitempty"`
-	Status   object   `json:"status,omitempty"`
-	Deadline uint64   `json:"deadline,omitempty"`
-	Error    string   `json:"error,omitempty"`
-}
-
-func (r *reply) add(output object) { r.Outputs = append(r.Outputs, output) }
-
-func (r *reply) send(to int, m message) {
-	r.add(object{"type": "send", "to": to, "message": m, "kind": m.Kind})
-}
-
-// node is all that a node has in memory. A crash drops it.
-type node struct {
-	voters  []int
+// replica is all that a node has in memory. A crash drops it.
+type replica struct {
+	node    *rafture.Node
+	mutex   sync.Mutex
 	log     []uint64
 	applied int
 	stored  []int             // for the leader: how many entries each voter has
 	waiting map[uint64]uint64 // the request that waits for each command
 }
 
-func (n *node) step(in request, out *reply) {
-	switch {
-	case in.Node == leader && (in.Type == "start" || in.Type == "tick"):
-		n.sendLog(in.Now, out)
-	case in.Node == leader && in.Type == "propose":
-		n.waiting[in.Command] = in.Request
-		n.store(in.Command, out)
-		n.sendLog(in.Now, out)
-	case in.Type == "propose":
-		out.add(object{"type": "fail", "request": in.Request})
-	case in.Message.Kind == "append":
-		for len(n.log) < len(in.Message.Log) {
-			n.store(in.Message.Log[len(n.log)], out)
-		}
-		n.apply(in.Message.Count, out)
-		out.send(in.From, message{Kind: "stored", Count: len(n.log)})
-	case in.Message.Kind == "stored":
-		n.stored[in.From-1] = in.Message.Count
-		counts := append([]int{}, n.stored...)
-		sort.Ints(counts)
-		n.apply(counts[(len(counts)-1)/2], out)
+func start(node *rafture.Node) rafture.Replica {
+	r := &replica{node: node, stored: make([]int, len(node.Voters)), waiting: map[uint64]uint64{}}
+	for _, command := range node.Saved {
+		r.log = append(r.log, command.(uint64))
 	}
-	// The more the status says, the more is checked. `rafture doctor --adaptor` lists what is missing.
-	out.Status = object{"role": "follower", "last": len(n.log), "commit": n.applied, "applied": n.applied}
-	if in.Node == leader {
-		out.Status["role"] = "leader"
+	if node.ID == leader {
+		for _, voter := range node.Voters {
+			go r.replicate(voter)
+		}
+	}
+	return r
+}
+
+func (r *replica) replicate(voter int) {
+	for range time.Tick(heartbeat) {
+		r.mutex.Lock()
+		request := appendRequest{slices.Clone(r.log), r.applied}
+		r.mutex.Unlock()
+		if count, ok := r.node.Call(voter, rafture.Message{Kind: "append", Body: request}, heartbeat); ok {
+			r.mutex.Lock()
+			r.stored[voter-1] = count.(int)
+			r.apply(slices.Sorted(slices.Values(r.stored))[(len(r.stored)-1)/2])
+			r.mutex.Unlock()
+		}
+	}
+}
+
+// Handle runs in a new goroutine for each input.
+func (r *replica) Handle(input rafture.Input) {
+	r.mutex.Lock()
+	defer r.mutex.Unlock()
+	switch {
+	case input.Type == "propose" && r.node.ID == leader:
+		r.waiting[input.Command] = input.Request
+		r.store(input.Command)
+	case input.Type == "propose":
+		r.node.Fail(input.Request)
+	case input.Type == "message":
+		request := input.Message.Body.(appendRequest)
+		for len(r.log) < len(request.Log) {
+			r.store(request.Log[len(r.log)])
+		}
+		r.apply(request.Commit)
+		r.node.Reply(input, rafture.Message{Kind: "stored", Body: len(r.log)})
+	}
+}
+
+// Status should say all that it can, because each part allows more checks. `rafture doctor --adaptor` lists what is missing.
+func (r *replica) Status(status *rafture.Status) {
+	*status = rafture.Status{Role: "follower", Last: uint64(len(r.log)), Commit: uint64(r.applied), Applied: uint64(r.applied)}
+	if r.node.ID == leader {
+		status.Role = "leader"
 	}
 }
 
 // store has the command on disk before any later message is sent.
-func (n *node) store(command uint64, out *reply) {
-	n.log = append(n.log, command)
-	out.add(object{"type": "write", "data": command, "sync": true})
+func (r *replica) store(command uint64) {
+	r.log = append(r.log, command)
+	r.node.WriteSync(command)
 }
 
-func (n *node) sendLog(now uint64, out *reply) {
-	out.Deadline = now + heartbeat
-	for _, voter := range n.voters {
-		out.send(voter, message{Kind: "append", Log: n.log, Count: n.applied})
-	}
-}
-
-func (n *node) apply(commit int, out *reply) {
-	for n.applied < commit {
-		command := n.log[n.applied]
-		n.applied++
-		out.add(object{"type": "apply", "command": command})
-		if request, ok := n.waiting[command]; ok {
-			out.add(object{"type": "ok", "request": request, "length": n.applied})
-		}
-	}
-}
-
-func answer(nodes map[int]*node, in request) (out any) {
-	defer func() {
-		if panicked := recover(); panicked != nil {
-			out = reply{Error: fmt.Sprint(panicked)}
-		}
-	}()
-	var result reply
-	switch in.Type {
-	case "describe":
-		return description
-	case "reset", "crash":
-		// The next start replaces the node.
-		return result
-	case "start":
-		nodes[in.Node] = &node{voters: in.Voters, log: in.Saved, stored: make([]int, len(in.Voters)), waiting: map[uint64]uint64{}}
-	}
-	nodes[in.Node].step(in, &result)
-	return result
-}
-
-func main() {
-	input, output, nodes := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout), map[int]*node{}
-	for input.More() {
-		var in request
-		err := input.Decode(&in)
-		if err == nil {
-			err = output.Encode(answer(nodes, in))
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
+func (r *replica) apply(commit int) {
+	for r.applied < commit {
+		command := r.log[r.applied]
+		r.applied++
+		r.node.Apply(command)
+		if request, ok := r.waiting[command]; ok {
+			r.node.OK(request, r.applied)
 		}
 	}
 }

@@ -1,0 +1,11 @@
+module adaptor
+
+go 1.26
+
+require (
+	go.etcd.io/raft/v3 v3.7.0
+	google.golang.org/protobuf v1.36.11
+	rafture v0.0.0
+)
+
+replace rafture => ../go

@@ -1,0 +1,3 @@
+module rafture
+
+go 1.25
