@@ -256,9 +256,9 @@ impl Search {
         // A setting often stays in a shrunk case only for the timing, so a missing step counts more.
         let distance = |own: &BTreeSet<String>| {
             let weight = |need: &String| if need.contains('=') { 1 } else { 3 };
-            needs.iter().map(|needs| needs.difference(own).map(weight).sum::<usize>()).min()
+            needs.iter().map(|needs| needs.difference(own).map(weight).sum::<usize>()).product::<usize>()
         };
-        spares.retain(|(own, _)| distance(own) > Some(0));
+        spares.retain(|(own, _)| distance(own) > 0);
         spares.sort_by_cached_key(|(own, found)| (distance(own), std::cmp::Reverse(found.weight())));
         spares.pop().map(|(_, found)| found)
     }
