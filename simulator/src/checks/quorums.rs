@@ -126,9 +126,7 @@ impl Quorums {
         if (before.term, before.vote) != (after.term, after.vote) {
             self.note_vote(node, after);
         }
-        if self.has_threads && (step.changes_members() || !step.stays_leader()) {
-            self.earlier_voters[node] = step.stays_leader().then(|| self.voters(before));
-        }
+        self.earlier_voters[node].take_if(|_| !step.stays_leader());
         if !leads(after) {
             return;
         }
@@ -147,6 +145,9 @@ impl Quorums {
             others.for_each(|follower| {
                 check_progress(step, follower, &disk(follower.node as usize - 1), found);
             });
+        }
+        if self.has_threads && step.stays_leader() && step.changes_members() {
+            self.earlier_voters[node] = Some(self.voters(before));
         }
     }
 
@@ -308,6 +309,23 @@ mod tests {
     #[test]
     fn what_a_step_without_a_write_gains_is_on_disk_although_another_write_is_under_way() {
         assert!(may_match(&[status(1, &[1]), status(1, &[1]), status(3, &[])]));
+    }
+
+    #[test]
+    fn with_threads_a_commit_may_show_only_after_the_next_membership_change() {
+        let leader = |voters: &[NodeId], commit| {
+            let mut status = status(3, &[1, 1, 1]);
+            (status.role, status.voters, status.commit) = (Some(Role::Leader), voters.to_vec(), Some(commit));
+            status
+        };
+        for has_threads in [false, true] {
+            let (mut quorums, mut found) = (Quorums::new(NodeSet::only(0), has_threads), Vec::new());
+            for pair in [leader(&[1], 1), leader(&[1, 2], 1), leader(&[2], 2)].windows(2) {
+                let step = Transition { node: 0, before: &pair[0], after: &pair[1], input: "" };
+                quorums.step(&step, &<[Status; NODES_MAX]>::default(), 1, &mut found);
+            }
+            assert_eq!(found.is_empty(), has_threads);
+        }
     }
 
     #[test]
