@@ -52,7 +52,6 @@ pub(crate) struct AdaptorArguments {
     #[arg(
         long,
         value_name = "COMMAND",
-        group = "library",
         conflicts_with_all = ["vary", "time_limit", "workload", "interval", "election_timeout", "heartbeat"]
     )]
     adaptor: Option<String>,
@@ -60,48 +59,48 @@ pub(crate) struct AdaptorArguments {
     #[arg(
         long,
         value_name = "FOLDER",
-        group = "library",
-        conflicts_with_all = ["vary", "time_limit", "workload", "interval", "election_timeout", "heartbeat", "defect"]
+        // clap waives `requires = "adaptor"` for a flag that conflicts with it, so the flags below work with a lab too.
+        conflicts_with_all = ["adaptor", "vary", "time_limit", "workload", "interval", "election_timeout", "heartbeat", "defect"]
     )]
     lab: Option<String>,
     /// Search for this long [default: 1m, or no limit with --seeds or --cpu-time]
-    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "library", conflicts_with = "scenario")]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "adaptor", conflicts_with = "scenario")]
     budget: Option<Span>,
     /// Search until rafture and the adaptor have used this much CPU time, however busy the machine is
-    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "library", conflicts_with = "scenario")]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit, requires = "adaptor", conflicts_with = "scenario")]
     #[arg(alias = "processor-time")]
     cpu_time: Option<Span>,
     /// Go on until a signature matches this regular expression; other violations still fail the search; repeatable
-    #[arg(long, value_name = "PATTERN", value_parser = pattern, requires = "library", conflicts_with_all = ["scenario", "keep_going"])]
+    #[arg(long, value_name = "PATTERN", value_parser = pattern, requires = "adaptor", conflicts_with_all = ["scenario", "keep_going"])]
     look_for: Vec<Regex>,
     /// Go on after a finding, and keep the smallest case of each signature
-    #[arg(long, requires = "library", conflicts_with = "scenario")]
+    #[arg(long, requires = "adaptor", conflicts_with = "scenario")]
     keep_going: bool,
     /// A file with one accepted finding on each line, such as `fresh-read with lease=true`; only other findings fail
-    #[arg(long, value_name = "FILE", requires = "library", conflicts_with = "scenario")]
+    #[arg(long, value_name = "FILE", requires = "adaptor", conflicts_with = "scenario")]
     known: Option<PathBuf>,
     /// Fail also for a rule that is stricter than safety, such as a next index behind the match index; otherwise that is a warning
-    #[arg(long, requires = "library")]
+    #[arg(long, requires = "adaptor")]
     strict: bool,
     /// Repeat a case that a search has saved
     #[arg(
         long,
         value_name = "FILE",
-        requires = "library",
+        requires = "adaptor",
         conflicts_with_all = ["budget", "cpu_time", "keep_going", "plain", "option", "seed", "seeds", "first", "nodes", "faults", "scenario"]
     )]
     case: Option<PathBuf>,
     /// Turn faults, features, calls or checks off, such as `kill,match-index`
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "library")]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "adaptor")]
     without: Vec<String>,
     /// Give a setting of the adaptor one value in all runs; repeatable
-    #[arg(long, alias = "set", value_name = "NAME=VALUE", requires = "library")]
+    #[arg(long, alias = "set", value_name = "NAME=VALUE", requires = "adaptor")]
     option: Vec<String>,
     /// Folder of all runs; the case and the page of each finding go into STORE/NAME/findings
-    #[arg(long, default_value = "runs", value_name = "FOLDER", requires = "library")]
+    #[arg(long, default_value = "runs", value_name = "FOLDER", requires = "adaptor")]
     store: PathBuf,
     /// Name of the folder in the store
-    #[arg(long, default_value = "sim", value_name = "NAME", requires = "library")]
+    #[arg(long, default_value = "sim", value_name = "NAME", requires = "adaptor")]
     name: String,
 }
 
