@@ -75,7 +75,8 @@ impl Floor {
         if self.unseen_ms > self.network_ms() {
             return Some(Figure::Syncs);
         }
-        (self.network_ms() > self.vendor.map_or(0.0, |vendor| vendor.shortest_ms)).then_some(Figure::RoundTrips)
+        (self.network_ms() > self.vendor.map_or(0.0, |vendor| vendor.shortest_ms))
+            .then_some(Figure::RoundTrips)
     }
 
     pub(crate) fn doubled(self, figure: Figure) -> Floor {
@@ -90,7 +91,9 @@ impl Floor {
     pub(crate) fn reason(self) -> String {
         let why = match self.figure() {
             Some(Figure::Syncs) => "twice the longest sync, because the files can miss rare stalls".into(),
-            Some(_) if self.loss_ms() > self.guidance_ms() => "the time to retransmit a lost heartbeat".into(),
+            Some(_) if self.loss_ms() > self.guidance_ms() => {
+                "the time to retransmit a lost heartbeat".into()
+            }
             Some(_) => "ten round trips, as the tuning guide of etcd asks".into(),
             None => format!("the guidance of {}", self.vendor.map_or("", |vendor| vendor.name)),
         };
