@@ -1,3 +1,5 @@
+// The log of the library, which only a trace shows.
+
 package main
 
 import "fmt"

@@ -1,3 +1,5 @@
+// Tests the deterministic runtime through the program rafture, with a node that is no Raft.
+
 package rafture_test
 
 import (
@@ -10,6 +12,7 @@ import (
 	"math/rand"
 	"regexp"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -179,5 +182,9 @@ func TestACaseHasTheSameChoicesInAnotherProcess(t *testing.T) {
 	t.Setenv("GOGC", "5")
 	if again := finding("--case", one.Case); again.Sentence != one.Sentence || other.Sentence == one.Sentence {
 		t.Fatalf("first: %v\nagain: %v\nanother seed: %v", one, again, other)
+	}
+	replay := &failing{T: t}
+	if rafture.Replay(replay, all, one.Case, "--store", t.TempDir()); !strings.Contains(replay.text, one.Sentence) {
+		t.Fatalf("Replay has not failed with %q:\n%s", one.Sentence, replay.text)
 	}
 }

@@ -48,9 +48,9 @@ func Search(t T, adaptor Adaptor, flags ...string) {
 }
 
 // Replay repeats a case.json that a search has saved, and fails the test if it still has a violation.
-func Replay(t T, adaptor Adaptor, file string) {
+func Replay(t T, adaptor Adaptor, file string, flags ...string) {
 	t.Helper()
-	Search(t, adaptor, "--case", file)
+	Search(t, adaptor, append([]string{"--case", file}, flags...)...)
 }
 
 func quoted(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
