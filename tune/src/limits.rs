@@ -175,3 +175,19 @@ impl Work<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_floor_outlasts_a_retransmission_unless_losses_were_measured() {
+        let floor = |loss| {
+            let mut files = Measurements::default();
+            files.loss = loss;
+            Floor::new(None, 30.0, Some(&files), Target::FalseElectionsPerHour(1.0), TIMEOUT_MS_MAX)
+        };
+        assert_eq!([None, Some(0.0), Some(0.01)].map(|loss| floor(loss).ms().round()), [390.0, 390.0, 0.0]);
+        assert!(floor(None).reason().ends_with("(the time to retransmit a lost heartbeat)"));
+    }
+}
