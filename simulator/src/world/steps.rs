@@ -154,7 +154,7 @@ impl World<'_> {
             event.set_notes(&program.take_notes());
         }
         self.nodes[node].inputs.add(input);
-        let (follows_write, input) = (input == "written", self.signed(input));
+        let (follows_write, input) = (input == "written", self.input_in_signature(input));
         let own = &mut self.nodes[node];
         if let Some(leads) = own.report.status.leads {
             own.report.status.role = Some(if leads { Role::Leader } else { Role::Follower });

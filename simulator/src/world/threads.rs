@@ -19,7 +19,7 @@ impl World<'_> {
     }
 
     /// The input as a part of signatures. A thread may do its work at any later input, and one bug would get many signatures.
-    pub(super) fn signed(&self, input: &'static str) -> &'static str {
+    pub(super) fn input_in_signature(&self, input: &'static str) -> &'static str {
         if self.switches.has(Switch::Threads) && input != "start" { "" } else { input }
     }
 

@@ -84,7 +84,7 @@ enum Purpose {
     /// Each night has this run.
     Reference,
     Drawn,
-    /// It answers a question of the night, and is deleted.
+    /// It answers a question of the night, and is deleted unless it comes to count.
     Trial,
 }
 
