@@ -51,8 +51,18 @@ DESCRIPTION = {
         "logCompactionSplit": [False, False, False, True],
         # Whether the list is a `SyncObjConsumer`.
         "consumer": [False, True],
-        # Who writes a dump: the node, a fork of it, or a `serializer` of the user, also with a `serializeChecker`. Or there are no files.
-        "dumps": ["node", "node", "node", "fork", "serializer", "checker", "memory"],
+        # Who writes a dump: the node, a fork of it, or a `serializer` of the user. That one may fail at times, or have a
+        # `serializeChecker`. Or there are no files.
+        "dumps": [
+            "node",
+            "node",
+            "node",
+            "fork",
+            "serializer",
+            "failing",
+            "checker",
+            "memory",
+        ],
         # Whether the last of the first nodes is read-only.
         "read_only_node": [False, False, False, False, True],
     },
@@ -94,8 +104,8 @@ class Node(Transport):
         me = None if self.me in self.readers else Peer(str(self.me))
         others = [Peer(str(node)) for node in sorted(self.known)]
         super().__init__(None, me, others)
-        application = Application(me, others, settings, self)
-        self.raft, self.list = application.raft, application.list
+        self.application = Application(me, others, settings, self)
+        self.raft, self.list = self.application.raft, self.application.list
         # The library has no public way to its log, its vote and its timers.
         self.inner: Json = self.raft.__dict__
         self.reported, self.length = self.list.commands, 0
@@ -217,7 +227,7 @@ class Node(Transport):
             for node in request["remove"]:
                 self.raft.removeNodeFromCluster(Peer(str(node)))
         elif request["name"] == "set-code-version":
-            self.raft.setCodeVersion(1)
+            self.application.upgrade()
         else:
             self.raft.transferLeadership()
 

@@ -26,9 +26,13 @@ class Commands:
     def length(self) -> int:
         return len(self.commands)
 
-    @replicated(ver=1)
-    def unused(self) -> None:
-        """With this method, the code has a second version to switch to."""
+    @replicated
+    def versioned(self) -> None:
+        """Does nothing, in the first version of the code."""
+
+    @replicated(ver=1)  # type: ignore[no-redef]
+    def versioned(self) -> None:  # noqa: F811 - the versions of a method have the same name
+        """Does nothing, in the second version of the code."""
 
 
 class Subclass(Commands, SyncObj):
@@ -62,7 +66,16 @@ class Application:
         self.list: Any = consumers[0] if has_consumer else self.raft
         # A dump has only the attributes that are set after the library's constructor.
         self.list.commands = []
-        self.is_saving = False
+        self.is_saving, self.may_fail = False, dumps == "failing"
+
+    def upgrade(self) -> None:
+        """Calls the method that has two versions, without a callback, and asks for the second version."""
+        # The library chooses the version at the call. Its answer would show that too, but at some later input.
+        key = "versioned" if self.list is self.raft else (id(self.list), "versioned")
+        if self.raft._getFuncName(key) != f"versioned_v{self.raft.getCodeVersion()}":
+            raise AssertionError("a call uses an old code version")
+        self.list.versioned()
+        self.raft.setCodeVersion(1)
 
     def storage(self, dumps: str) -> Json:
         """The options of the library for a value of the setting `dumps`."""
@@ -74,7 +87,7 @@ class Application:
             "fullDumpFile": f"{files}.dump",
             "useFork": dumps == "fork",
         }
-        if dumps in ("serializer", "checker"):
+        if dumps in ("serializer", "failing", "checker"):
             options.update(serializer=self.save, deserializer=self.load)
         if dumps == "checker":
             options.update(serializeChecker=self.check)
@@ -82,6 +95,8 @@ class Application:
 
     def save(self, path: str, data: Any) -> None:
         with open(path, "wb") as file:
+            if self.may_fail and not AROUND.is_done():
+                raise OSError("the disk is full")
             pickle.dump((self.list.commands, data), file)
         self.is_saving = True
 
