@@ -47,7 +47,7 @@ pub struct Case {
     /// The waits of its steps end early when the cluster is idle.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) skips_idle: bool,
-    /// The checks of liveness wait only a part of their time. That is enough for a trial of shrinking, but proves nothing.
+    /// The checks of liveness wait only a part of their time. That is enough for a trial, but proves nothing.
     #[serde(skip)]
     pub(crate) is_hasty: bool,
     pub(crate) steps: Vec<Step>,

@@ -56,6 +56,8 @@ pub(crate) enum Need {
     Named(String),
     /// Another value of this setting than its first.
     Setting(String),
+    /// Another number of nodes than the first of the description.
+    Nodes,
 }
 
 pub(crate) struct Generator<'a> {
@@ -97,6 +99,7 @@ struct Swarm {
 impl Generator<'_> {
     pub(crate) fn new_case(&mut self) -> Case {
         let (subject, nodes) = (self.subject, *self.random.pick(&self.subject.description.nodes));
+        let nodes = if self.avoided.contains(&Need::Nodes) { subject.description.nodes[0] } else { nodes };
         let mut case = Case::plain(subject, nodes, self.random.next() as u32);
         for (name, values) in &subject.description.settings {
             if !self.avoided.contains(&Need::Setting(name.clone())) {

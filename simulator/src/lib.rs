@@ -14,7 +14,7 @@
 //! | `play`, `members` | one run |
 //! | `generate`, `search`, `shrink`, `known` | which run comes next, how its case is shrunk, and what is accepted |
 //! | `testing` | all that in the tests of a library |
-//! | `record`, `story`, `diagram`, `page` | a run for people |
+//! | `record`, `label`, `story`, `diagram`, `page` | a run for people |
 //! | `remote` | an adaptor that is another program |
 //! | [`doctor`] | tries each part of an adaptor |
 //! | [`elections`] | outages and false elections, for `rafture tune` |
@@ -27,6 +27,7 @@ pub mod doctor;
 pub mod elections;
 mod generate;
 mod known;
+mod label;
 mod members;
 mod node_set;
 mod page;

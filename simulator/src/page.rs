@@ -47,10 +47,7 @@ pub fn page(
                 @if schedule.is_empty() { p { "No fault and no request." } }
                 ol { @for line in schedule { li { (line) } } }
                 h2 { "What happens" }
-                p.note {
-                    "Time runs down. A box is a node after a step: the input, its role and term, and the end of its log. Each entry shows its term, \
-                     and is filled if the node knows it to be committed. Most messages that change nothing are left out. Point at a step to see all of it."
-                }
+                p.note { "The legend is below the picture. Point at a step to see all of it." }
                 figure { (PreEscaped(diagram(violation, outcome))) }
                 @if !outcome.stacks.is_empty() {
                     h2 { "Where the threads wait" }

@@ -5,11 +5,15 @@ use std::fmt::{self, Write};
 use rafture_adaptor::{Micros, Role, Status};
 
 use crate::node_set::{NodeSet, id};
+use crate::violation::Violation;
 
 /// The text of a message is cut after this many characters.
 const TEXT_MAX: usize = 400;
 /// The most notes of one step.
 const NOTES_MAX: usize = 200;
+/// The first words of the outputs for the state machine.
+pub(crate) const APPLIES: &str = "applies ";
+pub(crate) const RESTORES: &str = "restores ";
 
 /// One thing that happened in a run. Its text is one line of the trace.
 #[derive(Debug, Clone, PartialEq)]
@@ -22,6 +26,10 @@ pub struct Event {
     pub(crate) title: String,
     /// The whole text of a message.
     pub(crate) text: String,
+    /// Its terms, indexes and flags.
+    pub(crate) label: String,
+    /// A violation of safety in this step, after which the run went on.
+    pub(crate) broken: Option<Box<Violation>>,
     /// For a message: the event in which it was sent.
     pub(crate) source: Option<usize>,
     /// The state after it, if that has changed.
@@ -64,6 +72,8 @@ impl Event {
             kind,
             title,
             text: String::new(),
+            label: String::new(),
+            broken: None,
             source: None,
             state: None,
             answers: Vec::new(),
@@ -74,6 +84,15 @@ impl Event {
 
     pub(crate) fn set_text(&mut self, text: Option<&str>) {
         self.text = cut(text.unwrap_or_default());
+        self.label = crate::label::label(&self.title, text.unwrap_or_default());
+    }
+
+    /// What it has done to the state machine and to clients, such as `applies 3 4, answers 4: length 2`.
+    pub(crate) fn effects(&self) -> String {
+        let applied = Vec::from_iter(self.outputs.iter().filter_map(|output| output.strip_prefix(APPLIES)));
+        let applied = (!applied.is_empty()).then(|| format!("{APPLIES}{}", applied.join(" ")));
+        let restored = self.outputs.iter().filter(|output| output.starts_with(RESTORES));
+        Vec::from_iter(restored.chain(&applied).chain(&self.answers).map(String::as_str)).join(", ")
     }
 
     pub(crate) fn set_notes(&mut self, notes: &[String]) {

@@ -3,6 +3,9 @@
 //! A shallow bug would end most runs and hide the deep ones. So runs go on after a known violation that has harmed no client yet. For
 //! each other known violation, many runs lack something that all its cases have.
 //!
+//! A stuck cluster costs many times as much as a healthy one. If such runs take much of the time, further runs are hasty: they wait for only a
+//! part of each limit. A hasty run proves nothing, so it is made again in full if it may show something new.
+//!
 //! Each case is new. Coverage-guided mutation of earlier cases found no more bugs here.
 //!
 //! A warning ends no run of a search. It is kept apart from a violation with the same signature, so it cannot hide that violation.
@@ -16,12 +19,15 @@ use crate::generate::{Generator, Need};
 use crate::known::{Known, need};
 use crate::play::Outcome;
 use crate::random::Random;
+use crate::story::is_stuck;
 use crate::subject::{Settings, Subject};
 use crate::switch::{Group, Switch};
 use crate::violation::Violation;
 
 /// So many runs of each signature are kept, because they may have different causes.
 const SPARES_MAX: usize = 200;
+/// Runs are hasty while those that ended stuck have taken more than this share of all steps.
+const STUCK_PERCENT_MAX: u64 = 25;
 
 /// A violation, and the smallest known case that ends with it.
 #[derive(Debug, Clone)]
@@ -65,8 +71,11 @@ pub struct Search {
     spares: BTreeMap<String, Vec<(BTreeSet<String>, Finding)>>,
     totals: Totals,
     kinds: Vec<String>,
-    /// A case that shows a violation without any before it. So far that violation is known only after others.
-    again: Option<Case>,
+    /// The steps of the runs that have waited for a whole limit in vain.
+    stuck_steps: u64,
+    may_hasten: bool,
+    /// Cases that come next: without haste, or without passing a violation that is known only after others.
+    again: Vec<Case>,
 }
 
 impl Finding {
@@ -103,6 +112,10 @@ impl Finding {
         self.settings.iter().filter(is_kept).map(|(name, value)| need(name, value)).collect()
     }
 
+    fn avoid_more(&mut self) {
+        self.avoidance += (1000 - self.avoidance) / 3;
+    }
+
     fn share_settings(&mut self, case: &Case) {
         self.settings.retain(|name, value| case.settings.get(name) == Some(value));
     }
@@ -135,7 +148,8 @@ impl Finding {
     fn needs_of_case(&self, subject: &Subject) -> Vec<Need> {
         let names = self.case.steps.iter().filter_map(|step| step.action.name());
         let settings = self.case.unusual_settings(subject).map(|(name, _)| Need::Setting(name.clone()));
-        names.map(|name| Need::Named(name.to_owned())).chain(settings).collect()
+        let nodes = (self.case.nodes != subject.description.nodes[0]).then_some(Need::Nodes);
+        names.map(|name| Need::Named(name.to_owned())).chain(settings).chain(nodes).collect()
     }
 }
 
@@ -151,7 +165,9 @@ impl Search {
             spares: BTreeMap::new(),
             totals: Totals::default(),
             kinds: Vec::new(),
-            again: None,
+            stuck_steps: 0,
+            may_hasten: false,
+            again: Vec::new(),
         }
     }
 
@@ -167,6 +183,13 @@ impl Search {
         Search { known: known.clone(), ..self }
     }
 
+    /// The same search, but with hasty runs. The caller must report only what the search keeps, and never the outcome of a run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hasty(self) -> Search {
+        Search { may_hasten: true, ..self }
+    }
+
     /// Whether the lines that were given to [`Search::accepting`] accept a finding.
     pub fn accepts(&self, found: &Finding) -> bool {
         self.known.accepts(found.violation.signature(), self.subject.name(), &found.case)
@@ -174,7 +197,7 @@ impl Search {
 
     /// The case of the next run.
     pub fn next_case(&mut self) -> Case {
-        if let Some(case) = self.again.take() {
+        if let Some(case) = self.again.pop() {
             return case;
         }
         let mut avoided = Vec::new();
@@ -197,6 +220,7 @@ impl Search {
                 && (!self.accepts(finding) || self.known.accepts(signature, self.subject.name(), &case))
         });
         case.passes = passable.map(|(signature, _)| signature.clone()).collect();
+        case.is_hasty = self.may_hasten && 100 * self.stuck_steps > STUCK_PERCENT_MAX * self.totals.steps;
         case
     }
 
@@ -217,17 +241,43 @@ impl Search {
                 finding.share_settings(&case);
             }
         }
-        for (warning, &place) in outcome.warnings.iter().zip(&outcome.warned_in) {
-            let own = Case { warnings: Some(vec![warning.signature().to_owned()]), ..case.clone() };
-            self.note(Finding::at(own, warning, place, outcome));
-        }
         let first = outcome.passed.first().and_then(|first| self.findings.get(first.signature()));
         if first.is_some_and(Finding::may_be_consequence) {
-            self.again = Some(Case { passes: Vec::new(), ..case.clone() });
+            self.again.push(Case { passes: Vec::new(), is_hasty: false, ..case.clone() });
         }
+        let warning = |(warning, &place): (&Violation, _)| {
+            let own = Case { warnings: Some(vec![warning.signature().to_owned()]), ..case.clone() };
+            Finding::at(own, warning, place, outcome)
+        };
+        let warnings = Vec::from_iter(outcome.warnings.iter().zip(&outcome.warned_in).map(warning));
+        if case.is_hasty {
+            self.add_hasty(case, outcome, &warnings);
+            return None;
+        }
+        warnings.into_iter().for_each(|warning| _ = self.note(warning));
         let found = Finding::of(case, outcome)?;
+        self.stuck_steps += if is_stuck(&found.violation) { outcome.steps } else { 0 };
         self.keep_spare(&found);
         self.note(found)
+    }
+
+    fn add_hasty(&mut self, case: Case, outcome: &Outcome, warnings: &[Finding]) {
+        let found = Finding::of(case.clone(), outcome);
+        // A violation of safety may have a new cause under a known signature, and its run is short.
+        if found.iter().any(|found| !is_stuck(&found.violation))
+            || found.iter().chain(warnings).any(|one| self.is_news(one))
+        {
+            self.again.push(Case { is_hasty: false, ..case });
+        } else if let Some(kept) = found.and_then(|found| self.findings.get_mut(found.violation.signature()))
+        {
+            kept.avoid_more();
+        }
+    }
+
+    /// Whether its signature is new, or was accepted in all cases but this one.
+    fn is_news(&self, found: &Finding) -> bool {
+        let all = if found.is_warning() { &self.warnings } else { &self.findings };
+        all.get(found.violation.signature()).is_none_or(|kept| self.accepts(kept) && !self.accepts(found))
     }
 
     /// When there are too many, the most typical runs go. So a frequent cause does not push a rare one out.
@@ -271,9 +321,7 @@ impl Search {
     /// Notes the finding of one run, and returns it if it is news.
     fn note(&mut self, found: Finding) -> Option<Finding> {
         let signature = found.violation.signature();
-        let all = if found.is_warning() { &self.warnings } else { &self.findings };
-        let is_news = all.get(signature).is_none_or(|kept| self.accepts(kept) && !self.accepts(&found));
-        if is_news {
+        if self.is_news(&found) {
             let settings = found.case.unusual_settings(&self.subject);
             let settings = settings.map(|(name, value)| (name.clone(), value.clone())).collect();
             let found = Finding { settings, needs: found.needs_of_case(&self.subject), ..found.clone() };
@@ -282,7 +330,7 @@ impl Search {
         }
         let kept = self.kept_with(&found).get_mut(signature)?;
         kept.runs += 1;
-        kept.avoidance += (1000 - kept.avoidance) / 3;
+        kept.avoid_more();
         self.improve(found);
         None
     }

@@ -2,7 +2,7 @@
 
 use rafture_adaptor::host::Host;
 use rafture_adaptor::{Adaptor, Description, Failure, Input, Role, Start, Step};
-use rafture_simulator::{Case, Subject, play};
+use rafture_simulator::{Case, Search, Subject, play};
 
 const TIMEOUT: u64 = 100_000;
 const CASE: &str = r#"{"case":1,"library":"restless","seed":1,"nodes":1,"settings":{},"latency":9,"sync":9,
@@ -56,4 +56,27 @@ fn the_name_of_the_rule_turns_the_check_off_unless_a_call_has_that_name() {
     assert_eq!(signature(2, &["calm"], &[]), None);
     assert_eq!(signature(2, &["leader-stability"], &[]), None);
     assert!(signature(2, &["leader-stability"], &["leader-stability"]).is_some());
+}
+
+#[test]
+fn a_hasty_search_saves_steps_on_a_stuck_cluster_and_keeps_only_cases_that_repeat() {
+    let mut host =
+        Host::new(Restless { description: Description::new("restless", TIMEOUT), timeouts_per_term: 1 });
+    let mut subject = Subject::of(&mut host).expect("a description");
+    subject.fix_nodes(1).and_then(|()| subject.keep_faults(&[])).expect("both are possible");
+    let [patient, hasty] = [Search::new(&subject, 1), Search::new(&subject, 1).hasty()].map(|mut search| {
+        for _ in 0..100 {
+            let case = search.next_case();
+            let outcome = play(&mut host, &subject, &case, false).expect("a run");
+            search.add(case, &outcome);
+        }
+        search
+    });
+    assert!(2 * hasty.totals().steps < patient.totals().steps);
+    let [found] = Vec::from_iter(hasty.findings())[..] else { panic!("{hasty:?}") };
+    let stored = Case::parse(&found.case.to_string()).expect("a case");
+    assert_eq!(
+        play(&mut host, &subject, &stored, false).expect("a run").violation.as_ref(),
+        Some(&found.violation)
+    );
 }

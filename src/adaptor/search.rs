@@ -82,7 +82,7 @@ pub(super) fn search(
         printer,
         limits,
         began: Instant::now(),
-        search: Mutex::new(search),
+        search: Mutex::new(search.hasty()),
         runs: AtomicU64::new(0),
         shrinking: AtomicU64::new(0),
         cpu_time: AtomicU64::new(0),

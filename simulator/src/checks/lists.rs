@@ -159,7 +159,7 @@ impl Lists {
             (
                 "length",
                 format!(
-                    "at entry {index}, {node} has applied {length} commands, but {other} had applied {other_length}"
+                    "at entry {index}, the list of {node} has the length {length}, but that of {other} had {other_length}"
                 ),
             )
         } else if hash.zip(other_hash).is_some_and(|(own, other)| own != other) {

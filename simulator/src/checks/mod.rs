@@ -88,7 +88,7 @@ pub(crate) fn committed(status: &Status) -> u64 {
 }
 
 /// The term of an entry in a log that ends at `last` with `terms`. `None` if the log does not have it any more, or not yet.
-fn term_at(last: Option<u64>, terms: &[u64], index: u64) -> Option<u64> {
+pub(crate) fn term_at(last: Option<u64>, terms: &[u64], index: u64) -> Option<u64> {
     terms.iter().rev().nth(last?.checked_sub(index)? as usize).copied()
 }
 

@@ -305,10 +305,17 @@ impl<'a> World<'a> {
 
     /// Ends the run with a violation, unless its check is off, the case passes it, or it is only a warning.
     pub(crate) fn report(&mut self, mut violation: Violation) {
-        if self.end.is_some() || !self.switches.has(violation.check) && violation.check != Switch::Failure {
+        violation.time = self.now;
+        if self.end.is_some() {
             return;
         }
-        violation.time = self.now;
+        if !self.switches.has(violation.check) && violation.check != Switch::Failure {
+            // A case can turn a check off to show the harm that follows. A check that the adaptor turns off does not apply.
+            if self.case.without.iter().any(|name| name == violation.check.name()) {
+                self.mark(&violation);
+            }
+            return;
+        }
         let signature = violation.signature();
         if let Some(last) = self.case.warnings.as_ref().filter(|_| violation.variant.is_some()) {
             if last.iter().any(|last| last == signature) {
@@ -321,8 +328,22 @@ impl<'a> World<'a> {
         {
             self.end = Some(End::Violation(violation));
         } else if self.passed.iter().all(|passed| passed.signature() != signature) {
+            self.mark(&violation);
             self.remark(|| format!("a known violation: {}", violation.sentence()));
             self.passed.push(violation);
+        }
+    }
+
+    /// Notes in the record that the last step has broken a rule of safety.
+    fn mark(&mut self, violation: &Violation) {
+        let step = self
+            .events
+            .iter_mut()
+            .flatten()
+            .rfind(|event| event.node.is_some() && event.kind != EventKind::Lost);
+        if let Some(step) = step.filter(|_| violation.variant.is_none() && !crate::story::is_stuck(violation))
+        {
+            step.broken.get_or_insert_with(|| Box::new(violation.clone()));
         }
     }
 

@@ -203,6 +203,7 @@ impl World<'_> {
             self.record(Some(envelope.to()), EventKind::Lost, || format!("never gets {}", envelope.title()))
         {
             event.source = Some(envelope.source);
+            event.set_text(envelope.sent.text.as_deref());
         }
         self.give_receipt(&envelope, false);
     }

@@ -9,7 +9,7 @@ use super::{NEVER, Storm, World};
 use crate::case::Until;
 use crate::checks::{Transition, Wrote, committed, is_same};
 use crate::node_set::{NODES_MAX, NodeSet, id};
-use crate::record::{EventKind, State};
+use crate::record::{APPLIES, EventKind, RESTORES, State};
 
 /// No index of a status is greater. The checks keep something for each index.
 const INDEX_MAX: u64 = 1 << 20;
@@ -364,8 +364,9 @@ fn describe(output: &Output) -> String {
     match output {
         Output::Send(sent) => format!("sends {} to n{}", sent.kind, sent.to),
         Output::Write { .. } => "writes".into(),
-        Output::Apply(command) => format!("applies {command}"),
-        Output::Restore(commands) => format!("restores {} commands", commands.len()),
+        Output::Apply(command) => format!("{APPLIES}{command}"),
+        Output::Restore(commands) if commands.len() <= 8 => format!("{RESTORES}{commands:?}"),
+        Output::Restore(commands) => format!("{RESTORES}{} commands", commands.len()),
         Output::Answer(request, Answer::Ok(length)) => format!("answers {request}: length {length}"),
         Output::Answer(request, Answer::Fail) => format!("refuses {request}"),
         Output::Answer(request, Answer::Unknown) => format!("answers {request}: unknown"),
