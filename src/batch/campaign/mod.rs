@@ -193,8 +193,12 @@ fn print_summary(folder: &Path, mut stored: StoredNight) {
 fn progress_line(stored: &StoredEntry) -> String {
     let Entry { verdict, title, seconds, cause, .. } = &stored.entry;
     let signatures = stored.facts.symptoms.iter().map(|symptom| symptom.signature.clone());
-    let why =
-        signatures.reduce(|all, next| format!("{all}, {next}")).or(cause.as_ref().map(ToString::to_string));
+    let why = signatures.reduce(|all, next| format!("{all}, {next}")).or_else(|| {
+        cause.as_ref().map(|cause| {
+            // A cause groups runs, so it has lost the numbers of its sentence.
+            if stored.entry.is_conclusive() { cause.to_string() } else { stored.entry.sentence.clone() }
+        })
+    });
     format!("{verdict} {title} in {seconds:.1} s{}", why.map(|why| format!(": {why}")).unwrap_or_default())
 }
 
