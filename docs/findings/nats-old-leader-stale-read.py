@@ -1,7 +1,7 @@
-"""Reads from a leader of a NATS stream that is cut off: `python3 THIS_FILE [nats-server]`.
+"""Reads from a leader of a NATS stream that is cut off: `python3 THIS_FILE [--control] [nats-server]`.
 
 Three servers run on loopback. Their routes go through relays, which can drop all data of one server.
-The exit code is 1 if the read is stale.
+The exit code is 1 if the read is stale. The control reads at a server of the majority.
 """
 
 import asyncio
@@ -85,9 +85,10 @@ async def test(clients: dict[str, int]) -> int:
     print(f"the leader {leader} is cut off")
     print(f"{other} acknowledges `new`:", await ask(clients[other], "key", "new"))
     last = json.dumps({"last_by_subj": "key"})
-    answer = await ask(clients[leader], "$JS.API.STREAM.MSG.GET.s", last)
+    reader = other if "--control" in sys.argv else leader
+    answer = await ask(clients[reader], "$JS.API.STREAM.MSG.GET.s", last)
     value = base64.b64decode(answer["message"]["data"]).decode()
-    print(f"after that, {leader} says that the last message is `{value}`")
+    print(f"after that, {reader} says that the last message is `{value}`")
     return int(value != "new")
 
 
@@ -127,5 +128,7 @@ async def main(program: str, folder: Path) -> int:
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as temporary:
-        chosen = sys.argv[1] if sys.argv[1:] else "nats-server"
+        chosen = next(
+            (one for one in sys.argv[1:] if one != "--control"), "nats-server"
+        )
         sys.exit(asyncio.run(main(chosen, Path(temporary))))

@@ -521,8 +521,15 @@ fn assert_has_known_findings(name: &str) {
         .map(|file| file.path())
         .filter(|file| file.extension().is_some_and(|end| end == "json"))
     {
-        let page = fs::read_to_string(case.with_extension("md")).expect("each case has a page");
-        if page.contains(&format!("--adaptor adaptors/{name}/run ")) {
+        let link = format!("({})", case.file_name().expect("a name").display());
+        let row = include_str!("../../docs/findings/README.md").lines().find(|row| row.contains(&link));
+        let page = fs::read_to_string(case.with_extension("md"))
+            .ok()
+            .or(row.map(Into::into))
+            .expect("a page or a row");
+        if page.contains(&format!("--adaptor adaptors/{name}/run "))
+            || page.starts_with(&format!("| {name} |"))
+        {
             let ended = end(with(folder.path(), "sim --json", &adaptor).arg("--case").arg(&case));
             assert_ends(&ended, 1, "\"repeats\":true");
             replayed += 1;

@@ -1,6 +1,7 @@
 //! The links and examples in the documents are true. The examples of `docs/extending.md` are real code: each one names its file, and must
 //! appear there.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -133,27 +134,22 @@ fn words(page: &str) -> String {
 fn the_count_of_findings_follows_from_their_tables() {
     let index = root().join("docs/findings/README.md");
     let text = prose(&index);
-    let rows = text.lines().filter(|line| line.starts_with('|') && line.contains(".md)"));
-    let mut rows: Vec<Vec<&str>> =
-        rows.map(|line| line.split('|').map(str::trim).skip(3).collect()).collect();
-    assert_eq!(rows.len() + 1, pages(&root().join("docs/findings")).len());
-    let counted = rows.iter().filter(|cells| cells[4] == "**yes**").cloned().collect::<Vec<_>>();
-    let conditions: [fn(&[&str]) -> bool; 6] = [
-        |cells| cells[0] == "run",
-        |cells| cells[1] == "–",
-        |cells| cells[2] == "–",
-        |cells| cells[3] != "debug build",
-        |cells| cells[3] != "not in 0.10",
-        |cells| cells[3] == "–",
+    let rows_before = |heading: &str| -> Vec<Vec<&str>> {
+        let lines = text.split_once(heading).expect("a heading").0.lines();
+        let rows = lines.filter(|line| line.starts_with('|') && line.contains(".md)"));
+        rows.map(|line| line.split('|').map(str::trim).skip(1).collect()).collect()
+    };
+    assert_eq!(rows_before("## Without a page").len() + 1, pages(&root().join("docs/findings")).len());
+    let worst = rows_before("## The cluster stops");
+    assert!(worst.iter().all(|cells| cells[5].starts_with('[')), "each needs a reproducer");
+    let systems = BTreeSet::from_iter(worst.iter().map(|cells| cells[0].split(' ').next()));
+    let unreported = Vec::from_iter(worst.iter().filter(|cells| cells[4] == "–"));
+    let searched = unreported.iter().filter(|cells| cells[3] == "run").count();
+    let claims = [
+        format!("**{} bugs** in {} implementations", worst.len(), systems.len()),
+        format!("no report of {} of them, and a search first showed {searched} of", unreported.len()),
     ];
-    let left = conditions.map(|condition| {
-        rows.retain(|cells| condition(cells));
-        rows.len()
-    });
-    let stated = text.lines().filter_map(|line| line.strip_suffix(" |")?.rsplit(' ').next()?.parse().ok());
-    assert_eq!(stated.collect::<Vec<usize>>(), left);
-    assert_eq!(rows, counted);
     for page in ["README.md", "docs/findings/README.md"] {
-        assert!(words(page).contains(&format!("**{} bugs**", rows.len())), "{page}");
+        assert!(claims.iter().all(|claim| words(page).contains(claim)), "{page}: {claims:?}");
     }
 }

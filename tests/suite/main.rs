@@ -29,6 +29,7 @@ mod packages;
 mod record;
 mod recovery_times;
 mod releases;
+mod reproducers;
 mod runs;
 mod samplers;
 mod schedules;

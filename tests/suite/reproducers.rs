@@ -1,0 +1,111 @@
+//! Each reproducer of `docs/findings` shows its bug without rafture, and its control passes.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs};
+
+use crate::adaptors::has;
+use crate::command::{Load, end, rafture, reserve, skip};
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+#[track_caller]
+fn assert_says(command: &mut Command, passes: bool, text: &str) {
+    let ended = end(command.env("PYTHONDONTWRITEBYTECODE", "1"));
+    let said = ended.out + &ended.err;
+    assert!((ended.code == 0) == passes && said.contains(text), "{command:?}: {said}");
+}
+
+/// Runs the reproducers of the index with this end of their file name. `arguments` choose one test of a file, and `passed` shows that it ran.
+fn assert_reproduces(end: &str, program: &str, arguments: fn(&str, &str) -> String, passed: &str) {
+    if !has(program, "--help") {
+        return;
+    }
+    reserve(Load::Heavy);
+    let links = include_str!("../../docs/findings/README.md").split("(../../reproducers/").skip(1);
+    let files =
+        Vec::from_iter(links.filter_map(|rest| rest.split_once(')')?.0.strip_suffix(end)?.split_once('/')));
+    assert!(!files.is_empty());
+    for (library, file) in files {
+        let (folder, built) = (root().join("reproducers").join(library), root().join("target/reproducers"));
+        if folder.join("requirements.txt").exists() && !built.join(library).exists() {
+            let mut pip = Command::new(program);
+            pip.args("-m pip install -r requirements.txt --target".split(' ')).arg(built.join(library));
+            assert_says(pip.current_dir(&folder), true, "");
+        }
+        for (test, text) in [("control", passed), ("bug", "BUG: ")] {
+            let mut command = Command::new(program);
+            command.args(arguments(file.trim_start_matches("tests/"), test).split(' ')).current_dir(&folder);
+            command.env("CARGO_TARGET_DIR", &built).env("PYTHONPATH", built.join(library));
+            assert_says(&mut command, test == "control", text);
+        }
+    }
+}
+
+#[test]
+#[ignore = "second tier: other libraries"]
+fn in_rust() {
+    assert_reproduces(
+        ".rs",
+        "cargo",
+        |file, test| format!("test --locked --test {file} {test}"),
+        " 1 passed",
+    );
+}
+
+#[test]
+#[ignore = "second tier: other libraries"]
+fn in_go() {
+    let arguments =
+        |file: &str, test: &str| format!("test -v -count 1 -run (?i)^Test{}{test}$", file.replace('_', ""));
+    assert_reproduces("_test.go", "go", arguments, "--- PASS");
+}
+
+#[test]
+#[ignore = "second tier: other libraries"]
+fn in_python() {
+    assert_reproduces(
+        ".py",
+        "python3",
+        |file, test| format!("-m unittest {file} -k test_{test}"),
+        "Ran 1 test",
+    );
+}
+
+fn assert_script_reproduces(system: &str, name: &str, harm: &str) {
+    reserve(Load::Alone);
+    let ended = end(&mut rafture(&format!("doctor {system}")));
+    let Some((_, program)) = ended.out.lines().find_map(|line| line.split_once("is installed as ")) else {
+        return skip(&format!("`{system}` cannot be installed"));
+    };
+    let programs = Path::new(program).parent().map(PathBuf::from);
+    let inherited = env::var_os("PATH").unwrap_or_default();
+    let path = env::join_paths(programs.into_iter().chain(env::split_paths(&inherited))).expect("folders");
+    let mut command = Command::new("python3");
+    command.arg(root().join(format!("docs/findings/{name}.py"))).env("PATH", path);
+    assert_says(&mut command, false, harm);
+    assert_says(command.arg("--control"), true, "");
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn of_nats() {
+    assert_script_reproduces("nats@2.15.1", "nats-old-leader-stale-read", "the last message is `old`");
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn of_vault() {
+    assert_script_reproduces("vault@2.0.1", "vault-second-unseal", "reads {'value': 'old'}");
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn of_kafka() {
+    if fs::OpenOptions::new().write(true).open("/dev/loop-control").is_err() {
+        return skip("there is no loop device");
+    }
+    assert_script_reproduces("kafka@4.4.0", "kafka-retention-after-power-loss", "the first record is lost");
+}
