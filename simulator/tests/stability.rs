@@ -72,7 +72,9 @@ fn a_hasty_search_saves_steps_on_a_stuck_cluster_and_keeps_only_cases_that_repea
         }
         search
     });
-    assert!(2 * hasty.totals().steps < patient.totals().steps);
+    let steps = [&hasty, &patient].map(|search| search.totals().steps);
+    // A hasty run waits for 50 election timeouts less, with one step in each. Most runs must be hasty.
+    assert!(steps[0] + 50 * 50 < steps[1], "{steps:?}");
     let [found] = Vec::from_iter(hasty.findings())[..] else { panic!("{hasty:?}") };
     let stored = Case::parse(&found.case.to_string()).expect("a case");
     assert_eq!(
