@@ -4,8 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
+use rafture_workloads::systems::package::Package;
+
 use crate::adaptors::has;
-use crate::command::{Load, end, rafture, reserve, skip};
+use crate::command::{Load, end, reserve, skip};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -76,15 +78,21 @@ fn in_python() {
 
 fn assert_script_reproduces(system: &str, name: &str, harm: &str) {
     reserve(Load::Alone);
-    let ended = end(&mut rafture(&format!("doctor {system}")));
-    let Some((_, program)) = ended.out.lines().find_map(|line| line.split_once("is installed as ")) else {
-        return skip(&format!("`{system}` cannot be installed"));
-    };
-    let programs = Path::new(program).parent().map(PathBuf::from);
-    let inherited = env::var_os("PATH").unwrap_or_default();
-    let path = env::join_paths(programs.into_iter().chain(env::split_paths(&inherited))).expect("folders");
-    let mut command = Command::new("python3");
-    command.arg(root().join(format!("docs/findings/{name}.py"))).env("PATH", path);
+    let package = Package::named(system).expect("a recipe").expect("a version");
+    if let Err(reason) = package.install(&|line| eprintln!("{line}")) {
+        return skip(&reason);
+    }
+    let (program, mut command) = (package.program(), Command::new("python3"));
+    if program.ends_with("java") {
+        // This Python has the client library. The package's `java` must stay out of PATH, where it would call itself.
+        command = Command::new(program.with_file_name("python3"));
+        command.env("CLASSPATH", program.with_file_name("../lib/*"));
+    } else {
+        let inherited = env::var_os("PATH").unwrap_or_default();
+        let folders = program.parent().map(PathBuf::from).into_iter().chain(env::split_paths(&inherited));
+        command.env("PATH", env::join_paths(folders).expect("folders"));
+    }
+    command.arg(root().join(format!("docs/findings/{name}.py")));
     assert_says(&mut command, false, harm);
     assert_says(command.arg("--control"), true, "");
 }
