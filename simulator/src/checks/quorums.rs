@@ -180,7 +180,11 @@ impl Quorums {
     /// A step may change the members after it has counted, or before.
     fn is_quorum(&self, step: &Transition<'_>, nodes: NodeSet) -> bool {
         let both = [step.before, step.after].map(|status| self.voters(status));
+        // The only voter commits without a message. So one step can remove the others, commit that, and add a new one.
+        let was_alone =
+            both[0].0 & both[1].0 == step.name() && step.after.last > step.before.last.map(|last| last + 1);
         both.iter()
+            .chain(&was_alone.then_some((step.name(), NodeSet::NONE)))
             .chain(&self.earlier_voters[step.node])
             .any(|&(new, old)| nodes.is_majority_of(new) && nodes.is_majority_of(old))
     }
@@ -287,6 +291,17 @@ mod tests {
         let mut status = Status::default();
         (status.term, status.last, status.terms) = (Some(1), Some(last), terms.to_vec());
         status
+    }
+
+    #[test]
+    fn a_leader_is_a_quorum_between_two_changes_of_one_step() {
+        let is_quorum = |last, voters: &[u64]| {
+            let (mut before, mut after) = (status(3, &[]), status(last, &[]));
+            (before.voters, after.voters) = (vec![1, 2], voters.to_vec());
+            let step = Transition { node: 0, before: &before, after: &after, input: "" };
+            Quorums::new(NodeSet::first(2), true).is_quorum(&step, NodeSet::only(0))
+        };
+        assert!(is_quorum(5, &[1, 3]) && !is_quorum(4, &[1, 3]) && !is_quorum(5, &[1, 2, 3]));
     }
 
     /// Whether n1 may have the match index 3 for n2. n2 has gone through these statuses, with a write in its first step that is not done.
