@@ -18,6 +18,9 @@ import (
 // The first byte of a request is its place in this list.
 var requestKinds = []string{"append", "vote", "install-snapshot", "timeout-now", "pre-vote"}
 
+// Go's listeners probe an idle connection after this time. A sender has given up by then, so the probe ends the connection.
+const keepAlive = 15 * time.Second
+
 // streams is a raft.StreamLayer.
 type streams struct {
 	node     *rafture.Node
@@ -95,6 +98,9 @@ func (c *stream) Read(target []byte) (int, error) {
 		var expired <-chan time.Time
 		if !c.deadline.IsZero() {
 			expired = time.After(time.Until(c.deadline))
+		} else if c.other.kind == "install-snapshot" {
+			// Only this read blocks the main goroutine. Other dead connections do no harm, so they need no timer.
+			expired = time.After(keepAlive)
 		}
 		select {
 		case <-c.changed:
