@@ -20,6 +20,12 @@ fn only_the_seed_of_a_long_run_aims_at_an_inferred_leader() {
     assert_eq!((aims("--faults kill,partition"), aims(many)), (false, true));
 }
 
+#[test]
+fn an_open_loop_has_enough_clients_for_any_workloads() {
+    let six = "--workload set,bank,counter,register,queue,append";
+    assert_eq!([plan(six).is_ok(), plan(&format!("{six} --rate 100")).is_ok()], [false, true]);
+}
+
 fn warnings(flags: &str) -> Vec<String> {
     let plan = plan(flags).expect(flags);
     plan.warnings(&*plan.arguments.configured_system().expect("a system"))

@@ -92,8 +92,9 @@ fn check_workloads(arguments: &RunArguments, system: &dyn System) -> Result<(), 
         )?;
     }
     let (clients, least) = (arguments.clients()?, 2 * workloads.len());
+    // An open loop starts enough clients by itself.
     require(
-        workloads.len() == 1 || clients >= least,
+        workloads.len() == 1 || arguments.rate.is_some() || clients >= least,
         &format!("{clients} clients are too few for these workloads (hint: --concurrency {least})"),
     )
 }
