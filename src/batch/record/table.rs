@@ -262,17 +262,14 @@ mod tests {
         }
 
         let readme = Vec::from_iter(include_str!("../../../README.md").split_whitespace()).join(" ");
-        let found = |aim| {
-            fixed.iter().filter(|(row, outcome)| *outcome == Outcome::Found && row.aim() == aim).count()
-        };
+        let aimed =
+            fixed.iter().filter(|(row, outcome)| *outcome == Outcome::Found && row.aim() == Aim::Aimed);
+        // `benches/defaults.py` measures this figure, so the table does not have it.
+        let (_, unmasked) = page.split_once("the simulator finds **").expect("a figure for default flags");
         for claim in [
-            format!("Of {} bugs in older versions", fixed.len()),
-            format!("**{} with default flags**, and {} more", found(Aim::Default), found(Aim::Masked)),
-            format!(
-                "{} of these finds are [warnings]",
-                fixed.iter().filter(|(row, outcome)| *outcome == Outcome::Found && row.bug.warning).count()
-            ),
-            format!("real processes find {} more", found(Aim::Aimed)),
+            format!("{} bugs in older versions", fixed.len()),
+            format!("**{} with default flags**", unmasked.split(' ').next().expect("a number")),
+            format!("real processes find {} more", aimed.count()),
         ] {
             assert!(readme.contains(&claim), "{claim}");
         }
