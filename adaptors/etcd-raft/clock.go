@@ -4,6 +4,7 @@ package main
 
 import (
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -20,13 +21,25 @@ type clock struct {
 	idle int
 	// The role for which that number holds.
 	role string
+	// The group rests, so no tick has an effect.
+	isQuiet bool
+	// Timers can expire together, and a call of Node blocks. Each other input has a step of its own.
+	turn sync.Mutex
 }
 
 func (r *replica) startClock(config *raft.Config) {
 	r.config, r.length = config, electionTimeout/time.Duration(config.ElectionTick)
 	// Nodes that tick together would split their votes much more often than real ones.
 	r.next = time.Now().Add(rand.N(r.length))
-	r.timer = time.AfterFunc(time.Until(r.next), r.onTimer)
+	r.timer = r.after(time.Until(r.next), r.onTimer)
+}
+
+func (c *clock) after(wait time.Duration, run func()) *time.Timer {
+	return time.AfterFunc(wait, func() {
+		c.turn.Lock()
+		defer c.turn.Unlock()
+		run()
+	})
 }
 
 // After a pause, a ticker drops the ticks that it has missed.
@@ -34,6 +47,7 @@ func (r *replica) onTimer() {
 	r.skipTicks()
 	r.tick()
 	r.leaveJoint()
+	r.maybeQuiesce()
 	if r.next, r.idle, r.role = time.Now().Add(r.length), 0, r.status.Role; r.role == "leader" {
 		r.idle = r.config.HeartbeatTick - 1
 	}
@@ -41,8 +55,10 @@ func (r *replica) onTimer() {
 }
 
 func (r *replica) tick() {
-	if len(r.inbox) == 0 {
-		r.input(r.raw.Tick)
+	if r.isQuiet = r.isQuiet && r.mayRestAt(r.status.Last); r.isQuiet {
+		r.library.(*raft.RawNode).TickQuiesced()
+	} else if len(r.inbox) == 0 {
+		r.input(r.library.Tick)
 	}
 }
 

@@ -3,12 +3,11 @@
 package main
 
 import (
+	"math/rand/v2"
 	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-
-	"rafture"
 )
 
 type machine struct {
@@ -38,9 +37,31 @@ func (r *replica) restore(from snapshot) {
 	}
 }
 
+// openMachine takes the later of the snapshot and the saved state machine.
+func (r *replica) openMachine() {
+	from := must(r.store.MemoryStorage.Snapshot())
+	if saved := r.store.savedMachine; saved.index > get(from.Metadata.Index) {
+		r.restore(saved.snapshot())
+		r.machine.changedAt = saved.changedAt
+	} else {
+		r.restore(from)
+	}
+}
+
+// maybeSaveMachine must come after the write of the applied entries has begun, so that the log on disk is never behind.
+func (r *replica) maybeSaveMachine() {
+	if r.machine.index > r.store.savedMachine.index && r.node.Text("machine") != "volatile" && rand.N(4) == 0 {
+		r.store.savedMachine = r.machine
+		r.node.Write(r.machine, func() {})
+	}
+}
+
 func isChange(one entry) bool { return get(one.Type) != pb.EntryNormal }
 
 func (r *replica) apply(one entry) {
+	if get(one.Index) <= r.skipped {
+		return
+	}
 	m := &r.machine
 	m.index, m.term = get(one.Index), get(one.Term)
 	switch old, change := new(pb.ConfChange), new(pb.ConfChangeV2); {
@@ -66,12 +87,26 @@ func (r *replica) apply(one entry) {
 
 // applyChange rejects a change that does not fit the members. The manual says that the library's own check is only a best effort.
 func (r *replica) applyChange(proposed pb.ConfChangeI) {
-	m, change := &r.machine, proposed.AsV2()
+	m := &r.machine
+	if removed, fits := m.verify(proposed); fits {
+		m.isChanging = true
+		m.members, m.removed, m.changedAt = pass(r.library.ApplyConfChange(proposed)), removed, m.index
+		r.members, m.isChanging = m.members, false
+	} else if r.node.Text("rejected_change") == "zero-id" && len(m.members.VotersOutgoing) == 0 {
+		// This way is older than joint consensus, during which the library takes no simple change.
+		m.members = pass(r.library.ApplyConfChange(oldChange(pb.ConfChangeRemoveNode, 0)))
+		r.members = m.members
+	}
+}
+
+// verify reports whether a change fits the members, and which nodes are removed after it.
+func (m *machine) verify(proposed pb.ConfChangeI) (removed uint64, fits bool) {
+	change := proposed.AsV2()
 	voters, removed := slices.Clone(m.members.Voters), m.removed
 	for _, part := range change.Changes {
 		switch node, kind := nodeOf(part), get(part.Type); {
 		case m.removed&(1<<node) != 0:
-			return
+			return 0, false
 		case kind == pb.ConfChangeAddNode:
 			voters = append(voters, node)
 		case kind == pb.ConfChangeRemoveNode:
@@ -81,47 +116,5 @@ func (r *replica) applyChange(proposed pb.ConfChangeI) {
 			voters = slices.DeleteFunc(voters, func(voter uint64) bool { return voter == node })
 		}
 	}
-	if len(voters) > 0 && change.LeaveJoint() == (len(m.members.VotersOutgoing) > 0) {
-		m.isChanging = true
-		m.members, m.removed, m.changedAt = pass(r.raw.ApplyConfChange(proposed)), removed, m.index
-		r.members, m.isChanging = m.members, false
-	}
-}
-
-func (r *replica) proposeChange(input rafture.Input) {
-	var parts []pb.ConfChangeI
-	for _, node := range input.Add {
-		parts = append(parts, oldChange(pb.ConfChangeAddNode, node))
-	}
-	for _, node := range input.Learners {
-		parts = append(parts, oldChange(pb.ConfChangeAddLearnerNode, node))
-	}
-	for _, node := range input.Remove {
-		kind := pb.ConfChangeRemoveNode
-		if r.node.Text("removed") == "demoted" && slices.Contains(r.members.Voters, uint64(node)) {
-			kind = pb.ConfChangeAddLearnerNode
-		}
-		parts = append(parts, oldChange(kind, node))
-	}
-	transition, isNew := map[string]pb.ConfChangeTransition{
-		"auto":           pb.ConfChangeTransitionAuto,
-		"joint-implicit": pb.ConfChangeTransitionJointImplicit,
-		"joint-explicit": pb.ConfChangeTransitionJointExplicit,
-	}[r.node.Text("conf_change")]
-	if !isNew {
-		isTaken(r.raw.ProposeConfChange(parts[0]))
-		return
-	}
-	change := &pb.ConfChangeV2{Transition: wrap(transition)}
-	for _, part := range parts {
-		change.Changes = append(change.Changes, part.AsV2().Changes...)
-	}
-	isTaken(r.raw.ProposeConfChange(pass(change)))
-}
-
-// leaveJoint ends a joint change that the library does not end itself.
-func (r *replica) leaveJoint() {
-	if r.status.Role == "leader" && len(r.members.VotersOutgoing) > 0 && !get(r.members.AutoLeave) && r.machine.index == r.status.Last {
-		r.input(func() { isTaken(r.raw.ProposeConfChange(pass(&pb.ConfChangeV2{}))) })
-	}
+	return removed, len(voters) > 0 && change.LeaveJoint() == (len(m.members.VotersOutgoing) > 0)
 }

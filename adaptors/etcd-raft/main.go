@@ -1,14 +1,18 @@
-// Puts etcd-io/raft into the simulator of rafture, through RawNode. This file has what a run may choose.
+// Puts etcd-io/raft into the simulator of rafture. This file has what a run may choose.
 //
 //	replica.go            the inputs of a node, and its status
+//	library.go            RawNode or Node
+//	proposals.go          commands and membership changes
 //	ready.go              the duties that come with each Ready
 //	store.go, machine.go  the log, and the state machine with the members
-//	clock.go, logger.go   the ticks, and the log of the library
+//	clock.go, quiet.go    the ticks, and a group that rests
+//	logger.go             the log of the library
 //	version_*.go          what differs between 3.5, 3.6 and 3.7
 package main
 
 import (
 	"os"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -18,6 +22,9 @@ import (
 
 // The library draws each election timeout between this time and twice as much.
 const electionTimeout = time.Second
+
+// As a uint64, it is the largest one, which a number in JSON cannot hold.
+const unlimited = -1
 
 var liveness = []string{"catch-up", "serves", "majority", "members", "leader-stability", "leadership-transfer"}
 
@@ -36,8 +43,8 @@ func main() {
 		Settings: map[string][]any{
 			"guards":                       {"both", "both", "none", "none", "pre-vote", "check-quorum", "lease"},
 			"election_tick":                {5, 5, 5, 5, 3, 10},
-			"max_size_per_msg":             {1 << 20, 1 << 20, 1 << 20, 40, 40, 0},
-			"max_committed_size_per_ready": {1 << 20, 1 << 20, 1 << 20, 1, 1, 40, 40, 0},
+			"max_size_per_msg":             {1 << 20, 1 << 20, unlimited, 40, 40, 0},
+			"max_committed_size_per_ready": {1 << 20, 1 << 20, unlimited, 1, 1, 40, 40, 0},
 			"max_uncommitted_entries_size": {0, 0, 1, 40},
 			"max_inflight_msgs":            {256, 1, 3},
 			"disable_proposal_forwarding":  {false, false, true},
@@ -48,11 +55,17 @@ func main() {
 			// With "commands-later", only membership changes are applied before Advance.
 			"apply":        {"before-advance", "before-advance", "commands-later", "later"},
 			"bootstrap":    {"snapshot", "snapshot", "entries"},
-			"snapshots":    {"fresh", "stored", "slow"},
+			"snapshots":    {"fresh", "stored", "slow", "newer"},
 			"kept_entries": {0, 0, 3},
 			"conf_change":  {"auto", "v1", "joint-implicit", "joint-explicit"},
 			"removed":      {"stopped", "stopped", "running", "running", "demoted"},
 			"read_retries": {0, 2, 8},
+			// Node is rare, because its runs are slower. With "quiescing", RawNode also gets TickQuiesced.
+			"interface": append(slices.Repeat([]any{"raw"}, 10), "node", "quiescing"),
+			// With "durable-untold", Applied stays unset, and the state machine skips what it has.
+			"machine":         {"volatile", "volatile", "volatile", "durable", "durable-untold"},
+			"batch_proposals": {false, false, true},
+			"rejected_change": {"skipped", "zero-id"},
 		},
 		Exceptions: []rafture.Exception{
 			{When: when{"guards": "none"}, Without: []string{"pre-vote", "check-quorum"}},
@@ -65,6 +78,8 @@ func main() {
 			// A lease needs clocks that never jump or stop.
 			{When: when{"guards": "lease"}, Without: []string{"clock", "pause", "slow-disk"}},
 			{When: when{"removed": "stopped"}, Without: []string{"rejoin"}},
+			// A leader that rests checks no quorum, and a follower that wakes may campaign at once.
+			{When: when{"interface": "quiescing"}, Without: []string{"pre-vote", "check-quorum"}},
 			{When: when{"conf_change": "v1"}, Without: []string{"joint-change"}},
 		},
 		Start: start,

@@ -5,7 +5,6 @@ package main
 import (
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -44,8 +43,8 @@ func (r *replica) work() {
 	}
 	for r.isWorking = true; r.isWorking; {
 		switch {
-		case !r.isSaving && r.raw.HasReady():
-			r.takeReady(r.raw.Ready())
+		case !r.isSaving && r.library.HasReady():
+			r.takeReady(r.library.Ready())
 		// The checks must see each vote and each role, so those wait for their own Ready.
 		case len(r.inbox) > 0 && !(r.isSaving && (r.inbox[0].needsAdvance || r.hasNewStanding())):
 			next := r.inbox[0]
@@ -57,6 +56,7 @@ func (r *replica) work() {
 	}
 	if !r.isSaving {
 		r.observe()
+		r.maybeSaveMachine()
 	}
 	r.reads = slices.DeleteFunc(r.reads, func(read raft.ReadState) bool {
 		if request := decode(read.RequestCtx)[0]; read.Index <= r.machine.index && r.reading[request] {
@@ -88,7 +88,7 @@ func (r *replica) takeReady(ready raft.Ready) {
 	r.save(ready, func() {
 		r.send(messages)
 		r.applySoon(committed, nil)
-		r.raw.Advance(ready)
+		r.library.Advance(ready)
 		r.isSaving = false
 	})
 	if commit := r.status.Commit; r.isSaving {
@@ -118,13 +118,16 @@ func (r *replica) save(ready raft.Ready, done func()) {
 func (r *replica) send(messages []message) {
 	for _, m := range messages {
 		if int(get(m.To)) == r.node.ID {
-			r.inbox = append(r.inbox, task{run: func() { isTaken(r.raw.Step(m)) }})
+			r.inbox = append(r.inbox, task{run: func() { isTaken(r.library.Step(m)) }})
 			continue
 		}
 		if len(m.Entries) > 0 {
 			m = clone(m)
 		}
 		kind := get(m.Type)
+		if kind == pb.MsgSnap && get(m.Term) == get(r.library.BasicStatus().Term) {
+			m = r.store.maybeSwapSnapshot(m)
+		}
 		r.node.Send(int(get(m.To)), rafture.Message{
 			Kind: pb.MessageType_name[int32(kind)], Term: get(m.Term), Body: m, Receipt: kind == pb.MsgSnap,
 			Text: func() string {
@@ -158,7 +161,7 @@ func (r *replica) applySoon(entries []entry, done func()) {
 		longest = 6 * electionTimeout
 	}
 	if len(r.unapplied) == 1 {
-		time.AfterFunc(rand.N(longest), func() { r.input(r.applyAll) })
+		r.after(rand.N(longest), func() { r.input(r.applyAll) })
 	}
 }
 
@@ -171,6 +174,6 @@ func (r *replica) applyAll() {
 
 // compact saves the state machine, and removes the entries that the library knows to be applied.
 func (r *replica) compact() {
-	applied := min(r.machine.index, r.raw.BasicStatus().Applied)
+	applied := min(r.machine.index, r.library.BasicStatus().Applied)
 	r.store.compact(r.machine.snapshot(), applied-min(applied, uint64(r.node.Number("kept_entries"))))
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -19,9 +18,11 @@ import (
 
 type replica struct {
 	node    *rafture.Node
-	raw     *raft.RawNode
+	library library
 	store   *store
 	machine machine
+	// If the library is not told what is applied, it hands out the entries up to this index again.
+	skipped uint64
 	// The members that the library uses. It takes those of a snapshot before the state machine does.
 	members confState
 	// The status at the last Ready. In between, the library has entries that it does not show.
@@ -29,6 +30,7 @@ type replica struct {
 	// The requests that wait for each command, and the reads without an answer.
 	proposals map[uint64][]uint64
 	reading   map[uint64]bool
+	batch     batch
 	backlog
 	clock
 }
@@ -36,17 +38,19 @@ type replica struct {
 func start(node *rafture.Node) rafture.Replica {
 	r := &replica{node: node, proposals: map[uint64][]uint64{}, reading: map[uint64]bool{}}
 	r.store = openStore(node, &r.machine)
-	r.restore(must(r.store.MemoryStorage.Snapshot()))
+	r.openMachine()
 	r.members = r.machine.members
 	config := config(node, r.store, r.machine.index)
-	r.raw = must(raft.NewRawNode(config))
+	if node.Text("machine") == "durable-untold" {
+		config.Applied, r.skipped = 0, r.machine.index
+	}
+	var peers []raft.Peer
 	if len(node.Joins) == 0 && r.store.shown.last() == 0 {
-		var peers []raft.Peer
 		for _, voter := range node.Voters {
 			peers = append(peers, raft.Peer{ID: uint64(voter)})
 		}
-		check(r.raw.Bootstrap(peers))
 	}
+	r.library = openLibrary(node.Text("interface"), config, peers)
 	r.work()
 	r.startClock(config)
 	return r
@@ -55,6 +59,9 @@ func start(node *rafture.Node) rafture.Replica {
 func (r *replica) Handle(input rafture.Input) {
 	r.skipTicks()
 	defer r.planTick(input)
+	if r.takeQuiet(input.Message) {
+		return
+	}
 	if m, is := input.Message.Body.(message); is && get(m.Type) == pb.MsgSnap {
 		// The library takes the members of a snapshot at once. An older change must not be applied to them.
 		r.inbox = append(r.inbox, task{run: func() { r.applyAll(); r.take(input) }, needsAdvance: true})
@@ -67,42 +74,38 @@ func (r *replica) Handle(input rafture.Input) {
 func (r *replica) take(input rafture.Input) {
 	switch peer := uint64(input.Peer); cmp.Or(input.Name, input.Type) {
 	case "message":
-		isTaken(r.raw.Step(clone(input.Message.Body.(message))))
+		isTaken(r.library.Step(clone(input.Message.Body.(message))))
 	case "propose":
-		if isTaken(r.raw.Propose(encode(input.Command))) {
-			r.proposals[input.Command] = append(r.proposals[input.Command], input.Request)
-		} else {
-			r.node.Fail(input.Request)
-		}
+		r.propose(input)
 	case "read":
 		r.reading[input.Request] = true
 		r.read(input.Request, r.node.Number("read_retries"))
 	case "snapshot":
 		r.compact()
 	case "transfer":
-		r.raw.TransferLeader(peer)
+		r.library.TransferLeader(peer)
 	case "change":
 		r.proposeChange(input)
 	case "receipt":
-		r.raw.ReportSnapshot(peer, map[bool]raft.SnapshotStatus{true: raft.SnapshotFinish, false: raft.SnapshotFailure}[input.Delivered])
+		r.library.ReportSnapshot(peer, map[bool]raft.SnapshotStatus{true: raft.SnapshotFinish, false: raft.SnapshotFailure}[input.Delivered])
 	case "campaign":
-		isTaken(r.raw.Campaign())
+		isTaken(r.library.Campaign())
 	case "forget-leader":
-		r.forgetLeader()
+		isTaken(r.library.(interface{ ForgetLeader() error }).ForgetLeader())
 	case "update-node":
-		isTaken(r.raw.ProposeConfChange(oldChange(pb.ConfChangeUpdateNode, input.Peer)))
+		r.submit(oldChange(pb.ConfChangeUpdateNode, input.Peer))
 	case "unreachable":
 		if input.Peer != r.node.ID {
-			r.raw.ReportUnreachable(peer)
+			r.library.ReportUnreachable(peer)
 		}
 	}
 }
 
 // The manual leaves retries to the caller. A client also retries after an answer, if that answer is late or lost.
 func (r *replica) read(request uint64, retries int) {
-	r.raw.ReadIndex(encode(request))
+	r.library.ReadIndex(encode(request))
 	if retries > 0 && !r.node.Healed() {
-		time.AfterFunc(rand.N(2*electionTimeout), func() { r.input(func() { r.read(request, retries-1) }) })
+		r.after(rand.N(2*electionTimeout), func() { r.input(func() { r.read(request, retries-1) }) })
 	}
 }
 
@@ -117,13 +120,13 @@ var roles = [...]string{
 
 // observe may be called only while the store shows all that the library has.
 func (r *replica) observe() {
-	basic, log, status := r.raw.BasicStatus(), r.store.shown, &r.status
+	basic, log, status := r.library.BasicStatus(), r.store.shown, &r.status
 	status.Role, status.Term, status.Vote, status.Leader = roles[basic.RaftState], get(basic.Term), int(get(basic.Vote)), int(basic.Lead)
 	status.Last, status.Terms, status.Commit = log.last(), log.terms, get(basic.Commit)
 	status.Voters, status.OldVoters = convert[int](r.members.Voters), convert[int](r.members.VotersOutgoing)
 	status.Learners, status.Followers = convert[int](r.members.Learners), status.Followers[:0]
 	if basic.RaftState == raft.StateLeader {
-		r.raw.WithProgress(func(id uint64, _ raft.ProgressType, progress tracker.Progress) {
+		r.library.WithProgress(func(id uint64, _ raft.ProgressType, progress tracker.Progress) {
 			status.Followers = append(status.Followers, rafture.Progress{Node: int(id), Matched: progress.Match, Next: progress.Next})
 		})
 		status.Followers = slices.DeleteFunc(status.Followers, func(one rafture.Progress) bool { return one.Node == r.node.ID })
@@ -132,7 +135,7 @@ func (r *replica) observe() {
 
 // hasNewStanding reports whether term, vote or role differ from the status.
 func (r *replica) hasNewStanding() bool {
-	basic := r.raw.BasicStatus()
+	basic := r.library.BasicStatus()
 	return get(basic.Term) != r.status.Term || int(get(basic.Vote)) != r.status.Vote || roles[basic.RaftState] != r.status.Role
 }
 

@@ -27,6 +27,8 @@ type store struct {
 	*raft.MemoryStorage
 	node    *rafture.Node
 	machine *machine
+	// The last write of a durable state machine.
+	savedMachine machine
 	// The log with the writes that are under way.
 	shown terms
 	// What happens after each write that must be synced. The work of later Readys waits with it.
@@ -50,6 +52,10 @@ func openStore(node *rafture.Node, state *machine) *store {
 	}
 	hard := pass(&pb.HardState{})
 	for _, one := range saved {
+		if state, is := one.(machine); is {
+			s.savedMachine = state
+			continue
+		}
 		s.show(one.(record))
 		s.change(one.(record))
 		if !raft.IsEmptyHardState(one.(record).state) {
@@ -148,14 +154,31 @@ func (s *store) show(one record) {
 	}
 }
 
+// InitialState has the members of the state machine, which may be ahead of the snapshot.
+func (s *store) InitialState() (hardState, confState, error) {
+	hard, _, err := s.MemoryStorage.InitialState()
+	return hard, s.machine.members, err
+}
+
 // Snapshot returns one that has the present members, because a node refuses a snapshot that does not name it.
 func (s *store) Snapshot() (none snapshot, err error) {
 	stored, habit := must(s.MemoryStorage.Snapshot()), s.node.Text("snapshots")
 	switch {
 	case habit == "slow" && rand.N(2) == 0 || s.machine.isChanging || s.machine.index < s.shown.before:
 		return none, raft.ErrSnapshotTemporarilyUnavailable
-	case habit == "stored" && get(stored.Metadata.Index) >= s.machine.changedAt:
+	case (habit == "stored" || habit == "newer") && get(stored.Metadata.Index) >= s.machine.changedAt:
 		return stored, nil
 	}
 	return s.machine.snapshot(), nil
+}
+
+// maybeSwapSnapshot sends another snapshot than the library has chosen. The comment on Progress.PendingSnapshot allows any that the log continues.
+func (s *store) maybeSwapSnapshot(m message) message {
+	switch stored, habit := must(s.MemoryStorage.Snapshot()), s.node.Text("snapshots"); {
+	case habit == "newer":
+		return withSnapshot(m, s.machine.snapshot())
+	case habit == "older" && get(stored.Metadata.Index) >= max(s.machine.changedAt, s.shown.before):
+		return withSnapshot(m, stored)
+	}
+	return m
 }

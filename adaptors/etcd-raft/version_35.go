@@ -12,5 +12,10 @@ import (
 
 func describeVersion(*rafture.Adaptor)             {}
 func configureVersion(*raft.Config, *rafture.Node) {}
-func (*replica) forgetLeader()                     { panic("3.5 has no such call") }
+func isValidationOff(*rafture.Node) bool           { return false }
 func (*replica) takeAsync(raft.Ready)              { panic("3.5 has no such setting") }
+
+func withSnapshot(m message, other snapshot) message {
+	m.Snapshot = other
+	return m
+}

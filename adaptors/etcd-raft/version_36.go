@@ -5,7 +5,10 @@
 package main
 
 import (
+	"context"
+
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"rafture"
 )
@@ -13,6 +16,8 @@ import (
 func describeVersion(adaptor *rafture.Adaptor) {
 	adaptor.Calls = append(adaptor.Calls, "forget-leader")
 	adaptor.Settings["storage"] = append(adaptor.Settings["storage"], "async", "async")
+	adaptor.Settings["snapshots"] = append(adaptor.Settings["snapshots"], "older")
+	adaptor.Settings["disable_conf_change_validation"] = []any{false, false, false, false, false, true}
 	adaptor.Settings["limit_inflight_bytes"] = []any{false, true}
 	adaptor.Settings["step_down_on_removal"] = []any{true, false}
 	// The manual says that a leader keeps its role without this option, until somebody stops it.
@@ -23,13 +28,22 @@ func describeVersion(adaptor *rafture.Adaptor) {
 
 func configureVersion(config *raft.Config, node *rafture.Node) {
 	config.AsyncStorageWrites = node.Text("storage") == "async"
+	config.DisableConfChangeValidation = isValidationOff(node)
 	config.StepDownOnRemoval = node.Flag("step_down_on_removal")
 	if node.Flag("limit_inflight_bytes") {
 		config.MaxInflightBytes = max(1, config.MaxSizePerMsg)
 	}
 }
 
-func (r *replica) forgetLeader() { isTaken(r.raw.ForgetLeader()) }
+func isValidationOff(node *rafture.Node) bool { return node.Flag("disable_conf_change_validation") }
+
+func (t *threaded) ForgetLeader() error { return t.Node.ForgetLeader(context.Background()) }
+
+func withSnapshot(m message, other snapshot) message {
+	m = clone(m)
+	m.Snapshot = &pb.Snapshot{Data: other.Data, Metadata: other.Metadata}
+	return m
+}
 
 // takeAsync gives the local messages to the disk and to the state machine. Neither holds the next Ready back.
 func (r *replica) takeAsync(ready raft.Ready) {
