@@ -7,7 +7,7 @@ use crate::disk::Record;
 use crate::message::{Commands, Message, Snapshot, commands_of};
 use crate::node::Node;
 use crate::settings::{ELECTION, HEARTBEAT};
-use crate::version::library::{self, Action, NodeId};
+use crate::version::library::{self, Action, NodeId, Role};
 use crate::version::strip_prefix;
 
 impl Node {
@@ -16,8 +16,11 @@ impl Node {
         while let Some(action) = self.raft.actions_mut().next() {
             match action {
                 Action::SetElectionTimeout => {
-                    let election = ELECTION + Micros::from(step.random) % ELECTION;
-                    let timeout = if self.raft.role().is_leader() { HEARTBEAT } else { election };
+                    let timeout = match self.raft.role() {
+                        Role::Leader => HEARTBEAT,
+                        Role::Follower if self.habits.fixes_follower_timeout => ELECTION,
+                        Role::Follower | Role::Candidate => ELECTION + Micros::from(step.random) % ELECTION,
+                    };
                     self.timeout_at = Some(step.now + timeout);
                 }
                 Action::SaveCurrentTerm => self.save(Record::Term(self.raft.current_term()), step)?,
@@ -65,11 +68,15 @@ impl Node {
     /// Sends a message, a long append in parts.
     fn send(&mut self, to: NodeId, mut rest: library::Message, step: &mut Step) {
         let (read, max_entries) = (self.reads.name_for(to, &rest), self.habits.max_entries);
+        if self.habits.skips_in_flight && !self.in_flight.shorten(to, &mut rest) {
+            return;
+        }
         loop {
             let (mut rpc, mut commands, mut is_cut) = (rest.clone(), Commands::new(), false);
             if let library::Message::AppendEntriesCall { entries, .. } = &mut rpc {
                 is_cut = entries.len() > max_entries;
                 entries.truncate(max_entries);
+                self.in_flight.note(to, entries);
                 commands = commands_of(entries, &self.machine.commands);
             }
             step.send(to.get(), Message::Rpc { rpc, commands, read });

@@ -3,6 +3,7 @@
 use rafture_adaptor::Failure;
 
 use crate::message::{Commands, Snapshot};
+use crate::version::append_suffix;
 use crate::version::library::{Log, LogEntries, LogPosition, NodeId, Term};
 
 /// One write. It reaches the disk whole or not at all.
@@ -22,12 +23,20 @@ pub struct Disk {
     pub vote: Option<NodeId>,
     pub snapshot: Option<Snapshot>,
     entries: LogEntries,
+    /// Whether it leaves the joining of entries to the library.
+    uses_append_suffix: bool,
 }
 
 impl Disk {
     /// An empty disk.
-    pub fn new() -> Disk {
-        Disk { term: Term::ZERO, vote: None, snapshot: None, entries: LogEntries::new(LogPosition::ZERO) }
+    pub fn new(uses_append_suffix: bool) -> Disk {
+        Disk {
+            term: Term::ZERO,
+            vote: None,
+            snapshot: None,
+            entries: LogEntries::new(LogPosition::ZERO),
+            uses_append_suffix,
+        }
     }
 
     /// Takes a record. It fails for entries whose predecessor was never saved.
@@ -39,6 +48,9 @@ impl Disk {
             Record::Entries(entries, _) => {
                 if !self.entries.contains(entries.prev_position()) {
                     return Err("the entries to save do not follow the saved log".into());
+                }
+                if self.uses_append_suffix && append_suffix(&mut self.entries, entries) {
+                    return Ok(());
                 }
                 self.entries.truncate((entries.prev_position().index.get() - first) as usize);
                 self.entries.extend(entries.iter());

@@ -29,10 +29,14 @@ impl Machine {
         self.proposals.push((request, position));
     }
 
-    /// A snapshot of the present state.
-    pub fn snapshot(&self, raft: &library::Node) -> Option<Snapshot> {
-        let (position, config) = raft.log().get_position_and_config(LogIndex::new(self.applied))?;
-        (self.applied > 0).then(|| Snapshot { position, config: config.clone(), list: self.list.clone() })
+    /// A snapshot of the state before the last `kept` applied entries.
+    pub fn snapshot(&self, raft: &library::Node, kept: u64) -> Option<Snapshot> {
+        let last = self.applied.checked_sub(kept).filter(|&last| last > 0)?;
+        let (position, config) = raft.log().get_position_and_config(LogIndex::new(last))?;
+        let later = (last + 1..=self.applied)
+            .filter_map(|index| raft.log().entries().get_entry(LogIndex::new(index)));
+        let length = self.list.len() - later.filter(|entry| *entry == LogEntry::Command).count();
+        Some(Snapshot { position, config: config.clone(), list: self.list[..length].to_vec() })
     }
 
     /// Takes the state of a snapshot, if that is newer.

@@ -6,11 +6,13 @@
 //! | `node` | the inputs of a node, and its status |
 //! | `actions` | the work that the library asks for |
 //! | `message`, `disk` | what is sent and what is saved |
+//! | `in_flight` | the entries that need not be sent again |
 //! | `machine`, `reads` | the state machine, and the answers to clients |
 //! | `version` | what differs between the versions |
 
 mod actions;
 mod disk;
+mod in_flight;
 mod machine;
 mod message;
 mod node;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rafture_adaptor::{Answer, Change, Failure, Input, Micros, NodeId, Progress, Role, Start, Status};
 
 use crate::disk::{Disk, Record};
+use crate::in_flight::InFlight;
 use crate::machine::Machine;
 use crate::message::Message;
 use crate::reads::Reads;
@@ -22,6 +23,7 @@ pub struct Node {
     pub disk: Disk,
     pub machine: Machine,
     pub reads: Reads,
+    pub in_flight: InFlight,
     /// When the timer of the library expires.
     pub timeout_at: Option<Micros>,
     /// When it carries out the actions that it has put off.
@@ -31,7 +33,8 @@ pub struct Node {
 impl Node {
     /// Starts a node from its records. A first voter without a log may create the cluster.
     pub fn start(start: &Start, saved: &[Record], step: &mut Step) -> Result<Node, Failure> {
-        let (mut disk, mut machine, habits) = (Disk::new(), Machine::default(), Habits::of(start));
+        let (mut disk, mut machine, habits) =
+            (Disk::new(start.flag("append_suffix")), Machine::default(), Habits::of(start));
         for record in saved {
             disk.change(record)?;
             if let Record::Entries(_, commands) = record {
@@ -50,8 +53,16 @@ impl Node {
         if creators.contains(&step.node) && raft.log().last_position() == LogPosition::ZERO {
             raft.create_cluster(&ids(&start.voters));
         }
-        let mut node =
-            Node { raft, habits, disk, machine, reads: Reads::default(), timeout_at: None, work_at: None };
+        let mut node = Node {
+            raft,
+            habits,
+            disk,
+            machine,
+            reads: Reads::default(),
+            in_flight: InFlight::default(),
+            timeout_at: None,
+            work_at: None,
+        };
         node.finish(step)?;
         node.set_deadline(step);
         Ok(node)
@@ -59,6 +70,7 @@ impl Node {
 
     /// Takes an input. The actions follow now, or after further inputs.
     pub fn step(&mut self, input: Input<Message>, step: &mut Step) -> Result<(), Failure> {
+        self.in_flight.expire(step.now);
         let led = self.raft.role().is_leader();
         let may_wait = self.habits.gathers
             && !matches!(
@@ -93,7 +105,7 @@ impl Node {
                 step.answer(request, Answer::Fail)
             }
             Input::Snapshot => {
-                if let Some(snapshot) = self.machine.snapshot(&self.raft) {
+                if let Some(snapshot) = self.machine.snapshot(&self.raft, self.habits.kept_entries) {
                     self.install(snapshot, step)?;
                 }
             }
@@ -107,7 +119,12 @@ impl Node {
 
     fn receive(&mut self, message: Message, step: &mut Step) -> Result<(), Failure> {
         match message {
-            Message::Snapshot(snapshot) if snapshot.position.index.get() <= self.machine.applied => Ok(()),
+            Message::Snapshot(snapshot)
+                if !self.habits.takes_old_snapshots
+                    && snapshot.position.index.get() <= self.machine.applied =>
+            {
+                Ok(())
+            }
             Message::Snapshot(snapshot) => self.install(snapshot, step),
             Message::Rpc { rpc, .. }
                 if self.habits.filters_votes && version::is_disruptive(&self.raft, &rpc) =>

@@ -14,7 +14,7 @@ pub fn describe() -> Description {
     let name = std::env::var("VERSION").map_or(CRATE.into(), |version| format!("{CRATE} {version}"));
     let mut description = Description::new(&name, 2 * ELECTION)
         .drift(0.05)
-        .features(&["read", "snapshot", "change", "joint-change", "learners", "rejoin"])
+        .features(&["read", "snapshot", "change", "joint-change", "learners", "rejoin", "single-voter"])
         .calls(&["campaign", "heartbeat"])
         .setting("creator", ["all", "first"])
         .setting("gather", [false, true])
@@ -22,6 +22,11 @@ pub fn describe() -> Description {
         .setting("split", [false, true])
         .setting("vote_filter", [false, false, true])
         .setting("reads", ["after-own-commit", "after-own-commit", "as-documented"])
+        .setting("skip_in_flight", [false, false, true])
+        .setting("kept_entries", [0, 0, 1, 3])
+        .setting("old_snapshots", [false, true])
+        .setting("follower_timeout", ["random", "random", "shortest"])
+        .setting("append_suffix", [false, true])
         // No other node knows the members before it has heard from the first one.
         .except("creator", "first", &["majority"])
         // A removed node that runs on disturbs the others.
@@ -44,6 +49,14 @@ pub struct Habits {
     pub filters_votes: bool,
     /// A read also waits until the leader has committed an entry of its term. The library does not ask for that.
     pub reads_wait: bool,
+    /// It leaves out the entries that it has just sent to a peer.
+    pub skips_in_flight: bool,
+    /// How many applied entries stay in the log after a snapshot.
+    pub kept_entries: u64,
+    /// It also installs a leader's snapshot of entries that it has applied.
+    pub takes_old_snapshots: bool,
+    /// Only a candidate has a random timeout.
+    pub fixes_follower_timeout: bool,
 }
 
 impl Habits {
@@ -56,6 +69,10 @@ impl Habits {
             splits: start.flag("split"),
             filters_votes: start.flag("vote_filter"),
             reads_wait: start.text("reads") == "after-own-commit",
+            skips_in_flight: start.flag("skip_in_flight"),
+            kept_entries: start.number("kept_entries"),
+            takes_old_snapshots: start.flag("old_snapshots"),
+            fixes_follower_timeout: start.text("follower_timeout") == "shortest",
         }
     }
 }

@@ -5,10 +5,10 @@ pub use noraft as library;
 #[cfg(feature = "raftbare")]
 pub use raftbare as library;
 
-use library::{Log, Message, Node, NodeId, Term};
+use library::{Log, LogEntries, Message, Node, NodeId, Term};
 use rafture_adaptor::Failure;
 
-pub use own::{is_disruptive, match_index, strip_prefix};
+pub use own::{append_suffix, is_disruptive, match_index, strip_prefix};
 
 /// The name of the crate.
 pub const CRATE: &str = if cfg!(feature = "raftbare") { "raftbare" } else { "noraft" };
@@ -34,7 +34,12 @@ pub fn handle(node: &mut Node, message: &Message) -> Result<(), Failure> {
 
 #[cfg(not(feature = "early"))]
 mod own {
-    use super::{Message, Node, NodeId};
+    use super::{LogEntries, Message, Node, NodeId};
+
+    /// Replaces all entries after the predecessor of `suffix`. Returns whether the library has done that.
+    pub fn append_suffix(entries: &mut LogEntries, suffix: &LogEntries) -> bool {
+        entries.append_suffix(suffix)
+    }
 
     /// Whether the library advises to drop this message.
     pub fn is_disruptive(node: &Node, message: &Message) -> bool {
@@ -54,7 +59,12 @@ mod own {
 
 #[cfg(feature = "early")]
 mod own {
-    use super::{Message, Node, NodeId};
+    use super::{LogEntries, Message, Node, NodeId};
+
+    /// These versions lack the call.
+    pub fn append_suffix(_entries: &mut LogEntries, _suffix: &LogEntries) -> bool {
+        false
+    }
 
     /// These versions drop such messages themselves.
     pub fn is_disruptive(_node: &Node, _message: &Message) -> bool {
