@@ -34,25 +34,32 @@ DESCRIPTION = {
     "name": f"pysyncobj {VERSION}",
     "election_timeout": 800_000,
     "network": "connections",
-    "features": ["read", "snapshot", "change", *(["transfer"] if TRANSFERS else [])],
+    "nodes": [3, 5, 3, 4, 3, 2, 3, 1],
+    "features": [
+        "read",
+        "snapshot",
+        "change",
+        "single-voter",
+        *(["transfer"] if TRANSFERS else []),
+    ],
     "calls": ["set-code-version", *(["transfer-to-any"] if TRANSFERS else [])],
     "without": ["power-loss", "slow-disk"],
     "settings": {
         # These are the names of `SyncObjConf`, with its defaults first.
         "appendEntriesUseBatch": [True, False],
         "appendEntriesBatchSizeBytes": [65536, 65536, 30, 30, 8],
-        "commandsQueueSize": [100000, 100000, 100000, 2],
+        "commandsQueueSize": [100000, 100000, 100000, 0, 2, 1],
         "commandsWaitLeader": [True, False],
         "dynamicMembershipChange": [False, True],
         "leaderFallbackTimeout": [30, 1],
         "logCompactionBatchSize": [65536, 100],
-        "logCompactionMinEntries": [5000, 5000, 6],
+        "logCompactionMinEntries": [5000, 5000, 5000, 5000, 6, 2],
         "logCompactionMinTime": [300, 300, 300, 2],
         "logCompactionSplit": [False, False, False, True],
         # Whether the list is a `SyncObjConsumer`.
         "consumer": [False, True],
         # Who writes a dump: the node, a fork of it, or a `serializer` of the user. That one may fail at times, or have a
-        # `serializeChecker`. Or there are no files.
+        # `serializeChecker`. Or one of the files is missing, or both.
         "dumps": [
             "node",
             "node",
@@ -62,14 +69,25 @@ DESCRIPTION = {
             "failing",
             "checker",
             "memory",
+            "node",
+            "no-journal",
+            "only-journal",
         ],
         # Whether the last of the first nodes is read-only.
         "read_only_node": [False, False, False, False, True],
+        "timeouts": ["usual", "usual", "wide", "narrow"],
+        # Whether a command is a keyword argument.
+        "keywords": [False, False, True],
+        # Whether `onReady` and `onCodeVersionChanged` call a replicated method.
+        "callbacks": [False, False, True],
+        # What each write also does to the `containers`.
+        "batteries": [*["none"] * 12, "plain", "plain", "set-pop", "raising"],
     },
     "exceptions": [
         {"when": {"dynamicMembershipChange": False}, "without": ["change"]},
-        # A node without files must never start again, and a change can restart a removed one.
+        # A node without a journal must never start again, and a change can restart a removed one.
         {"when": {"dumps": "memory"}, "without": ["kill", "change"]},
+        {"when": {"dumps": "no-journal"}, "without": ["kill", "change"]},
         # The simulator would count that node for a majority, and ask to make it a voter.
         {
             "when": {"read_only_node": True},
@@ -93,7 +111,9 @@ class Node(Transport):
     def __init__(self, start: Json, step: Step) -> None:
         self.me, self.is_verbose, self.now = step.node, start["verbose"], 0.0
         settings = dict(start["settings"])
-        self.readers = start["voters"][-1:] if settings.pop("read_only_node") else []
+        self.readers = (
+            start["voters"][1:][-1:] if settings.pop("read_only_node") else []
+        )
         voters = start["joins"] or start["voters"]
         self.known = set(voters) - {self.me, *self.readers}
         self.reachable: set[int] = set()
@@ -111,6 +131,13 @@ class Node(Transport):
         self.reported, self.length = self.list.commands, 0
         NODES[self.me] = self
         self.raft.doTick()
+        # Such a node applies nothing more, which would show under many signatures.
+        if (
+            settings["dumps"] == "only-journal"
+            and self.inner["_SyncObj__raftLog"][0][1]
+            > self.inner["_SyncObj__raftLastApplied"] + 1
+        ):
+            raise AssertionError("compacted entries are lost")
         self.is_busy = True
         self.finish(step)
 
@@ -214,7 +241,9 @@ class Node(Transport):
 
         kind = request["type"]
         if kind == "propose":
-            self.list.append(request["command"], callback=answer)
+            self.application.append(request["command"], answer)
+            if self.application.containers:
+                self.application.containers.change(self.current.random)
         elif kind == "read":
             self.list.length(callback=answer)
         elif kind == "snapshot":
@@ -253,7 +282,7 @@ class Node(Transport):
 
     def status(self) -> Json:
         inner = self.inner
-        log, role = inner["_SyncObj__raftLog"][:], ROLES[inner["_SyncObj__raftState"]]
+        log, role = inner["_SyncObj__raftLog"][:], ROLES[self.application.state]
         vote, leader = inner["_SyncObj__votedForNodeId"], inner["_SyncObj__raftLeader"]
         status: dict[str, Any] = {
             "role": role,
@@ -267,6 +296,8 @@ class Node(Transport):
             "voters": sorted({self.me, *self.known}.difference(self.readers)),
             "learners": self.readers,
         }
+        if self.application.containers:
+            status["hash"] = self.application.containers.hash()
         if role == "leader":
             matched, following = (
                 inner["_SyncObj__raftMatchIndex"],

@@ -2,14 +2,20 @@
 
 import os
 import pickle
+from collections.abc import Callable
 from typing import Any
 
+from containers import Containers
 from pysyncobj import SyncObj, SyncObjConf, SyncObjConsumer, replicated
 from pysyncobj.config import SERIALIZER_STATE
 from pysyncobj.node import Node as Peer
 from pysyncobj.transport import Transport
 from rafture_adaptor import Json
 from surroundings import AROUND, FOLDER
+
+# For each value of the setting `timeouts`: `raftMinTimeout` and `appendEntriesPeriod`, in seconds.
+TIMEOUTS = {"usual": (0.5, 0.16), "wide": (0.31, 0.1), "narrow": (0.7, 0.16)}
+SERIALIZERS = ("serializer", "failing", "checker")
 
 
 class Commands:
@@ -51,15 +57,30 @@ class Application:
     ) -> None:
         options = dict(settings)
         has_consumer, dumps = options.pop("consumer"), options.pop("dumps")
+        shortest, heartbeat = TIMEOUTS[options.pop("timeouts")]
+        use = options.pop("batteries")
+        # A `serializer` has no public way to restore them.
+        self.containers = (
+            None if use == "none" or dumps in SERIALIZERS else Containers(use)
+        )
+        self.uses_keywords = options.pop("keywords")
+        #: The role, as `onStateChanged` has told it.
+        self.state = 0
+        if options.pop("callbacks"):
+            # A callback runs in the middle of the library's work, and may give it a command.
+            options.update(onReady=self.read, onCodeVersionChanged=self.read)
         conf = SyncObjConf(
             autoTick=False,
-            raftMinTimeout=0.5,
+            raftMinTimeout=shortest,
             raftMaxTimeout=0.8,
-            appendEntriesPeriod=0.16,
+            appendEntriesPeriod=heartbeat,
+            onStateChanged=self.note_state,
             **self.storage(dumps),
             **options,
         )
         consumers = [Consumer()] if has_consumer else []
+        if self.containers:
+            consumers += self.containers.all
         self.raft = (SyncObj if has_consumer else Subclass)(
             me, others, conf, consumers, nodeClass=Peer, transport=transport
         )
@@ -67,6 +88,18 @@ class Application:
         # A dump has only the attributes that are set after the library's constructor.
         self.list.commands = []
         self.is_saving, self.may_fail = False, dumps == "failing"
+
+    def append(self, command: int, callback: Callable[[int, int], None]) -> None:
+        if self.uses_keywords:
+            self.list.append(command=command, callback=callback)
+        else:
+            self.list.append(command, callback=callback)
+
+    def read(self, *_: int) -> None:
+        self.list.length()
+
+    def note_state(self, _old: int, new: int) -> None:
+        self.state = new
 
     def upgrade(self) -> None:
         """Calls the method that has two versions, without a callback, and asks for the second version."""
@@ -87,7 +120,11 @@ class Application:
             "fullDumpFile": f"{files}.dump",
             "useFork": dumps == "fork",
         }
-        if dumps in ("serializer", "failing", "checker"):
+        if dumps == "no-journal":
+            del options["journalFile"]
+        if dumps == "only-journal":
+            del options["fullDumpFile"]
+        if dumps in SERIALIZERS:
             options.update(serializer=self.save, deserializer=self.load)
         if dumps == "checker":
             options.update(serializeChecker=self.check)

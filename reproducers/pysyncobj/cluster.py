@@ -80,13 +80,11 @@ class Cluster:
         self.replicate(*self.ids)
 
     def start(self, node: int) -> None:
-        conf = SyncObjConf(
-            autoTick=False,
-            useFork=False,
-            journalFile=f"{self.folder}/{node}.journal",
-            fullDumpFile=f"{self.folder}/{node}.dump",
-            **self.options,
-        )
+        files = {
+            "journalFile": f"{self.folder}/{node}.journal",
+            "fullDumpFile": f"{self.folder}/{node}.dump",
+        }
+        conf = SyncObjConf(autoTick=False, useFork=False, **(files | self.options))
         others = [str(other) for other in self.ids if other != node]
         self.running, self.wires[node] = node, Wire(node, self.queues)
         self.nodes[node] = self.store(
