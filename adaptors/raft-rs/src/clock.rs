@@ -14,13 +14,14 @@ pub struct Clock {
     last_tick: Micros,
     /// The election timeout in ticks. The library would take it from a random source that does not repeat.
     timeout: usize,
+    timeout_min: usize,
     /// The term and the role for which the timeout was drawn.
     drawn_for: Option<(u64, StateRole)>,
 }
 
 impl Clock {
-    pub fn new(now: Micros) -> Clock {
-        Clock { last_tick: now, timeout: ELECTION_TICKS, drawn_for: None }
+    pub fn new(now: Micros, timeout_min: usize) -> Clock {
+        Clock { last_tick: now, timeout: timeout_min, timeout_min, drawn_for: None }
     }
 
     /// Gives the idle ticks up to `now` to the library. With `fires`, it also gives the one that acts, if that is due.
@@ -51,7 +52,8 @@ impl Clock {
     pub fn deadline(&mut self, raw: &RawNode<Store>, random: u32) -> Option<Micros> {
         let state = Some((raw.raft.term, raw.raft.state));
         if self.drawn_for != state {
-            (self.drawn_for, self.timeout) = (state, ELECTION_TICKS + random as usize % ELECTION_TICKS);
+            let spread = 2 * ELECTION_TICKS - self.timeout_min;
+            (self.drawn_for, self.timeout) = (state, self.timeout_min + random as usize % spread);
         }
         Some(self.last_tick + self.due(raw)? as Micros * TICK)
     }
@@ -61,7 +63,7 @@ impl Clock {
         let raft = &raw.raft;
         let left = match raft.state {
             StateRole::Leader => (HEARTBEAT_TICKS.saturating_sub(raft.heartbeat_elapsed()))
-                .min(ELECTION_TICKS.saturating_sub(raft.election_elapsed)),
+                .min(raft.election_timeout().saturating_sub(raft.election_elapsed)),
             _ if raft.promotable() => self.timeout.saturating_sub(raft.election_elapsed),
             _ => return None,
         };

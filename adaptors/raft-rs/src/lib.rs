@@ -8,12 +8,14 @@
 //! | `store`, `machine` | the log and the state machine |
 //! | `clock` | the ticks |
 //! | `members` | changes of the members |
+//! | `options` | changes of the options of a running node |
 //! | `version` | what differs between 0.6 and 0.7 |
 
 mod clock;
 mod machine;
 mod members;
 mod node;
+mod options;
 mod ready;
 mod settings;
 mod store;

@@ -52,6 +52,10 @@ impl Node {
     }
 
     pub(crate) fn apply_change(&mut self, entry: &Entry) -> Result<(), Failure> {
+        // All nodes must reject the same entries. The one that ends a joint change has no data, and is always taken.
+        if self.habits.rejects_changes && !entry.data.is_empty() && entry.index.is_multiple_of(3) {
+            return Ok(());
+        }
         let result = match entry.get_entry_type() {
             EntryType::EntryConfChange => {
                 self.raw.apply_conf_change(&ConfChange::parse_from_bytes(&entry.data)?)

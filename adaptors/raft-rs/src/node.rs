@@ -37,10 +37,11 @@ impl Node {
             raw: RawNode::new(&config, store, &slog::Logger::root(slog::Discard, slog::o!()))?,
             habits: Habits::of(start),
             backlog: Backlog::default(),
-            clock: Clock::new(step.now),
+            clock: Clock::new(step.now, config.min_election_tick()),
             work_at: None,
             wants_snapshot: false,
         };
+        node.backlog.repeated = node.raw.store().machine.index - node.raw.raft.raft_log.applied;
         node.raw.raft.enable_group_commit(start.flag("group_commit"));
         node.assign_groups();
         node.finish(step)?;
@@ -115,6 +116,7 @@ impl Node {
             // The documentation does not say that only a voter may campaign.
             "campaign" | "campaign-unchecked" => self.raw.campaign()?,
             "request-snapshot" => self.wants_snapshot = true,
+            "set-options" => self.set_options(random),
             "ping" => self.raw.ping(),
             "unreachable" if peer == self.raw.raft.id => {}
             "unreachable" => self.raw.report_unreachable(peer),

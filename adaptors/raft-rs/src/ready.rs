@@ -21,6 +21,8 @@ pub struct Backlog {
     write_needed: usize,
     unpersisted: VecDeque<Unpersisted>,
     pub unapplied: VecDeque<Entry>,
+    /// The number of applied entries that the library will hand out again, because it was not told of them at the start.
+    pub repeated: u64,
     reads: Vec<ReadState>,
     /// The commands that wait for their answer, each with its request.
     pub proposals: Vec<(u64, u64)>,
@@ -78,6 +80,7 @@ impl Node {
         let has_snapshot = record.snapshot.is_some();
         self.write(record, ready.must_sync(), step);
         if has_snapshot {
+            self.backlog.repeated = 0;
             self.assign_groups();
             let machine = &self.raw.store().machine;
             step.restore(machine.commands.clone());
@@ -139,6 +142,10 @@ impl Node {
     pub(crate) fn apply(&mut self, count: usize, step: &mut Step) -> Result<(), Failure> {
         for _ in 0..count {
             let Some(entry) = self.backlog.unapplied.pop_front() else { break };
+            if self.backlog.repeated > 0 {
+                self.backlog.repeated -= 1;
+                continue;
+            }
             // The entry that ends a joint change has no data either, so the type comes first.
             if entry.get_entry_type() != EntryType::EntryNormal {
                 self.apply_change(&entry)?;
@@ -166,7 +173,7 @@ impl Node {
 
     /// Tells the library how far the state machine is. A snapshot counts only when it is on disk.
     pub(crate) fn report_applied(&mut self) {
-        let (index, log) = (self.raw.store().machine.index, &self.raw.raft.raft_log);
+        let (index, log) = (self.raw.store().machine.index - self.backlog.repeated, &self.raw.raft.raft_log);
         if log.applied < index && index <= log.persisted {
             self.raw.advance_apply_to(index);
         }

@@ -4,6 +4,7 @@ use raft::{Config, NO_LIMIT, ReadOnlyOption};
 use rafture_adaptor::{Description, NodeId, Start};
 
 use crate::clock::{ELECTION_TICKS, HEARTBEAT_TICKS, TICK};
+use crate::options::Options;
 use crate::version;
 
 pub fn describe() -> Description {
@@ -11,7 +12,9 @@ pub fn describe() -> Description {
     let mut description = Description::new(&name, 2 * ELECTION_TICKS as u64 * TICK)
         .drift(0.05)
         .features(&["read", "snapshot", "transfer", "change", "joint-change", "learners", "rejoin", "retry"])
+        .features(&["single-voter"])
         .calls(&["campaign", "campaign-unchecked", "ping", "unreachable", "request-snapshot"])
+        .calls(&["set-options"])
         .calls(version::CALLS)
         .promises(&["pre-vote", "check-quorum", "handover"])
         // The configuration of the library. A size of -1 means no limit.
@@ -19,10 +22,12 @@ pub fn describe() -> Description {
         .setting("check_quorum", [true, false])
         .setting("read_only_option", ["safe", "safe", "lease"])
         .setting("priorities", [false, false, true])
+        .setting("negative_priorities", [false, true])
+        .setting("ticks", ["usual", "usual", "by-node", "short-lease"])
         .setting("batch_append", [false, true])
         .setting("skip_bcast_commit", [false, true])
         .setting("group_commit", [false, false, false, true])
-        .setting("max_size_per_msg", [1 << 20, 0, 40])
+        .setting("max_size_per_msg", [1 << 20, 0, 40, -1, 0, 40])
         .setting("max_inflight_msgs", [256, 1, 2, 4])
         .setting("max_uncommitted_size", [-1, -1, 8, 40])
         .setting("max_committed_size_per_ready", [-1, 0, 40])
@@ -36,6 +41,8 @@ pub fn describe() -> Description {
         .setting("conf_change", ["auto", "v1", "implicit", "explicit"])
         .setting("demote", [false, false, true])
         .setting("removed_leader", ["steps-down", "steps-down", "stays"])
+        .setting("reject_changes", [false, false, false, true])
+        .setting("tell_applied", [true, true, false])
         // A removed node that runs on disturbs the others, unless both guards are on.
         .except("pre_vote", false, &["pre-vote", "rejoin"])
         .except("check_quorum", false, &["check-quorum", "rejoin"])
@@ -56,15 +63,23 @@ pub fn config(start: &Start, id: NodeId, applied: u64) -> Config {
     // The library refuses a lease without check-quorum, and a message that is larger than all uncommitted entries.
     let has_lease = check_quorum && start.text("read_only_option") == "lease";
     let max_uncommitted_size = size("max_uncommitted_size");
+    let (election_tick, min_election_tick, max_election_tick) = match start.text("ticks") {
+        // The ranges overlap. Otherwise a node with an old log could always campaign first.
+        "by-node" => (ELECTION_TICKS, ELECTION_TICKS + 2 * (id as usize % 3), 0),
+        "short-lease" => (2 * HEARTBEAT_TICKS + 1, ELECTION_TICKS, 2 * ELECTION_TICKS),
+        _ => (ELECTION_TICKS, 0, 0),
+    };
     Config {
         id,
-        applied,
-        election_tick: ELECTION_TICKS,
+        applied: if start.flag("tell_applied") { applied } else { 0 },
+        election_tick,
+        min_election_tick,
+        max_election_tick,
         heartbeat_tick: HEARTBEAT_TICKS,
         pre_vote: start.flag("pre_vote"),
         check_quorum,
         read_only_option: if has_lease { ReadOnlyOption::LeaseBased } else { ReadOnlyOption::Safe },
-        priority: if start.flag("priorities") { (id as u8 % 3).into() } else { 0 },
+        priority: Options::of(start).priority(id),
         batch_append: start.flag("batch_append"),
         skip_bcast_commit: start.flag("skip_bcast_commit"),
         max_size_per_msg: size("max_size_per_msg").min(max_uncommitted_size),
@@ -89,6 +104,9 @@ pub struct Habits {
     pub demotes: bool,
     /// It makes a follower of a leader that is no voter any more. The library neither does that nor asks for it.
     pub steps_down: bool,
+    /// Its state machine rejects some committed changes of the members.
+    pub rejects_changes: bool,
+    pub options: Options,
 }
 
 /// When committed entries are applied.
@@ -128,6 +146,8 @@ impl Habits {
             },
             demotes: start.flag("demote"),
             steps_down: start.text("removed_leader") == "steps-down",
+            rejects_changes: start.flag("reject_changes"),
+            options: Options::of(start),
         }
     }
 }

@@ -5,7 +5,7 @@ use raft::{RaftState, RawNode, Result, Storage};
 use rafture_adaptor::NodeId;
 
 use crate::store::Store;
-pub use own::{CALLS, Fetches, call, fetch, request_snapshot};
+pub use own::{CALLS, Fetches, Priority, call, fetch, request_snapshot, set_check_quorum};
 
 impl Storage for Store {
     fn initial_state(&self) -> Result<RaftState> {
@@ -53,6 +53,8 @@ mod own {
 
     pub const CALLS: &[&str] = &["adjust-inflight", "free-inflight"];
 
+    pub type Priority = i64;
+
     /// The reads of entries that are under way.
     #[derive(Default)]
     pub struct Fetches {
@@ -87,6 +89,10 @@ mod own {
         raw.request_snapshot()
     }
 
+    pub fn set_check_quorum(raw: &mut RawNode<Store>, is_on: bool) {
+        raw.raft.set_check_quorum(is_on);
+    }
+
     pub fn call(raw: &mut RawNode<Store>, name: &str, peer: NodeId, random: u32) {
         match name {
             // A limit of 0 is left out, because it is meant to stop the follower.
@@ -102,6 +108,8 @@ mod own {
     use super::{NodeId, RawNode, Result, Store};
 
     pub const CALLS: &[&str] = &[];
+
+    pub type Priority = u64;
 
     /// This version reads all entries at once.
     #[derive(Default)]
@@ -119,6 +127,8 @@ mod own {
     pub fn request_snapshot(raw: &mut RawNode<Store>) -> Result<()> {
         raw.request_snapshot(raw.raft.raft_log.last_index())
     }
+
+    pub fn set_check_quorum(_raw: &mut RawNode<Store>, _is_on: bool) {}
 
     pub fn call(_raw: &mut RawNode<Store>, _name: &str, _peer: NodeId, _random: u32) {}
 }
