@@ -98,12 +98,16 @@ impl Node {
                 let mut nodes = BTreeSet::from_iter(cluster.nodes.iter().copied().chain(add));
                 nodes.retain(|node| !remove.contains(node));
                 let next = self.settings.cluster(cluster.configuration_id + 1, Vec::from_iter(nodes));
+                let metadata = self.settings.metadata(&next);
                 // The library refuses a second stop sign, and a cluster of one node.
-                _ = replica.paxos.reconfigure(next, None);
+                _ = replica.paxos.reconfigure(next, metadata);
             }
             (Input::Snapshot, Some(replica)) => replica.call("snapshot", step.node, step.random),
             (Input::Call { name, .. }, Some(replica)) if name == "read-entries" => {
                 replica.check_entries(&self.list[self.epoch.commands.len()..], step.random)?;
+                if self.settings.has_empty_reads {
+                    replica.read_nothing(self.applied)?;
+                }
             }
             (Input::Call { name, peer }, Some(replica)) => replica.call(&name, peer, step.random),
             _ => {}
@@ -172,9 +176,17 @@ impl Node {
 
     /// Reports all that the library has done. Its writes come first, because it has waited for each of them.
     fn finish(&mut self, step: &mut Step) -> Result<(), Failure> {
-        while let Some(replica) = &self.replica {
+        while let Some(replica) = &mut self.replica {
+            if self.settings.has_final_snapshot && replica.paxos.is_reconfigured().is_some() {
+                replica.paxos.snapshot(None, true)?;
+            }
             replica.disk.take_writes().into_iter().for_each(|write| step.write_sync(Write::Storage(write)));
             let decided = replica.paxos.read_decided_suffix(self.applied).unwrap_or_default();
+            if matches!(decided.last(), Some(LogEntry::StopSign(_, true)))
+                && replica.paxos.is_reconfigured().is_none()
+            {
+                Err("a stop sign is decided, but `is_reconfigured` denies it")?;
+            }
             match self.apply(decided, step)? {
                 Some(next) => self.enter(Rc::new(next), step)?,
                 None => break,
@@ -208,6 +220,9 @@ impl Node {
                     self.restore(&entry.snapshot.0, step);
                 }
                 LogEntry::StopSign(stop_sign, true) => {
+                    if stop_sign.metadata != self.settings.metadata(&stop_sign.next_config) {
+                        Err("a stop sign has other metadata than it was given")?;
+                    }
                     let (entries, commands) = (self.epoch.index(self.applied + 1), self.list.clone());
                     return Ok(Some(Epoch { cluster: stop_sign.next_config, entries, commands }));
                 }

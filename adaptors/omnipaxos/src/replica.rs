@@ -1,5 +1,7 @@
 //! The library's instance for one configuration: its further calls, and its status.
 
+use std::ops::{Bound, Range};
+
 use omnipaxos::OmniPaxos;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::util::LogEntry;
@@ -48,7 +50,7 @@ impl Replica {
         let Some(from) = (random as usize).checked_rem(length) else { return Ok(()) };
         let to = from + 1 + (random as usize >> 16) % (length - from);
         let mut index = from;
-        for entry in self.paxos.read_entries(from as Index..to as Index).unwrap_or_default() {
+        for entry in self.read(from as Index..to as Index, length as Index, random >> 8).unwrap_or_default() {
             index = match entry {
                 LogEntry::Decided(Command(command)) if applied.get(index) == Some(&command) => index + 1,
                 LogEntry::Undecided(_) | LogEntry::StopSign(_, false) if index >= applied.len() => index + 1,
@@ -61,6 +63,31 @@ impl Replica {
         }
         if index < to {
             Err(format!("a read lacks entries [it ends at {index}, and not at {to}]"))?;
+        }
+        Ok(())
+    }
+
+    /// Reads a range in one of the forms that can express it.
+    fn read(
+        &self,
+        Range { start, end }: Range<Index>,
+        length: Index,
+        random: u32,
+    ) -> Option<Vec<LogEntry<Command>>> {
+        match random % 4 {
+            0 if end == start + 1 => self.paxos.read(start).map(|entry| vec![entry]),
+            1 if end == length => self.paxos.read_entries(start..),
+            2 if start == 0 => self.paxos.read_entries(..end),
+            2 => self.paxos.read_entries((Bound::Excluded(start - 1), Bound::Included(end - 1))),
+            _ => self.paxos.read_entries(start..end),
+        }
+    }
+
+    /// Asks for new decided entries when there are none, as a caller does that polls.
+    pub fn read_nothing(&self, applied: Index) -> Result<(), Failure> {
+        let entries = self.paxos.read_entries(applied..applied).unwrap_or_default();
+        if entries.iter().any(|entry| matches!(entry, LogEntry::Decided(_) | LogEntry::Undecided(_))) {
+            Err("an empty range has a command")?;
         }
         Ok(())
     }

@@ -25,6 +25,11 @@ pub fn describe() -> Description {
         // Each call of the storage waits for the disk, so a slow disk is a pause.
         .without(&["slow-disk"])
         .setting("batch_size", BATCH_SIZES)
+        // With this, the nodes with an even number make no batches.
+        .setting("mixed_batches", [false, false, true])
+        .setting("flush", ["each-tick", "each-round"])
+        .setting("metadata", [false, true])
+        .setting("empty_reads", [false, false, true])
         .setting("election_ticks", [1, 1, 3])
         .setting("resend_rounds", [5, 1, 20])
         .setting("send_delay", [0, 0, ROUND / 10])
@@ -33,10 +38,12 @@ pub fn describe() -> Description {
         .setting("priorities", [false, true])
         // A trim drops commands for good, so later snapshots would lack them. A run uses only one of the two.
         .setting("snapshots", [false, true])
+        .setting("final_snapshot", [false, true])
         .except("snapshots", false, &["snapshot", "snapshot-all"])
         .except("snapshots", true, &["trim"])
-        // Two nodes decide then, and a bare majority may not be able to elect.
+        // As few as two nodes decide then, and a bare majority may not be able to elect.
         .setting("flexible_quorum", [false, false, false, true])
+        .setting("quorum_sizes", ["small-write", "small-write", "full-read", "full"])
         .except("flexible_quorum", true, &["quorum", "durable", "majority"]);
     // A heartbeat and its reply must fit into a round, also with `send_delay`.
     description.latency = Some(ROUND / 10);
@@ -50,6 +57,8 @@ pub fn describe() -> Description {
     description
 }
 
+type QuorumSizes = fn(usize) -> (usize, usize);
+
 /// The settings of a run, for one node.
 pub struct Settings {
     pub server: ServerConfig,
@@ -58,13 +67,27 @@ pub struct Settings {
     /// Messages wait so long in the library, which merges some of them meanwhile.
     pub send_delay: Micros,
     pub has_snapshots: bool,
+    /// Whether it makes a snapshot after the stop sign, as the state for the next configuration.
+    pub has_final_snapshot: bool,
     pub cache_size: usize,
-    has_flexible_quorum: bool,
+    /// Whether a stop sign has metadata.
+    has_metadata: bool,
+    /// Whether it also reads ranges without entries.
+    pub has_empty_reads: bool,
+    /// The flexible read and write quorum for a number of nodes.
+    quorum_sizes: Option<QuorumSizes>,
 }
 
 impl Settings {
     pub fn new(start: &Start, node: NodeId) -> Settings {
         let election_ticks = start.number("election_ticks");
+        let has_batches = !(start.flag("mixed_batches") && node.is_multiple_of(2));
+        let flush_ticks = if start.text("flush") == "each-round" { election_ticks } else { 1 };
+        let quorum_sizes: QuorumSizes = match start.text("quorum_sizes") {
+            "full" => |nodes| (nodes, nodes),
+            "full-read" => |nodes| (nodes, nodes / 2 + 1),
+            _ => |nodes| (nodes.max(3) - 1, 2),
+        };
         #[allow(clippy::needless_update, reason = "recent versions have more fields")]
         let server = ServerConfig {
             pid: node,
@@ -72,25 +95,34 @@ impl Settings {
             // A shorter time than a round trip would begin each synchronisation again before it ends.
             resend_message_tick_timeout: start.number("resend_rounds") * election_ticks,
             buffer_size: BUFFER_SIZE,
-            batch_size: start.number("batch_size") as usize,
+            batch_size: if has_batches { start.number("batch_size") as usize } else { 1 },
             // Without priorities, the highest number wins a tie. These turn the order round.
             leader_priority: if start.flag("priorities") { 9 - node as u32 } else { 0 },
-            ..version::server_defaults()
+            ..version::server_defaults(flush_ticks)
         };
         Settings {
             server,
             tick: ROUND / election_ticks,
             send_delay: start.number("send_delay"),
             has_snapshots: start.flag("snapshots"),
+            has_final_snapshot: start.flag("snapshots") && start.flag("final_snapshot"),
             cache_size: start.number("unicache") as usize,
-            has_flexible_quorum: start.flag("flexible_quorum"),
+            has_metadata: start.flag("metadata"),
+            has_empty_reads: start.flag("empty_reads"),
+            quorum_sizes: start.flag("flexible_quorum").then_some(quorum_sizes),
         }
     }
 
+    /// The metadata of the stop sign that leads to this configuration.
+    pub fn metadata(&self, next: &ClusterConfig) -> Option<Vec<u8>> {
+        self.has_metadata.then(|| next.nodes.iter().map(|&node| node as u8).collect())
+    }
+
     pub fn cluster(&self, configuration_id: u32, nodes: Vec<NodeId>) -> ClusterConfig {
-        let smallest_write =
-            FlexibleQuorum { read_quorum_size: nodes.len().max(3) - 1, write_quorum_size: 2 };
-        let flexible_quorum = self.has_flexible_quorum.then_some(smallest_write);
+        let flexible_quorum = self.quorum_sizes.map(|sizes| {
+            let (read_quorum_size, write_quorum_size) = sizes(nodes.len());
+            FlexibleQuorum { read_quorum_size, write_quorum_size }
+        });
         ClusterConfig { configuration_id, nodes, flexible_quorum }
     }
 }

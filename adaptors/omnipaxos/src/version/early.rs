@@ -13,7 +13,7 @@ pub type Index = u64;
 
 pub const FLUSHES_BATCHES: bool = false;
 
-pub fn server_defaults() -> ServerConfig {
+pub fn server_defaults(_flush_ticks: u64) -> ServerConfig {
     ServerConfig::default()
 }
 

@@ -14,8 +14,8 @@ pub type Index = usize;
 pub const FLUSHES_BATCHES: bool = true;
 
 /// The leader and a follower each wait for a flush. Both must fit into an election timeout, as a client waits no longer.
-pub fn server_defaults() -> ServerConfig {
-    ServerConfig { flush_batch_tick_timeout: 1, ..ServerConfig::default() }
+pub fn server_defaults(flush_ticks: u64) -> ServerConfig {
+    ServerConfig { flush_batch_tick_timeout: flush_ticks, ..ServerConfig::default() }
 }
 
 pub fn take_messages(paxos: &mut Paxos) -> Vec<LibraryMessage> {
