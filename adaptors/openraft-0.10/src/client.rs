@@ -6,40 +6,37 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::linearizable_read::Linearizer;
-use openraft::{AsyncRuntime, LogIdOptionExt, ReadPolicy};
+use openraft::{AsyncRuntime, LogIdOptionExt};
 use rafture_adaptor::{Answer, Failure, NodeId};
 
 use crate::disk::{Disk, Persist};
+#[cfg(not(feature = "alpha-25"))]
 use crate::membership::unless_refused;
-use crate::network::{Network, Reply, Request};
 use crate::outbox::{Outbox, Output};
 use crate::runtime::Simulated;
 use crate::settings::Settings;
-use crate::{Members, Raft, RaftError, Types};
+use crate::{Members, Raft, RaftError, executor};
 
-/// A read at a follower fails after this time, because its request can be lost.
-const FOLLOWER_READ_TIME: Duration = Duration::from_millis(300);
-/// How long the call `stop-ticks` stops them.
-const TICKS_STOPPED: Duration = Duration::from_millis(500);
+/// How long a call stops the ticks, the heartbeats or the elections.
+const STOPPED: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub struct Client {
     pub raft: Raft,
-    disk: Rc<Disk>,
+    pub disk: Rc<Disk>,
     pub settings: Settings,
-    serves_reads: Rc<Cell<bool>>,
+    pub serves_reads: Rc<Cell<bool>>,
 }
 
 /// A request that waits. It gets its answer when its task ends, also if that is dropped with a stopped instance.
-struct Waiting {
+pub struct Waiting {
     request: u64,
     answer: Answer,
     outbox: Outbox,
 }
 
 impl Waiting {
-    fn answer(mut self, answer: Answer) {
+    pub fn answer(mut self, answer: Answer) {
         self.answer = answer;
     }
 }
@@ -67,7 +64,7 @@ impl Client {
         Ok(())
     }
 
-    fn waiting(&self, request: u64) -> Waiting {
+    pub fn waiting(&self, request: u64) -> Waiting {
         Waiting { request, answer: Answer::Unknown, outbox: self.disk.outbox.clone() }
     }
 
@@ -83,47 +80,6 @@ impl Client {
             Err(_) => Answer::Fail,
         });
         Ok(())
-    }
-
-    pub async fn read(self, request: u64, network: Rc<Network>) -> Result<(), Failure> {
-        let waiting = self.waiting(request);
-        let leader = self.raft.metrics().borrow_watched().current_leader;
-        let is_fresh = match leader {
-            Some(leader) if self.settings.follower_reads && leader != *self.raft.node_id() => {
-                let read = self.catch_up_with(leader, &network);
-                Simulated::timeout(FOLLOWER_READ_TIME, read).await.unwrap_or(Ok(false))?
-            }
-            _ if !self.serves_reads.get() => false,
-            _ => unless_refused(self.raft.ensure_linearizable(self.read_policy()).await)?.is_some(),
-        };
-        waiting.answer(if is_fresh {
-            Answer::Ok(self.disk.contents().state.list.len() as u64)
-        } else {
-            Answer::Fail
-        });
-        Ok(())
-    }
-
-    fn read_policy(&self) -> ReadPolicy {
-        if self.settings.lease_reads { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex }
-    }
-
-    /// The leader's part of a read at a follower.
-    pub async fn read_index(&self) -> Result<Option<Linearizer<Types>>, Failure> {
-        if !self.serves_reads.get() {
-            return Ok(None);
-        }
-        unless_refused(self.raft.get_read_linearizer(self.read_policy()).await)
-    }
-
-    /// The follower's part. Returns whether its state has all that the leader had committed.
-    async fn catch_up_with(&self, leader: NodeId, network: &Network) -> Result<bool, Failure> {
-        let Ok(Reply::ReadIndex(Some(granted))) = network.calls.begin(leader, Request::ReadIndex).1.await
-        else {
-            return Ok(false);
-        };
-        Linearizer::new(*self.raft.node_id(), *granted.read_log_id(), None).await_ready(&self.raft).await?;
-        Ok(true)
     }
 
     /// Builds a snapshot, and purges all that it covers.
@@ -155,19 +111,37 @@ impl Client {
                 let last = self.disk.contents().last();
                 trigger.purge_log(last.index().unwrap_or(0)).await?;
             }
-            "stop-ticks" => {
-                self.raft.runtime_config().tick(false);
-                Simulated::sleep(TICKS_STOPPED).await;
-                self.raft.runtime_config().tick(true);
+            "purge-part" => {
+                let last = self.disk.contents().last().map_or(0, |last| last.index);
+                trigger.purge_log(executor::random() % (last + 1)).await?;
             }
+            "get-snapshot" => drop(self.raft.get_snapshot().await?),
+            "stop-ticks" => stop(|on| self.raft.runtime_config().tick(on)).await,
+            "stop-heartbeats" => stop(|on| self.raft.runtime_config().heartbeat(on)).await,
+            "stop-elections" => stop(|on| self.raft.runtime_config().elect(on)).await,
             #[cfg(not(feature = "alpha-25"))]
             "write-blank" => drop(unless_refused(self.raft.write_blank().await)?),
             #[cfg(not(feature = "alpha-25"))]
             "reset-backoff" => trigger.reset_backoff([peer]).await?,
+            #[cfg(not(feature = "alpha-37"))]
+            "reset-all-backoffs" => trigger.reset_backoff([]).await?,
+            // The call may choose differently from the configuration.
+            #[cfg(not(feature = "alpha-37"))]
+            "elect-otherwise" => trigger.elect(self.raft.config().enable_pre_vote != Some(true)).await?,
+            #[cfg(not(feature = "alpha-37"))]
+            "tick" => trigger.tick().await?,
+            #[cfg(not(feature = "alpha-37"))]
+            "refresh" => self.refresh().await?,
             // The random node serves as a small number here.
             "fail-read" => self.disk.read_errors.fail_after(peer - 1),
             _ => unreachable!("the description has no call `{name}`"),
         }
         Ok(())
     }
+}
+
+async fn stop(switch: impl Fn(bool)) {
+    switch(false);
+    Simulated::sleep(STOPPED).await;
+    switch(true);
 }

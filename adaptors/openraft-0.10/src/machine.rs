@@ -9,11 +9,15 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotMetaOf;
 
 use crate::disk::{Disk, State};
-use crate::{LogId, Members, Snapshot, Types};
+use crate::settings::Settings;
+use crate::{LogId, Members, Snapshot, Types, executor};
 
 type Meta = SnapshotMetaOf<Types>;
 
-pub struct Machine(pub Rc<Disk>);
+pub struct Machine {
+    pub disk: Rc<Disk>,
+    pub settings: Settings,
+}
 
 pub struct Builder {
     disk: Rc<Disk>,
@@ -47,7 +51,7 @@ impl RaftStateMachine<Types> for Machine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Members)> {
-        Ok(self.0.applied_state())
+        Ok(self.disk.applied_state())
     }
 
     async fn apply<S>(&mut self, entries: S) -> io::Result<()>
@@ -55,16 +59,26 @@ impl RaftStateMachine<Types> for Machine {
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin,
     {
         let (entries, responders): (Vec<_>, Vec<_>) = entries.try_collect().await?;
-        for (length, responder) in self.0.apply(&entries).await.into_iter().zip(responders) {
-            if let Some(responder) = responder {
-                responder.send(length);
+        let mut responders = responders.into_iter();
+        for entries in self.disk.transactions(&entries) {
+            for (length, responder) in self.disk.apply(entries).await.into_iter().zip(&mut responders) {
+                if let Some(responder) = responder {
+                    responder.send(length);
+                }
             }
         }
         Ok(())
     }
 
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
+        if self.settings.defer_snapshots && !force && executor::pick([false, true]) {
+            return None;
+        }
+        Some(self.get_snapshot_builder().await)
+    }
+
     async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder { disk: self.0.clone(), state: self.0.contents().state.clone() }
+        Builder { disk: self.disk.clone(), state: self.disk.contents().state.clone() }
     }
 
     #[cfg(feature = "alpha-25")]
@@ -76,14 +90,14 @@ impl RaftStateMachine<Types> for Machine {
         let members = meta.last_membership.clone();
         let state = State { applied: meta.last_log_id, members, list, ..State::default() };
         // At a start, the library installs the snapshot that is on disk already.
-        if self.0.contents().snapshot.as_ref().is_none_or(|kept| kept.applied != state.applied) {
-            self.0.save_snapshot(&state).await;
+        if self.disk.contents().snapshot.as_ref().is_none_or(|kept| kept.applied != state.applied) {
+            self.disk.save_snapshot(&state).await;
         }
-        self.0.restore(state);
+        self.disk.restore(state);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        Ok(self.0.contents().snapshot.as_ref().map(snapshot_of))
+        Ok(self.disk.read(|contents| contents.snapshot.as_ref().map(snapshot_of)).await)
     }
 }

@@ -4,6 +4,8 @@
 mod amnesia;
 #[path = "../../openraft/src/calls.rs"]
 mod calls;
+#[cfg(not(feature = "alpha-37"))]
+mod changes;
 mod client;
 #[expect(dead_code, reason = "only the adaptor of 0.9 uses some parts")]
 #[path = "../../openraft/src/disk.rs"]
@@ -20,6 +22,7 @@ mod node;
 #[path = "../../openraft/src/outbox.rs"]
 mod outbox;
 mod permits;
+mod reads;
 #[path = "../../openraft/src/replication.rs"]
 mod replication;
 mod runtime;
@@ -28,6 +31,8 @@ mod status;
 mod transport;
 #[cfg(feature = "alpha-25")]
 mod turns;
+#[cfg(not(feature = "alpha-37"))]
+mod writes;
 
 use std::process::ExitCode;
 
@@ -64,6 +69,9 @@ type RaftError<E> = openraft::errors::RaftError<Types, E>;
 type WriteError = openraft::errors::ClientWriteError<Types>;
 type Stored<T> = std::io::Result<T>;
 /// Its data is the list of commands.
+#[cfg(not(feature = "alpha-25"))]
+type Snapshot = alias::SnapshotOf<Types, Vec<u64>>;
+#[cfg(feature = "alpha-25")]
 type Snapshot = openraft::Snapshot<alias::CommittedLeaderIdOf<Types>, NodeId, openraft::EmptyNode, Vec<u64>>;
 
 #[derive(Default)]
@@ -118,14 +126,23 @@ impl Adaptor for OpenRaft {
             (Input::Message { from, message: Message::Request(call, request) }, Some(client)) => {
                 node.spawn(node.network.clone().serve(client, from, call, request));
             }
+            #[cfg(not(feature = "alpha-37"))]
+            (Input::Propose { request, command }, Some(client)) if client.settings.batch_writes => {
+                node.spawn(client.write_in_batch(request, command, node.batch.clone()))
+            }
             (Input::Propose { request, command }, Some(client)) => node.spawn(client.write(request, command)),
             (Input::Read { request }, Some(client)) => node.spawn(client.read(request, node.network.clone())),
             (Input::Propose { request, .. } | Input::Read { request }, None) => {
                 step.answer(request, Answer::Fail)
             }
             (Input::Snapshot, Some(client)) => node.spawn(client.compact()),
+            #[cfg(not(feature = "alpha-37"))]
+            (Input::Change(change), Some(client)) if client.settings.conditional_changes => {
+                node.spawn(client.change_conditionally(change))
+            }
             (Input::Change(change), Some(client)) => node.spawn(client.change(change)),
             (Input::Transfer { to }, Some(client)) => node.spawn(client.transfer(to)),
+            (Input::Call { name, .. }, Some(client)) if name == "shutdown" => node.shut_down(client),
             (Input::Call { name, peer }, Some(client)) => node.spawn(client.call(name, peer)),
             _ => {}
         }

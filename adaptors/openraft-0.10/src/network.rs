@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use openraft::raft::linearizable_read::Linearizer;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use rafture_adaptor::{Failure, NodeId};
 
 use crate::calls::{Call, Calls, Message};
@@ -15,8 +13,12 @@ use crate::client::Client;
 use crate::leader::ballot;
 use crate::outbox::Outbox;
 use crate::settings::Settings;
-use crate::{Snapshot, Types, Vote};
+use crate::{Raft, Snapshot, Types, Vote};
 
+#[cfg(not(feature = "alpha-37"))]
+pub type Appended = openraft::raft::AppendResult<Types>;
+#[cfg(feature = "alpha-37")]
+pub type Appended = openraft::raft::AppendEntriesResponse<Types>;
 #[cfg(not(feature = "alpha-24"))]
 pub type Transferred = openraft::raft::TransferLeaderResponse<Types>;
 #[cfg(feature = "alpha-24")]
@@ -40,7 +42,7 @@ pub enum Reply {
     #[cfg(not(feature = "alpha-21"))]
     PreVote(VoteResponse<Types>),
     Vote(VoteResponse<Types>),
-    Append(AppendEntriesResponse<Types>),
+    Append(Appended),
     Snapshot(Vote),
     Transfer(Transferred),
     ReadIndex(Option<Linearizer<Types>>),
@@ -104,7 +106,7 @@ impl Network {
             }
             Request::Append(request, _) => {
                 self.arrived.borrow_mut().insert((from, call));
-                Reply::Append(raft.append_entries(request).await?)
+                Reply::Append(self.append(raft, request).await?)
             }
             Request::Snapshot(vote, snapshot) => {
                 Reply::Snapshot(raft.install_full_snapshot(vote, snapshot).await?.vote)
@@ -114,5 +116,25 @@ impl Network {
         };
         self.calls.reply(from, call, reply);
         Ok(())
+    }
+
+    #[cfg(feature = "alpha-37")]
+    async fn append(&self, raft: &Raft, request: AppendEntriesRequest<Types>) -> Result<Appended, Failure> {
+        Ok(raft.append_entries(request).await?)
+    }
+
+    #[cfg(not(feature = "alpha-37"))]
+    async fn append(&self, raft: &Raft, request: AppendEntriesRequest<Types>) -> Result<Appended, Failure> {
+        use futures_util::{TryStreamExt, stream};
+        let result = if self.settings.appends == crate::settings::Appends::Pipeline {
+            let results = raft.stream_append(stream::iter([request]));
+            std::pin::pin!(results).try_next().await?.ok_or("an append has no result")?
+        } else {
+            raft.append_entries(request).await?
+        };
+        Ok(match self.settings.drop_hints {
+            true => result.map_err(|error| openraft::raft::StreamAppendError::from(error).into()),
+            false => result,
+        })
     }
 }

@@ -1,6 +1,6 @@
-//! The application around one instance of the library. If the library stops after an error of the disk, the application makes a new one.
+//! The application around one instance of the library. If the library stops after `shutdown` or an error of the disk, the application makes a new one.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::permits::Permits;
 use crate::runtime::Simulated;
 use crate::settings::{self, Reverts, Settings};
 use crate::transport::Factory;
-use crate::{OpenRaft, Raft, status};
+use crate::{OpenRaft, Raft, membership, status};
 
 /// How long the application waits before it makes a new instance.
 const REOPEN_DELAY: Duration = Duration::from_millis(50);
@@ -31,7 +31,11 @@ pub struct Node {
     pub executor: Executor,
     pub disk: Rc<Disk>,
     pub network: Rc<Network>,
+    #[cfg(not(feature = "alpha-37"))]
+    pub batch: crate::writes::Batch,
     id: NodeId,
+    initializes: bool,
+    is_shut_down: Rc<Cell<bool>>,
     first_voters: BTreeSet<NodeId>,
     config: Arc<Config>,
     settings: Settings,
@@ -56,9 +60,13 @@ impl Node {
         }
         let node = Node {
             executor,
-            disk: Rc::new(Disk::new(contents, persist, outbox.clone())),
+            disk: Rc::new(Disk::new(contents, start, outbox.clone())),
             network: Rc::new(Network::new(start.life, settings, outbox)),
+            #[cfg(not(feature = "alpha-37"))]
+            batch: Rc::default(),
             id: step.node,
+            initializes: membership::initializes(step.node, start),
+            is_shut_down: Rc::default(),
             first_voters: start.voters.iter().copied().collect(),
             config: Arc::new(settings::config(start).validate()?),
             settings,
@@ -75,9 +83,10 @@ impl Node {
 
     /// Makes an instance of the library.
     fn open(&self) -> impl Future<Output = Result<(), Failure>> + 'static {
-        let Node { id, settings, .. } = *self;
+        let Node { id, settings, initializes, .. } = *self;
         let (disk, slot, voters) = (self.disk.clone(), self.client.clone(), self.first_voters.clone());
-        let (log, machine) = (LogStore(disk.clone()), Machine(disk.clone()));
+        let (log, machine) =
+            (LogStore { disk: disk.clone(), settings }, Machine { disk: disk.clone(), settings });
         let raft = Raft::new(id, self.config.clone(), Factory(self.network.clone()), log, machine);
         let permits = self.permits.clone();
         permits.forget(id);
@@ -85,7 +94,7 @@ impl Node {
             let client = Client::new(raft.await?, disk, settings);
             slot.replace(Some(client.clone()));
             // All first voters may do this, also after a restart, as long as they name the same members.
-            if voters.contains(&id) {
+            if initializes {
                 match client.raft.initialize(voters).await {
                     Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
                     Err(error) => return Err(error.into()),
@@ -99,12 +108,18 @@ impl Node {
         }
     }
 
-    /// Starts a task. Its error is a finding, unless the disk has given the library a reason to stop.
+    pub fn shut_down(&self, client: Client) {
+        self.is_shut_down.set(true);
+        self.spawn(async move { Ok(client.raft.shutdown().await?) });
+    }
+
+    /// Starts a task. Its error is a finding, unless the library has a reason to stop.
     pub fn spawn(&self, task: impl Future<Output = Result<(), Failure>> + 'static) {
-        let disk = self.disk.clone();
+        let (disk, is_shut_down) = (self.disk.clone(), self.is_shut_down.clone());
         Simulated::spawn(async move {
             if let Err(error) = task.await
                 && !disk.read_errors.has_failed()
+                && !is_shut_down.get()
             {
                 disk.outbox.push(Output::Failure(error));
             }
@@ -120,7 +135,7 @@ impl Node {
         status::report(self.id, &self.disk, metrics.as_deref().filter(|_| stop.is_none()), step.status());
         drop(metrics);
         match stop {
-            Some(error) if !self.disk.read_errors.has_failed() => {
+            Some(error) if !self.disk.read_errors.has_failed() && !self.is_shut_down.get() => {
                 self.disk.outbox.push(Output::Failure(error.into()));
             }
             Some(_) if self.disk.is_idle() => self.reopen()?,
@@ -137,6 +152,9 @@ impl Node {
         self.client.take();
         self.executor.clear();
         self.disk.read_errors.reset();
+        self.is_shut_down.set(false);
+        #[cfg(not(feature = "alpha-37"))]
+        self.batch.take();
         let open = self.open();
         self.spawn(async {
             Simulated::sleep(REOPEN_DELAY).await;

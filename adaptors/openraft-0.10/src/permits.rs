@@ -56,7 +56,7 @@ impl Permits {
                 .wait_until(|metrics| metrics.state == ServerState::Leader && Some(metrics.vote) != asked)
                 .await?;
             asked = Some(metrics.vote);
-            for follower in metrics.membership_config.voter_ids().filter(|&voter| voter != node) {
+            for (&follower, _) in metrics.membership_config.nodes().filter(|&(&other, _)| other != node) {
                 if raft.trigger().allow_next_revert(&follower, true).await?.is_ok()
                     && let Some(leader) = self.0.borrow_mut().get_mut(&node)
                     && leader.ballot == ballot(&metrics.vote)

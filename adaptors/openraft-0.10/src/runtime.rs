@@ -14,6 +14,16 @@ impl openraft::Instant for Instant {
     fn now() -> Instant {
         executor::now()
     }
+
+    #[cfg(not(feature = "alpha-37"))]
+    fn checked_add(&self, duration: Duration) -> Option<Instant> {
+        self.0.checked_add(duration.as_nanos().div_ceil(1000).try_into().ok()?).map(Instant)
+    }
+
+    #[cfg(not(feature = "alpha-37"))]
+    fn checked_sub(&self, duration: Duration) -> Option<Instant> {
+        self.0.checked_sub(duration.as_micros().try_into().ok()?).map(Instant)
+    }
 }
 
 #[derive(Debug)]
@@ -44,7 +54,8 @@ impl AsyncRuntime for Simulated {
     }
 
     fn sleep(duration: Duration) -> Sleep {
-        Sleep::until(executor::now() + duration)
+        // The library sleeps for a nanosecond to yield. That must not cost a microsecond.
+        Sleep::until(Instant(executor::now().0 + duration.as_micros() as u64))
     }
 
     fn sleep_until(deadline: Instant) -> Sleep {

@@ -24,6 +24,9 @@ pub fn describe() -> Description {
         .setting("purge_batch_size", [1, 4])
         .setting("replication_lag_threshold", [5000, 1])
         .setting("persist", ["committed", "machine", "snapshot"])
+        .setting("storage", ["plain"])
+        .setting("initialize", ["all"])
+        .setting("changes", ["learners-first"])
         .setting("appends", ["whole", "partial", "pipeline"])
         .setting("lease_reads", [false, true])
         .setting("unreachable", [false, true])
@@ -50,7 +53,7 @@ pub fn describe() -> Description {
     if cfg!(feature = "alpha-25") {
         return description;
     }
-    description
+    description = description
         .calls(&["write-blank", "reset-backoff"])
         .promises(&["check-quorum"])
         .setting("api_batch_linger_ms", [0, 0, 2])
@@ -59,18 +62,52 @@ pub fn describe() -> Description {
         .setting("broadcast_submitted_on_append", [false, true])
         .setting("api_channel_size", [65536, 1])
         .setting("state_machine_channel_size", [1024, 1])
-        .setting("allow_next_revert", [false, true])
+        .setting("allow_next_revert", [false, true]);
+    if cfg!(feature = "alpha-37") { description } else { describe_stable(description) }
+}
+
+/// Adds the uses that only the stable versions draw. A list of values replaces an earlier one.
+fn describe_stable(description: Description) -> Description {
+    description
+        .features(&["single-voter"])
+        .calls(&["purge-part", "get-snapshot", "stop-heartbeats", "stop-elections", "shutdown"])
+        .calls(&["elect-otherwise", "reset-all-backoffs", "tick", "refresh"])
+        .setting("election_timeout_min", [150, 150, 126, 250])
+        .setting("install_snapshot_timeout", [200, 100, 1000])
+        .setting("snapshot_logs_since_last", [5000, 2, 10, 1, 0])
+        .setting("purge_batch_size", [1, 4, 0])
+        .setting("replication_lag_threshold", [5000, 1, 0])
+        .setting("api_batch_capacity", [4096, 1, 2])
+        .setting("notification_channel_size", [65536, 65536, 1])
+        .setting("backoff", ["200ms", "20ms 40ms 60ms ...200ms"])
+        .setting("reset_backoff_on_transfer_leader", [true, false])
+        .setting("enable_unbounded_state_machine_buffer", [false, true])
+        .setting("enable_local_lease_read", [false, true])
+        .setting("enable_relaxed_read", [false, true])
+        .setting("manual_step_down", [false, false, true])
+        .setting("persist", ["committed", "machine", "snapshot", "machine-only"])
+        .setting("storage", ["plain", "slow-reads", "stepwise", "blocking"])
+        .setting("initialize", ["all", "all", "first"])
+        .setting("changes", ["learners-first", "direct", "conditional"])
+        .setting("limited_reads", [false, true])
+        .setting("defer_snapshots", [false, true])
+        .setting("batch_writes", [false, true])
+        .setting("read_options", [false, true])
+        .setting("drop_hints", [false, true])
 }
 
 /// The settings that are the library's own.
 ///
-/// The channel for notifications keeps its size. The core sends to it too, so a small one stops a node in most runs.
+/// In the alpha versions, the channel for notifications keeps its size. The core sends to it too, so a small one stops a node in most runs.
 pub fn config(start: &Start) -> Config {
     let config = Config {
         heartbeat_interval: HEARTBEAT_INTERVAL,
         max_payload_entries: start.number("max_payload_entries"),
         max_append_entries: Some(start.number("max_append_entries")),
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(start.number("snapshot_logs_since_last")),
+        snapshot_policy: match start.number("snapshot_logs_since_last") {
+            0 => SnapshotPolicy::Never,
+            entries => SnapshotPolicy::LogsSinceLast(entries),
+        },
         max_in_snapshot_log_to_keep: start.number("max_in_snapshot_log_to_keep"),
         purge_batch_size: start.number("purge_batch_size"),
         replication_lag_threshold: start.number("replication_lag_threshold"),
@@ -89,9 +126,28 @@ pub fn config(start: &Start) -> Config {
         heartbeat_min_interval: Some(start.number("heartbeat_min_interval")),
         quorum_loss_probe_interval: Some(start.number("quorum_loss_probe_interval")).filter(|&time| time > 0),
         broadcast_submitted_on_append: Some(start.flag("broadcast_submitted_on_append")),
+        #[cfg(feature = "alpha-37")]
         api_batch_linger_ms: start.number("api_batch_linger_ms"),
         api_channel_size: Some(start.number("api_channel_size")),
         state_machine_channel_size: Some(start.number("state_machine_channel_size")),
+        ..config
+    };
+    #[cfg(not(feature = "alpha-37"))]
+    let config = Config {
+        election_timeout_min: start.number("election_timeout_min"),
+        install_snapshot_timeout: start.number("install_snapshot_timeout"),
+        api_batch_linger_ms: Some(start.number("api_batch_linger_ms")),
+        api_batch_capacity: Some(start.number("api_batch_capacity")),
+        notification_channel_size: Some(start.number("notification_channel_size")),
+        reset_backoff_on_transfer_leader: Some(start.flag("reset_backoff_on_transfer_leader")),
+        enable_unbounded_state_machine_buffer: Some(start.flag("enable_unbounded_state_machine_buffer")),
+        enable_local_lease_read: Some(start.flag("enable_local_lease_read")),
+        enable_relaxed_read: Some(start.flag("enable_relaxed_read")),
+        backoff: Some(start.text("backoff").into()),
+        removed_leader_step_down: match start.flag("manual_step_down") {
+            true => openraft::StepDownPolicy::Never,
+            false => config.removed_leader_step_down,
+        },
         ..config
     };
     config
@@ -99,6 +155,7 @@ pub fn config(start: &Start) -> Config {
 
 /// The choices that the library leaves to its caller.
 #[derive(Clone, Copy)]
+#[cfg_attr(feature = "alpha-37", expect(dead_code, reason = "only the stable versions have some uses"))]
 pub struct Settings {
     pub appends: Appends,
     /// Whether reads rely on the lease of the leader. Otherwise they ask a quorum.
@@ -111,6 +168,20 @@ pub struct Settings {
     pub wait_for_learners: bool,
     /// Whether a voter becomes a learner before it leaves.
     pub retain: bool,
+    /// Whether changes go without `add_learner`.
+    pub direct_changes: bool,
+    /// Whether changes use `change_membership_if` and `append_membership`.
+    pub conditional_changes: bool,
+    /// Whether the log returns at most two of the entries that a leader wants to send.
+    pub limited_reads: bool,
+    /// Whether the state machine declines some snapshots.
+    pub defer_snapshots: bool,
+    /// Whether writes use `client_write_many`.
+    pub batch_writes: bool,
+    /// Whether reads use `get_local_read_linearizer` with random options.
+    pub read_options: bool,
+    /// Whether the transport loses the hint of a conflict.
+    pub drop_hints: bool,
     pub reverts: Reverts,
 }
 
@@ -137,6 +208,7 @@ pub enum Appends {
 
 impl Settings {
     pub fn of(start: &Start) -> Settings {
+        let stable_flag = |name| cfg!(not(feature = "alpha-37")) && start.flag(name);
         Settings {
             appends: match start.text("appends") {
                 "partial" => Appends::Partial,
@@ -148,6 +220,13 @@ impl Settings {
             unreachable: start.flag("unreachable"),
             wait_for_learners: start.flag("wait_for_learners"),
             retain: start.flag("retain"),
+            direct_changes: start.text("changes") == "direct",
+            conditional_changes: start.text("changes") == "conditional",
+            limited_reads: stable_flag("limited_reads"),
+            defer_snapshots: stable_flag("defer_snapshots"),
+            batch_writes: stable_flag("batch_writes"),
+            read_options: stable_flag("read_options"),
+            drop_hints: stable_flag("drop_hints"),
             reverts: match start.flag("amnesia") {
                 false => Reverts::Never,
                 true if cfg!(not(feature = "alpha-25")) && start.flag("allow_next_revert") => {

@@ -38,9 +38,15 @@ pub fn report(node: NodeId, disk: &Disk, metrics: Option<&Metrics>, status: &mut
     replication::report(node, disk, metrics, status);
 }
 
-/// In the newest version, a leader without a quorum refuses requests instead of stepping down. That is its form of `check-quorum`.
+/// From alpha.37 on, a leader without a quorum refuses requests instead of stepping down. That is its form of `check-quorum`.
 fn is_resting(metrics: &Metrics, contents: &Contents) -> bool {
-    let has_others = metrics.membership_config.voter_ids().any(|voter| voter != metrics.id);
+    let has_others = metrics
+        .membership_config
+        .membership()
+        .get_joint_config()
+        .iter()
+        .flatten()
+        .any(|&voter| voter != metrics.id);
     let heard = metrics.last_quorum_acked.map_or(contents.voted_at, |acked| contents.voted_at.max(*acked));
     cfg!(not(feature = "alpha-25")) && has_others && heard + LEASE <= executor::now()
 }

@@ -10,15 +10,14 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::{AsyncRuntime, EmptyNode};
 use rafture_adaptor::NodeId;
 use tokio::sync::mpsc;
 
 use crate::calls::Call;
-use crate::network::{Network, Reply, Request, Transferred};
+use crate::network::{Appended, Network, Reply, Request, Transferred};
 use crate::runtime::Simulated;
 use crate::settings::Appends;
 use crate::{Snapshot, Types, Vote};
@@ -30,7 +29,10 @@ const PIPELINE: usize = 4;
 const SAME_KIND: &str = "a reply has the kind of its request";
 
 type Called<T> = Result<T, RPCError<Types>>;
-type Responses<'a> = BoxStream<'a, Called<StreamAppendResult<Types>>>;
+#[cfg(not(feature = "alpha-37"))]
+type Responses<'a> = BoxStream<'a, Called<Appended>>;
+#[cfg(feature = "alpha-37")]
+type Responses<'a> = BoxStream<'a, Called<openraft::raft::StreamAppendResult<Types>>>;
 
 pub struct Factory(pub Rc<Network>);
 
@@ -87,10 +89,13 @@ impl Connection {
         });
         Box::pin(stream::unfold(Some(receiver), async |receiver| {
             let mut receiver = receiver?;
+            #[cfg_attr(not(feature = "alpha-37"), expect(unused_variables, reason = "the reply has both"))]
             let (reply, previous, last) = receiver.recv().await?;
             let result = reply.await.map(|reply| {
                 let Reply::Append(response) = reply else { unreachable!("{SAME_KIND}") };
-                response.into_stream_result(previous, last)
+                #[cfg(feature = "alpha-37")]
+                let response = response.into_stream_result(previous, last);
+                response
             });
             let receiver = matches!(result, Ok(Ok(_))).then_some(receiver);
             Some((result, receiver))
@@ -125,16 +130,22 @@ impl RaftNetworkV2<Types> for Connection {
         &mut self,
         mut request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Called<AppendEntriesResponse<Types>> {
-        let mut success = AppendEntriesResponse::Success;
+    ) -> Called<Appended> {
+        #[cfg(feature = "alpha-37")]
+        let mut success = Appended::Success;
         if self.network.settings.appends == Appends::Partial && request.entries.len() > SHORT_APPEND {
             request.entries.truncate(SHORT_APPEND);
-            success = AppendEntriesResponse::PartialSuccess(request.entries.last().map(|entry| entry.log_id));
+            #[cfg(feature = "alpha-37")]
+            {
+                success = Appended::PartialSuccess(request.entries.last().map(|entry| entry.log_id));
+            }
         }
         let Reply::Append(response) = self.call(Request::Append(request, None), option).await? else {
             unreachable!("{SAME_KIND}")
         };
-        Ok(if response.is_success() { success } else { response })
+        #[cfg(feature = "alpha-37")]
+        let response = if response.is_success() { success } else { response };
+        Ok(response)
     }
 
     fn stream_append<'s, S>(

@@ -12,10 +12,10 @@ use crate::membership::unless_refused;
 use crate::outbox::Output;
 use crate::runtime::Simulated;
 use crate::settings::Settings;
-use crate::{Members, Raft};
+use crate::{Members, Raft, executor};
 
-/// How long the call `stop-ticks` stops them.
-const TICKS_STOPPED: Duration = Duration::from_millis(500);
+/// How long a call stops the ticks, the heartbeats or the elections.
+const STOPPED: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub struct Client {
@@ -78,13 +78,22 @@ impl Client {
                 let last = self.raft.metrics().borrow().last_log_index;
                 trigger.purge_log(last.unwrap_or(0)).await?;
             }
-            "stop-ticks" => {
-                self.raft.runtime_config().tick(false);
-                Simulated::sleep(TICKS_STOPPED).await;
-                self.raft.runtime_config().tick(true);
+            "purge-part" => {
+                let last = self.disk.contents().last().map_or(0, |last| last.index);
+                trigger.purge_log(executor::random() % (last + 1)).await?;
             }
+            "get-snapshot" => drop(self.raft.get_snapshot().await?),
+            "stop-ticks" => stop(|on| self.raft.runtime_config().tick(on)).await,
+            "stop-heartbeats" => stop(|on| self.raft.runtime_config().heartbeat(on)).await,
+            "stop-elections" => stop(|on| self.raft.runtime_config().elect(on)).await,
             _ => unreachable!("the description has no call `{name}`"),
         }
         Ok(())
     }
+}
+
+async fn stop(switch: impl Fn(bool)) {
+    switch(false);
+    Simulated::sleep(STOPPED).await;
+    switch(true);
 }

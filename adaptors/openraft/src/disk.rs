@@ -26,6 +26,8 @@ pub enum Write {
     Purge(LogId),
     Apply(Vec<Entry>),
     Snapshot(State),
+    /// Changes nothing. The simulator has no reads of a disk, so a slow read waits for this.
+    Read,
 }
 
 /// The state machine, or a snapshot of it.
@@ -68,7 +70,20 @@ pub enum Persist {
     Snapshot,
 }
 
+/// A freedom that the library's documentation gives to the storage.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Behavior {
+    Plain,
+    /// Some reads wait for the disk, so other tasks run meanwhile.
+    SlowReads,
+    /// A truncation and a call of `apply` are several writes, and a crash can fall between them.
+    Stepwise,
+    /// `append` returns after its callback.
+    Blocking,
+}
+
 pub struct Disk {
+    pub behavior: Behavior,
     pub persist: Persist,
     pub outbox: Outbox,
     pub read_errors: ReadErrors,
@@ -81,7 +96,7 @@ impl Persist {
     pub fn of(start: &Start) -> Persist {
         match start.text("persist") {
             "committed" => Persist::Committed,
-            "machine" => Persist::Machine,
+            "machine" | "machine-only" => Persist::Machine,
             _ => Persist::Snapshot,
         }
     }
@@ -120,6 +135,7 @@ impl Contents {
                     self.first_vote.filter(|first| ballot(first) == ballot(&vote)).or(Some(vote));
                 (self.vote, self.voted_at) = (Some(vote), executor::now());
             }
+            Write::Read => {}
             Write::Committed(committed) => self.committed = committed,
             Write::Append(entries) => {
                 self.log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)))
@@ -147,12 +163,29 @@ impl Contents {
 }
 
 impl Disk {
-    pub fn new(contents: Contents, persist: Persist, outbox: Outbox) -> Disk {
+    pub fn new(mut contents: Contents, start: &Start, outbox: Outbox) -> Disk {
+        // A persistent state machine need not keep its snapshot.
+        if start.text("persist") == "machine-only" {
+            contents.snapshot = None;
+        }
+        let behavior = match start.text("storage") {
+            "slow-reads" => Behavior::SlowReads,
+            "stepwise" => Behavior::Stepwise,
+            "blocking" => Behavior::Blocking,
+            _ => Behavior::Plain,
+        };
         if contents.state.applied.is_some() {
             outbox.push(Output::Restore(contents.state.list.clone()));
         }
         let (contents, read_errors) = (RefCell::new(contents), ReadErrors::default());
-        Disk { persist, outbox, read_errors, contents, unfinished: RefCell::default() }
+        Disk {
+            behavior,
+            persist: Persist::of(start),
+            outbox,
+            read_errors,
+            contents,
+            unfinished: RefCell::default(),
+        }
     }
 
     pub fn contents(&self) -> Ref<'_, Contents> {
@@ -163,8 +196,22 @@ impl Disk {
         self.contents.borrow_mut()
     }
 
-    pub fn entries(&self, range: impl RangeBounds<u64>) -> Vec<Entry> {
-        self.contents().log.range(range).map(|(_, entry)| entry.clone()).collect()
+    pub async fn entries(&self, range: impl RangeBounds<u64>) -> Vec<Entry> {
+        self.read(|contents| contents.log.range(range).map(|(_, entry)| entry.clone()).collect()).await
+    }
+
+    /// A read is atomic. But it may begin late, as behind a lock, and it may return late.
+    pub async fn read<T>(&self, read: impl FnOnce(&Contents) -> T) -> T {
+        self.maybe_wait().await;
+        let result = read(&self.contents());
+        self.maybe_wait().await;
+        result
+    }
+
+    async fn maybe_wait(&self) {
+        if self.behavior == Behavior::SlowReads && executor::pick([true, false, false]) {
+            self.write(Write::Read).await;
+        }
     }
 
     pub fn log_state(&self) -> LogState<Types> {
@@ -182,6 +229,14 @@ impl Disk {
         self.contents_mut().change(write.clone());
         self.write(write).await;
         Ok(())
+    }
+
+    /// Removes the entries from this index on. The later ones go first, so that a crash leaves no hole.
+    pub async fn truncate(&self, since: u64) -> Stored<()> {
+        if self.behavior == Behavior::Stepwise && self.contents().log.contains_key(&(since + 1)) {
+            self.save(Write::Truncate(since + 1)).await?;
+        }
+        self.save(Write::Truncate(since)).await
     }
 
     /// The status takes the commit index from the contents, so they have it even if it is not saved.
@@ -202,8 +257,17 @@ impl Disk {
         self.begin(Write::Append(entries), done);
     }
 
+    /// The parts of a call of `apply` that are each atomic.
+    pub fn transactions<'a>(&self, entries: &'a [Entry]) -> Vec<&'a [Entry]> {
+        match self.behavior == Behavior::Stepwise && entries.len() > 1 {
+            true => entries.chunks(entries.len().div_ceil(2)).collect(),
+            false => vec![entries],
+        }
+    }
+
     /// Returns the result of each entry: the length of the list after it.
     pub async fn apply(&self, entries: &[Entry]) -> Vec<u64> {
+        self.maybe_wait().await;
         if self.persist == Persist::Machine {
             self.write(Write::Apply(entries.to_vec())).await;
         }

@@ -37,6 +37,11 @@ pub fn random() -> u64 {
     current().random()
 }
 
+/// One of the choices, by the next random number.
+pub fn pick<T: Copy, const N: usize>(choices: [T; N]) -> T {
+    choices[random() as usize % N]
+}
+
 /// Starts a task on the node whose step it is.
 pub fn spawn(future: impl Future<Output = ()> + 'static) {
     current().spawn(Box::pin(future));
@@ -162,12 +167,13 @@ impl Drop for Executor {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Instant(Micros);
+pub struct Instant(pub Micros);
 
 impl Add<Duration> for Instant {
     type Output = Instant;
+    /// It rounds up, because 0.10.2 adds a nanosecond to get past the end of a lease.
     fn add(self, duration: Duration) -> Instant {
-        Instant(self.0 + duration.as_micros() as Micros)
+        Instant(self.0 + duration.as_nanos().div_ceil(1000) as Micros)
     }
 }
 

@@ -35,7 +35,7 @@ use rafture_adaptor::{Adaptor, Answer, Description, Failure, Input, NodeId, Star
 use amnesia::Amnesia;
 use calls::Message;
 use client::Client;
-use disk::{Contents, Disk, Persist, Write};
+use disk::{Contents, Disk, Write};
 use executor::Executor;
 use network::{Factory, Network};
 use outbox::{Outbox, Output};
@@ -96,7 +96,7 @@ impl Adaptor for OpenRaft {
         let (id, settings, outbox) = (step.node, Settings::of(start), Outbox::default());
         let config = Arc::new(settings::config(start, &self.defaults).validate()?);
         let saved = if settings.amnesia { self.amnesia.empty(saved, step) } else { saved };
-        let disk = Rc::new(Disk::new(Contents::recover(saved), Persist::of(start), outbox.clone()));
+        let disk = Rc::new(Disk::new(Contents::recover(saved), start, outbox.clone()));
         let network = Rc::new(Network::new(start.life, settings, outbox.clone()));
         let node = Node { executor: Executor::new(), outbox, disk, network, client: Rc::default() };
         node.executor.enter(step.now, step.random);
@@ -105,10 +105,11 @@ impl Adaptor for OpenRaft {
         let (log, machine) = storage::of(store);
         let (network, disk, client) = (Factory(node.network.clone()), node.disk.clone(), node.client.clone());
         let voters: std::collections::BTreeSet<NodeId> = start.voters.iter().copied().collect();
+        let initializes = membership::initializes(id, start);
         node.spawn(async move {
             let raft = Raft::new(id, config, network, log, machine).await?;
             client.get_or_init(|| Client::new(raft.clone(), disk, settings));
-            if !voters.contains(&id) {
+            if !initializes {
                 return Ok(());
             }
             // All first voters may do this, also after a restart, as long as they name the same members.

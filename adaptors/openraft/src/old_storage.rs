@@ -49,7 +49,7 @@ impl RaftStorage<Types> for Store {
     }
 
     async fn delete_conflict_logs_since(&mut self, since: LogId) -> Stored<()> {
-        self.disk.save(Write::Truncate(since.index)).await
+        self.disk.truncate(since.index).await
     }
 
     async fn purge_logs_upto(&mut self, upto: LogId) -> Stored<()> {

@@ -6,6 +6,7 @@ use rafture_adaptor::{NodeId, Progress, Status};
 use crate::Metrics;
 use crate::disk::{Contents, Disk};
 use crate::leader::ballot_of_entry;
+use crate::membership::learners_of;
 
 /// `metrics` must be those of the vote that the disk has.
 ///
@@ -24,7 +25,7 @@ pub fn report(node: NodeId, disk: &Disk, metrics: Option<&Metrics>, status: &mut
     let mut groups = members.get_joint_config().iter().rev().map(|group| group.iter().copied().collect());
     (status.voters, status.old_voters) =
         (groups.next().unwrap_or_default(), groups.next().unwrap_or_default());
-    status.learners = members.learner_ids().collect();
+    status.learners = learners_of(members).collect();
 
     let matches =
         metrics.filter(|_| published == Some(members)).and_then(|metrics| metrics.replication.as_ref());

@@ -13,22 +13,28 @@ pub fn describe() -> Description {
     let version = std::env::var("VERSION").unwrap_or_else(|_| "0.9".into());
     let mut description = Description::new(&format!("openraft {version}"), ELECTION_TIMEOUT)
         .drift(0.1)
-        .features(&["read", "snapshot", "change", "joint-change", "learners", "rejoin"])
+        .features(&["read", "snapshot", "change", "joint-change", "learners", "rejoin", "single-voter"])
         .calls(&["elect", "heartbeat", "build-snapshot", "purge-log", "stop-ticks"])
+        .calls(&["purge-part", "get-snapshot", "stop-heartbeats", "stop-elections"])
         .promises(&["replies"])
         .setting("heartbeat_interval", [50, 100])
+        .setting("election_timeout_min", [150, 150, 101, 250])
+        .setting("install_snapshot_timeout", [200, 200, 50, 1000])
         .setting("max_payload_entries", [300, 1, 3])
-        .setting("snapshot_logs_since_last", [5000, 2, 10])
+        .setting("snapshot_logs_since_last", [5000, 2, 10, 1, 0])
         .setting("snapshot_max_chunk_size", CHUNK_SIZES.iter().copied())
         .setting("max_in_snapshot_log_to_keep", [1000, 0, 2])
-        .setting("purge_batch_size", [1, 4])
-        .setting("replication_lag_threshold", [5000, 1])
-        .setting("persist", ["committed", "machine", "snapshot"])
+        .setting("purge_batch_size", [1, 4, 0])
+        .setting("replication_lag_threshold", [5000, 1, 0])
+        .setting("persist", ["committed", "machine", "snapshot", "machine-only"])
+        .setting("storage", ["plain", "plain", "slow-reads", "stepwise"])
+        .setting("initialize", ["all", "all", "first"])
+        .setting("changes", ["learners-first", "learners-first", "direct"])
         .setting("long_appends", ["whole", "too-large", "partial"])
         .setting("unreachable", [false, true])
         .setting("wait_for_learners", [true, false])
         .setting("retain", [false, true])
-        .setting("amnesia", [false, false, false, true])
+        .setting("amnesia", [false, false, false, cfg!(not(feature = "no-log-revert"))])
         // An emptied node does not know the members for a while. Its log gets shorter, and its match index falls.
         .except("amnesia", true, &["change", "joint-change", "learners", "rejoin", "progress", "durable"]);
     if cfg!(not(feature = "whole-reads")) {
@@ -43,8 +49,13 @@ pub fn describe() -> Description {
 pub fn config(start: &Start, defaults: &Config) -> Config {
     Config {
         heartbeat_interval: start.number("heartbeat_interval"),
+        election_timeout_min: start.number("election_timeout_min"),
+        install_snapshot_timeout: start.number("install_snapshot_timeout"),
         max_payload_entries: start.number("max_payload_entries"),
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(start.number("snapshot_logs_since_last")),
+        snapshot_policy: match start.number("snapshot_logs_since_last") {
+            0 => SnapshotPolicy::Never,
+            entries => SnapshotPolicy::LogsSinceLast(entries),
+        },
         snapshot_max_chunk_size: start.number("snapshot_max_chunk_size"),
         max_in_snapshot_log_to_keep: start.number("max_in_snapshot_log_to_keep"),
         purge_batch_size: start.number("purge_batch_size"),
@@ -65,6 +76,8 @@ pub struct Settings {
     pub wait_for_learners: bool,
     /// Whether a voter becomes a learner before it leaves.
     pub retain: bool,
+    /// Whether changes go without `add_learner`.
+    pub direct_changes: bool,
     /// Whether a follower starts with an empty disk whenever that is safe.
     pub amnesia: bool,
 }
@@ -91,6 +104,7 @@ impl Settings {
             unreachable: start.flag("unreachable"),
             wait_for_learners: start.flag("wait_for_learners"),
             retain: start.flag("retain"),
+            direct_changes: start.text("changes") == "direct",
             amnesia: start.flag("amnesia"),
         }
     }

@@ -49,7 +49,7 @@ impl RaftLogStorage<Types> for Store {
     }
 
     async fn truncate(&mut self, since: LogId) -> Stored<()> {
-        self.disk.save(Write::Truncate(since.index)).await
+        self.disk.truncate(since.index).await
     }
 
     async fn purge(&mut self, upto: LogId) -> Stored<()> {
@@ -65,7 +65,11 @@ impl RaftStateMachine<Types> for Store {
     }
 
     async fn apply<I: IntoIterator<Item = Entry>>(&mut self, entries: I) -> Stored<Vec<u64>> {
-        Ok(self.disk.apply(&Vec::from_iter(entries)).await)
+        let (entries, mut lengths) = (Vec::from_iter(entries), Vec::new());
+        for entries in self.disk.transactions(&entries) {
+            lengths.extend(self.disk.apply(entries).await);
+        }
+        Ok(lengths)
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
@@ -81,6 +85,6 @@ impl RaftStateMachine<Types> for Store {
     }
 
     async fn get_current_snapshot(&mut self) -> Stored<Option<Snapshot<Types>>> {
-        Ok(self.disk.contents().snapshot.as_ref().map(encode))
+        Ok(self.disk.read(|contents| contents.snapshot.as_ref().map(encode)).await)
     }
 }

@@ -61,13 +61,13 @@ impl RaftLogReader<Types> for Store {
         &mut self,
         range: R,
     ) -> Stored<Vec<Entry>> {
-        Ok(self.disk.entries(range))
+        Ok(self.disk.entries(range).await)
     }
 
     #[cfg(not(feature = "whole-reads"))]
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Stored<Vec<Entry>> {
         let end = if self.limits_reads { end.min(start + 2) } else { end };
-        Ok(self.disk.entries(start..end))
+        Ok(self.disk.entries(start..end).await)
     }
 }
 
