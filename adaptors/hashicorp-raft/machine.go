@@ -14,24 +14,29 @@ import (
 
 type machine struct {
 	node     *rafture.Node
-	commands list
+	store    *store
+	commands []uint64
 }
-
-// A list is also its own snapshot.
-type list []uint64
 
 func (m *machine) Apply(entry *raft.Log) any {
 	if entry.Type == raft.LogCommand {
-		command := binary.BigEndian.Uint64(entry.Data)
+		m.store.maybeDelay()
+		command := binary.BigEndian.Uint64(slices.Concat(entry.Data, entry.Extensions))
 		m.commands = append(m.commands, command)
 		m.node.Apply(command)
 	}
 	return len(m.commands)
 }
 
-func (m *machine) Snapshot() (raft.FSMSnapshot, error) { return slices.Clone(m.commands), nil }
+func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
+	return maybeFail[raft.FSMSnapshot](m.store, "snapshots", frozen{m.store, slices.Clone(m.commands)})
+}
 
 func (m *machine) Restore(source io.ReadCloser) error {
+	m.store.maybeDelay()
+	if m.store.hits("snapshots") {
+		return errDevice
+	}
 	m.commands = nil
 	for command := range slices.Chunk(must(io.ReadAll(source)), 8) {
 		m.commands = append(m.commands, binary.BigEndian.Uint64(command))
@@ -40,12 +45,22 @@ func (m *machine) Restore(source io.ReadCloser) error {
 	return nil
 }
 
-func (l list) Persist(sink raft.SnapshotSink) error {
-	check(binary.Write(sink, binary.BigEndian, []uint64(l)))
+type frozen struct {
+	store    *store
+	commands []uint64
+}
+
+func (f frozen) Persist(sink raft.SnapshotSink) error {
+	f.store.maybeDelay()
+	if f.store.hits("snapshots") {
+		check(sink.Cancel())
+		return errDevice
+	}
+	check(binary.Write(sink, binary.BigEndian, f.commands))
 	return sink.Close()
 }
 
-func (list) Release() {}
+func (frozen) Release() {}
 
 type batching struct{ *machine }
 

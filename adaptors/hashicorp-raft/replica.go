@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -31,14 +30,12 @@ type replica struct {
 }
 
 func start(node *rafture.Node) rafture.Replica {
-	r, config := &replica{node: node, store: newStore(node), machine: &machine{node: node}}, config(node)
+	store, config := newStore(node), config(node)
+	r := &replica{node: node, store: store, machine: &machine{node: node, store: store}}
 	transport := r.connect(config)
-	if len(node.Joins) == 0 {
-		var members raft.Configuration
-		for _, voter := range node.Voters {
-			members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(address(voter)), Address: address(voter)})
-		}
-		check(raft.BootstrapCluster(config, r.store, r.store, r.store, transport, members))
+	before, after := bootstraps(node)
+	if before {
+		check(raft.BootstrapCluster(config, r.store, r.store, r.store, transport, firstMembers(node)))
 	}
 	for _, change := range node.Saved {
 		r.store.write(change.(write))
@@ -52,9 +49,19 @@ func start(node *rafture.Node) rafture.Replica {
 		log = must(raft.NewLogCache(4, log))
 	}
 	machine := map[string]raft.FSM{"plain": r.machine, "batching": batching{r.machine}, "configurations": configurations{r.machine}}
+	notifications := make(chan bool)
+	if node.Text("watch") == "notify-ch" {
+		config.NotifyCh = notifications
+	}
 	// It writes only the term that it has just read. If that write blocked, the checks would not know what is on this disk meanwhile.
 	r.raft = must(raft.NewRaft(config, machine[node.Text("fsm")], log, r.store, r.store, transport))
-	r.store.isInstalling = false
+	if after {
+		if err := r.raft.BootstrapCluster(firstMembers(node)).Error(); err != raft.ErrCantBootstrap {
+			check(err)
+		}
+	}
+	r.watch(notifications)
+	r.store.raft, r.store.isInstalling = r.raft, false
 	return r
 }
 
@@ -67,9 +74,11 @@ func (r *replica) connect(config *raft.Config) raft.Transport {
 	}
 	layer := newStreams(r.node)
 	r.receive = layer.receive
-	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: layer, Logger: config.Logger, MaxPool: 3, MaxRPCsInFlight: inFlight, Timeout: timeout,
-	})
+	options := raft.NetworkTransportConfig{Stream: layer, Logger: config.Logger, MaxPool: 3, MaxRPCsInFlight: inFlight, Timeout: timeout}
+	if r.node.Flag("mixed") {
+		options.MaxPool, options.MsgpackUseNewTimeFormat = oneOf(1, 3), oneOf(false, true)
+	}
+	return raft.NewNetworkTransportWithConfig(&options)
 }
 
 func (r *replica) Handle(input rafture.Input) {
@@ -88,9 +97,11 @@ func (r *replica) Handle(input rafture.Input) {
 		r.raft.Snapshot()
 	case "change":
 		r.change(input)
+	case "change-address":
+		r.changeAddress(input.Peer)
 	case "transfer":
 		r.transfer(func() raft.Future {
-			return r.raft.LeadershipTransferToServer(raft.ServerID(address(input.Peer)), address(input.Peer))
+			return r.raft.LeadershipTransferToServer(serverID(input.Peer), address(input.Peer))
 		})
 	case "transfer-to-any":
 		r.transfer(r.raft.LeadershipTransfer)
@@ -100,6 +111,10 @@ func (r *replica) Handle(input rafture.Input) {
 		config := r.raft.ReloadableConfig()
 		config.TrailingLogs = rand.Uint64N(4)
 		config.HeartbeatTimeout = max(milliseconds(r.node, "leader_lease_timeout_ms"), electionTimeout-rand.N(electionTimeout/4))
+		if r.node.Flag("mixed") {
+			config.ElectionTimeout = config.HeartbeatTimeout
+			config.SnapshotThreshold, config.SnapshotInterval = oneOf[uint64](1, 6, 8192), electionTimeout
+		}
 		check(r.raft.ReloadConfig(config))
 	}
 }
@@ -115,11 +130,15 @@ func (r *replica) transfer(call func() raft.Future) {
 
 // patience is the timeout of a call: none, a short one, or a long one.
 func patience() time.Duration {
-	return []time.Duration{0, time.Millisecond, electionTimeout}[rand.N(3)]
+	return oneOf(0, time.Millisecond, electionTimeout)
 }
 
 func (r *replica) propose(input rafture.Input) {
-	switch future := r.raft.Apply(binary.BigEndian.AppendUint64(nil, input.Command), patience()); future.Error() {
+	entry := raft.Log{Data: binary.BigEndian.AppendUint64(nil, input.Command)}
+	if r.node.Flag("extensions") {
+		entry = raft.Log{Extensions: entry.Data}
+	}
+	switch future := r.raft.ApplyLog(entry, patience()); future.Error() {
 	case nil:
 		r.node.OK(input.Request, future.Response().(int))
 	case raft.ErrNotLeader, raft.ErrEnqueueTimeout, raft.ErrLeadershipTransferInProgress:
@@ -144,28 +163,12 @@ func (r *replica) confirmRead() bool {
 	return true
 }
 
-func (r *replica) change(input rafture.Input) {
-	for _, node := range input.Add {
-		r.raft.AddVoter(raft.ServerID(address(node)), address(node), 0, patience())
-	}
-	for _, node := range input.Learners {
-		r.raft.AddNonvoter(raft.ServerID(address(node)), address(node), 0, patience())
-	}
-	for _, node := range input.Remove {
-		if r.node.Text("removed") == "demoted" && slices.Contains(r.status.Voters, node) {
-			r.raft.DemoteVoter(raft.ServerID(address(node)), 0, patience())
-		} else {
-			r.raft.RemoveServer(raft.ServerID(address(node)), 0, patience())
-		}
-	}
-}
-
 var roles = [...]string{raft.Follower: "follower", raft.Candidate: "candidate", raft.Leader: "leader", raft.Shutdown: "follower"}
 
-// Status has no vote: it takes two writes, and means nothing between them.
 func (r *replica) Status(target *rafture.Status) {
 	status := &r.status
 	status.Role, status.Term, status.Commit = roles[r.raft.State()], r.store.begun.number(termKey), r.raft.CommitIndex()
+	status.Vote = r.store.vote(status.Term)
 	status.Last, status.Terms = r.store.begun.show(status.Terms[:0])
 	status.Voters, status.Learners = status.Voters[:0], status.Learners[:0]
 	for _, server := range r.raft.GetConfiguration().Configuration().Servers {

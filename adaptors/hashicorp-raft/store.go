@@ -1,9 +1,8 @@
-// The log store and the stable store. Each call that changes one is an atomic write, as with BoltDB.
+// The disk and the log store. Each call that changes a store is an atomic write, as with BoltDB.
 
 package main
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
 
@@ -11,9 +10,6 @@ import (
 
 	"rafture"
 )
-
-// 1.6 tells its term only to the stable store, or with a lock.
-const termKey = "CurrentTerm"
 
 // A write is what it does to a disk.
 type write func(*disk)
@@ -28,16 +24,23 @@ type disk struct {
 
 type store struct {
 	node *rafture.Node
+	raft *raft.Raft
 	// The library reads only finished writes. The status also shows those that are under way.
 	finished, begun disk
 	// While it is set, writes are part of the installation, which each start repeats.
 	isInstalling bool
 	// The next write of entries or of a snapshot fails, as on a full disk.
 	failsOnce bool
+	trouble   string
+	// The first vote of a term takes two writes, and means nothing between them.
+	isVoting bool
 }
 
 func newStore(node *rafture.Node) *store {
-	return &store{node: node, finished: disk{values: map[string][]byte{}}, begun: disk{values: map[string][]byte{}}, isInstalling: true}
+	return &store{
+		node: node, trouble: node.Text("trouble"), isInstalling: true,
+		finished: disk{values: map[string][]byte{}}, begun: disk{values: map[string][]byte{}},
+	}
 }
 
 func (s *store) write(change write) error {
@@ -69,21 +72,21 @@ func (s *store) grow(change write) error {
 
 func (d *disk) last() uint64 { return uint64(max(len(d.log), 1) - 1) }
 
-func (d *disk) number(key string) uint64 {
-	number, _ := binary.Uvarint(d.values[key])
-	return number
-}
-
 func (s *store) IsMonotonic() bool          { return s.node.Text("log_store") == "monotonic" }
-func (s *store) LastIndex() (uint64, error) { return s.finished.last(), nil }
+func (s *store) LastIndex() (uint64, error) { return maybeFail(s, "reads", s.finished.last()) }
 
 func (s *store) FirstIndex() (uint64, error) {
-	return uint64(max(0, slices.IndexFunc(s.finished.log, func(entry *raft.Log) bool { return entry != nil }))), nil
+	first := slices.IndexFunc(s.finished.log, func(entry *raft.Log) bool { return entry != nil })
+	return maybeFail(s, "reads", uint64(max(0, first)))
 }
 
 func (s *store) GetLog(index uint64, target *raft.Log) error {
 	if index >= uint64(len(s.finished.log)) || s.finished.log[index] == nil {
 		return raft.ErrLogNotFound
+	}
+	// The library panics by design if it cannot read an entry that it must apply.
+	if s.hits("reads") && (index <= s.raft.AppliedIndex() || index > s.raft.CommitIndex()) {
+		return errDevice
 	}
 	*target = *s.finished.log[index]
 	return nil
@@ -94,6 +97,9 @@ func (s *store) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log
 func (s *store) StoreLogs(entries []*raft.Log) error {
 	if last := s.begun.last(); last > 0 && entries[0].Index != last+1 && s.IsMonotonic() {
 		return errors.New("the entries do not follow the last one")
+	}
+	if s.hits("appends") {
+		return errDevice
 	}
 	var copies []raft.Log
 	for _, entry := range entries {
@@ -108,6 +114,9 @@ func (s *store) StoreLogs(entries []*raft.Log) error {
 }
 
 func (s *store) DeleteRange(first, last uint64) error {
+	if s.hits("deletes") {
+		return errDevice
+	}
 	return s.write(func(d *disk) {
 		for index := first; index <= last && index < uint64(len(d.log)); index++ {
 			d.log[index] = nil
@@ -118,23 +127,9 @@ func (s *store) DeleteRange(first, last uint64) error {
 	})
 }
 
-func (s *store) Set(key, value []byte) error {
-	return s.write(func(d *disk) { d.values[string(key)] = value })
-}
-
-func (s *store) SetUint64(key []byte, value uint64) error {
-	return s.Set(key, binary.AppendUvarint(nil, value))
-}
-
-func (s *store) Get(key []byte) ([]byte, error)       { return s.finished.values[string(key)], nil }
-func (s *store) GetUint64(key []byte) (uint64, error) { return s.finished.number(string(key)), nil }
-
 // show appends the terms of the entries after the snapshot. The library keeps stale entries below it on purpose.
 func (d *disk) show(terms []uint64) (last uint64, _ []uint64) {
-	var covered uint64
-	if len(d.snapshots) > 0 {
-		covered = d.snapshots[0].meta.Index
-	}
+	covered := d.covered().Index
 	for index := d.last(); index > covered && d.log[index] != nil; index-- {
 		terms = append(terms, d.log[index].Term)
 	}

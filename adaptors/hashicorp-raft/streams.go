@@ -83,7 +83,7 @@ func (s *streams) receive(input rafture.Input) {
 }
 
 func (s *streams) Accept() (net.Conn, error) { return <-s.accepted, nil }
-func (s *streams) Addr() net.Addr            { return &net.UnixAddr{Name: string(address(s.node.ID))} }
+func (s *streams) Addr() net.Addr            { return &net.UnixAddr{Name: string(localAddress(s.node))} }
 func (s *streams) Close() error              { return nil }
 
 func (c *stream) wake() {

@@ -92,6 +92,6 @@ func (t *transport) SetHeartbeatHandler(handler func(raft.RPC)) {
 }
 
 func (t *transport) Consumer() <-chan raft.RPC                                { return t.requests }
-func (t *transport) LocalAddr() raft.ServerAddress                            { return address(t.node.ID) }
+func (t *transport) LocalAddr() raft.ServerAddress                            { return localAddress(t.node) }
 func (*transport) EncodePeer(_ raft.ServerID, peer raft.ServerAddress) []byte { return []byte(peer) }
 func (*transport) DecodePeer(peer []byte) raft.ServerAddress                  { return raft.ServerAddress(peer) }

@@ -15,7 +15,7 @@ func describeVersion(adaptor *rafture.Adaptor) {
 }
 
 func configureVersion(config *raft.Config, node *rafture.Node) {
-	config.PreVoteDisabled = !node.Flag("pre_vote")
+	config.PreVoteDisabled = !node.Flag("pre_vote") || node.Flag("mixed") && oneOf(false, true)
 }
 
 func (t *transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, request *raft.RequestPreVoteRequest, reply *raft.RequestPreVoteResponse) error {
