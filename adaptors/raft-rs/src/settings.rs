@@ -86,7 +86,6 @@ pub fn config(start: &Start, id: NodeId, applied: u64) -> Config {
         max_inflight_msgs: start.number("max_inflight_msgs") as usize,
         max_uncommitted_size,
         max_committed_size_per_ready: size("max_committed_size_per_ready"),
-        ..Config::default()
     }
 }
 
