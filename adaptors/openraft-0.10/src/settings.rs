@@ -77,6 +77,9 @@ fn describe_stable(description: Description) -> Description {
         .setting("snapshot_logs_since_last", [5000, 2, 10, 1, 0])
         .setting("purge_batch_size", [1, 4, 0])
         .setting("replication_lag_threshold", [5000, 1, 0])
+        .setting("quorum_loss_probe_interval", [0, 600, 900])
+        // The shortest pause that the library accepts has no margin: a follower with a slow clock never times out in it.
+        .except("quorum_loss_probe_interval", 600, &["clock"])
         .setting("api_batch_capacity", [4096, 1, 2])
         .setting("notification_channel_size", [65536, 65536, 1])
         .setting("backoff", ["200ms", "20ms 40ms 60ms ...200ms"])
