@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 14] = [
+const PARTS: [(&str, &[&str]); 15] = [
     ("node/trace", &[]),
     ("nemesis/duration", &[]),
     ("node/decision", &[]),
@@ -19,7 +19,21 @@ const PARTS: [(&str, &[&str]); 14] = [
     ("simulator/builtin", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
     ("nemesis/exact", &[]),
     ("nemesis/launcher", &["nemesis", "workloads", "reports"]),
-    ("tune", &["adaptor", "checker", "launcher", "nemesis", "reports", "sim", "simulator", "workloads"]),
+    ("tune/measured", &["nemesis", "reports", "sim"]),
+    (
+        "tune",
+        &[
+            "adaptor",
+            "checker",
+            "launcher",
+            "measured",
+            "nemesis",
+            "reports",
+            "sim",
+            "simulator",
+            "workloads",
+        ],
+    ),
 ];
 
 /// The source folders whose top-level modules must not import each other in a circle.

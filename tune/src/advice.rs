@@ -1,11 +1,11 @@
 //! From the plan to a recommendation: simulates all settings, tries the best ones with real clusters, and says what the advice depends on.
 
+use rafture_measured::report::{self, Longer};
 use rafture_reports::tune::recommend::Choice;
 use rafture_reports::tune::{
     Check, Elections, LongerStalls, Recommendation, Setting, Source, Steady, Target, Timing, Trial, Tuning,
 };
 
-use super::measured::report::{self, Longer};
 use super::progress::Progress;
 use super::results::{Results, outage};
 use super::simulated::{Simulator, split_votes};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::{BoolishValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
+use rafture_measured::{MeasuredArguments, Measurements};
 use rafture_nemesis::duration::{Range, Span};
 use rafture_nemesis::hosts::NetworkChoice;
 use rafture_reports::tune::{Failure, Target, Timing};
@@ -12,7 +13,6 @@ use rafture_workloads::systems::timing::TimingConfig;
 use rafture_workloads::systems::{self, Options, System, package};
 
 use super::limits::{Floor, TIMEOUT_MS_MAX};
-use super::measured::{MeasuredArguments, Measurements};
 use super::network::Network;
 use super::simulated::Stalls;
 use super::timing::{milliseconds, reported_timing, system_timing};

@@ -1,12 +1,12 @@
 //! What the reports say before the recommendation: whether anything must change, and which figure decides. Also the list of assumptions.
 
+use rafture_measured::{Measurements, report};
 use rafture_reports::tune::{
     DIAGNOSIS, Section, Setting, Source, Steady, Target, Tuning, duration, frequency, timing_label,
 };
 use serde_json::{Value, json};
 
 use crate::Error;
-use crate::measured::{Measurements, report};
 use crate::results::Results;
 use crate::simulated::{Figure, RAREST_PER_HOUR};
 use crate::work::Work;

@@ -29,6 +29,16 @@ pub enum Error {
     System(#[from] io::Error),
 }
 
+impl From<rafture_measured::Error> for Error {
+    fn from(error: rafture_measured::Error) -> Error {
+        match error {
+            rafture_measured::Error::Argument(why) => Error::Argument(why),
+            rafture_measured::Error::InvalidFile(file, why) => Error::InvalidFile(file, why),
+            rafture_measured::Error::UnreadableFile(file, why) => Error::UnreadableFile(file, why),
+        }
+    }
+}
+
 impl From<StartFailure> for Error {
     fn from(failure: StartFailure) -> Error {
         Error::Cluster(failure.0)

@@ -3,7 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `arguments` | the flags, and the plan that they make |
-//! | `network`, `sync`, `measured` | the network and the disks: from flags, or from an operator's metrics |
+//! | `network`, `sync` | the network and the disks, from flags; `rafture-measured` reads an operator's metrics |
 //! | `work` | carries out a plan |
 //! | `real`, `simulated`, `library` | trials with real processes, in simulation, and through an adaptor |
 //! | `results`, `advice`, `remote_site` | from the trials to a recommendation; `rafture_reports::tune` chooses the setting |
@@ -20,7 +20,6 @@ mod figure16;
 mod library;
 mod limits;
 mod lines;
-mod measured;
 mod network;
 mod parallel;
 mod progress;

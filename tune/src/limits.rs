@@ -1,10 +1,10 @@
 //! Which settings may be recommended. The simulation knows only what was measured or assumed, so it alone would advise too short timeouts.
 
+use rafture_measured::Measurements;
 use rafture_reports::tune::recommend::{self, Choice};
 use rafture_reports::tune::{Elections, Setting, Target, Timing, duration};
 
 use crate::Plan;
-use crate::measured::Measurements;
 use crate::simulated::Figure;
 use crate::timing::{milliseconds, system_timing};
 use crate::vendor::Vendor;

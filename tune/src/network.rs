@@ -7,12 +7,12 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use rafture_measured::text;
 use rafture_nemesis::hosts::{Condition, Link};
 use rafture_reports::tune::NetworkFacts;
 use rafture_sim::elections::{Delay, Distribution, LinkSpec};
 
 use crate::error::Error;
-use crate::measured::text;
 use crate::timing::milliseconds;
 
 /// A network with published round trips.

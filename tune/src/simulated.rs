@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::thread;
 use std::time::Duration;
 
+use rafture_measured::{Measurements, Model, stretched};
 use rafture_reports::tune::statistics::share_interval;
 use rafture_reports::tune::{Failure, Source, Spread, Steady, Timing, Trial};
 use rafture_sim::elections::closed_form::split_vote_share;
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 
 use crate::error::Error;
 use crate::library::HARMLESS_SHARE;
-use crate::measured::{Measurements, Model, stretched};
 use crate::results::{record, steady};
 use crate::vendor::Election;
 use crate::work::Work;

@@ -13,7 +13,7 @@ const ROUNDING: f64 = 1e-12;
 
 /// The count for each range of nanoseconds. Within a range, all durations are taken to be equally likely.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Durations(BTreeMap<(u64, u64), f64>);
+pub struct Durations(BTreeMap<(u64, u64), f64>);
 
 /// The durations of one series, as its file has them.
 #[derive(Debug, Clone, Default)]
@@ -79,7 +79,7 @@ pub(super) fn slowest(all: impl Iterator<Item = Distribution>) -> Option<Distrib
 }
 
 /// The same distribution, with the part of each duration beyond `from_ns` this many times as long.
-pub(crate) fn stretched(all: &Distribution, from_ns: f64, factor: f64) -> Option<Distribution> {
+pub fn stretched(all: &Distribution, from_ns: f64, factor: f64) -> Option<Distribution> {
     let longer = |&(ns, share): &(f64, f64)| (ns + (factor - 1.0) * (ns - from_ns).max(0.0), share);
     Distribution::new(all.points().iter().map(longer).collect())
 }
@@ -199,7 +199,8 @@ impl Durations {
         changed
     }
 
-    pub(crate) fn count(&self) -> f64 {
+    /// The number of durations. It need not be whole, because rates are scaled.
+    pub fn count(&self) -> f64 {
         self.0.values().fold(0.0, |sum, count| sum + count)
     }
 
@@ -224,13 +225,13 @@ impl Durations {
     }
 
     /// The lowest bound in nanoseconds above which lengths are not known, and the count of such durations.
-    pub(crate) fn open(&self) -> Option<(f64, f64)> {
+    pub fn open(&self) -> Option<(f64, f64)> {
         let open = || self.0.iter().filter(|((_, high), count)| *high == OPEN && **count > 0.0);
         Some((open().next()?.0.0 as f64, open().map(|(_, count)| count).sum()))
     }
 
     /// A range without an upper end is taken to end at `open_factor` times its lower end. `None` without any duration.
-    pub(crate) fn distribution(&self, open_factor: f64) -> Option<Distribution> {
+    pub fn distribution(&self, open_factor: f64) -> Option<Distribution> {
         let closed = |(&(low, high), &count): (&(u64, u64), &f64)| {
             let high = if high == OPEN { (low.max(1) as f64 * open_factor) as u64 } else { high };
             (count > 0.0).then_some((low, high, count))

@@ -60,7 +60,7 @@ fn link(reading: &Reading) -> Option<String> {
 
 impl Measurements {
     /// The disks and links that stand out, the worst first.
-    pub(crate) fn findings(&self) -> Vec<String> {
+    pub fn findings(&self) -> Vec<String> {
         let worst = |kind: Kind, judge: &dyn Fn(&Reading) -> Option<String>| {
             let mut all: Vec<_> = self
                 .of(kind)
@@ -92,7 +92,7 @@ impl Measurements {
     }
 
     /// What the simulation assumes where the files say nothing.
-    pub(crate) fn assumptions(&self, nodes: usize) -> Vec<String> {
+    pub fn assumptions(&self, nodes: usize) -> Vec<String> {
         let (disks, has_syncs) = (self.disks.len(), self.syncs.count() > 0.0);
         let other_size = format!(
             "The simulation has {nodes} nodes (`--nodes`), and the files have the syncs of {disks}. All disks are taken to be like those."

@@ -1,5 +1,7 @@
 //! Syncs and round trips as an operator has measured them in a running cluster.
 //!
+//! This crate is internal. It is apart from `rafture-tune`, because only its parsers are worth the time of an optimized build.
+//!
 //! | module | content |
 //! |---|---|
 //! | `text` | encodings, and the prompts of a paste |
@@ -18,11 +20,11 @@ mod ping;
 mod products;
 mod prometheus;
 mod reading;
-pub(super) mod report;
+pub mod report;
 mod scrape;
 #[cfg(test)]
 mod tests;
-pub(super) mod text;
+pub mod text;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -32,8 +34,7 @@ use rafture_nemesis::duration::{Range, Span, time_limit};
 use rafture_reports::text_drawing::plain;
 use rafture_sim::elections::Distribution;
 
-use crate::error::{Error, require};
-pub(super) use durations::{Durations, stretched};
+pub use durations::{Durations, stretched};
 use products::Product;
 use reading::{INTERVAL_HINT, Kind, Reading};
 use scrape::Scrapes;
@@ -41,14 +42,29 @@ use scrape::Scrapes;
 /// A new probe has an eighth of the weight in the moving average of etcd.
 const SPIKE_FACTOR: f64 = 8.0;
 /// Durations in an open last bucket are taken to be up to this many times its bound. The second factor shows how much that matters.
-pub(super) const OPEN_FACTORS: [f64; 2] = [2.0, 10.0];
+pub const OPEN_FACTORS: [f64; 2] = [2.0, 10.0];
 
 /// A line of a file, and what is wrong with it.
 type Problem = (usize, String);
 
+/// Why the files give no measurements.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The files do not fit each other or the flags.
+    #[error("{0}")]
+    Argument(String),
+    /// A file has an error, whose message begins with `line:column: `.
+    #[error("{0}:{1}")]
+    InvalidFile(PathBuf, String),
+    /// A file cannot be read.
+    #[error("cannot read `{0}`: {1}")]
+    UnreadableFile(PathBuf, std::io::Error),
+}
+
+/// The flags of `rafture tune` that name the files.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "From measurements", group = ArgGroup::new("measurements").multiple(true))]
-pub(super) struct MeasuredArguments {
+#[command(about = None, next_help_heading = "From measurements", group = ArgGroup::new("measurements").multiple(true))]
+pub struct MeasuredArguments {
     /// Files saved from `/metrics`, the API of Prometheus, or `ping`. Two files of one node give the time between them; NODE=FILE names the node
     #[arg(long, num_args = 1.., value_name = "FILE", group = "measurements")]
     metrics: Vec<PathBuf>,
@@ -72,37 +88,40 @@ pub(super) struct MeasuredArguments {
     interval: Option<Span>,
     /// The election timeouts with which the cluster ran [default: those of the system]
     #[arg(long, value_name = "LOW..HIGH", requires = "measurements")]
-    pub(super) current: Option<Range>,
+    pub current: Option<Range>,
 }
 
 /// The measurements of all nodes.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Measurements {
+pub struct Measurements {
     product: Option<&'static Product>,
-    pub(super) version: Option<String>,
+    /// The version of the system, if its metrics have it.
+    pub version: Option<String>,
     has_wal: bool,
     readings: Vec<Reading>,
     /// The nodes with syncs, each with the seconds that they cover.
     disks: BTreeMap<String, Option<f64>>,
-    /// Those of all readings together.
-    pub(super) syncs: Durations,
-    pub(super) round_trips: Durations,
+    /// The syncs of all readings together.
+    pub syncs: Durations,
+    /// The round trips of all readings together.
+    pub round_trips: Durations,
     /// The syncs of an average node.
-    pub(super) syncs_per_hour: Option<f64>,
+    pub syncs_per_hour: Option<f64>,
     /// The highest share of lost pings.
-    pub(super) loss: Option<f64>,
+    pub loss: Option<f64>,
     /// One for each of [`OPEN_FACTORS`].
-    pub(super) models: [Model; 2],
+    pub models: [Model; 2],
 }
 
 /// What the simulation draws from.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Model {
-    pub(super) syncs: Option<Distribution>,
+pub struct Model {
+    /// The syncs of all nodes, each with its rate.
+    pub syncs: Option<Distribution>,
     /// Those of the slowest link.
-    pub(super) round_trips: Option<Distribution>,
+    pub round_trips: Option<Distribution>,
     /// The same with the spikes that averages hide.
-    pub(super) spikes: Option<Distribution>,
+    pub spikes: Option<Distribution>,
 }
 
 /// A file on the command line.
@@ -132,7 +151,7 @@ impl Input {
 
 impl MeasuredArguments {
     /// `None` without any file.
-    pub(super) fn read(&self) -> Result<Option<Measurements>, Error> {
+    pub fn read(&self) -> Result<Option<Measurements>, Error> {
         let flags = [
             (None, &self.metrics),
             (Some(Kind::Syncs), &self.syncs),
@@ -187,10 +206,11 @@ impl MeasuredArguments {
         }
         all.combine();
         let has_durations = all.models[0].syncs.is_some() || all.models[0].round_trips.is_some();
-        require(
-            has_durations,
-            "the files have no sync and no round trip (hint: save them while clients write)",
-        )?;
+        if !has_durations {
+            return Err(refused(
+                "the files have no sync and no round trip (hint: save them while clients write)".into(),
+            ));
+        }
         if let Some(untimed) =
             all.of(Kind::Syncs).find(|one| one.seconds.is_none()).filter(|_| all.stall_leader())
         {
@@ -281,17 +301,17 @@ impl Measurements {
     }
 
     /// The system that the metrics are from.
-    pub(super) fn system(&self) -> Option<&'static str> {
+    pub fn system(&self) -> Option<&'static str> {
         self.product?.system
     }
 
     /// Whether syncs were measured, and a long one keeps the leader from sending.
-    pub(super) fn stall_leader(&self) -> bool {
+    pub fn stall_leader(&self) -> bool {
         self.syncs.count() > 0.0 && self.product.is_none_or(|product| product.waits_for_syncs)
     }
 
     /// The syncs in each measured duration.
-    pub(super) fn syncs_each(&self) -> f64 {
+    pub fn syncs_each(&self) -> f64 {
         self.product.filter(|_| !self.has_wal).map_or(1.0, |product| product.syncs_each)
     }
 
@@ -309,12 +329,12 @@ impl Measurements {
     }
 
     /// Whether the lengths of some durations that can cause elections are not known.
-    pub(super) fn has_open_bucket(&self) -> bool {
+    pub fn has_open_bucket(&self) -> bool {
         self.stall_leader() && self.syncs.open().is_some() || self.round_trips.open().is_some()
     }
 
     /// The longest duration that can cause an election, in milliseconds.
-    pub(super) fn longest_ms(&self) -> f64 {
+    pub fn longest_ms(&self) -> f64 {
         let Model { syncs, spikes, .. } = &self.models[0];
         let all = syncs.iter().filter(|_| self.stall_leader()).chain(spikes);
         all.map(|durations| durations.exceeded_by(0.0) / 1e6).fold(0.0, f64::max)
@@ -322,7 +342,7 @@ impl Measurements {
 
     /// The estimated longest sync of the files that can miss a stall with this rate. Of an event that happens three times on average, one
     /// of twenty measurements has none.
-    pub(super) fn longest_unproven_ms(&self, per_hour: f64) -> f64 {
+    pub fn longest_unproven_ms(&self, per_hour: f64) -> f64 {
         let can_miss =
             |one: &&Reading| one.is_smoothed || one.seconds.unwrap_or(0.0) / 3600.0 * per_hour < 3.0;
         let longest = |one: &Reading| {

@@ -20,14 +20,15 @@ const ROWS_MAX: usize = 60;
 const POINTS_MAX: usize = 300;
 
 /// What the advice would be if the durations in an open bucket were longer.
-pub(crate) struct Longer {
+pub struct Longer {
     /// The false elections per hour of the recommended setting.
-    pub(crate) per_hour: f64,
-    pub(crate) recommended: Option<Timing>,
+    pub per_hour: f64,
+    /// The setting that the longer durations lead to.
+    pub recommended: Option<Timing>,
 }
 
 /// One row for each disk, link and counter; and the same for the JSON record.
-pub(crate) fn readings(measurements: &Measurements) -> (Section, Value) {
+pub fn readings(measurements: &Measurements) -> (Section, Value) {
     let all = &measurements.readings;
     let mut table =
         vec![["node", "count", "of", "time", "median", "p99", "files"].map(str::to_owned).to_vec()];
@@ -72,7 +73,7 @@ pub(crate) fn readings(measurements: &Measurements) -> (Section, Value) {
 }
 
 /// The section, and the same for the JSON record. `current` is the setting with which the cluster ran.
-pub(crate) fn report(
+pub fn report(
     measurements: &Measurements,
     current: Option<&Setting>,
     advice: Option<(&Timing, Longer)>,
@@ -144,7 +145,7 @@ pub(crate) fn report(
 }
 
 /// A warning if the files are too short to prove a rate of false elections.
-pub(crate) fn too_short(measurements: &Measurements, per_hour: f64) -> Option<String> {
+pub fn too_short(measurements: &Measurements, per_hour: f64) -> Option<String> {
     let proven = 3.0 / measurements.hours().filter(|_| measurements.stall_leader())?;
     (per_hour < proven).then(|| {
         format!(
@@ -184,7 +185,7 @@ fn estimate(measurements: &Measurements, kind: Kind, longest_ms: f64) -> String 
 }
 
 /// A sentence if the nodes have counted more leader changes than both the model and this rate allow.
-pub(crate) fn unexplained(measurements: &Measurements, current: &Setting, per_hour: f64) -> Option<String> {
+pub fn unexplained(measurements: &Measurements, current: &Setting, per_hour: f64) -> Option<String> {
     let (counted, seconds) = measurements.leader_changes()?;
     let allowed = per_hour.max(FIT * current.false_elections_per_hour) * seconds / 3600.0;
     (counted > 1.0 && rate_interval(counted as u64, 1.0)[0] > allowed).then(|| {

@@ -10,7 +10,7 @@ use rafture_reports::text_drawing::plain;
 const BYTES_MAX: u64 = 64 << 20;
 
 /// The text, and the time of the file in seconds since 1970.
-pub(crate) fn read(file: &Path) -> io::Result<(String, Option<f64>)> {
+pub fn read(file: &Path) -> io::Result<(String, Option<f64>)> {
     let all = |source: &mut dyn Read| {
         let mut bytes = Vec::new();
         source.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
@@ -76,6 +76,6 @@ pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> + Clone {
 }
 
 /// The start of a text, for a message.
-pub(crate) fn start(text: &str) -> String {
+pub fn start(text: &str) -> String {
     text.chars().take(60).collect()
 }
