@@ -20,7 +20,7 @@ pub(crate) struct InitArguments {
     /// The new file, such as `my-store.toml`, or the folder of an adaptor [default: NAME.toml with --like, `adaptor` with --adaptor]
     #[arg(value_name = "FILE", required_unless_present_any = ["like", "adaptor"])]
     file: Option<PathBuf>,
-    /// Copy the description of a real server: consul, nomad, dqlite, ovsdb, mongodb, or rafture for the built-in node
+    /// Copy the description of a real server: consul, nomad, dqlite, ovsdb, mongodb, vault, kafka, or rafture for the built-in node
     #[arg(long, value_name = "NAME")]
     like: Option<String>,
     /// Write a small adaptor in this language that works, to put your library into
