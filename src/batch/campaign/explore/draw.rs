@@ -18,23 +18,32 @@ const LONG_S: f64 = 50.0;
 /// A run is longer only if the system is too slow for a few faults in this time.
 const USUAL_MAX_S: f64 = 50.0;
 const LONGEST_S: f64 = 120.0;
-/// With fewer operations a second, a workload may never succeed with one of its requests.
+/// With fewer operations a second, a workload may never succeed with one of its requests in a short run.
 const WORKLOAD_RATE_MIN: f64 = 30.0;
 
 pub(super) struct Draw<'a> {
     pub(super) space: &'a Space,
     pub(super) measured: &'a Measured,
     pub(super) random: ChaCha8Rng,
-    /// A node of the sequence must miss so many writes that the others compact their logs.
-    pub(super) needs_writes: bool,
+    pub(super) writes: Writes,
     settings: Settings,
+}
+
+/// What a sequence needs of the load.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Writes {
+    Any,
+    /// A node must miss so many writes that the others compact their logs.
+    Many,
+    /// An isolated leader must collect uncommitted entries. Each waiting client gives one.
+    Waiting,
 }
 
 /// The result may be a run that is not possible, or not fair: [`Space::plan`] decides.
 pub(super) fn run(space: &Space, measured: &Measured, seed: u64, turn: usize) -> Settings {
     let settings = space.plain().with("seed", seed);
     let mut draw =
-        Draw { space, measured, random: ChaCha8Rng::seed_from_u64(seed), needs_writes: false, settings };
+        Draw { space, measured, random: ChaCha8Rng::seed_from_u64(seed), writes: Writes::Any, settings };
     let family = Family::in_turn(turn);
     draw.cluster(family.is_some_and(|family| family != Family::SlowRecovery));
     draw.axes();
@@ -122,9 +131,9 @@ impl Draw<'_> {
         let (usual, nodes) = (&self.space.usual, self.nodes());
         let capacity = self.measured.capacity * self.space.plain_size() as f64 / nodes as f64;
         let shares = [0.0, 0.03, 0.1, 0.1, 0.2, 0.2, 0.3, 0.3, 1.0];
-        let mut share = self.one_of(match (has_sequence, self.needs_writes) {
-            (true, true) => &shares[4..8],
-            (true, false) => &shares[..7],
+        let mut share = self.one_of(match (has_sequence, self.writes) {
+            (true, Writes::Any) => &shares[..7],
+            (true, _) => &shares[4..8],
             (false, _) => &shares,
         });
         // With slow elections, runs are long. The CPU time for their load is better spent on more clusters.
@@ -132,27 +141,26 @@ impl Draw<'_> {
             share /= self.measured.failover_s;
         }
         let is_idle = share == 0.0 && !self.space.is_given("rate");
+        let rate = if is_idle {
+            self.one_of(&[4.0, 8.0])
+        } else {
+            (share * capacity).max(capacity.min(15.0)).ceil()
+        };
         // A rate in the usual flags cannot be taken back, so it is raised to the capacity.
         if share < 1.0 || usual.rate.is_some() {
-            let rate = if is_idle {
-                self.one_of(&[4.0, 8.0])
-            } else {
-                (share * capacity).max(capacity.min(15.0)).ceil()
-            };
             self.settings.set("rate", rate);
         }
+        let must_wait = self.writes == Writes::Waiting;
         if self.space.system.client_command().is_empty() {
-            let workloads = self.mix_workloads(share * capacity);
-            let clients = self.one_of(&[
-                if nodes == 1 { 1 } else { 2 * nodes },
-                2 * nodes + 4,
-                if share < 1.0 { 10 * nodes } else { 48 },
-            ]);
+            let workloads = self.mix_workloads(rate);
+            let (few, many) =
+                (if nodes == 1 { 1 } else { 2 * nodes }, if share < 1.0 { 10 * nodes } else { 48 });
+            let clients = if must_wait { many } else { self.one_of(&[few, 2 * nodes + 4, many]) };
             self.settings
                 .set("concurrency", if workloads > 1 { clients.max(2 * nodes * workloads) } else { clients });
         }
         // A patient client sees what a node answers after a fault.
-        if self.chance(0.4) {
+        if must_wait || self.chance(0.4) {
             let usual_s = usual.operation_timeout.map_or(0.5, |timeout| timeout.0.as_secs_f64());
             // The cluster must serve again within its limit, so clients may not all wait that long.
             let longest_s = usual_s.max(usual.longest_outage().as_secs_f64() / 2.0);
@@ -164,7 +172,9 @@ impl Draw<'_> {
 
     /// Adds workloads as far as the rate allows, and returns their number. Few runs reach a rare state, so each should ask much of it.
     fn mix_workloads(&mut self, rate: f64) -> usize {
-        let count = self.one_of(&[1, 3, 4, 6]).min((rate / WORKLOAD_RATE_MIN) as usize);
+        // A system with slow elections gets longer runs.
+        let least = WORKLOAD_RATE_MIN / (self.measured.failover_s / 2.0).clamp(1.0, 4.0);
+        let count = self.one_of(&[1, 3, 4, 6]).min((rate / least) as usize);
         let mut names = vec![self.settings.get("workload").unwrap_or_default().to_owned()];
         while names.len() < count {
             let fits = |name: &&String| {
@@ -178,14 +188,23 @@ impl Draw<'_> {
         names.len()
     }
 
+    /// The recovery time of this cluster. A single node waits for no other, so it serves again as soon as it has started.
+    fn pace_s(&self, measured_s: f64) -> f64 {
+        if self.nodes() == 1 { measured_s.min(self.measured.overhead_s.max(1.0) / 2.0) } else { measured_s }
+    }
+
     /// Sets the faults and times of a run that repeats one sequence.
     fn repeat(&mut self, faults: &[String], length_s: f64) {
         let Measured { failover_s, restart_s, overhead_s, .. } = *self.measured;
+        let failover_s = self.pace_s(failover_s);
         let restart_s = if restarts_nodes(faults) && self.nodes() > 1 { restart_s } else { 0.0 };
         let pause_s = (failover_s.max(restart_s) / 2.0).max(self.one_of(&[0.7, 1.5]));
         let round_s = pause_s + length_s;
         let wanted_s =
             (15.0 * failover_s).max(5.0 * restart_s).max(2.0 * overhead_s).clamp(15.0, USUAL_MAX_S);
+        // A further round frees a node that is stuck on conflicting entries, so only the last round can show that.
+        let wanted_s =
+            if self.writes == Writes::Waiting && self.chance(0.6) { overhead_s.max(6.0) } else { wanted_s };
         let rounds = (wanted_s / round_s).round().max(1.0);
         self.settings.set("faults", faults.join(","));
         self.settings.set("interval", time(pause_s));
@@ -213,9 +232,8 @@ impl Draw<'_> {
         if is_long {
             faults = self.space.faults.iter().filter(|fault| weight(fault) > 1).cloned().collect();
         }
-        let pace_s = if restarts_nodes(&faults) { failover_s.max(restart_s) } else { failover_s };
-        // A single node waits for no other, so it serves again as soon as it has started.
-        let pace_s = if nodes == 1 { pace_s.min(overhead_s.max(1.0) / 2.0) } else { pace_s };
+        let pace_s =
+            self.pace_s(if restarts_nodes(&faults) { failover_s.max(restart_s) } else { failover_s });
         let interval_s = (pace_s * self.one_of(&[1.0, 2.0, 3.0])).min(pace_s.max(USUAL_MAX_S / 5.0));
         let least_s =
             if is_long { LONG_S } else { self.one_of(&[6.0, 10.0, 16.0]) * if is_idle { 2.5 } else { 1.0 } };

@@ -4,7 +4,7 @@
 
 use rand::seq::IndexedRandom;
 
-use super::draw::{Draw, time};
+use super::draw::{Draw, Writes, time};
 use crate::batch::campaign::features;
 
 /// The length of a fault that only has to happen.
@@ -70,9 +70,14 @@ impl Draw<'_> {
             true => ("leader".to_owned(), "old-leader".to_owned()),
             false => (format!("n{nodes}"), format!("n{nodes}")),
         };
-        self.needs_writes = snapshot.is_none();
+        let absence = self.allowed(&ABSENCES)?;
+        self.writes = match snapshot {
+            _ if is_leader && absence.starts_with("partition") => Writes::Waiting,
+            None => Writes::Many,
+            Some(_) => Writes::Any,
+        };
         let back_s = failover_s.max(0.7) * self.one_of(&[1.5, 2.0, 3.0]);
-        let mut steps = vec![(format!("{}@{absent}", self.allowed(&ABSENCES)?), 0.0, back_s)];
+        let mut steps = vec![(format!("{absence}@{absent}"), 0.0, back_s)];
         let late_s = back_s * self.one_of(&[0.7, 0.85]);
         if snapshot.is_some() && self.chance(0.8) {
             steps.push(("snapshot@all".into(), late_s, late_s + MOMENT_S));
@@ -134,8 +139,9 @@ impl Draw<'_> {
             + length_s
             + 1.5 * if is_single || failure == "transfer" { recovery_s.min(1.0) } else { recovery_s };
         let mut steps = vec![(format!("{failure}@{target}"), at_s, at_s + length_s)];
-        let kinds: [&[&str]; 3] = [&["slow-disk"], &["delay"], &["slow-disk", "delay"]];
-        for kind in self.one_of(&kinds[..if is_single { 1 } else { 3 }]) {
+        let kinds: [&[&str]; 4] =
+            [&["slow-disk"], &["delay"], &["slow-disk", "delay"], &["slow-disk", "delay"]];
+        for kind in self.one_of(&kinds[..if is_single { 1 } else { kinds.len() }]) {
             // An election takes several round trips and syncs, and must still succeed.
             let ms = ((failover_s * 100.0).min(100.0) * self.one_of(&[0.5, 1.0])).ceil();
             steps.push((format!("{}={ms}ms@all", self.allowed(&[kind])?), 0.0, end_s));
