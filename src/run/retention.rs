@@ -5,8 +5,10 @@
 
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
+use nix::fcntl::{FallocateFlags, fallocate};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::store::{RunFolder, Store, StoreError};
 use rafture_workloads::observer::SAMPLES;
@@ -22,6 +24,7 @@ const NODE_DATA: [&str; 2] = ["data", "messages.jsonl"];
 /// What reports are made of.
 const RAW_DATA: [&str; 3] = ["history.jsonl", "nodes", SAMPLES];
 const REPORTS: [&str; 4] = ["report.html", "plots", "summary.md", "junit.xml"];
+const HOLE_BYTES: usize = 256 << 10;
 
 /// Deletes the files that `run` does not keep. Under [`Keep::Recent`], also those of earlier runs with the same name.
 pub(super) fn apply(store: &Store, run: &RunFolder, name: &str, keep: Keep) -> Result<(), StoreError> {
@@ -60,6 +63,33 @@ pub(crate) fn delete_node_data(run: &RunFolder) -> Result<(), StoreError> {
     nodes.flat_map(|node| NODE_DATA.map(|name| node.path().join(name))).try_for_each(|data| remove(&data))
 }
 
+/// Frees the preallocated space of the files below a folder. Their content stays the same, so a failure costs only space.
+pub(crate) fn make_sparse(folder: &Path) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        match entry.metadata() {
+            Ok(own) if own.is_dir() => make_sparse(&entry.path()),
+            // A file that is sparse already can have any length.
+            Ok(own) if own.is_file() && own.len() <= 1024 * own.blocks() => {
+                _ = punch_holes(&entry.path(), &own);
+            }
+            _ => {}
+        }
+    }
+}
+
+fn punch_holes(path: &Path, metadata: &fs::Metadata) -> io::Result<()> {
+    let (file, mut block) = (fs::File::options().read(true).write(true).open(path)?, vec![0; HOLE_BYTES]);
+    let (zeros, mode) =
+        (block.clone(), FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE);
+    for start in (0..metadata.len() / HOLE_BYTES as u64).map(|number| number * HOLE_BYTES as u64) {
+        file.read_exact_at(&mut block, start)?;
+        if block == zeros {
+            fallocate(&file, mode, start as _, HOLE_BYTES as _)?;
+        }
+    }
+    file.set_modified(metadata.modified()?)
+}
+
 fn delete(run: &RunFolder, files: &[&str]) -> Result<(), StoreError> {
     files.iter().try_for_each(|file| remove(&run.path().join(file)))
 }
@@ -71,5 +101,21 @@ fn remove(path: &Path) -> Result<(), StoreError> {
     match removed {
         Err(source) if !is_gone(&source) => Err(StoreError::Write(path.to_path_buf(), source)),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_preallocated_log_keeps_its_content_in_less_space() {
+        let (folder, mut content) = (tempfile::tempdir().expect("a folder"), vec![0; 8_000_001]);
+        (content[7], content[4_000_000], content[8_000_000]) = (1, 2, 3);
+        let log = folder.path().join("wal/0.wal");
+        fs::create_dir(folder.path().join("wal")).and_then(|()| fs::write(&log, &content)).expect("a file");
+        make_sparse(folder.path());
+        assert!(fs::read(&log).expect("a file") == content);
+        assert!(512 * log.metadata().expect("a file").blocks() < 1_000_000);
     }
 }

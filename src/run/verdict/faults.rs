@@ -71,5 +71,7 @@ fn without_effect(evidence: &Evidence<'_>, kind: &str, count: FaultCount) -> Che
     let of_kind = evidence.faults.iter().rev().filter(|fault| fault.kind == kind);
     let error = of_kind.filter_map(|fault| fault.error.as_ref()).next();
     let error = error.map(|error| format!(": {error}")).unwrap_or_default();
-    because(Verdict::Vacuous, format!("`{kind}` never took effect{error}"))
+    let mut judged = because(Verdict::Vacuous, format!("`{kind}` never took effect{error}"));
+    judged.details.extend(refusal(evidence, kind).map(|_| ("refused".into(), kind.into())));
+    judged
 }

@@ -33,7 +33,7 @@ pub(super) struct Measured {
     pub(super) restart_s: f64,
     /// A safe election timeout, if that is shorter than the usual one.
     pub(super) election_ms: Option<u64>,
-    /// The settings with which no cluster starts, each with its error.
+    /// The settings with which no cluster starts, and the faults that the system refuses, each with its error.
     pub(super) refused: BTreeMap<String, String>,
     pub(super) notes: Vec<String>,
 }
@@ -97,7 +97,7 @@ impl Explorer<'_> {
         Ok(measured)
     }
 
-    fn light(&self) -> Settings {
+    pub(super) fn light(&self) -> Settings {
         self.space.plain().with("rate", self.space.usual.rate.unwrap_or(100.0)).with("seed", self.seed(1))
     }
 

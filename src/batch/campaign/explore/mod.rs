@@ -5,7 +5,7 @@
 //! | `space` | all runs that are possible, and fair to the system |
 //! | `measure` | the first runs, which give the pace |
 //! | `draw`, `sequence` | one run from a seed |
-//! | `refusals` | settings with which no cluster starts |
+//! | `refusals` | settings and faults that the program lacks |
 //! | `tally` | what the runs so far have shown |
 //! | `agenda` | what comes next |
 //! | `retry` | the second try of a starved run |
@@ -73,6 +73,8 @@ struct State {
     agenda: Agenda,
     /// The failures that are shrunk, or wait for that.
     explained: BTreeSet<Key>,
+    /// The kinds of faults that have had their trial on a healthy cluster.
+    tried_alone: BTreeSet<String>,
     /// The processes of this shard so far.
     started: usize,
     inconclusive: usize,
@@ -269,9 +271,7 @@ impl Explorer<'_> {
             }
         };
         let mut made = self.make(&settings, Purpose::Drawn)?;
-        if made.has_not_started()
-            && let Some(line) = self.find_refused(&settings)?
-        {
+        if let Some(line) = self.find_refused(&made, &settings)? {
             return self.discard(&made).map(|()| line);
         }
         if self.night.runner.jobs > 1
@@ -349,7 +349,9 @@ impl Explorer<'_> {
             match examples {
                 _ if self.space.is_given("keep") => {}
                 // The data of a node can be hundreds of megabytes, and tells most about a crash.
-                Some(0) if stored.facts.symptoms.iter().any(Symptom::is_crash) => {}
+                Some(0) if stored.facts.symptoms.iter().any(Symptom::is_crash) => {
+                    retention::make_sparse(&folder.path().join("nodes"));
+                }
                 Some(0..EXAMPLES) => retention::delete_node_data(&folder)?,
                 _ if is_shown => retention::keep_reports(&folder)?,
                 _ => {

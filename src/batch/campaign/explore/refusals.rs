@@ -1,11 +1,27 @@
-//! Finds the settings with which no cluster starts. An older version lacks some options.
+//! Finds the settings with which no cluster starts, and the faults that the system refuses. An older version lacks some options and commands.
+
+use rafture_checker::verdict::Verdict;
 
 use super::space::Settings;
-use super::{Explorer, MEASURED_FILE, Purpose};
+use super::{Explorer, MEASURED_FILE, Made, Purpose};
 use crate::batch::campaign::features;
 use crate::batch::journal::write_json;
 use crate::error::Error;
 use crate::workers;
+
+impl Made {
+    /// The kind of fault that the system has refused each time, if the run proves nothing.
+    fn refused_fault(&self) -> Option<&str> {
+        self.results
+            .as_ref()
+            .filter(|results| results.verdict == Verdict::Vacuous)?
+            .checkers
+            .get("faults")?
+            .details
+            .get("refused")?
+            .as_str()
+    }
+}
 
 impl Explorer<'_> {
     /// Starts a cluster with another value of each option. Otherwise most of the first runs would meet the same unknown option.
@@ -16,15 +32,40 @@ impl Explorer<'_> {
         if self.space.changed_options(&all).len() > 2 && self.space.plan(&all).is_ok() && !self.is_over() {
             let made = self.make(&all, Purpose::Trial)?;
             self.discard(&made)?;
-            if made.has_not_started() {
-                self.find_refused(&all)?.into_iter().for_each(|line| tracing::info!("{line}"));
-            }
+            self.find_refused(&made, &all)?.into_iter().for_each(|line| tracing::info!("{line}"));
         }
         Ok(())
     }
 
-    /// After a failed start, tries each setting alone that has never worked. Returns a line for the user if any is refused.
-    pub(super) fn find_refused(&self, settings: &Settings) -> Result<Option<String>, Error> {
+    /// Returns a line for the user if this run has failed for something that the program lacks.
+    pub(super) fn find_refused(&self, made: &Made, settings: &Settings) -> Result<Option<String>, Error> {
+        match made.refused_fault() {
+            Some(kind) if self.lacks_fault(kind)? => {
+                Ok(Some(format!("the system refuses `{kind}`, so the night leaves that out")))
+            }
+            _ if made.has_not_started() => self.find_refused_settings(settings),
+            _ => Ok(None),
+        }
+    }
+
+    /// The other faults of a run may be the cause of a refusal, so a healthy cluster decides.
+    fn lacks_fault(&self, kind: &str) -> Result<bool, Error> {
+        // Some systems refuse a membership change in their first seconds.
+        let alone = self.light().with("faults", kind).with("interval", "2s").with("time-limit", "10s");
+        let has_worked = self.state().tally.working.contains(kind);
+        if !has_worked && self.space.plan(&alone).is_ok() && self.state().tried_alone.insert(kind.to_owned())
+        {
+            let made = self.make(&alone, Purpose::Trial)?;
+            if made.refused_fault() == Some(kind) {
+                self.refuse(kind, &made)?;
+            }
+            self.end_trial(made)?;
+        }
+        Ok(self.state().measured.refused.contains_key(kind))
+    }
+
+    /// Tries each setting alone that has never worked.
+    fn find_refused_settings(&self, settings: &Settings) -> Result<Option<String>, Error> {
         let options = self.space.changed_options(settings).into_iter().map(|(option, _)| option);
         let mut all =
             Vec::from_iter(options.chain(settings.get("nodes").map(|nodes| format!("nodes={nodes}"))));
@@ -55,14 +96,24 @@ impl Explorer<'_> {
         if is_known || self.state().tally.working.contains(feature) || self.space.plan(&alone).is_err() {
             return Ok(is_known);
         }
-        let made = self.make(&alone, Purpose::Trial)?;
-        self.discard(&made)?;
-        let state = &mut *self.state();
-        if !made.has_not_started() {
-            state.tally.working.insert(feature.to_owned());
-            return Ok(false);
+        // Some systems fail to start now and then. One such start must not cost the night a setting.
+        for is_last in [false, true] {
+            let made = self.make(&alone, Purpose::Trial)?;
+            self.discard(&made)?;
+            if !made.has_not_started() {
+                break;
+            }
+            if is_last {
+                return self.refuse(feature, &made).map(|()| true);
+            }
         }
-        state.measured.refused.insert(feature.to_owned(), made.stored.entry.sentence);
-        write_json(&self.night.folder.path.join(MEASURED_FILE), &state.measured).map(|()| true)
+        self.state().tally.working.insert(feature.to_owned());
+        Ok(false)
+    }
+
+    fn refuse(&self, feature: &str, evidence: &Made) -> Result<(), Error> {
+        let measured = &mut self.state().measured;
+        measured.refused.insert(feature.to_owned(), evidence.stored.entry.sentence.clone());
+        write_json(&self.night.folder.path.join(MEASURED_FILE), measured)
     }
 }

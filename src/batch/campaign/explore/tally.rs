@@ -56,7 +56,10 @@ impl Tally {
             (*runs, *useful) = (*runs + 1.0, *useful + f64::from(u8::from(is_useful)));
         }
         if run.entry.throughput > 0.0 {
-            self.working.extend(features.iter().cloned());
+            // The faults of a run that proves nothing may have had no effect.
+            self.working.extend(
+                features.iter().filter(|one| one.contains('=') || run.entry.is_conclusive()).cloned(),
+            );
         }
         self.coverage.add(&run.facts.reached);
         let example = &run.facts.example;
