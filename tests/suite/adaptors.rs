@@ -574,6 +574,11 @@ fn openraft_has_its_known_findings() {
 #[ignore = "second tier: an adaptor"]
 fn openraft_0_10_has_its_known_findings() {
     assert_has_known_findings("openraft-0.10");
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut search =
+        with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", shipped("openraft-0.10/run"));
+    search.env("VERSION", "0.10.2").arg("--known").arg(shipped("openraft-0.10/known-0.10.2.txt"));
+    assert_ends(&end(&mut search), 0, "in 100 runs of openraft 0.10.2");
 }
 
 #[test]
