@@ -140,15 +140,6 @@ impl System for Nats {
         Duration::from_secs(30)
     }
 
-    /// If all nodes of 2.10 start at once, the metadata leader may never hear from one of them. Then no stream gets all its replicas.
-    fn wait_for_node<'a>(&'a self, layout: &'a Layout, node: usize) -> Boxed<'a, ()> {
-        Box::pin(async move {
-            while Connection::open(&layout.nodes[node]).await.is_err() {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        })
-    }
-
     fn prepare<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
         Box::pin(async move {
             let stream = json!({
