@@ -112,13 +112,17 @@ fn shards_have_seeds_of_their_own_and_are_merged_with_their_failures() {
 #[ignore = "second tier: a long run"]
 fn a_night_leaves_out_a_fault_that_the_system_lacks() {
     let folder = tempfile::tempdir().expect("a folder");
-    let description = include_str!("../../examples/rafture.toml").replace("RAFT.TRANSFER", "RAFT.UNKNOWN");
+    // A system that promises the transfer has failed if it refuses each one.
+    let description = include_str!("../../examples/rafture.toml")
+        .replace("RAFT.TRANSFER", "RAFT.UNKNOWN")
+        .replace("transfer = true", "");
     let file = "name = 'n'\nexplore = true\n[run]\nsystem = 'old.toml'\nnodes = 3\nfaults = 'transfer'\nrate = 100\ntime-limit = '6s'\ninterval = '1s'\n";
     fs::write(folder.path().join("old.toml"), description).expect("a file");
     fs::write(folder.path().join("night.toml"), file).expect("a file");
     reserve(Load::Alone);
     let ended = end(rafture("campaign night.toml --time-budget 20s --night a").current_dir(folder.path()));
     assert!(ended.out.contains("do not work with this program: `transfer`"), "{}{}", ended.err, ended.out);
+    assert_ne!(ended.code, 1, "{}", ended.out);
 }
 
 #[test]
