@@ -1,6 +1,6 @@
 //! Whether the machine explains that a cluster was slow. A wrong answer is never excused.
 //!
-//! `docs/faults.md` has these rules for users. Times are nanoseconds since the start of the run.
+//! `docs/faults.md` explains the idea to users. Times are nanoseconds since the start of the run.
 
 use std::ops::Range;
 use std::time::Duration;

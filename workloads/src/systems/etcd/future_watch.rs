@@ -10,7 +10,7 @@ use crate::node_commands;
 /// No run makes so many changes.
 const FAR_REVISION: i64 = 1 << 40;
 
-/// Such a watch of one connection, once it is open.
+/// Such a watch of one key, once it is open.
 #[derive(Default)]
 pub(super) struct FutureWatch(Option<Responses<WatchResponse>>);
 

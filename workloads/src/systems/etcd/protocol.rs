@@ -71,7 +71,8 @@ pub(super) struct Connection {
     status_term: Option<u64>,
     /// The open watches, by key.
     watches: BTreeMap<String, OpenWatch>,
-    future_watch: FutureWatch,
+    /// By key too, so that a wrong change is reported under its own key.
+    future_watches: BTreeMap<String, FutureWatch>,
 }
 
 /// A watch that stays open from one operation to the next, as in real programs.
@@ -88,12 +89,12 @@ impl Protocol for GrpcProtocol {
     /// node leads then.
     async fn connect(&mut self, node: usize, previous: Option<Connection>) -> Result<Connection, Refusal> {
         let failed = |error: tonic::Status| Refusal::no_connection(innermost(&error));
-        let (channel, watches, future_watch) = match previous {
+        let (channel, watches, future_watches) = match previous {
             Some(previous) if previous.status_term == Some(self.term) => return Ok(previous),
-            Some(previous) => (previous.channel, previous.watches, previous.future_watch),
+            Some(previous) => (previous.channel, previous.watches, previous.future_watches),
             None => {
                 let channel = connect(self.layout.nodes[node].client).await.map_err(failed)?;
-                (channel, BTreeMap::new(), FutureWatch::default())
+                (channel, BTreeMap::new(), BTreeMap::new())
             }
         };
         let status = call(&channel, StatusRequest {}).await.map_err(failed)?;
@@ -108,7 +109,7 @@ impl Protocol for GrpcProtocol {
         if self.seeks_leader && leader.is_some_and(|leader| leader != node) {
             return Err(Refusal { reason: "another node leads".into(), leader });
         }
-        Ok(Connection { channel, status_term: Some(self.term), watches, future_watch })
+        Ok(Connection { channel, status_term: Some(self.term), watches, future_watches })
     }
 
     async fn execute(&mut self, connection: &mut Connection, operation: &Operation) -> Attempt {
@@ -147,7 +148,7 @@ impl GrpcProtocol {
     }
 
     async fn carry_out(&mut self, connection: &mut Connection, operation: &Operation) -> Ended {
-        let Connection { channel, watches, future_watch, .. } = connection;
+        let Connection { channel, watches, future_watches, .. } = connection;
         if let Some(method) = Method::named(operation.f) {
             // The term is not noted, so the client stays at a former leader. Then followers get writes, too.
             return api::carry_out(channel, method, &operation.value)
@@ -176,7 +177,7 @@ impl GrpcProtocol {
             [Step { key, access: Access::Changes(after) }] => {
                 // Its changes are reported as any others, so the checker sees that they come twice.
                 let early = match self.watches_future {
-                    true => future_watch.changes(channel, key).await,
+                    true => future_watches.entry(key.clone()).or_default().changes(channel, key).await,
                     false => Vec::new(),
                 };
                 let open = watches.remove(key).filter(|open| open.revision == after.cast_signed());
