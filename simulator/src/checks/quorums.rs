@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use rafture_adaptor::{NodeId, Progress, Status};
+use rafture_adaptor::{NodeId, Progress, Role, Status};
 
 use super::{Transition, leads, term_at};
 use crate::node_set::{NODES_MAX, NodeSet, id};
@@ -130,12 +130,16 @@ impl Quorums {
         if !leads(after) {
             return;
         }
+        // Some libraries resume a leadership after a restart. The voters may have changed since its election.
+        let resumes = step.becomes_leader()
+            && before.role != Some(Role::Candidate)
+            && after.term.and_then(|term| self.leader_of(term)) == Some(node);
         if step.becomes_leader() {
             self.note_leader(node, after);
         }
         let disk = |other: usize| self.disk(other, if other == node { after } else { &statuses[other] });
         if step.becomes_leader() {
-            found.extend(self.check_votes(step, &disk));
+            found.extend(self.check_votes(step, &disk).filter(|_| !resumes));
         } else if let Some(commit) = after.commit.filter(|&commit| commit > committed) {
             found.extend(self.check_commit(step, commit, &disk));
             found.extend(self.check_own_term(step, commit, &disk));
@@ -283,8 +287,6 @@ fn check_progress(step: &Transition<'_>, now: &Progress, disk: &Stored<&[u64]>, 
 
 #[cfg(test)]
 mod tests {
-    use rafture_adaptor::Role;
-
     use super::*;
 
     fn status(last: u64, terms: &[u64]) -> Status {
@@ -302,6 +304,32 @@ mod tests {
             Quorums::new(NodeSet::first(2), true).is_quorum(&step, NodeSet::only(0))
         };
         assert!(is_quorum(5, &[1, 3]) && !is_quorum(4, &[1, 3]) && !is_quorum(5, &[1, 2, 3]));
+    }
+
+    #[test]
+    fn a_leader_that_resumes_its_term_needs_no_votes_of_later_members() {
+        let node = |role, term, voters: &[NodeId]| {
+            let mut status = status(3, &[]);
+            (status.role, status.term, status.vote, status.voters) =
+                (Some(role), Some(term), Some(1), voters.to_vec());
+            status
+        };
+        for (role, term, is_legal) in
+            [(Role::Follower, 1, true), (Role::Follower, 2, false), (Role::Candidate, 1, false)]
+        {
+            let (mut quorums, mut found) = (Quorums::new(NodeSet::only(0), false), Vec::new());
+            let all = [
+                Status::default(),
+                node(Role::Leader, 1, &[1]),
+                node(role, term, &[1, 2]),
+                node(Role::Leader, term, &[1, 2]),
+            ];
+            for pair in all.windows(2) {
+                let step = Transition { node: 0, before: &pair[0], after: &pair[1], input: "" };
+                quorums.step(&step, &<[Status; NODES_MAX]>::default(), 0, &mut found);
+            }
+            assert_eq!(found.is_empty(), is_legal, "{role:?} in term {term}");
+        }
     }
 
     /// Whether n1 may have the match index 3 for n2. n2 has gone through these statuses, with a write in its first step that is not done.
