@@ -91,6 +91,8 @@ fn describe_stable(description: Description) -> Description {
         .setting("persist", ["committed", "machine", "snapshot", "machine-only"])
         .setting("storage", ["plain", "slow-reads", "stepwise", "blocking"])
         .setting("initialize", ["all", "all", "first"])
+        // The others may not have heard of the cluster yet, so they cannot elect without the first node.
+        .except("initialize", "first", &["majority"])
         .setting("changes", ["learners-first", "direct", "conditional"])
         .setting("limited_reads", [false, true])
         .setting("defer_snapshots", [false, true])

@@ -29,6 +29,8 @@ pub fn describe() -> Description {
         .setting("persist", ["committed", "machine", "snapshot", "machine-only"])
         .setting("storage", ["plain", "plain", "slow-reads", "stepwise"])
         .setting("initialize", ["all", "all", "first"])
+        // The others may not have heard of the cluster yet, so they cannot elect without the first node.
+        .except("initialize", "first", &["majority"])
         .setting("changes", ["learners-first", "learners-first", "direct"])
         .setting("long_appends", ["whole", "too-large", "partial"])
         .setting("unreachable", [false, true])
