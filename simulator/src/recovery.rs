@@ -65,6 +65,13 @@ fn serve_all(world: &mut World<'_>) {
     }
 }
 
+/// Whether only partitioned nodes know the members. The healthy ones have not got their first entry, so none of them can campaign.
+fn lacks_members(world: &World<'_>) -> bool {
+    let knows = |node| !world.status(node).voters.is_empty();
+    world.cluster.iter().any(knows)
+        && world.core.iter().all(|node| !knows(node) && world.status(node).last == Some(0))
+}
+
 /// Keeps a bare majority healthy, and partitions the other nodes. If the library promises to cope with it, they keep some of their links.
 pub(crate) fn heal_majority(world: &mut World<'_>) {
     let (mut core, mut order) = (world.cluster, Vec::from_iter(world.cluster.iter()));
@@ -242,7 +249,7 @@ impl Flaw {
     fn report(self, world: &mut World<'_>, waited: Micros, since: &str) {
         let Flaw { check, detail, nodes, sentence, mut variant } = self;
         // A change that was still waiting can bring in voters of which the healthy nodes are no majority.
-        if check == Switch::Majority && !is_quorum(world, world.core) {
+        if check == Switch::Majority && (!is_quorum(world, world.core) || lacks_members(world)) {
             return;
         }
         if variant == Some(Variant::Witness) {

@@ -579,6 +579,10 @@ fn openraft_0_10_has_its_known_findings() {
         with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", shipped("openraft-0.10/run"));
     search.env("VERSION", "0.10.2").arg("--known").arg(shipped("openraft-0.10/known-0.10.2.txt"));
     assert_ends(&end(&mut search), 0, "in 100 runs of openraft 0.10.2");
+    // In this case, no node of the healthy majority knows the members.
+    let mut case = with(folder.path(), "sim", shipped("openraft-0.10/run"));
+    case.env("VERSION", "0.10.2").arg("--case").arg(shipped("openraft-0.10/cases/empty-majority.json"));
+    assert_ends(&end(&mut case), 0, "the case passes");
 }
 
 #[test]
