@@ -25,6 +25,10 @@ pub(crate) enum Load {
 impl Load {
     pub(super) fn of(command: &Command) -> Load {
         let has = |word: &str| command.get_args().any(|argument| argument == word);
+        let is_compiler = ["cargo", "go"].iter().any(|name| command.get_program() == *name);
+        if is_compiler || names_large_server(command) {
+            return Load::Heavy;
+        }
         match command.get_args().next().and_then(|name| name.to_str()) {
             // Without a rate, the clients send as fast as they can.
             Some("run" | "bench") if !has("--rate") || has("--exact") => Load::Heavy,
@@ -40,6 +44,12 @@ impl Load {
             Load::Alone => SLOTS_PER_CORE * std::thread::available_parallelism().map_or(1, NonZero::get),
         }
     }
+}
+
+/// Even at a low rate, four clusters of etcd starve each other on two cores. The servers of description files are small.
+fn names_large_server(command: &Command) -> bool {
+    let system = command.get_args().skip_while(|argument| *argument != "--system").nth(1);
+    system.is_some_and(|name| name != "rafture" && !name.to_string_lossy().ends_with(".toml"))
 }
 
 static TAKEN: Mutex<usize> = Mutex::new(0);
