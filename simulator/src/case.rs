@@ -323,7 +323,8 @@ impl Case {
     /// The number of nodes, and the settings that do not have their first value.
     pub fn cluster(&self, subject: &Subject) -> String {
         let settings = self.unusual_settings(subject).map(|(name, value)| format!(", {name} = {value}"));
-        format!("{} nodes{}", self.nodes, settings.collect::<String>())
+        let plural = if self.nodes == 1 { "" } else { "s" };
+        format!("{} node{plural}{}", self.nodes, settings.collect::<String>())
     }
 
     pub(crate) fn unusual_settings(&self, subject: &Subject) -> impl Iterator<Item = (&String, &Value)> {
