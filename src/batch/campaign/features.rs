@@ -1,7 +1,8 @@
 //! What a run has, as words that a night can count, and that a user can write after `with`.
 
+use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::{Features, POWER_LOSS};
-use rafture_reports::fault::restarts_nodes;
+use rafture_reports::fault::{FaultSpan, restarts_nodes};
 use rafture_workloads::systems::package;
 
 use crate::run::{Plan, RunArguments};
@@ -13,6 +14,14 @@ pub(super) fn of_run(arguments: &RunArguments, faults: impl Iterator<Item = Stri
     let workloads = arguments.workload.split(',').map(|name| format!("workload={name}"));
     let faults = faults.flat_map(|fault| of_fault(&fault));
     cluster.into_iter().chain(workloads).chain(arguments.options.clone()).chain(faults).collect()
+}
+
+/// The labels of the faults that may have had an effect. A command that the cluster has not completed can still cause a failure.
+pub(super) fn effective(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator<Item = String> {
+    let counts = move |fault: &&FaultSpan| {
+        fault.applied_ns.is_some() || fault.is_declined && verdict == Verdict::Invalid
+    };
+    faults.iter().filter(counts).map(|fault| fault.label.clone())
 }
 
 pub(super) fn of_plan(plan: &Plan) -> Features {
@@ -33,4 +42,23 @@ pub(super) fn of_fault(fault: &str) -> Vec<String> {
 
 pub(super) fn kind(fault: &str) -> &str {
     fault.split([':', '=', '@', '+']).next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_declined_command_counts_only_for_a_failure() {
+        let faults = [("pause", Some(1), false), ("transfer", None, true), ("kill", None, false)].map(
+            |(label, applied_ns, is_declined)| FaultSpan {
+                label: label.into(),
+                applied_ns,
+                is_declined,
+                ..FaultSpan::default()
+            },
+        );
+        assert_eq!(Vec::from_iter(effective(&faults, Verdict::Invalid)), ["pause", "transfer"]);
+        assert_eq!(Vec::from_iter(effective(&faults, Verdict::Valid)), ["pause"]);
+    }
 }

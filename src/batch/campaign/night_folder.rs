@@ -103,10 +103,9 @@ impl Cell {
         let arguments: RunArguments = read_json(&folder.path().join("plan.json"))?;
         let mut stored =
             StoredEntry::new(Entry::of(self.index, self.title.clone(), &results, &faults), Some(&results));
-        let applied =
-            faults.iter().filter(|fault| fault.applied_ns.is_some()).map(|fault| fault.label.clone());
+        let effective = features::effective(&faults, results.verdict);
         let flags = flags::of(&arguments).into_iter().map(|flag| (flag.name, flag.value)).collect();
-        stored.facts.example = Example { flags, features: features::of_run(&arguments, applied) };
+        stored.facts.example = Example { flags, features: features::of_run(&arguments, effective) };
         stored.facts.symptoms = Symptom::all(&results, &faults);
         Ok(stored)
     }

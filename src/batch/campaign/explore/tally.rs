@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::coverage::Coverage;
 use rafture_reports::campaign::failures::{Example, Features};
@@ -56,9 +57,12 @@ impl Tally {
             (*runs, *useful) = (*runs + 1.0, *useful + f64::from(u8::from(is_useful)));
         }
         if run.entry.throughput > 0.0 {
-            // The faults of a run that proves nothing may have had no effect.
+            // Only a valid run shows that its faults had an effect.
             self.working.extend(
-                features.iter().filter(|one| one.contains('=') || run.entry.is_conclusive()).cloned(),
+                features
+                    .iter()
+                    .filter(|one| one.contains('=') || run.entry.verdict == Verdict::Valid)
+                    .cloned(),
             );
         }
         self.coverage.add(&run.facts.reached);
@@ -109,7 +113,6 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
-    use rafture_checker::verdict::Verdict;
     use rafture_reports::campaign::Entry;
 
     use super::*;
