@@ -74,7 +74,8 @@ fn the_versioned_store_in_go() {
     let folder = tempfile::tempdir().expect("a folder");
     let model = folder.path().join("model");
     if has("go", "version") {
-        let built = end(Command::new("go").args(["build", "-o"]).arg(&model).arg(example("versioned_store.go")));
+        let built =
+            end(Command::new("go").args(["build", "-o"]).arg(&model).arg(example("versioned_store.go")));
         assert_eq!(built.code, 0, "{}", built.err);
         assert_is_versioned_store(&model);
     }
