@@ -11,9 +11,11 @@ use tokio::time::{Instant, sleep_until};
 use super::{CLIENTS_MAX, Worker};
 use crate::recorder::Recorder;
 
-/// If the clients are few, an operation that has waited this long for one is left out. Otherwise the queue could grow without end, and
+/// An operation that has waited this long for a client is left out. Otherwise the queue could grow without end, and
 /// a cluster that has recovered would get only operations from the time of its outage.
-const WAITING_MAX: Duration = Duration::from_millis(250);
+const WAITING_MAX: Duration = Duration::from_secs(2);
+/// The same if the clients are few.
+const FEW_WAITING_MAX: Duration = Duration::from_millis(250);
 /// A client that holds something comes before all others after this many of its pauses.
 const URGENT_PAUSES: u32 = 3;
 
@@ -39,6 +41,7 @@ pub(super) async fn run(
     let (free, mut freed) = mpsc::channel(CLIENTS_MAX);
     let mut idle = Idle { others: (0..clients_min).map(&new_worker).collect(), holders: VecDeque::new() };
     let (mut count, are_few) = (clients_min, clients_max < CLIENTS_MAX);
+    let waiting_max = if are_few { FEW_WAITING_MAX } else { WAITING_MAX };
     let (mut next, mut next_ns) = (Instant::now(), recorder.now());
     // Whether the loop is behind its schedule because it had to wait for a client.
     let mut is_behind = false;
@@ -67,7 +70,7 @@ pub(super) async fn run(
                 freed.recv().await.expect("there is a sender")
             }
         };
-        if is_behind && are_few && due.elapsed() > WAITING_MAX {
+        if is_behind && due.elapsed() > waiting_max {
             recorder.note_gap(|gaps| gaps.left_out += 1);
             idle.add(worker);
             continue;
@@ -119,5 +122,77 @@ impl Idle {
             waited >= URGENT_PAUSES * pause || waited >= pause && holder.free_since_ns <= other.free_since_ns
         });
         if is_its_turn { self.holders.pop_front() } else { self.others.pop_front() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::Arc;
+
+    use serde_json::Value;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+    use crate::operation::{Completion, Operation};
+    use crate::operation_timeout::OperationTimeout;
+    use crate::systems::{Boxed, Client, Layout, NodeLayout};
+    use crate::workload::{self, Chooser};
+
+    struct SlowClient;
+
+    impl Client for SlowClient {
+        fn node(&self) -> usize {
+            0
+        }
+
+        fn invoke<'a>(&'a mut self, _: &'a Operation, _: Instant) -> Boxed<'a, (Completion, usize)> {
+            Box::pin(async {
+                sleep(Duration::from_millis(500)).await;
+                (Completion::Ok(Value::Null), 0)
+            })
+        }
+    }
+
+    /// The clients manage a tenth of the rate.
+    #[tokio::test]
+    async fn a_backlog_does_not_hold_up_later_operations() {
+        let (address, begin) = (([127, 0, 0, 1], 1).into(), Instant::now());
+        let node = NodeLayout {
+            name: "n1".into(),
+            client: address,
+            peer: address,
+            peers: vec![],
+            folder: "".into(),
+        };
+        let layout = Arc::new(Layout { nodes: vec![node] });
+        let recorder = Recorder::new(Arc::new(move || begin.elapsed().as_nanos() as u64));
+        let register = workload::find("register").expect("a workload");
+        let worker = |number: usize| Worker {
+            process: number as u64,
+            stride: CLIENTS_MAX as u64,
+            free_since_ns: 0,
+            timeout: Arc::new(OperationTimeout::new(None)),
+            layout: Arc::clone(&layout),
+            client: Box::new(SlowClient),
+            workload: 0,
+            generator: register.generator(Chooser::new(number, false, 1)),
+            recorder: recorder.clone(),
+            keys: BTreeSet::new(),
+        };
+        let (stop, stopped) = watch::channel(false);
+        let served = async {
+            while !recorder.has_served(1_000_000_000) {
+                recorder.take();
+                sleep(Duration::from_millis(10)).await;
+            }
+            stop.send_replace(true);
+        };
+        let schedule = Schedule { rate: 20_000.0, seed: 1, clients_min: 2, clients_max: CLIENTS_MAX };
+        let both = async { tokio::join!(run(schedule, &recorder, worker, stopped), served) };
+        timeout(Duration::from_secs(60), both)
+            .await
+            .expect("an operation from after the first second succeeds");
+        assert!(recorder.gaps().left_out > recorder.counts().ok, "{:?}", recorder.gaps());
     }
 }
