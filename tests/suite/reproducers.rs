@@ -76,11 +76,13 @@ fn in_python() {
     );
 }
 
-fn assert_script_reproduces(system: &str, name: &str, harm: &str) {
+/// `None` if the system cannot be installed.
+fn script(system: &str, name: &str) -> Option<Command> {
     reserve(Load::Alone);
     let package = Package::named(system).expect("a recipe").expect("a version");
     if let Err(reason) = package.install(&|line| eprintln!("{line}")) {
-        return skip(&reason);
+        skip(&reason);
+        return None;
     }
     let (program, mut command) = (package.program(), Command::new("python3"));
     if program.ends_with("java") {
@@ -93,6 +95,11 @@ fn assert_script_reproduces(system: &str, name: &str, harm: &str) {
         command.env("PATH", env::join_paths(folders).expect("folders"));
     }
     command.arg(root().join(format!("docs/findings/{name}.py")));
+    Some(command)
+}
+
+fn assert_script_reproduces(system: &str, name: &str, harm: &str) {
+    let Some(mut command) = script(system, name) else { return };
     assert_says(&mut command, false, harm);
     assert_says(command.arg("--control"), true, "");
 }
@@ -116,4 +123,12 @@ fn of_kafka() {
         return skip("there is no loop device");
     }
     assert_script_reproduces("kafka@4.4.0", "kafka-retention-after-power-loss", "the first record is lost");
+}
+
+/// The race itself is too rare for a test.
+#[test]
+#[ignore = "second tier: another system"]
+fn the_control_of_etcd_passes() {
+    let Some(mut command) = script("etcd@3.7.4", "etcd-new-watch-lacks-prev-kv") else { return };
+    assert_says(command.arg("--control"), true, "watches got prev_kv");
 }
