@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """A watch of etcd that asks for `prev_kv` can get its first events without it.
 
-Needs `etcd` in PATH. The exit code is 1 if that happens. With `--control`, each client
-looks only at a write that it sends after etcd has confirmed its watch.
+The exit code is 1 if that happens. With `--control`, each client looks only at a write
+that it sends after etcd has confirmed its watch. The script needs `etcd` in PATH.
 """
 
 import base64
