@@ -9,21 +9,23 @@ import base64
 import contextlib
 import json
 import re
-import socket
 import sys
 import tempfile
 from pathlib import Path
 from typing import Any
+from urllib.request import urlopen
 
 NAMES = ("n1", "n2", "n3")
 HOST = "127.0.0.1"
 cut_off: set[str] = set()
 
 
-def free_port() -> int:
-    """A port on which nothing listens now."""
-    with socket.create_server((HOST, 0)) as listener:
-        return int(listener.getsockname()[1])
+def ports_from(first: int) -> dict[str, int]:
+    """One port for each server. They are below the ephemeral ports, which any connection may take."""
+    return {name: first + place for place, name in enumerate(NAMES)}
+
+
+CLIENTS, PEERS, MONITORS = map(ports_from, (14220, 14230, 14240))
 
 
 async def relay_to(port: int) -> asyncio.Server:
@@ -32,11 +34,14 @@ async def relay_to(port: int) -> asyncio.Server:
     async def copy(
         source: asyncio.StreamReader, sink: asyncio.StreamWriter, ends: set[str]
     ) -> None:
+        sender: list[str] = []
         with contextlib.closing(sink), contextlib.suppress(OSError):
             while data := await source.read(65536):
-                if len(ends) < 2:
+                if not sender:
+                    # Only the first name is the sender. Gossip about the third server can follow at once.
                     text = data.decode(errors="replace")
-                    ends.update(re.findall(r'name":"(n\d)"', text))
+                    sender = re.findall(r'name":"(n\d)"', text)[:1]
+                    ends.update(sender)
                 if not ends & cut_off:
                     sink.write(data)
 
@@ -73,20 +78,44 @@ async def ask(port: int, subject: str, payload: str = "") -> Any:
     raise TimeoutError(f"no server carried out {subject}")
 
 
-async def test(clients: dict[str, int]) -> int:
+def metadata_leader() -> str:
+    """The name is empty during an election."""
+    with urlopen(f"http://{HOST}:{MONITORS['n1']}/jsz", timeout=30) as answer:
+        return str(json.load(answer)["meta_cluster"].get("leader", ""))
+
+
+async def leader_of_both() -> str:
+    """Waits until the metadata leader also leads the stream, and both followers are current.
+
+    Any other server would refuse reads as soon as it misses the metadata leader.
+    """
+    for _ in range(300):
+        group = (await ask(CLIENTS["n1"], "$JS.API.STREAM.INFO.s"))["cluster"]
+        leader = metadata_leader()
+        if leader and all(one["current"] for one in group["replicas"]):
+            if group.get("leader") == leader:
+                return leader
+            target = json.dumps({"placement": {"preferred": leader}})
+            with contextlib.suppress(asyncio.TimeoutError):
+                subject = "$JS.API.STREAM.LEADER.STEPDOWN.s"
+                await asyncio.wait_for(request(CLIENTS["n1"], subject, target), 1)
+        await asyncio.sleep(0.2)
+    raise TimeoutError("no server leads both the metadata and the stream")
+
+
+async def test() -> int:
     """Returns the exit code."""
     stream = {"name": "s", "subjects": ["key"], "num_replicas": 3}
-    await ask(clients["n1"], "$JS.API.STREAM.CREATE.s", json.dumps(stream))
-    await ask(clients["n1"], "key", "old")
-    info = await ask(clients["n1"], "$JS.API.STREAM.INFO.s")
-    leader = info["cluster"]["leader"]
+    await ask(CLIENTS["n1"], "$JS.API.STREAM.CREATE.s", json.dumps(stream))
+    await ask(CLIENTS["n1"], "key", "old")
+    leader = await leader_of_both()
     other = next(name for name in NAMES if name != leader)
     cut_off.add(leader)
     print(f"the leader {leader} is cut off")
-    print(f"{other} acknowledges `new`:", await ask(clients[other], "key", "new"))
+    print(f"{other} acknowledges `new`:", await ask(CLIENTS[other], "key", "new"))
     last = json.dumps({"last_by_subj": "key"})
     reader = other if "--control" in sys.argv else leader
-    answer = await ask(clients[reader], "$JS.API.STREAM.MSG.GET.s", last)
+    answer = await ask(CLIENTS[reader], "$JS.API.STREAM.MSG.GET.s", last)
     value = base64.b64decode(answer["message"]["data"]).decode()
     print(f"after that, {reader} says that the last message is `{value}`")
     return int(value != "new")
@@ -94,9 +123,7 @@ async def test(clients: dict[str, int]) -> int:
 
 async def main(program: str, folder: Path) -> int:
     """Starts the cluster, tests it and stops it."""
-    clients = {name: free_port() for name in NAMES}
-    peers = {name: free_port() for name in NAMES}
-    relays = {name: await relay_to(peers[name]) for name in NAMES}
+    relays = {name: await relay_to(PEERS[name]) for name in NAMES}
     addresses = {
         name: f"{HOST}:{relays[name].sockets[0].getsockname()[1]}" for name in NAMES
     }
@@ -105,13 +132,14 @@ async def main(program: str, folder: Path) -> int:
         for name in NAMES:
             cluster = {
                 "name": "c",
-                "listen": f"{HOST}:{peers[name]}",
+                "listen": f"{HOST}:{PEERS[name]}",
                 "advertise": addresses[name],
                 "routes": [f"nats://{addresses[to]}" for to in NAMES if to != name],
             }
             settings = {
                 "server_name": name,
-                "listen": f"{HOST}:{clients[name]}",
+                "listen": f"{HOST}:{CLIENTS[name]}",
+                "http": f"{HOST}:{MONITORS[name]}",
                 "log_file": str(folder / f"{name}.log"),
                 "jetstream": {"store_dir": str(folder / name)},
                 "cluster": cluster,
@@ -119,7 +147,7 @@ async def main(program: str, folder: Path) -> int:
             file = folder / f"{name}.conf"
             file.write_text(json.dumps(settings, indent=1))
             servers.append(await asyncio.create_subprocess_exec(program, "-c", file))
-        return await test(clients)
+        return await test()
     finally:
         for server in servers:
             server.kill()
