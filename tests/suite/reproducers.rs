@@ -108,6 +108,7 @@ fn assert_script_reproduces(system: &str, name: &str, harm: &str) {
 #[ignore = "second tier: another system"]
 fn of_nats() {
     assert_script_reproduces("nats@2.15.1", "nats-old-leader-stale-read", "the last message is `old`");
+    assert_script_reproduces("nats@2.15.1", "nats-message-stored-twice", "the last message is `old`");
 }
 
 #[test]
