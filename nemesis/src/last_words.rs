@@ -7,6 +7,7 @@ const LINES: usize = 3;
 const LINE_CHARACTERS: usize = 300;
 /// A program may survive an exception or the panic of a thread. If more lines than this follow the message, stacks aside, it has.
 const LINES_AFTER_MAX: usize = 20;
+const ERROR_LEVELS: [&str; 3] = ["ERROR", "FATAL", "SEVERE"];
 /// How C and C++ programs, their sanitizers and logging libraries report a failed assertion.
 const ASSERTIONS: [&str; 6] = [
     "Assertion `",
@@ -24,13 +25,44 @@ pub(crate) fn of(errors: &str, output: &str) -> String {
     let [errors, output] = logs.each_ref().map(|log| {
         // The hints after a Rust panic do not help here.
         let is_useful = |line: &&str| !line.trim().is_empty() && !line.starts_with("note: ");
-        log.lines().filter(is_useful).collect::<Vec<&str>>()
+        without_survived_exceptions(log.lines().filter(is_useful))
     });
     let log = if errors.is_empty() { &output } else { &errors };
     let last = || log[log.len().saturating_sub(LINES)..].to_vec();
     let shown = crash(&errors).or_else(|| crash(&output)).unwrap_or_else(last);
     let cut = |line: &&str| line.trim().chars().take(LINE_CHARACTERS).collect::<String>();
     shown.iter().take(LINES).map(cut).collect::<Vec<_>>().join(" / ")
+}
+
+/// Leaves out the Java exceptions that were logged as warnings. Other threads may log hundreds while a server exits.
+fn without_survived_exceptions<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let (mut kept, mut lines) = (Vec::<&str>::new(), lines.peekable());
+    while let Some(line) = lines.next() {
+        let is_logged = lines.peek().is_some_and(|next| is_thrown(line, next)) && !is_uncaught(line);
+        if is_logged && kept.pop_if(|before| matches!(level(before), Some("WARN" | "WARNING"))).is_some() {
+            while lines.next_if(|line| is_in_stack(line) || is_cause(line)).is_some() {}
+        } else {
+            kept.push(line);
+        }
+    }
+    kept
+}
+
+fn level(line: &str) -> Option<&str> {
+    let mut words = line.split(|letter: char| !letter.is_alphabetic());
+    words.find(|word| ERROR_LEVELS.contains(word) || ["WARN", "WARNING", "INFO", "DEBUG"].contains(word))
+}
+
+fn is_cause(line: &str) -> bool {
+    line.starts_with("Caused by: ")
+}
+
+fn is_uncaught(line: &str) -> bool {
+    line.starts_with("Exception in thread \"")
+}
+
+fn is_thrown(line: &str, next: &str) -> bool {
+    !is_in_stack(line) && !is_cause(line) && next.starts_with("\tat ")
 }
 
 fn crash<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
@@ -82,18 +114,22 @@ fn native<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     Some([log[start]].into_iter().chain(what.copied()).collect())
 }
 
-/// The exception, the place where it was thrown, and its deepest cause. A logged exception counts only at the end of the log.
+/// The exception, the place where it was thrown, and its deepest cause. A logged exception counts only as an error, or at the end of the log.
 fn java<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     if let Some(start) = log.iter().position(|line| line.starts_with("# A fatal error has been detected")) {
         return Some(log[start..].iter().copied().filter(|line| *line != "#").take(2).collect());
     }
-    let is_cause = |line: &str| line.starts_with("Caused by: ");
-    let is_thrown = |two: &[&str]| !is_in_stack(two[0]) && !is_cause(two[0]) && two[1].starts_with("\tat ");
-    let uncaught = log.iter().position(|line| line.starts_with("Exception in thread \""));
     let is_last = |&start: &usize| {
         log[start + 1..].iter().filter(|line| !is_in_stack(line) && !is_cause(line)).count() <= LINES
     };
-    let start = uncaught.or_else(|| log.windows(2).rposition(is_thrown).filter(is_last))?;
+    let is_error = |&start: &usize| {
+        log[..start].last().and_then(|line| level(line)).is_some_and(|level| ERROR_LEVELS.contains(&level))
+    };
+    let logged = log.windows(2).rposition(|two| is_thrown(two[0], two[1]));
+    let start = log
+        .iter()
+        .position(|line| is_uncaught(line))
+        .or(logged.filter(|start| is_last(start) || is_error(start)))?;
     let stack = log[start + 1..].iter().copied().take_while(|line| is_in_stack(line) || is_cause(line));
     let (place, cause) = (stack.clone().next(), stack.filter(|line| is_cause(line)).last());
     Some([log[start]].into_iter().chain(place).chain(cause).collect())
@@ -125,6 +161,17 @@ mod tests {
         let logged =
             "Traceback (most recent call last):\n  File \"a.py\", line 9\nOSError\none\ntwo\nthe end\n";
         assert_eq!(of(logged, ""), "one / two / the end");
+    }
+
+    #[test]
+    fn warnings_of_other_threads_do_not_hide_the_fatal_exception() {
+        let noise =
+            "10:00 WARN closed\njava.io.IOException: not running\n\tat Port.read(Port.java:5)\n".repeat(40);
+        let stop = "10:00 INFO stopping\n".repeat(5);
+        let log = format!(
+            "{noise}10:00 ERROR exiting\njava.io.EOFException\n\tat Log.open(Log.java:7)\n{stop}{noise}"
+        );
+        assert_eq!(of("", &log), "java.io.EOFException / at Log.open(Log.java:7)");
     }
 
     #[test]
