@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -197,9 +196,9 @@ impl Files {
         true
     }
 
-    /// The path relative to the data folder. `None` for a file of the controller, or one that was removed.
+    /// The path relative to the data folder. `None` for a file of the controller.
     pub(super) fn path_of(&self, (number, name): Place<'_>) -> Option<PathBuf> {
-        let mut path = fs::read_link(self.inode(number).ok()?.path()).ok()?;
+        let mut path = self.inode(number).ok()?.name().ok()?;
         path.extend(name);
         Some(path.strip_prefix(&self.backing).ok()?.to_owned()).filter(|path| !pick::is_own(path))
     }

@@ -257,7 +257,7 @@ impl Faults {
 
 /// Whether a file below the folder `backing` may get wrong data.
 fn is_selected(backing: &Path, inode: &Inode, pattern: &str) -> bool {
-    std::fs::read_link(inode.path()).is_ok_and(|path| {
+    inode.name().is_ok_and(|path| {
         let path = path.strip_prefix(backing).unwrap_or(&path);
         pick::is_own(path) || pick::matches(pattern, path)
     })

@@ -60,6 +60,14 @@ impl Inode {
         format!("/proc/self/fd/{}", self.at.as_raw_fd()).into()
     }
 
+    /// Its path in the backing folder. A removed file keeps its last name, because a power loss may have undone the removal.
+    pub(super) fn name(&self) -> io::Result<PathBuf> {
+        let path = std::fs::read_link(self.path())?;
+        let before_removal =
+            path.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map(PathBuf::from);
+        Ok(before_removal.unwrap_or(path))
+    }
+
     /// Its content. All programs share one descriptor.
     pub(super) fn file(&self) -> io::Result<&File> {
         if let Some(file) = self.content.get() {

@@ -24,6 +24,11 @@ impl Patterns {
             return "*/*".into();
         }
         let names = self.0.entry(folder.into()).or_default();
+        // A short hexadecimal number may have no digit: `log.dcf` follows `log.d9a`.
+        let numbered = format!("{}*", name.trim_end_matches(|letter: char| letter.is_ascii_hexdigit()));
+        if numbered.ends_with(".*") && names.contains(&numbered) && !names.contains(name) {
+            return format!("{folder}{numbered}");
+        }
         if names.len() < IN_FOLDER_MAX || names.contains(name) {
             names.insert(name.into());
             return pattern;
@@ -101,6 +106,13 @@ mod tests {
         ] {
             assert_eq!(Patterns::default().of(Path::new(path)), expected);
         }
+    }
+
+    #[test]
+    fn a_hexadecimal_number_without_a_digit_is_known_by_its_neighbours() {
+        let mut patterns = Patterns::default();
+        let all = ["log.d9a", "log.dcf", "raft.db"].map(|path| patterns.of(Path::new(path)));
+        assert_eq!(all, ["log.*", "log.*", "raft.db"]);
     }
 
     #[test]
