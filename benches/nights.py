@@ -171,6 +171,19 @@ def first_with(bug: Bug, runs: list[Run]) -> Run | None:
     return None
 
 
+def crash_points(runs: list[Run]) -> str:
+    """What the runs that aim at a file add to those that were only drawn."""
+    hit: dict[bool, set[str]] = {True: set(), False: set()}
+    seconds = {True: 0.0, False: 0.0}
+    for run in runs:
+        is_aimed = " --files " in run["command"]
+        seconds[is_aimed] += run["seconds"]
+        for points in run.get("reached", {}).get("crash_points", {}).values():
+            hit[is_aimed].update(point for point, hits in points.items() if hits)
+    drawn = f"{len(hit[False])} in {seconds[False]:.0f} s of drawn runs"
+    return f"{drawn}, {len(hit[True] - hit[False])} more in {seconds[True]:.0f} s of aimed runs"
+
+
 def search(rafture: str, system: str, store: Path, bugs: list[Bug]) -> None:
     """Makes the night, or the rest of it. `memory.txt` gets the peak memory of its main process."""
     store.mkdir(parents=True, exist_ok=True)
@@ -195,6 +208,7 @@ def search(rafture: str, system: str, store: Path, bugs: list[Bug]) -> None:
                     r"VmHWM:\s*(.*)", Path(f"/proc/{night.pid}/status").read_text()
                 ),
                 file=memory,
+                flush=True,
             )
             runs = runs_in(store) if bugs else []
             if runs and all(first_with(bug, runs) for bug in bugs):
@@ -231,6 +245,7 @@ def main() -> None:
                 {one["signature"] for run in runs for one in run.get("symptoms", [])}
             ),
         )
+        print("  crash points:", crash_points(runs))
         for bug in bugs:
             run = first_with(bug, runs)
             print(

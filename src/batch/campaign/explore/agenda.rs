@@ -124,8 +124,13 @@ impl Explorer<'_> {
                 }
             };
             faults.retain(|fault| features::kind(fault) != "crash-point");
+            // Some files are used only at a start, and the crashes at other files no longer cause one.
+            let restart = match sequence.map(|sequence| sequence.length_ms() / 2) {
+                Some(middle_ms) => format!("kill@one+{middle_ms}ms..{}ms", middle_ms + 100),
+                None => "kill=100ms@one".to_owned(),
+            };
+            faults.extend(self.space.has_fault("kill").then_some(restart.as_str()));
             faults.push(&aimed);
-            faults.extend((sequence.is_none() && self.space.has_fault("kill")).then_some("kill=100ms@one"));
             faults.sort_unstable();
             faults.dedup();
             let settings = settings.clone().with_faults(&faults).with("files", file);

@@ -189,7 +189,7 @@ impl Draw<'_> {
     }
 
     /// The recovery time of this cluster. A single node waits for no other, so it serves again as soon as it has started.
-    fn pace_s(&self, measured_s: f64) -> f64 {
+    pub(super) fn pace_s(&self, measured_s: f64) -> f64 {
         if self.nodes() == 1 { measured_s.min(self.measured.overhead_s.max(1.0) / 2.0) } else { measured_s }
     }
 

@@ -118,7 +118,8 @@ impl Explorer<'_> {
         let made = self.make(&settings, Purpose::Reference)?;
         // A long outage leaves so short a run `vacuous`.
         let has_recovered = matches!(made.stored.entry.verdict, Verdict::Valid | Verdict::Vacuous);
-        let outage_ms = made.stored.entry.recovery.p50_ms.filter(|_| has_recovered);
+        let outages = made.results.iter().flat_map(|results| &results.recovery.each);
+        let outage_ms = upper_median(outages.map(|one| one.outage_ms).collect()).filter(|_| has_recovered);
         self.count(made).map(|()| outage_ms.map(|ms| ms / 1e3))
     }
 
@@ -160,5 +161,20 @@ impl Explorer<'_> {
         let path = &self.night.folder.path;
         let others = night_folder::canaries(path).into_iter().filter(|other| other.defect != CANARY_FAULT);
         night_folder::put_canaries(path, &Vec::from_iter(others.chain([canary]))).map(|()| line)
+    }
+}
+
+/// A slow system gets two faults, and the end of the run cuts the second one short. So the lower median would miss the failover.
+fn upper_median(mut outages: Vec<f64>) -> Option<f64> {
+    outages.sort_by(f64::total_cmp);
+    outages.get(outages.len() / 2).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_fault_that_was_cut_short_does_not_set_the_pace() {
+        let medians = [vec![], vec![2870.0, 400.0], vec![180.0, 900.0, 140.0]].map(super::upper_median);
+        assert_eq!(medians, [None, Some(2870.0), Some(180.0)]);
     }
 }

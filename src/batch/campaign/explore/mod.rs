@@ -237,9 +237,7 @@ impl Explorer<'_> {
         let keys = self.keys(run);
         state.tally.add(run, &keys);
         state.inconclusive += usize::from(!run.entry.is_conclusive());
-        let nodes =
-            self.space.settings_of(&run.facts.example).get("nodes").and_then(|nodes| nodes.parse().ok());
-        let example = ((run.entry.seconds * nodes.unwrap_or(1.0)) as u64, run.entry.cell);
+        let example = (tally::cost(run), run.entry.cell);
         for key in keys.into_iter().filter(|key| key.1.is_none()) {
             if state.explained.insert(key.clone()) || state.agenda.unshrunk.get(&key) > Some(&example) {
                 state.agenda.unshrunk.insert(key, example);

@@ -135,9 +135,11 @@ impl Draw<'_> {
         let at_s = self.one_of(&[0.5, 1.0]);
         // Neither a transfer nor a single node waits for an election timeout.
         let recovery_s = failover_s.max(self.measured.restart_s);
-        let end_s = at_s
-            + length_s
-            + 1.5 * if is_single || failure == "transfer" { recovery_s.min(1.0) } else { recovery_s };
+        let recovery_s = match failure {
+            "transfer" => recovery_s.min(1.0),
+            _ => self.pace_s(recovery_s).max(recovery_s.min(1.0)),
+        };
+        let end_s = at_s + length_s + 1.5 * recovery_s;
         let mut steps = vec![(format!("{failure}@{target}"), at_s, at_s + length_s)];
         let kinds: [&[&str]; 4] =
             [&["slow-disk"], &["delay"], &["slow-disk", "delay"], &["slow-disk", "delay"]];

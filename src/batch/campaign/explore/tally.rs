@@ -30,10 +30,28 @@ pub(super) struct Tally {
     all: (f64, f64),
     /// Also of earlier nights.
     pub(super) coverage: Coverage,
-    /// By file: a run that has used it, and how often the night has aimed at it.
-    files: BTreeMap<String, (Example, u32)>,
+    /// By the pattern of their name.
+    files: BTreeMap<String, File>,
     /// The features with which a cluster has served.
     pub(super) working: Features,
+}
+
+/// A file with crash points.
+#[derive(Default)]
+struct File {
+    /// The cheapest run that has used it, and the cost of that run.
+    example: Option<(Example, u64)>,
+    aims: u32,
+}
+
+/// The seconds of all its nodes.
+pub(super) fn cost(run: &StoredEntry) -> u64 {
+    let nodes = run.facts.example.features.iter().find_map(|one| one.strip_prefix("nodes=")?.parse().ok());
+    (run.entry.seconds * nodes.unwrap_or(1.0)) as u64
+}
+
+fn flag<'a>(example: &'a Example, name: &str) -> Option<&'a String> {
+    example.flags.iter().find(|flag| flag.0 == name).map(|flag| &flag.1)
 }
 
 impl Tally {
@@ -66,18 +84,29 @@ impl Tally {
             );
         }
         self.coverage.add(&run.facts.reached);
+        self.note_files(run);
+    }
+
+    fn note_files(&mut self, run: &StoredEntry) {
         let example = &run.facts.example;
-        if let Some((_, aimed)) = example.flags.iter().find(|(name, _)| name == "files") {
-            // Such a run is no example for other files, or all aimed runs would descend from a few.
-            let is_futile = !run.entry.is_conclusive();
-            self.files
-                .get_mut(aimed)
-                .into_iter()
-                .for_each(|(_, aims)| *aims += u32::from(is_futile) * AIMS_MAX / 2);
-            return;
-        }
-        for file in run.facts.reached.crash_points.keys().filter(|_| run.entry.is_conclusive()) {
-            self.files.entry(file.clone()).or_default().0 = example.clone();
+        match (flag(example, "files"), run.entry.is_conclusive()) {
+            // An aimed run is no example for other files, or all aimed runs would descend from a few.
+            (Some(_), true) | (None, false) => {}
+            // Its example does not repeat well, so the other files also wait for a new one.
+            (Some(aimed), false) => {
+                for (name, file) in &mut self.files {
+                    file.aims += u32::from(name == aimed) * AIMS_MAX / 2;
+                    file.example.take_if(|(other, _)| flag(other, "seed") == flag(example, "seed"));
+                }
+            }
+            (None, true) => {
+                for name in run.facts.reached.crash_points.keys() {
+                    let file = self.files.entry(name.clone()).or_default();
+                    if file.example.as_ref().is_none_or(|(_, least)| cost(run) <= *least) {
+                        file.example = Some((example.clone(), cost(run)));
+                    }
+                }
+            }
         }
     }
 
@@ -100,14 +129,15 @@ impl Tally {
     /// The next file with a crash point that was never hit, and a run that uses it. The files take turns.
     pub(super) fn next_file(&mut self) -> Option<(String, Example)> {
         let unhit = |file: &str| self.coverage.crash_points[file].values().filter(|hits| **hits == 0).count();
-        let open = self
-            .files
-            .iter_mut()
-            .filter(|(file, (_, aims))| *aims < AIMS_MAX && unhit(file) > 0 && *file != ".");
-        let (file, (example, aims)) =
-            open.min_by_key(|(file, (_, aims))| (*aims, std::cmp::Reverse(unhit(file))))?;
-        *aims += 1;
-        Some((file.clone(), example.clone()))
+        let open = self.files.iter_mut().filter(|(name, file)| {
+            file.example.is_some() && file.aims < AIMS_MAX && unhit(name) > 0 && *name != "."
+        });
+        let (name, file) = open.min_by_key(|(name, file)| (file.aims, std::cmp::Reverse(unhit(name))))?;
+        file.aims += 1;
+        let (example, cost) = file.example.as_mut()?;
+        // Any later run replaces it, because other settings reach other points.
+        *cost = u64::MAX;
+        Some((name.clone(), example.clone()))
     }
 }
 
@@ -151,6 +181,24 @@ mod tests {
             tally.add(&run(Verdict::Valid, features), &[]);
         }
         assert!(tally.worth(&["kill".into()].into()) > 0.8 * tally.worth(&["nodes=7".into()].into()));
+    }
+
+    #[test]
+    fn an_aim_repeats_the_cheapest_run_until_that_proves_nothing() {
+        let mut tally = Tally::default();
+        for nodes in ["5", "1", "7"] {
+            let mut run = run(Verdict::Valid, &format!("nodes={nodes}"));
+            (run.entry.seconds, run.facts.example.flags) = (10.0, vec![("seed".into(), nodes.into())]);
+            run.facts.reached.crash_points =
+                ["a", "b"].map(|file| (file.into(), [("sync".into(), 0)].into())).into();
+            tally.add(&run, &[]);
+        }
+        let (file, example) = tally.next_file().expect("an aim");
+        assert!(example.features.contains("nodes=1"));
+        let mut futile = run(Verdict::Vacuous, "nodes=1");
+        futile.facts.example.flags = [example.flags, vec![("files".into(), file)]].concat();
+        tally.add(&futile, &[]);
+        assert!(tally.next_file().is_none());
     }
 
     #[test]
