@@ -149,6 +149,19 @@ impl Context<'_> {
         self.start(&ended.collect::<Vec<_>>())
     }
 
+    /// Starts the nodes that ended only after the repair of their disks.
+    pub(crate) fn restart_late(&mut self) -> Result<(), ClusterError> {
+        self.start(&self.not_kept_down(&self.cluster.ended_in_grace()))
+    }
+
+    /// Waits until no node may still exit because of its disk.
+    pub(crate) async fn await_late_exits(&mut self) {
+        while self.cluster.awaits_exit() {
+            sleep(POLL_INTERVAL).await;
+            self.cluster.notice_crashes();
+        }
+    }
+
     /// Starts all of these nodes that can be started; returns the first error.
     pub(crate) fn start(&mut self, nodes: &[usize]) -> Result<(), ClusterError> {
         let started: Vec<_> = nodes.iter().map(|&node| self.cluster.start(node)).collect();

@@ -14,7 +14,7 @@ use crate::disk::{DiskCondition, DiskProbe, Disks, Loss, Promise};
 use crate::error::ClusterError;
 use crate::fault::effect::{Effect, Injection};
 
-/// How long a node may take to end because of an error of its disk.
+/// How long a repair waits for a node to end because of an error of its disk. No other fault begins meanwhile.
 const EXIT_TIMEOUT: Duration = Duration::from_millis(300);
 /// How often a node is checked that has to live with foreign data, [`RETRY_INTERVAL`] apart.
 const CHECKS: u64 = 7;
@@ -133,13 +133,14 @@ pub(super) async fn repair(
     context: &mut Context<'_>,
     may_end_nodes: bool,
 ) -> Result<(), InjectionError> {
+    set_conditions(context, injection.seed);
     let is_hit = |node: &&usize| may_end_nodes && disks(context).probe(**node).has_failed();
     let hit: Vec<usize> = injection.nodes.iter().filter(is_hit).copied().collect();
-    set_conditions(context, injection.seed);
     // A node that has seen an error may be about to end. While the cluster still expects that, it is no crash.
     context.await_ends(&hit, EXIT_TIMEOUT).await;
     // These would end later, and that would look like a crash.
     context.cluster.end_blocked(&hit)?;
+    hit.iter().for_each(|&node| context.cluster.grant_grace(node));
     Ok(context.restart_ended()?)
 }
 

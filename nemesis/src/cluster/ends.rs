@@ -12,6 +12,8 @@ use crate::process::{self, NodeSpec, Process};
 
 /// A crash this soon after a restart belongs to the restart, even if the node has answered. Many programs listen before they read their data.
 const RESTART_TIME: Duration = Duration::from_secs(1);
+/// How long a node may take to exit after the repair of its disk. An orderly shutdown takes seconds, above all on a busy machine.
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// When a node exited unexpectedly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,8 +57,16 @@ struct Excuse {
     is_expected: bool,
     /// An active fault may end it, or one that was just undone.
     may_end: bool,
+    /// Its process has met an error of its disk, and may exit until then.
+    grace_until: Option<Instant>,
     /// It ended because of such a fault, and is still down.
     ended_by_fault: bool,
+}
+
+impl Excuse {
+    fn has_grace(&self) -> bool {
+        self.grace_until.is_some_and(|until| Instant::now() < until)
+    }
 }
 
 impl Ends {
@@ -102,7 +112,7 @@ impl Ends {
         was_starting: bool,
     ) {
         let (excuse, name) = (&mut self.excuses[node], &spec.name);
-        if excuse.is_expected || excuse.may_end {
+        if excuse.is_expected || excuse.may_end || excuse.has_grace() {
             excuse.ended_by_fault = !excuse.is_expected;
         } else if let Some(reason) = machine::reason_of_end(status, &spec.folder, self.memory_kills) {
             self.disturb(format!("{name} {reason}"));
@@ -125,6 +135,9 @@ impl Cluster {
     /// Checks which nodes have ended by themselves. They stay down.
     pub fn notice_crashes(&mut self) {
         for node in 0..self.len() {
+            if self.ends.excuses[node].has_grace() && self.process(node).is_some_and(Process::is_paused) {
+                self.grant_grace(node);
+            }
             if let Some(status) = self.nodes[node].process.as_mut().and_then(Process::ended)
                 && let Some(process) = self.nodes[node].process.take()
             {
@@ -146,6 +159,24 @@ impl Cluster {
         for (node, excuse) in self.ends.excuses.iter_mut().enumerate() {
             excuse.may_end = nodes.contains(&node);
         }
+    }
+
+    /// For a while, it is no crash if the present process of this node exits.
+    pub(crate) fn grant_grace(&mut self, node: usize) {
+        self.ends.excuses[node].grace_until = Some(Instant::now() + GRACE_PERIOD);
+    }
+
+    /// Whether any node runs in its grace period.
+    pub(crate) fn awaits_exit(&self) -> bool {
+        let runs = |node| self.process(node).is_some_and(|process| !process.is_paused());
+        (0..self.len()).any(|node| self.ends.excuses[node].has_grace() && runs(node))
+    }
+
+    /// The nodes that have exited in their grace period, and that no active fault will start.
+    pub(crate) fn ended_in_grace(&self) -> Vec<usize> {
+        let has_ended =
+            |excuse: &Excuse| excuse.ended_by_fault && excuse.grace_until.is_some() && !excuse.may_end;
+        (0..self.len()).filter(|&node| has_ended(&self.ends.excuses[node])).collect()
     }
 
     /// Says whether a node may end by itself from now on, because it leaves the cluster or joins it. Otherwise that is a crash.

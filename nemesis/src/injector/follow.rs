@@ -102,6 +102,7 @@ impl Injector<'_> {
         {
             crashed.send_replace(true);
         }
+        self.context.restart_late().map_err(|error| InjectorError::Heal(error.to_string()))?;
         self.context.cluster.settle_clocks();
         self.take_steps().await
     }

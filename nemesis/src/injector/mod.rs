@@ -259,6 +259,7 @@ impl<'a> Injector<'a> {
             for id in ids {
                 healed = healed.and(self.undo(id).await);
             }
+            self.context.await_late_exits().await;
             // A node may have noticed only now that it lost data.
             self.context.cluster.notice_crashes();
             let started = self.context.start(&self.context.cluster.ended_by_fault());

@@ -1,4 +1,4 @@
-//! Crash points and hanging syncs, with a shell script as the node.
+//! Crash points, and syncs that hang or fail, with a shell script as the node.
 
 use std::fs;
 use std::path::Path;
@@ -92,6 +92,19 @@ fn a_node_that_does_not_recover_is_a_crash_that_names_its_point() {
 }
 
 #[test]
+fn a_removed_file_keeps_its_name() {
+    with_disk("exec 3> data/old; rm data/old; while sleep 0.02; do echo x >&3; done", |cluster, _| {
+        let text = r#"fault = [{ fault = "crash-point:kill@n1", for = "200ms" }]"#;
+        cluster.disks.as_ref().expect("disks").select_files(0, "other");
+        carry_out(cluster, text, Duration::from_millis(200));
+        let disks = cluster.disks.as_ref().expect("disks");
+        await_fact("a write to the removed file", || {
+            disks.crash_points().iter().flatten().any(|point| point.operation == "write old")
+        });
+    });
+}
+
+#[test]
 fn a_fault_that_no_operation_reaches_is_not_proven() {
     with_disk("exec sleep 100", |cluster, _| {
         let text = r#"fault = [{ fault = "crash-point:kill@n1,slow-disk:hang@n1", for = "100ms" }]"#;
@@ -120,4 +133,23 @@ fn a_sync_hangs_from_an_event_until_its_node_is_killed() {
         );
         assert!(line(&ledger, 0, State::Undone).time > line(&ledger, 1, State::Applied).time);
     });
+}
+
+/// The node exits during the longer run, and after the shorter one.
+#[test]
+fn a_slow_exit_after_a_failed_sync_is_no_crash() {
+    let script =
+        "echo x > data/log; echo $$ >> starts; while sync data/log; do sleep 0.01; done; sleep 1.5; exit 4";
+    for seconds in [1, 4] {
+        with_disk(script, |cluster, node| {
+            await_fact("the first start", || lines(&node.join("starts")) == 1);
+            carry_out(
+                cluster,
+                r#"fault = [{ fault = "io-error:sync@n1", for = "800ms" }]"#,
+                Duration::from_secs(seconds),
+            );
+            assert_eq!(cluster.unexpected_end(), None);
+            await_fact("the restart", || lines(&node.join("starts")) == 2);
+        });
+    }
 }
