@@ -108,7 +108,8 @@ impl Recorder {
     ) -> Invocation<'o> {
         let line = self.line(operation.event(0, process, None), Some(node));
         let mut inner = self.lock();
-        let time_ns = intended_ns.unwrap_or_else(|| self.now());
+        // A start that is recorded too late would make a correct answer look stale.
+        let time_ns = self.now().min(intended_ns.unwrap_or(u64::MAX));
         inner.next_process = inner.next_process.max(process + 1);
         inner.push(time_ns, &line);
         Invocation { process, operation, time_ns }
@@ -297,6 +298,13 @@ mod tests {
         let late = recorder.invoke(1, &read, "n1", None);
         recorder.complete(late, &Completion::Ok(Value::Null), "n1");
         assert!(recorder.has_served(10) && !recorder.has_served(11));
+    }
+
+    #[test]
+    fn no_start_is_recorded_later_than_it_was() {
+        let ((recorder, time), read) = (recorder(), Operation::read("x"));
+        time.store(10, Ordering::Relaxed);
+        assert_eq!([7, 12].map(|intended| recorder.invoke(1, &read, "n1", Some(intended)).time_ns), [7, 10]);
     }
 
     #[tokio::test]

@@ -18,6 +18,8 @@ const WAITING_MAX: Duration = Duration::from_secs(2);
 const FEW_WAITING_MAX: Duration = Duration::from_millis(250);
 /// A client that holds something comes before all others after this many of its pauses.
 const URGENT_PAUSES: u32 = 3;
+/// Only so many clients take turns. An outage can leave a thousand, and each of them would know only values that are long overwritten.
+const REGULARS: usize = 64;
 
 /// When operations start, and how many clients there are for them.
 pub(super) struct Schedule {
@@ -39,10 +41,16 @@ pub(super) async fn run(
 ) -> Vec<Worker> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let (free, mut freed) = mpsc::channel(CLIENTS_MAX);
-    let mut idle = Idle { others: (0..clients_min).map(&new_worker).collect(), holders: VecDeque::new() };
     let (mut count, are_few) = (clients_min, clients_max < CLIENTS_MAX);
+    let mut idle = Idle {
+        holders: VecDeque::new(),
+        others: (0..clients_min).map(&new_worker).collect(),
+        regulars: if are_few { clients_max } else { clients_min.max(REGULARS) },
+        spares: Vec::new(),
+    };
     let waiting_max = if are_few { FEW_WAITING_MAX } else { WAITING_MAX };
-    let (mut next, mut next_ns) = (Instant::now(), recorder.now());
+    // The thread can be preempted between the two clocks. In this order, no operation starts before its scheduled time.
+    let (mut next_ns, mut next) = (recorder.now(), Instant::now());
     // Whether the loop is behind its schedule because it had to wait for a client.
     let mut is_behind = false;
     loop {
@@ -97,7 +105,7 @@ pub(super) async fn run(
     while let Some(worker) = freed.recv().await {
         idle.add(worker);
     }
-    idle.others.into_iter().chain(idle.holders).collect()
+    idle.others.into_iter().chain(idle.holders).chain(idle.spares).collect()
 }
 
 /// The clients without an open operation. In each queue, the first has waited longest.
@@ -105,17 +113,28 @@ struct Idle {
     /// They hold something that expires, such as a lease. A high rate must not use it up at once, and a low rate must not let it expire.
     holders: VecDeque<Worker>,
     others: VecDeque<Worker>,
+    /// Clients from this number on are spares.
+    regulars: usize,
+    /// They work only while all regular clients are busy, and the latest comes first.
+    spares: Vec<Worker>,
 }
 
 impl Idle {
     fn add(&mut self, worker: Worker) {
-        let queue = if worker.generator.is_holding() { &mut self.holders } else { &mut self.others };
-        queue.push_back(worker);
+        if worker.generator.is_holding() {
+            self.holders.push_back(worker);
+        } else if worker.process % worker.stride < self.regulars as u64 {
+            self.others.push_back(worker);
+        } else {
+            self.spares.push(worker);
+        }
     }
 
     /// The client whose turn it is.
     fn take(&mut self, now_ns: u64) -> Option<Worker> {
-        let Some(holder) = self.holders.front() else { return self.others.pop_front() };
+        let Some(holder) = self.holders.front() else {
+            return self.others.pop_front().or_else(|| self.spares.pop());
+        };
         let (waited, pause) =
             (Duration::from_nanos(now_ns.saturating_sub(holder.free_since_ns)), holder.generator.pause());
         let is_its_turn = self.others.front().is_none_or(|other| {
@@ -154,10 +173,8 @@ mod tests {
         }
     }
 
-    /// The clients manage a tenth of the rate.
-    #[tokio::test]
-    async fn a_backlog_does_not_hold_up_later_operations() {
-        let (address, begin) = (([127, 0, 0, 1], 1).into(), Instant::now());
+    fn worker(number: usize, recorder: &Recorder) -> Worker {
+        let address = ([127, 0, 0, 1], 1).into();
         let node = NodeLayout {
             name: "n1".into(),
             client: address,
@@ -165,21 +182,37 @@ mod tests {
             peers: vec![],
             folder: "".into(),
         };
-        let layout = Arc::new(Layout { nodes: vec![node] });
-        let recorder = Recorder::new(Arc::new(move || begin.elapsed().as_nanos() as u64));
         let register = workload::find("register").expect("a workload");
-        let worker = |number: usize| Worker {
+        Worker {
             process: number as u64,
             stride: CLIENTS_MAX as u64,
             free_since_ns: 0,
             timeout: Arc::new(OperationTimeout::new(None)),
-            layout: Arc::clone(&layout),
+            layout: Arc::new(Layout { nodes: vec![node] }),
             client: Box::new(SlowClient),
             workload: 0,
-            generator: register.generator(Chooser::new(number, false, 1)),
+            generator: register.generator(Chooser::new(number % CLIENTS_MAX, false, 1)),
             recorder: recorder.clone(),
             keys: BTreeSet::new(),
-        };
+        }
+    }
+
+    #[test]
+    fn the_clients_of_an_outage_work_only_while_the_regular_ones_are_busy() {
+        let recorder = Recorder::new(Arc::new(|| 0));
+        let mut idle =
+            Idle { holders: VecDeque::new(), others: VecDeque::new(), regulars: 2, spares: Vec::new() };
+        [2, 3, 0, CLIENTS_MAX + 1].into_iter().for_each(|number| idle.add(worker(number, &recorder)));
+        let order = std::iter::from_fn(|| idle.take(0)).map(|worker| worker.process);
+        assert_eq!(Vec::from_iter(order), [0, 1001, 3, 2]);
+    }
+
+    /// The clients manage a tenth of the rate.
+    #[tokio::test]
+    async fn a_backlog_does_not_hold_up_later_operations() {
+        let begin = Instant::now();
+        let recorder = Recorder::new(Arc::new(move || begin.elapsed().as_nanos() as u64));
+        let worker = |number| worker(number, &recorder);
         let (stop, stopped) = watch::channel(false);
         let served = async {
             while !recorder.has_served(1_000_000_000) {
