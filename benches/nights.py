@@ -171,17 +171,26 @@ def first_with(bug: Bug, runs: list[Run]) -> Run | None:
     return None
 
 
+def hit_points(runs: list[Run]) -> set[str]:
+    return {
+        point
+        for run in runs
+        for points in run.get("reached", {}).get("crash_points", {}).values()
+        for point, hits in points.items()
+        if hits
+    }
+
+
 def crash_points(runs: list[Run]) -> str:
-    """What the runs that aim at a file add to those that were only drawn."""
-    hit: dict[bool, set[str]] = {True: set(), False: set()}
-    seconds = {True: 0.0, False: 0.0}
-    for run in runs:
-        is_aimed = " --files " in run["command"]
-        seconds[is_aimed] += run["seconds"]
-        for points in run.get("reached", {}).get("crash_points", {}).values():
-            hit[is_aimed].update(point for point, hits in points.items() if hits)
-    drawn = f"{len(hit[False])} in {seconds[False]:.0f} s of drawn runs"
-    return f"{drawn}, {len(hit[True] - hit[False])} more in {seconds[True]:.0f} s of aimed runs"
+    """What the runs that aim at a file add, and what the last drawn runs have added in as much time."""
+    aimed = [run for run in runs if " --files " in run["command"]]
+    drawn = [run for run in runs if " --files " not in run["command"]]
+    hit, aimed_s = hit_points(drawn), sum(run["seconds"] for run in aimed)
+    left_s = aimed_s
+    while drawn and left_s > 0:
+        left_s -= drawn.pop()["seconds"]
+    late, added = hit - hit_points(drawn), hit_points(aimed) - hit
+    return f"{len(hit)} by drawn runs, {len(late)} of them in their last {aimed_s:.0f} s; {len(added)} more by aimed runs in as much time"
 
 
 def search(rafture: str, system: str, store: Path, bugs: list[Bug]) -> None:
