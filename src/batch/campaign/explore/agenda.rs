@@ -75,7 +75,8 @@ impl Task {
         };
         let number = |name: &str| settings.get(name)?.parse::<f64>().ok();
         let nodes = number("nodes").unwrap_or(3.0);
-        let busy = number("rate").map_or(1.0, |rate| (rate / capacity * nodes / 3.0).min(1.0));
+        let capacity = capacity * (3.0 / nodes).min(draw::SPEEDUP_MAX);
+        let busy = number("rate").map_or(1.0, |rate| (rate / capacity).min(1.0));
         0.2 * nodes + 2.0 * busy
     }
 }

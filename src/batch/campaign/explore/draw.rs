@@ -20,6 +20,8 @@ const USUAL_MAX_S: f64 = 50.0;
 const LONGEST_S: f64 = 120.0;
 /// With fewer operations a second, a workload may never succeed with one of its requests in a short run.
 const WORKLOAD_RATE_MIN: f64 = 30.0;
+/// A smaller cluster bears at most this multiple of the measured throughput, because the work of the leader and of our clients remains.
+pub(super) const SPEEDUP_MAX: f64 = 1.5;
 
 pub(super) struct Draw<'a> {
     pub(super) space: &'a Space,
@@ -129,7 +131,8 @@ impl Draw<'_> {
     /// Returns whether the cluster is idle most of the time.
     fn load(&mut self, has_sequence: bool) -> bool {
         let (usual, nodes) = (&self.space.usual, self.nodes());
-        let capacity = self.measured.capacity * self.space.plain_size() as f64 / nodes as f64;
+        let capacity =
+            self.measured.capacity * (self.space.plain_size() as f64 / nodes as f64).min(SPEEDUP_MAX);
         let shares = [0.0, 0.03, 0.1, 0.1, 0.2, 0.2, 0.3, 0.3, 1.0];
         let mut share = self.one_of(match (has_sequence, self.writes) {
             (true, Writes::Any) => &shares[..7],
