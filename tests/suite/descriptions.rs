@@ -284,3 +284,24 @@ http.write = { method = "PUT", path = "/{key}", body = "{value}" }
     let Some((code, results, _)) = run_schedule(folder.path(), &file, schedule) else { return };
     assert_eq!(code, 0, "{} {}", results["reasons"], results["operations"]);
 }
+
+#[test]
+#[ignore = "second tier: needs Python"]
+fn a_server_gets_large_values_only_with_the_option_that_its_placeholder_adds() {
+    if !has_python() {
+        return;
+    }
+    let store = tempfile::tempdir().expect("a folder");
+    let text = fs::read_to_string(in_repository("tests/small-store/store.toml")).expect("a description");
+    let text = text.replace("server.py", &in_repository("tests/small-store/server.py"));
+    let file = store.path().join("my.toml").display().to_string();
+    fs::write(&file, text.replace("{value}", "{value}{value-padding}")).expect("a file");
+    for sizes in ["small", "mixed"] {
+        let flags = format!("--option value-sizes={sizes} --faults none --time-limit 3s --keep all --seed 1");
+        let flags = Vec::from_iter(["--system", &file].into_iter().chain(flags.split(' ')));
+        let Some((code, results)) = run_if_possible(store.path(), &flags) else { return };
+        assert_eq!(code, 0, "{}", results["reasons"]);
+        let log = fs::read_to_string(store.path().join("latest/nodes/n1/data/changes.log")).expect("a log");
+        assert_eq!(log.lines().any(|line| line.len() > 100), sizes == "mixed");
+    }
+}

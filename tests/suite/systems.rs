@@ -62,7 +62,7 @@ fn nats_has_registers_with_one_node_and_with_several() {
     for nodes in [1, 3] {
         let store = tempfile::tempdir().expect("a folder");
         let line = format!(
-            "--system nats --workload register --nodes {nodes} --faults none --time-limit 3s --seed 1"
+            "--system nats --workload register --nodes {nodes} --option value-sizes=mixed --faults none --time-limit 3s --seed 1"
         );
         let Some((code, results)) = run_if_possible(store.path(), &Vec::from_iter(line.split(' '))) else {
             return;
@@ -99,7 +99,7 @@ fn zookeeper_by_version_is_linearizable_if_it_is_configured_safely() {
         ]"#;
     let Some(_) = zookeeper_from_maven() else { return };
     let faults = ["partition", "pause", "kill", "power-loss"];
-    let flags = "--workload set,register --option read=write --option restart=sync --operation-timeout 2s";
+    let flags = "--workload set,register --option read=write --option restart=sync --option value-sizes=mixed --operation-timeout 2s";
     let Some(samples) = check_survives_all(schedule, &faults, "zookeeper@3.9.6", flags) else { return };
     assert!(samples.contains(r#""role":"leader""#) && samples.contains(r#""hash""#), "{samples}");
 }

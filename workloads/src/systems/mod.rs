@@ -24,6 +24,7 @@ pub mod timing;
 #[cfg(test)]
 mod toy;
 mod transcript;
+mod value_sizes;
 
 use std::collections::BTreeMap;
 use std::env;

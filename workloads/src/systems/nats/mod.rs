@@ -21,6 +21,7 @@ use tokio::time::timeout;
 
 use super::client::{self, Attempt, Protocol, Refusal};
 use super::outcome::{self, NoEffect};
+use super::value_sizes::{self, ValueSizes};
 use super::{
     AdminCommand, Boxed, Client, Launch, Layout, NodeLayout, Route, STATUS_TIMEOUT, Sampler, Settings,
     Status, System, SystemOption, leader, missing_program,
@@ -53,11 +54,12 @@ const NO_EFFECT: NoEffect<'static, u64> = NoEffect {
 
 pub(super) struct Nats {
     is_direct: bool,
+    sizes: ValueSizes,
     sync: String,
 }
 
 pub(super) fn new() -> Nats {
-    Nats { is_direct: false, sync: SYNC.values[0].into() }
+    Nats { is_direct: false, sizes: ValueSizes::default(), sync: SYNC.values[0].into() }
 }
 
 impl System for Nats {
@@ -113,7 +115,7 @@ impl System for Nats {
 
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
         let count = layout.nodes.len();
-        client::new(NatsProtocol { layout, is_direct: self.is_direct }, count, route)
+        client::new(NatsProtocol { layout, is_direct: self.is_direct, sizes: self.sizes }, count, route)
     }
 
     fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
@@ -171,12 +173,13 @@ impl System for Nats {
     }
 
     fn options(&self) -> &'static [SystemOption] {
-        &[READ, SYNC]
+        &[READ, SYNC, value_sizes::OPTION]
     }
 
     fn set_option(&mut self, name: &str, value: &str) {
         match name {
             name if name == READ.name => self.is_direct = value == "direct",
+            name if name == value_sizes::OPTION.name => self.sizes = ValueSizes::named(value),
             _ => value.clone_into(&mut self.sync),
         }
     }
@@ -284,6 +287,7 @@ impl Connection {
 struct NatsProtocol {
     layout: Arc<Layout>,
     is_direct: bool,
+    sizes: ValueSizes,
 }
 
 impl Protocol for NatsProtocol {
@@ -301,7 +305,7 @@ impl Protocol for NatsProtocol {
         let subject = format!("{STREAM}.{key}");
         let done = match access {
             Access::Write(value) | Access::Insert(value) => {
-                return publish(connection, operation, &subject, *value).await;
+                return publish(connection, operation, &subject, &self.sizes.padded(*value, operation)).await;
             }
             Access::Members => members(connection, &subject).await,
             _ if self.is_direct => read_direct(connection, &subject).await,
@@ -319,8 +323,8 @@ impl Protocol for NatsProtocol {
     }
 }
 
-async fn publish(connection: &mut Connection, operation: &Operation, subject: &str, value: u64) -> Attempt {
-    let message = match connection.request(subject, &value.to_string()).await {
+async fn publish(connection: &mut Connection, operation: &Operation, subject: &str, value: &str) -> Attempt {
+    let message = match connection.request(subject, value).await {
         Ok(message) => message,
         Err(error) => return Attempt::Unknown(error.to_string().into()),
     };

@@ -24,6 +24,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::client::{self, Attempt, Protocol, Refusal};
+use super::value_sizes::{self, ValueSizes};
 use super::{
     Boxed, Client, Launch, Layout, NodeLayout, Route, Sampler, Settings, Status, System, SystemOption,
     missing_program,
@@ -96,6 +97,7 @@ enum BeforeRead {
 #[derive(Default)]
 pub(super) struct ZooKeeper {
     before_read: BeforeRead,
+    sizes: ValueSizes,
     has_frequent_snapshots: bool,
     has_long_commit_log: bool,
     syncs_before_start: bool,
@@ -163,7 +165,11 @@ impl System for ZooKeeper {
 
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
         let count = layout.nodes.len();
-        client::new(ZooKeeperProtocol { layout, before_read: self.before_read, latest: 0 }, count, route)
+        client::new(
+            ZooKeeperProtocol { layout, before_read: self.before_read, sizes: self.sizes, latest: 0 },
+            count,
+            route,
+        )
     }
 
     fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
@@ -179,7 +185,10 @@ impl System for ZooKeeper {
     }
 
     fn local_reader(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
-        Some(client::only_at(ZooKeeperProtocol { layout, before_read: BeforeRead::Nothing, latest: 0 }, node))
+        Some(client::only_at(
+            ZooKeeperProtocol { layout, before_read: BeforeRead::Nothing, sizes: self.sizes, latest: 0 },
+            node,
+        ))
     }
 
     fn supports(&self, operation: &Operation) -> bool {
@@ -225,7 +234,7 @@ impl System for ZooKeeper {
     }
 
     fn options(&self) -> &'static [SystemOption] {
-        &[READ, SNAPSHOTS, COMMIT_LOG, RESTART, EXCEPTIONS]
+        &[READ, SNAPSHOTS, COMMIT_LOG, RESTART, EXCEPTIONS, value_sizes::OPTION]
     }
 
     fn set_option(&mut self, name: &str, value: &str) {
@@ -234,6 +243,7 @@ impl System for ZooKeeper {
             ("commit-log", _) => self.has_long_commit_log = value == "long",
             ("restart", _) => self.syncs_before_start = value == "sync",
             ("exceptions", _) => self.has_fatal_exceptions = value == "fatal",
+            ("value-sizes", _) => self.sizes = ValueSizes::named(value),
             (_, "sync") => self.before_read = BeforeRead::Sync,
             (_, "write") => self.before_read = BeforeRead::Write,
             _ => self.before_read = BeforeRead::Nothing,
@@ -259,6 +269,7 @@ esac"#
 struct ZooKeeperProtocol {
     layout: Arc<Layout>,
     before_read: BeforeRead,
+    sizes: ValueSizes,
     /// The latest change that the client has seen. A server that does not have it refuses the client.
     latest: i64,
 }
@@ -351,11 +362,12 @@ impl Protocol for ZooKeeperProtocol {
 
     async fn execute(&mut self, session: &mut Session, operation: &Operation) -> Attempt {
         let done = match &operation.steps[..] {
-            [Step { key, access: Access::Write(value) }] => {
-                self.write(session, key, *value).await.map(|()| Some(Value::Null))
-            }
+            [Step { key, access: Access::Write(value) }] => self
+                .write(session, key, &self.sizes.padded(*value, operation))
+                .await
+                .map(|()| Some(Value::Null)),
             [Step { key, access: Access::Expect(old) }, Step { access: Access::Write(new), .. }] => self
-                .replace(session, key, *old, *new)
+                .replace(session, key, *old, &self.sizes.padded(*new, operation))
                 .await
                 .map(|is_replaced| is_replaced.then_some(Value::Null)),
             [Step { key, access: Access::Insert(element) }] => {
@@ -401,7 +413,7 @@ impl ZooKeeperProtocol {
         match self.before_read {
             BeforeRead::Nothing => {}
             BeforeRead::Sync => drop(self.call(session, SYNC, "", |_| {}).await?),
-            BeforeRead::Write => self.write(session, BARRIER, 0).await?,
+            BeforeRead::Write => self.write(session, BARRIER, "0").await?,
         }
         self.call(session, kind, key, |content| content.put_u8(0)).await
     }
@@ -459,10 +471,10 @@ impl ZooKeeperProtocol {
         Ok((value, content.get_i32()))
     }
 
-    async fn write(&mut self, session: &mut Session, key: &str, value: u64) -> io::Result<()> {
+    async fn write(&mut self, session: &mut Session, key: &str, value: &str) -> io::Result<()> {
         let mut error = self.set(session, key, value, ANY_VERSION).await?;
         if error == NO_NODE {
-            error = self.create(session, key, &value.to_string()).await?;
+            error = self.create(session, key, value).await?;
         }
         if error == NODE_EXISTS {
             error = self.set(session, key, value, ANY_VERSION).await?;
@@ -471,14 +483,14 @@ impl ZooKeeperProtocol {
     }
 
     /// Sets a key that has the value `old`. Returns whether it had.
-    async fn replace(&mut self, session: &mut Session, key: &str, old: u64, new: u64) -> io::Result<bool> {
+    async fn replace(&mut self, session: &mut Session, key: &str, old: u64, new: &str) -> io::Result<bool> {
         let (stored, version) = self.read(session, key).await?;
         Ok(stored == old && self.set(session, key, new, version).await? == 0)
     }
 
-    async fn set(&mut self, session: &mut Session, key: &str, value: u64, version: i32) -> io::Result<i32> {
+    async fn set(&mut self, session: &mut Session, key: &str, value: &str, version: i32) -> io::Result<i32> {
         let answer = self.call(session, SET_DATA, key, |content| {
-            put_bytes(content, value.to_string().as_bytes());
+            put_bytes(content, value.as_bytes());
             content.put_i32(version);
         });
         Ok(answer.await?.error)

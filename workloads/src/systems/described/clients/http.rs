@@ -16,7 +16,7 @@ use crate::systems::described::file::values::filled;
 use crate::systems::described::plan::Plan;
 use crate::systems::http_client::{self, HttpClient, Response};
 use crate::systems::outcome::{excerpt, misfit};
-use crate::systems::{Layout, NodeLayout};
+use crate::systems::{Layout, NodeLayout, value_sizes};
 
 pub(super) struct HttpProtocol {
     layout: Arc<Layout>,
@@ -101,8 +101,10 @@ impl HttpProtocol {
         let refused = |reason: String| Attempt::Refused(Refusal::new(reason));
         let failed = |reason: String| Attempt::Completed(Completion::Fail(reason.into()));
         let node = &self.layout.nodes[prober.number];
+        let padding = self.plan.value_sizes().padding(operation);
         let fill = |text: &str| {
-            self.plan.fill_values(&fill(text, operation).replace("{version}", version), "", node)
+            let text = fill(text, operation).replace("{version}", version);
+            self.plan.fill_values(&text, "", node).replace(value_sizes::PLACEHOLDER, &padding)
         };
         let path = if self.is_local { local_path.as_ref() } else { Some(path) };
         let path = path.ok_or_else(|| failed(format!("`{}` has no `local-path`", operation.f)))?;

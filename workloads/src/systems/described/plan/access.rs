@@ -10,6 +10,8 @@ use super::{Plan, certificates};
 use crate::endpoint::Endpoint;
 use crate::systems::described::file::expression::shown;
 use crate::systems::described::file::values::{Texts, filled};
+use crate::systems::described::file::{Description, OptionDescription};
+use crate::systems::value_sizes::{self, ValueSizes};
 use crate::systems::{Layout, NodeLayout};
 
 #[derive(Debug, Default)]
@@ -48,6 +50,14 @@ impl Plan {
             (name.as_str(), chosen.unwrap_or(&option.values[0]))
         });
         all.collect()
+    }
+
+    pub(in crate::systems) fn value_sizes(&self) -> ValueSizes {
+        self.access()
+            .options
+            .get(value_sizes::OPTION.name)
+            .map(|value| ValueSizes::named(value))
+            .unwrap_or_default()
     }
 
     /// Keeps values for one node, or for all.
@@ -103,4 +113,16 @@ impl Plan {
 /// Whether a text has a placeholder for the kept value with this name.
 pub(super) fn has_value(text: &str, name: &str) -> bool {
     ["", "asked-", "first-"].iter().any(|prefix| text.contains(&format!("{{{prefix}{name}}}")))
+}
+
+/// Adds the option for the sizes of values, if a request has a place for their padding.
+pub(super) fn add_value_sizes(file: &mut Description) {
+    let option = value_sizes::OPTION;
+    if file.http.values().any(|request| request.body.contains(value_sizes::PLACEHOLDER)) {
+        file.options.entry(option.name.into()).or_insert_with(|| OptionDescription {
+            values: option.values.iter().copied().map(Value::from).collect(),
+            summary: option.summary.into(),
+            gives_up: BTreeMap::new(),
+        });
+    }
 }

@@ -110,6 +110,7 @@ impl Plan {
             None => Leader::Inferred,
         };
         let warnings = lint::check(&mut file, &leader, text)?;
+        access::add_value_sizes(&mut file);
         // A node has another working directory.
         for (_, word) in file.words_mut().filter(|(_, word)| word.contains(['/', '.'])) {
             if let Some(path) = folder.join(&word).canonicalize().ok().filter(|path| path.is_file()) {
