@@ -1,6 +1,6 @@
 //! What the runs of a campaign have reached: crash points, faults by role and activity, and lines of the logs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -111,10 +111,34 @@ impl Coverage {
         let has_room = known.log_lines.len() < LINES_MAX;
         self.log_lines
             .retain(|line, _| known.log_lines.get(line).map_or(has_room, |runs| *runs < RARE_BELOW));
+        self.replace_random_names(known);
         for (file, points) in &mut self.crash_points {
             points.retain(|point, hits| {
                 *hits > 0 || known.crash_points.get(file).is_none_or(|all| !all.contains_key(point))
             });
+        }
+    }
+
+    /// One random name in ten looks like a word, so its run has not replaced it with `*`. No later run could hit the points of such a file.
+    /// The name stands where other runs have `*`.
+    fn replace_random_names(&mut self, known: &Coverage) {
+        let new_files = self.crash_points.keys().filter(|file| !known.crash_points.contains_key(*file));
+        let names = new_files.flat_map(|file| {
+            let is_random = |word: &&str| {
+                let pattern = file.replace(word, "*");
+                word.len() >= 6
+                    && word.contains(char::is_uppercase)
+                    && word.contains(char::is_lowercase)
+                    && known.crash_points.contains_key(&pattern)
+                    && !self.crash_points.contains_key(&pattern)
+            };
+            file.split(|letter: char| !letter.is_alphanumeric() && letter != '*').filter(is_random)
+        });
+        let names = BTreeSet::from_iter(names.map(str::to_owned));
+        let replaced = |text: String| names.iter().fold(text, |text, name| text.replace(name, "*"));
+        for (file, points) in std::mem::take(&mut self.crash_points) {
+            let sums = self.crash_points.entry(replaced(file)).or_default();
+            points.into_iter().for_each(|(point, hits)| *sums.entry(replaced(point)).or_default() += hits);
         }
     }
 
@@ -198,5 +222,19 @@ mod tests {
         let rows = Vec::from_iter(reached.table()[1..].iter().map(|row| row.join(" ")));
         assert_eq!(rows, ["kill 1 never 1 never never 1 never", "pause 1 1 never never never never never"]);
         assert_eq!(reached.lists()[0].1, ["saving snapshot"]);
+    }
+
+    #[test]
+    fn a_random_name_that_looks_like_a_word_is_known_from_other_runs() {
+        let hit = |files: &[&str]| Coverage {
+            crash_points: files
+                .iter()
+                .map(|file| (file.to_string(), [(format!("sync {file}"), 1)].into()))
+                .collect(),
+            ..Coverage::default()
+        };
+        let mut run = hit(&["S-GhTKFbii/log", "S-GhTKFbii/vote", "*.wt", "WiredTiger.wt"]);
+        run.reduce(&hit(&["S-*/log", "*.wt"]));
+        assert_eq!(run.crash_points, hit(&["S-*/log", "S-*/vote", "*.wt", "WiredTiger.wt"]).crash_points);
     }
 }
