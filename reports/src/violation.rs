@@ -79,7 +79,10 @@ pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange])
     let Some(restart) = restart_before(failure, faults) else { return Some(sentence) };
     let (nodes, earlier) = (restart.nodes.join(" "), began_ns.saturating_sub(restart.planned_ns));
     let proofs = restart.evidence.iter().flat_map(|evidence| evidence.split("; "));
-    let loss = proofs.filter(|proof| proof.contains(LOST_FILES)).map(|proof| format!(" ({proof})")).next();
+    let loss = proofs.filter(|proof| proof.contains(LOST_FILES));
+    let loss = loss
+        .min_by_key(|proof| proof.split([' ', ':']).next() != Some(node))
+        .map(|proof| format!(" ({proof})"));
     Some(format!(
         "{sentence}. After the write, and {} before this operation, `{}` had stopped {nodes}{}",
         duration(earlier as f64 / 1e6),
@@ -90,6 +93,7 @@ pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange])
 
 /// The fault that has restarted nodes between the last acknowledged write of a counterexample and the operation that misses it.
 /// Then the write is probably lost, and not only late. A fault that takes data comes before a kill.
+/// Among those, a fault at the node that has answered comes first.
 pub(crate) fn restart_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> Option<&'f FaultSpan> {
     let culprit = failure.operations.iter().find(|operation| operation.culprit)?;
     let others = || failure.operations.iter().filter(|one| !one.culprit && one.completed_ns.is_some());
@@ -107,7 +111,9 @@ pub(crate) fn restart_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> 
     });
     let has_lost =
         |fault: &FaultSpan| fault.evidence.as_ref().is_some_and(|proof| proof.contains(LOST_FILES));
-    restarts.min_by_key(|fault| (!has_lost(fault), fault.planned_ns))
+    let is_elsewhere =
+        |fault: &FaultSpan| culprit.node.as_ref().is_some_and(|node| !fault.nodes.contains(node));
+    restarts.min_by_key(|fault| (!has_lost(fault), is_elsewhere(fault), fault.planned_ns))
 }
 
 /// How long a fault had affected its nodes at this time. `None` if it began later or ended long before.
@@ -206,6 +212,26 @@ mod tests {
         let unproven = FaultSpan { proven_ns: None, ..cut_off };
         let others = [unproven, fault("kill@n3", 100, Some(900)), fault("kill@n3", 2_025, None)];
         assert_eq!(said(&others, &[]), "n3 answered");
+    }
+
+    #[test]
+    fn a_lost_write_is_explained_by_the_power_loss_of_the_node_that_answered() {
+        let mut failure = sample::invalid_results().failures()[0].1.clone();
+        failure.operations[2].node = Some("n2".into());
+        let power_loss = |nodes: &[&str], time_ns| FaultSpan {
+            kind: "power-loss".into(),
+            nodes: nodes.iter().map(ToString::to_string).collect(),
+            evidence: Some(
+                Vec::from_iter(nodes.iter().map(|node| format!("{node}: {LOST_FILES}`log`"))).join("; "),
+            ),
+            planned_ns: time_ns,
+            applied_ns: Some(time_ns),
+            proven_ns: Some(time_ns),
+            ..FaultSpan::default()
+        };
+        let faults = [power_loss(&["n3"], 2_011_000_000), power_loss(&["n1", "n2"], 2_012_000_000)];
+        let sentence = answer(&failure, &faults, &[]).expect("a node");
+        assert!(sentence.ends_with("had stopped n1 n2 (n2: not synced: `log`)"), "{sentence}");
     }
 
     #[test]

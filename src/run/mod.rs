@@ -477,7 +477,10 @@ fn conclude(
         network,
         seed: plan.arguments.seed,
         command: plan.command.clone(),
-        answer: failure.and_then(|failure| answer(&failure, &faults, &leaders)),
+        answer: failure.and_then(|failure| {
+            let is_certain = seen_leaders::are_certain(&shown_leaders, &failure);
+            answer(&failure, &faults, if is_certain { &shown_leaders } else { &leaders })
+        }),
         note: notes.join("; "),
         labels: plan.labels.clone(),
         started_at: UtcTime::from(started).to_string(),

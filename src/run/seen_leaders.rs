@@ -6,6 +6,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use rafture_checker::failure::Failure;
 use rafture_reports::fault::LeaderChange;
 use rafture_workloads::observer::Observer;
 use rafture_workloads::systems::Layout;
@@ -13,6 +14,8 @@ use serde::{Deserialize, Serialize};
 
 /// The file in the folder of a run.
 const FILE: &str = "leaders.jsonl";
+/// A leader that is first seen within this time after a moment may have led at that moment already.
+const DELAY_NS: i64 = 1_000_000_000;
 
 /// The first time at which a node was seen to lead, after another one.
 #[derive(Serialize, Deserialize)]
@@ -60,4 +63,30 @@ pub(crate) fn shown(run: &Path, traced: Vec<LeaderChange>) -> Vec<LeaderChange> 
     let text = fs::read_to_string(run.join(FILE)).unwrap_or_default();
     let seen = text.lines().map_while(|line| serde_json::from_str(line).ok());
     seen.map(|Seen { time, node, term }| LeaderChange { time_ns: time, node, term }).collect()
+}
+
+/// Whether the leaders that were seen tell the leader and its term at the start of the operation that no order explains.
+pub(super) fn are_certain(seen: &[LeaderChange], failure: &Failure) -> bool {
+    let culprits = failure.operations.iter().filter(|operation| operation.culprit);
+    culprits.map(|culprit| culprit.invoked_ns.cast_signed()).all(|began_ns| {
+        seen.iter().all(|leader| leader.term > 0 && !(1..DELAY_NS).contains(&(leader.time_ns - began_ns)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn no_leader_is_named_without_a_term_or_just_before_the_next_one_was_seen() {
+        let read = json!({"process": 4, "f": "read", "label": "", "invoked_ns": 1000, "culprit": true});
+        let failure = json!({"anomaly": "stale read", "sentence": "", "operations": [read]});
+        let failure = serde_json::from_value(failure).expect("a failure");
+        let found = [(900, 2), (900, 0), (1100, 2), (2 * DELAY_NS, 2)].map(|(time_ns, term)| {
+            are_certain(&[LeaderChange { time_ns, node: "n1".into(), term }], &failure)
+        });
+        assert_eq!(found, [true, false, false, true]);
+    }
 }

@@ -239,10 +239,7 @@ impl DiskProbe {
             return Err("the node has no file in the folder of its data".into());
         }
         let kept = if is_torn { format!(" ({kept_sectors} sectors kept)") } else { String::new() };
-        let paths =
-            Vec::from_iter(self.lost_files.iter().take(3).map(|path| format!("`{}`", path.display())));
-        let paths =
-            if paths.is_empty() { String::new() } else { format!(", not synced: {}", paths.join(" ")) };
+        let paths = self.lost_paths();
         let lost = format!(
             "restored as last synced: {} in {}{kept}, {}{paths}{}",
             plural(blocks, "unsynced block"),
@@ -272,11 +269,19 @@ impl DiskProbe {
             return self.assumptions();
         }
         format!(
-            ", with {} and {} unsynced{}",
+            ", with {} and {} unsynced{}{}",
             plural(blocks, "block"),
             plural(names, "name"),
+            self.lost_paths(),
             self.assumptions()
         )
+    }
+
+    /// The first files that have lost data, after a comma. Reports look for these words.
+    fn lost_paths(&self) -> String {
+        let paths =
+            Vec::from_iter(self.lost_files.iter().take(3).map(|path| format!("`{}`", path.display())));
+        if paths.is_empty() { String::new() } else { format!(", not synced: {}", paths.join(" ")) }
     }
 
     /// What the last power loss assumed beyond ext4.

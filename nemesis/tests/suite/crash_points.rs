@@ -75,7 +75,7 @@ fn a_power_loss_at_a_crash_point_takes_the_unsynced_data() {
         await_fact("the last start", || lines(&node.join("passed")) >= 2);
         assert_eq!(lines(&node.join("data/journal")), 2);
         let proof = line(&ledger, 0, State::Proven).evidence.as_deref().unwrap_or_default();
-        assert!(proof.starts_with("n1 lost its power just "), "{proof}");
+        assert!(proof.starts_with("n1 lost its power just ") && proof.contains("not synced: `"), "{proof}");
         assert_eq!(cluster.unexpected_end(), None);
     });
 }
