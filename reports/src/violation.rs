@@ -95,7 +95,11 @@ pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange])
 /// Then the write is probably lost, and not only late. A fault that takes data comes before a kill.
 /// Among those, a fault at the node that has answered comes first.
 pub(crate) fn restart_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> Option<&'f FaultSpan> {
-    let culprit = failure.operations.iter().find(|operation| operation.culprit)?;
+    let culprit = failure
+        .operations
+        .iter()
+        .find(|operation| operation.culprit)
+        .filter(|_| !was_cut_off(failure, faults))?;
     let others = || failure.operations.iter().filter(|one| !one.culprit && one.completed_ns.is_some());
     let last_write = others().filter(|one| one.f != "read").map(|one| one.invoked_ns).max();
     let written_ns = last_write.or_else(|| others().map(|one| one.invoked_ns).min())?;
@@ -114,6 +118,20 @@ pub(crate) fn restart_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> 
     let is_elsewhere =
         |fault: &FaultSpan| culprit.node.as_ref().is_some_and(|node| !fault.nodes.contains(node));
     restarts.min_by_key(|fault| (!has_lost(fault), is_elsewhere(fault), fault.planned_ns))
+}
+
+/// Whether the node that has answered was partitioned ever since another node got the last write. It never had that write, so it has not lost it.
+pub(crate) fn was_cut_off(failure: &Failure, faults: &[FaultSpan]) -> bool {
+    let completed = || failure.operations.iter().filter(|one| one.completed_ns.is_some());
+    let write = completed().filter(|one| !one.culprit && one.f != "read").max_by_key(|one| one.invoked_ns);
+    let Some((write, culprit)) = write.zip(completed().find(|one| one.culprit)) else { return false };
+    let Some(node) = culprit.node.as_ref().filter(|_| write.node != culprit.node) else { return false };
+    faults.iter().filter(|fault| fault.proven() && fault.affected_nodes().contains(node)).any(|fault| {
+        CUT_OFF.iter().any(|shape| fault.label.starts_with(shape))
+            && fault.active(u64::MAX).is_some_and(|(from_ns, until_ns)| {
+                from_ns < write.invoked_ns && culprit.invoked_ns < until_ns
+            })
+    })
 }
 
 /// How long a fault had affected its nodes at this time. `None` if it began later or ended long before.
@@ -232,6 +250,13 @@ mod tests {
         let faults = [power_loss(&["n3"], 2_011_000_000), power_loss(&["n1", "n2"], 2_012_000_000)];
         let sentence = answer(&failure, &faults, &[]).expect("a node");
         assert!(sentence.ends_with("had stopped n1 n2 (n2: not synced: `log`)"), "{sentence}");
+        // A node that never had the write has not lost it.
+        for (from_ns, is_lost) in [(1_900_000_000, false), (2_011_000_000, true)] {
+            let (kind, label) = ("partition".into(), "partition:isolate@n2".into());
+            let partition =
+                FaultSpan { kind, label, affected: vec!["n2".into()], ..power_loss(&["n2"], from_ns) };
+            assert_eq!(restart_before(&failure, &[faults[1].clone(), partition]).is_some(), is_lost);
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::fault::FaultSpan;
 use crate::results::{CheckerResult, Results};
-use crate::violation::restart_before;
+use crate::violation::{restart_before, was_cut_off};
 use crate::wording::capitalized;
 
 /// A later checker often sees only the consequence of what an earlier one has found.
@@ -88,6 +88,7 @@ fn of_history(
     let anomaly = failure.anomaly.split(" (").next().unwrap_or_default();
     let has_missed = MISSED_WRITE.iter().any(|name| anomaly.ends_with(name));
     let name = match has_missed {
+        _ if anomaly == "lost element" && was_cut_off(failure, faults) => "stale read",
         _ if anomaly == "lost element" => "lost write",
         true if restart_before(failure, faults).is_some() => "lost write",
         true => "stale read",
