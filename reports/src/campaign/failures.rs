@@ -139,7 +139,8 @@ pub(super) fn sum_up(
         runs.sort_by_key(|(run, _, rank)| (run.entry.run.is_none(), *rank));
         let facts = || runs.iter().map(|(run, ..)| &run.facts);
         let (first, symptom, _) = runs[0];
-        let tonight = facts().find_map(|facts| facts.shrunk.get(&signature));
+        let tonight =
+            facts().filter_map(|facts| facts.shrunk.get(&signature)).min_by_key(|shrunk| shrunk.failed == 0);
         let example = tonight.map_or(&first.facts.example, |shrunk| &shrunk.example).clone();
         // An earlier night's run is only the smallest one as long as it fails.
         let still_fails = |old: &&Shrunk| facts().any(|facts| facts.example.features == old.example.features);

@@ -215,7 +215,9 @@ impl Explorer<'_> {
                 .sort_by_key(|old| (self.key(&old.signature, &old.example).1.is_some(), old.nights_without));
             for old in std::iter::repeat_n(&before.remembered, EARLIER_TRIES).flatten() {
                 let key = self.key(&old.signature, &old.example);
-                state.explained.extend(old.shrunk.as_ref().map(|_| key.clone()));
+                state
+                    .explained
+                    .extend(old.shrunk.as_ref().filter(|shrunk| shrunk.failed > 0).map(|_| key.clone()));
                 let settings = self.space.settings_of(&old.example);
                 let is_own =
                     self.shard.has(settings.get("seed").and_then(|seed| seed.parse().ok()).unwrap_or(0));
@@ -261,6 +263,10 @@ impl Explorer<'_> {
                 // Under the lock, because another job may shrink another failure of the same run.
                 let (mut state, mut run) = (self.state(), run());
                 state.agenda.shrinking -= 1;
+                // This example has failed by a rare chance. The next one may repeat better.
+                if shrunk.as_ref().is_some_and(|shrunk| shrunk.failed == 0) {
+                    state.explained.remove(&self.key(&signature, &run.facts.example));
+                }
                 run.facts.shrunk.extend(shrunk.map(|shrunk| (signature.clone(), shrunk)));
                 return self
                     .journal
