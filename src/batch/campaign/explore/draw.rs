@@ -20,7 +20,7 @@ const USUAL_MAX_S: f64 = 50.0;
 const LONGEST_S: f64 = 120.0;
 /// With fewer operations a second, a workload may never succeed with one of its requests in a short run.
 const WORKLOAD_RATE_MIN: f64 = 30.0;
-/// A smaller cluster bears at most this multiple of the measured throughput, because the work of the leader and of our clients remains.
+/// An estimate of the most that fewer nodes multiply the throughput by. The work of the leader and of our clients remains.
 pub(super) const SPEEDUP_MAX: f64 = 1.5;
 
 pub(super) struct Draw<'a> {
