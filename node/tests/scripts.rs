@@ -15,12 +15,12 @@ use world::World;
 #[test]
 fn scripts() {
     datadriven::walk("tests/testdata", |file| {
-        let mut world = World::new(3, 1, Rules::ALL);
+        let (mut world, mut held) = (World::new(3, 1, Rules::ALL), Vec::new());
         file.run(|case| {
             let argument = case.args.iter().next();
             let (word, value) = argument.map(|(word, values)| (word.as_str(), values.first())).unzip();
             let words = [word.unwrap_or(""), value.flatten().map_or("", String::as_str)];
-            run(&mut world, &case.directive, words, &case.input);
+            run(&mut world, &mut held, &case.directive, words, &case.input);
             let mut log = std::mem::take(&mut world.log);
             if log.is_empty() {
                 log.push_str("ok\n");
@@ -32,8 +32,8 @@ fn scripts() {
 
 /// Runs a command. Messages and writes wait until a command moves them: `settle` delivers and syncs everything,
 /// `settle-votes` the same but loses AppendEntries, and `settle-chunks` the same but loses the last chunks of
-/// snapshots. `deliver` and `sync` move single messages and writes.
-fn run(world: &mut World, command: &str, words: [&str; 2], input: &str) {
+/// snapshots. `deliver` and `sync` move single messages and writes. `hold` delays the messages in flight until `release`.
+fn run(world: &mut World, held: &mut Vec<Message>, command: &str, words: [&str; 2], input: &str) {
     let node = |argument: usize| -> NodeId { words[argument].parse().expect("a node") };
     match command {
         "members" => *world = World::new(words[0].parse().expect("a number"), 1, Rules::ALL),
@@ -62,6 +62,8 @@ fn run(world: &mut World, command: &str, words: [&str; 2], input: &str) {
             let Message { from, to, body, .. } = world.network.pop_front().expect("a message");
             let _ = writeln!(world.log, "{from} to {to}, lost: {}", describe(&body));
         }),
+        "hold" => held.extend(world.network.drain(..)),
+        "release" => world.network.extend(held.drain(..)),
         "sync" => {
             world.sync(node(0));
         }

@@ -129,6 +129,8 @@ impl Raft {
             Body::AppendEntries { previous, entries, commit, round } => {
                 self.handle_append_entries(from, previous, entries, commit, round);
             }
+            Body::AppendEntriesReply { round, .. } | Body::InstallSnapshotReply { round, .. }
+                if self.is_before_removal(from, round) => {}
             Body::AppendEntriesReply { round, result } => self.handle_append_reply(from, round, result),
             Body::InstallSnapshot { snapshot, offset, data, round } => {
                 self.handle_install_snapshot(from, snapshot, offset, data, round);
@@ -313,6 +315,7 @@ impl Raft {
             pending_change: None,
             transfer: None,
             lease_disabled: false,
+            removed: Default::default(),
         }));
         self.leader = Some(self.config.id);
         self.report_status();

@@ -130,12 +130,19 @@ impl Raft {
         self.configuration_changed();
         let (peers, now) = (self.peers(), self.now);
         if let State::Leader(leader) = &mut self.state {
-            leader.followers.retain(|follower, _| peers.contains(follower));
+            let removed = leader.followers.extract_if(.., |follower, _| !peers.contains(follower));
+            leader.removed.extend(removed.map(|(follower, _)| (follower, leader.reads.round)));
             for &peer in &*peers {
                 leader.followers.entry(peer).or_insert_with(|| Progress::new(id.index, now));
             }
         }
         self.replicate();
+    }
+
+    /// Whether a reply may be older than a removal of its sender. The node may have been added again with an empty disk. Its old
+    /// acknowledgement would then raise the match index, which never decreases, and the node would never get those entries.
+    pub(crate) fn is_before_removal(&self, from: NodeId, round: u64) -> bool {
+        matches!(&self.state, State::Leader(leader) if leader.removed.get(&from).is_some_and(|last| round <= *last))
     }
 
     /// Continues a change when all new voters have caught up.

@@ -312,6 +312,8 @@ pub(crate) enum State {
 #[derive(Debug, Clone)]
 pub(crate) struct Leader {
     pub(crate) followers: BTreeMap<NodeId, Progress>,
+    /// The nodes that were removed in this term, each with the last round that was sent to it.
+    removed: BTreeMap<NodeId, u64>,
     pub(crate) heartbeat_due: Time,
     pub(crate) reads: Reads,
     pending_change: Option<PendingChange>,

@@ -143,7 +143,7 @@ impl Followers {
             _ => return,
         };
         let is_follower = raft.followers().is_some_and(|followers| followers.contains_key(&message.from));
-        if message.term != raft.status().term || !is_follower {
+        if message.term != raft.status().term || !is_follower || raft.is_before_removal(message.from, round) {
             return;
         }
         let follower = self.followers.entry(message.from).or_default();
@@ -157,7 +157,7 @@ impl Followers {
             follower.received = received;
         }
         if round < self.changed_at.0 {
-            // It may be from a time before the follower was removed and added again, and then the leader ignores it.
+            // The reply may be about a message from before the latest membership change.
             return;
         }
         follower.has_answered = true;
