@@ -377,13 +377,18 @@ fn the_catalogue_has_exactly_the_promises_that_are_checks() {
 
 #[test]
 fn the_time_in_which_no_node_answers_is_no_time_without_a_leader() {
-    let judged = |step_ms: u64| {
+    let judged = |step_ms: u64, kills: u64| {
         let mut run = Run::default();
         while run.now_ms < 6000 {
             run.say(1, json!({"term": 1, "role": "follower"})).now_ms += step_ms;
         }
-        run.judged(|all| all.nodes.truncate(1))
+        run.judged(|all| {
+            all.nodes.truncate(1);
+            let starts = (0..kills).map(|kill| kill * step_ms + 100);
+            all.disturbances.extend(starts.map(|start| fault("n1", start, start + 500, Harm::Stop)));
+        })
     };
-    assert_eq!(judged(20), ["pre-vote"]);
-    assert_eq!(judged(5000), NONE);
+    assert_eq!([judged(20, 0), judged(1000, 0)], [["pre-vote"]; 2]);
+    assert_eq!(judged(5000, 0), NONE);
+    assert_eq!(judged(1000, 6), NONE, "each kill lies between two answers");
 }

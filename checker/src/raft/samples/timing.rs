@@ -180,9 +180,10 @@ impl<'c> Timing<'c> {
         // All nodes share this streak, so each answer adds only the time that no other has added.
         let credit = now.time.saturating_sub(self.leaderless.since + self.leaderless.lasted);
         // While all nodes are down, no answer ends the streak. That time must not count.
+        let credited = recently.start.min(now.time - credit)..now.time;
         let is_due = credit <= GAP_NS_MAX
             && self.has_no_leader(now, &recently)
-            && self.can_elect(is_healthy, &recently);
+            && self.can_elect(is_healthy, &credited);
         let limit = self.circumstances.catch_up;
         let since = self.leaderless.exceeds(is_due, now, credit, limit.as_nanos() as u64)?;
         let seconds = limit.as_secs_f64();
