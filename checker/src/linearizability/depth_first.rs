@@ -2,11 +2,13 @@
 //!
 //! It tries the possible orders one after another and never visits the same configuration twice. It needs no hints, so
 //! it works for every model. The next call must have been invoked before the first remaining call completed. The cache
-//! of visited configurations grows with the history. Two rules keep it small:
+//! of visited configurations grows with the history. Three rules keep it small:
 //!
 //! - A read that is possible in the current state is linearized immediately. It changes nothing, so it can be moved to
 //!   the front of any later order.
 //! - Calls with unknown outcome are tried last. Of equal ones, the first to be invoked is linearized first.
+//! - A configuration is skipped if it was also reached without its latest calls with unknown outcome. Such calls need not
+//!   take effect, so the configuration with fewer of them dominates.
 //!
 //! Completed calls are ranked by completion. Let `base` be the first rank that is not linearized. Of the later ranks, only
 //! those that were open when `base` completed can be linearized. Each has a *slot* while it is open, so a bit mask
@@ -24,6 +26,9 @@ use crate::lists::Lists;
 /// The longest order is recorded only for histories with at most this many calls, because these are drawn. For a long
 /// history, the copies would take time quadratic in its length.
 const ORDER_CALLS_MAX: usize = 1000;
+
+/// How many of the latest calls with unknown outcome may have been needless: a call, and the call that undoes it.
+const DETOUR_MAX: usize = 2;
 
 /// Everything that the future depends on.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -56,6 +61,8 @@ struct Search<'p, T, const N: usize> {
     /// What was linearized, in the same encoding.
     order: Vec<u32>,
     class_taken: Vec<u32>,
+    /// The weights of the calls with unknown outcome in `order`.
+    weights: Vec<u128>,
     deepest: usize,
     longest: Vec<u32>,
 }
@@ -86,6 +93,7 @@ fn search_with<T: Clone + Eq + Hash, const N: usize>(
         choices: Vec::new(),
         order: Vec::new(),
         class_taken: vec![0; problem.classes.len()],
+        weights: Vec::new(),
         deepest: 0,
         longest: Vec::new(),
         layout: &layout,
@@ -128,7 +136,7 @@ impl<'p, T: Clone + Eq + Hash, const N: usize> Search<'p, T, N> {
             return true;
         }
         self.deepest = self.deepest.max(base);
-        if !self.memo.insert(at.clone()) {
+        if self.is_dominated(&mut at) || !self.memo.insert(at.clone()) {
             return false;
         }
         let choices = self.choices.len();
@@ -136,6 +144,17 @@ impl<'p, T: Clone + Eq + Hash, const N: usize> Search<'p, T, N> {
         let order = self.order.len();
         self.frames.push(Frame { at, order, choices });
         false
+    }
+
+    /// `at` is unchanged afterwards. It is mutable only to save a copy of its state.
+    fn is_dominated(&self, at: &mut Configuration<T, N>) -> bool {
+        let taken = at.taken;
+        let is_dominated = self.weights.iter().rev().take(DETOUR_MAX).any(|&weight| {
+            at.taken = at.taken.wrapping_sub(weight);
+            self.memo.contains(at)
+        });
+        at.taken = taken;
+        is_dominated
     }
 
     fn leave(&mut self) {
@@ -221,6 +240,7 @@ impl<'p, T: Clone + Eq + Hash, const N: usize> Search<'p, T, N> {
     fn place(&mut self, choice: u32) {
         if let Some(class) = self.class(choice) {
             self.class_taken[class] += 1;
+            self.weights.push(weight(class as u64));
         }
         self.order.push(choice);
     }
@@ -230,6 +250,7 @@ impl<'p, T: Clone + Eq + Hash, const N: usize> Search<'p, T, N> {
             let choice = self.order.pop().expect("it is longer");
             if let Some(class) = self.class(choice) {
                 self.class_taken[class] -= 1;
+                self.weights.pop();
             }
         }
     }

@@ -25,7 +25,7 @@ fn history(script: &str) -> History {
 
 fn verdict(model: ModelKind, script: &str) -> String {
     let history = history(script);
-    let limits = Limits { witness: true, ..Limits::NONE };
+    let limits = Limits { witness: true, memory_bytes: Some(16 << 20), ..Limits::NONE };
     match check(&history, &Question::strongest(model), &limits) {
         Ok(outcome) => {
             if outcome.failure.is_none() {
@@ -114,4 +114,26 @@ fn the_same_history_is_right_for_a_reentrant_lock_only() {
         verdict(ModelKind::FencedMutex, without_token),
         r#"line 2: `acquire` returns a token such as `5` or `{"fence": 5}`, not `null` (hint: --model owner-mutex)"#
     );
+}
+
+/// Each subset of the 30 clients may have held the lock for a moment. The search must not try all subsets.
+#[test]
+fn many_unknown_outcomes_do_not_hide_a_violation() {
+    let operation = |process: u32, outcome: &str, f: &str, client: u32, fence: u32| {
+        let value = format!("{{:client {client}, :fence {fence}}}");
+        format!("{process} invoke {f} {value}\n{process} {outcome} {f} {value}\n")
+    };
+    let mut script = String::new();
+    for client in 1..=30 {
+        script += &operation(client, "info", "acquire", client, 0);
+        script += &operation(100 + client, "info", "release", client, 0);
+    }
+    for client in 1..=30 {
+        script += &operation(200 + client, "ok", "acquire", client, client);
+        script += &operation(200 + client, "ok", "release", client, 0);
+    }
+    for (fence, expected) in [(31, "valid"), (30, "token not higher")] {
+        let script = script.clone() + &operation(0, "ok", "acquire", 0, fence);
+        assert_eq!(verdict(ModelKind::FencedMutex, &script), expected);
+    }
 }
