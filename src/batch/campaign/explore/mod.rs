@@ -357,6 +357,10 @@ impl Explorer<'_> {
                     retention::make_sparse(&folder.path().join("nodes"));
                 }
                 Some(0..EXAMPLES) => retention::delete_node_data(&folder)?,
+                // The history may hold a violation, which a check with higher limits can find.
+                _ if is_shown && stored.entry.verdict == Verdict::Unknown => {
+                    retention::delete_node_data(&folder)?
+                }
                 _ if is_shown => retention::keep_reports(&folder)?,
                 _ => {
                     retention::keep_results(&folder)?;
