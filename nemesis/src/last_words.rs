@@ -114,7 +114,7 @@ fn native<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     Some([log[start]].into_iter().chain(what.copied()).collect())
 }
 
-/// The exception, the place where it was thrown, and its deepest cause. A logged exception counts only as an error, or at the end of the log.
+/// The exception, its root cause, and the place where that was thrown. A logged exception counts only as an error, or at the end of the log.
 fn java<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     if let Some(start) = log.iter().position(|line| line.starts_with("# A fatal error has been detected")) {
         return Some(log[start..].iter().copied().filter(|line| *line != "#").take(2).collect());
@@ -130,9 +130,16 @@ fn java<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
         .iter()
         .position(|line| is_uncaught(line))
         .or(logged.filter(|start| is_last(start) || is_error(start)))?;
-    let stack = log[start + 1..].iter().copied().take_while(|line| is_in_stack(line) || is_cause(line));
-    let (place, cause) = (stack.clone().next(), stack.filter(|line| is_cause(line)).last());
-    Some([log[start]].into_iter().chain(place).chain(cause).collect())
+    let (mut cause, mut place) = (None, None);
+    for &line in log[start + 1..].iter().take_while(|line| is_in_stack(line) || is_cause(line)) {
+        if is_cause(line) {
+            (cause, place) = (Some(line), None);
+        } else if line.starts_with("\tat ") && !line.starts_with("\tat java.") {
+            // A frame of the standard library does not tell bugs apart.
+            place = place.or(Some(line));
+        }
+    }
+    Some([log[start]].into_iter().chain(cause).chain(place).collect())
 }
 
 /// The exception of the last traceback, and the place where it was raised. Servers also log exceptions that they survive. So if the log
@@ -198,9 +205,9 @@ mod tests {
             (
                 format!(
                     "Exception in thread \"main\" java.lang.IllegalStateException: no log\n{java}\
-                     Caused by: java.io.EOFException\n{java}\t... 3 more\n"
+                     Caused by: java.io.EOFException\n\tat java.base/java.io.In.read(In.java:1)\n\tat Header.read(Header.java:2)\n{java}\t... 3 more\n"
                 ),
-                "Exception in thread \"main\" java.lang.IllegalStateException: no log / at Log.read(Log.java:7) / Caused by: java.io.EOFException",
+                "Exception in thread \"main\" java.lang.IllegalStateException: no log / Caused by: java.io.EOFException / at Header.read(Header.java:2)",
             ),
             (
                 "raft: log.c:88: append: Assertion `index > 0' failed.\na\nb\nAborted\n".to_owned(),

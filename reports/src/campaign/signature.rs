@@ -113,7 +113,10 @@ fn of_history(
 /// The message and its place. `results.json` has a crash only as a sentence.
 fn of_crash(sentence: &str) -> String {
     let (end, quoted) = sentence.split_once(": ").unwrap_or((sentence, ""));
-    let lines = Vec::from_iter(quoted.split("; before that restart").next().unwrap_or_default().split(" / "));
+    let quoted = quoted.split("; before that restart").next().unwrap_or_default();
+    // In Java, one exception wraps many different root causes.
+    let quoted = quoted.split_once(" / Caused by: ").map_or(quoted, |(_, cause)| cause);
+    let lines = Vec::from_iter(quoted.split(" / "));
     if CRASH_WORDS.iter().any(|word| lines[0].contains(word)) {
         // Any thread can meet the same bug.
         let words =
@@ -174,6 +177,10 @@ mod tests {
             (
                 r#"exit code 1: serving / {"ts":"2026","msg":"no WAL","id":"a"}; before that restart, it was killed"#,
                 "no WAL",
+            ),
+            (
+                "exit code 1: RuntimeException: no start / Caused by: EOFException / at Log.open(Log.java:7)",
+                "EOFException at Log open Log java",
             ),
             ("signal 11: sent a vote / got a vote", "signal 11"),
         ] {
