@@ -27,7 +27,7 @@ use crate::operation::Completion;
 use crate::operation_timeout::OperationTimeout;
 use crate::recorder::Recorder;
 use crate::systems::{Boxed, Client, Layout, Route, System};
-use crate::workload::{Chooser, Generator, Workload};
+use crate::workload::{Age, Chooser, Generator, Workload};
 pub use last_operations::finish;
 use open_loop::Schedule;
 pub use probes::Probes;
@@ -77,9 +77,23 @@ pub async fn drive(
 ) -> Vec<BTreeSet<String>> {
     let recorders = recorders(workloads, recorder);
     let timeout = Arc::new(OperationTimeout::new(load.operation_timeout));
+    // Each workload has both routes to each node.
+    let clients_min = CLIENTS_MAX.min(2 * layout.nodes.len() * workloads.len());
+    // Many clients would only overload the system with attempts to get the same few leases, or with their watches.
+    let needs_few = |model| matches!(model, ModelKind::Lease | ModelKind::Etcd);
+    let are_few = system.needs_few_clients() || workloads.iter().any(|one| needs_few(one.model()));
+    let clients_max = if are_few { load.concurrency.max(clients_min) } else { CLIENTS_MAX };
+    let usual_clients = load.concurrency.max(clients_min).div_ceil(workloads.len());
+    let ages = Vec::from_iter(workloads.iter().map(|_| Age::for_clients(usual_clients)));
     let worker = |number: usize| {
         let (route, workload) = place(number, layout.nodes.len(), workloads.len());
-        let choose = Chooser::new(number, matches!(route, Route::Fixed(_)), load.seed).of_workload(workload);
+        let mut choose =
+            Chooser::new(number, matches!(route, Route::Fixed(_)), load.seed).of_workload(workload);
+        if load.rate.is_some() && !are_few {
+            // An outage adds hundreds of clients. If each began with the first collections, reads would become a hundred times
+            // as large, and the load alone would keep a correct system from recovering.
+            choose.share_collections(&ages[workload]);
+        }
         Worker {
             process: number as u64,
             stride: load.rate.map_or(load.concurrency, |_| CLIENTS_MAX) as u64,
@@ -93,12 +107,6 @@ pub async fn drive(
             keys: BTreeSet::new(),
         }
     };
-    // Each workload has both routes to each node.
-    let clients_min = CLIENTS_MAX.min(2 * layout.nodes.len() * workloads.len());
-    // Many clients would only overload the system with attempts to get the same few leases, or with their watches.
-    let needs_few = |model| matches!(model, ModelKind::Lease | ModelKind::Etcd);
-    let are_few = system.needs_few_clients() || workloads.iter().any(|one| needs_few(one.model()));
-    let clients_max = if are_few { load.concurrency.max(clients_min) } else { CLIENTS_MAX };
     let schedule = load.rate.map(|rate| Schedule { rate, seed: load.seed, clients_min, clients_max });
     let workers = run(load, schedule, recorder, &worker, stop).await;
     let mut keys = vec![BTreeSet::new(); workloads.len()];

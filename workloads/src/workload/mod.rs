@@ -7,6 +7,8 @@ mod definition;
 mod etcd_load;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rafture_checker::models::ModelKind;
@@ -121,9 +123,26 @@ pub struct Chooser {
     /// The number of the first key.
     first_key: usize,
     written: u64,
-    /// How many operations the client has done on collections.
-    collected: f64,
+    age: Age,
     collections: Vec<Collection>,
+}
+
+/// The clock by which collections are replaced: the operations on them, per client. Clones share the count.
+#[derive(Debug, Clone)]
+pub(crate) struct Age {
+    operations: Arc<AtomicU64>,
+    clients: usize,
+}
+
+impl Age {
+    /// Collections become as large as with this number of clients, however many share the clock.
+    pub(crate) fn for_clients(clients: usize) -> Age {
+        Age { operations: Arc::default(), clients }
+    }
+
+    fn advance(&self) -> f64 {
+        (self.operations.fetch_add(1, Ordering::Relaxed) + 1) as f64 / self.clients as f64
+    }
 }
 
 /// One of the collections that are in use. All clients replace it after about the same number of operations, because its
@@ -151,7 +170,20 @@ impl Chooser {
             Collection { number: 0, ends: 0.0, random }
         };
         let collections = (0..KEYS).map(collection).collect();
-        Chooser { reads_only, random, client, first_key: 0, written: 0, collected: 0.0, collections }
+        Chooser {
+            reads_only,
+            random,
+            client,
+            first_key: 0,
+            written: 0,
+            age: Age::for_clients(1),
+            collections,
+        }
+    }
+
+    /// The client uses the same collections as all other clients with this `age`.
+    pub(crate) fn share_collections(&mut self, age: &Age) {
+        self.age = age.clone();
     }
 
     /// The same choices for workload number `workload` of several on one cluster, which has keys of its own.
@@ -168,10 +200,10 @@ impl Chooser {
     /// The key of one of a few collections. They are replaced from time to time, because every read returns a whole
     /// collection. Most are short-lived and some live long (a Zipf distribution): a constant number of operations can hide bugs.
     pub fn collection(&mut self) -> String {
-        self.collected += 1.0;
+        let age = self.age.advance();
         let slot = self.random.random_range(0..KEYS).min(self.random.random_range(0..KEYS));
         let collection = &mut self.collections[slot];
-        while collection.ends <= self.collected {
+        while collection.ends <= age {
             collection.number += 1;
             let share = collection.random.random_range(LIFE_MIN / LIFE_MAX..1.0);
             collection.ends += LIFE_MIN / share;
