@@ -160,9 +160,9 @@ fn redirections_are_followed() {
 }
 
 /// Sends load to one node for half a second, and returns the recorded events.
-fn events(concurrency: usize, rate: Option<f64>, behavior: Behavior) -> Vec<Event> {
+fn events(workload: &str, concurrency: usize, rate: Option<f64>, behavior: Behavior) -> Vec<Event> {
     let address = node(behavior, Arc::default());
-    let (system, workload) = (systems::find("rafture"), workload::find("register"));
+    let (system, workload) = (systems::find("rafture"), workload::find(workload));
     let (system, workload) = (system.expect("a system"), workload.expect("a workload"));
     let load = Load { concurrency, rate, operation_timeout: Some(Duration::from_millis(100)), seed: 3 };
     let ticks = AtomicU64::new(0);
@@ -185,7 +185,7 @@ fn events(concurrency: usize, rate: Option<f64>, behavior: Behavior) -> Vec<Even
 
 #[test]
 fn a_closed_loop_has_as_many_open_operations_as_clients() {
-    let events = events(4, None, Behavior::Replies("$-1"));
+    let events = events("register", 4, None, Behavior::Replies("$-1"));
     let (mut open, mut most) = (0_i64, 0);
     for event in &events {
         open += if event.kind == EventKind::Invoke { 1 } else { -1 };
@@ -201,12 +201,20 @@ fn a_closed_loop_has_as_many_open_operations_as_clients() {
 
 #[test]
 fn an_open_loop_does_not_wait_for_a_system_that_stalls() {
-    let events = events(1, Some(200.0), Behavior::IsSilent);
+    let events = events("register", 1, Some(200.0), Behavior::IsSilent);
     let started = events.iter().filter(|event| event.kind == EventKind::Invoke).count();
     assert!((60..200).contains(&started), "{started} started in half a second at 200 per second");
     History::of(&events).expect("operations of one process do not overlap");
     let processes: BTreeSet<Process> = events.iter().map(|event| event.process).collect();
     assert_eq!(processes.len(), started, "after an unknown outcome, a process does nothing else");
+}
+
+/// No client gets to do so many operations that it would replace one of the first five sets by itself.
+#[test]
+fn the_many_clients_of_an_outage_replace_their_collections_together() {
+    let events = events("set", 1, Some(400.0), Behavior::IsSilent);
+    let keys = BTreeSet::from_iter(events.iter().map(|event| format!("{:?}", event.key)));
+    assert!(keys.len() > 5, "{keys:?}");
 }
 
 #[test]
