@@ -359,7 +359,7 @@ impl Explorer<'_> {
                 Some(0..EXAMPLES) => retention::delete_node_data(&folder)?,
                 // The history may hold a violation, which a check with higher limits can find.
                 _ if is_shown && stored.entry.verdict == Verdict::Unknown => {
-                    retention::delete_node_data(&folder)?
+                    retention::delete_node_data(&folder)?;
                 }
                 _ if is_shown => retention::keep_reports(&folder)?,
                 _ => {
