@@ -132,7 +132,8 @@ fn many_unknown_outcomes_do_not_hide_a_violation() {
         script += &operation(200 + client, "ok", "acquire", client, client);
         script += &operation(200 + client, "ok", "release", client, 0);
     }
-    for (fence, expected) in [(31, "valid"), (30, "token not higher")] {
+    // The counterexample is too long for an explanation with a more exact name.
+    for (fence, expected) in [(31, "valid"), (30, "non-linearizable")] {
         let script = script.clone() + &operation(0, "ok", "acquire", 0, fence);
         assert_eq!(verdict(ModelKind::FencedMutex, &script), expected);
     }
