@@ -90,8 +90,8 @@ pub async fn drive(
         let mut choose =
             Chooser::new(number, matches!(route, Route::Fixed(_)), load.seed).of_workload(workload);
         if load.rate.is_some() && !are_few {
-            // An outage adds hundreds of clients. If each began with the first collections, reads would become a hundred times
-            // as large, and the load alone would keep a correct system from recovering.
+            // An outage adds hundreds of clients. If each began with the first collections, reads would grow with the number
+            // of clients. That load alone can keep a correct system from recovering.
             choose.share_collections(&ages[workload]);
         }
         Worker {

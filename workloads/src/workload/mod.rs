@@ -111,7 +111,8 @@ pub trait Generator: Send {
     }
 }
 
-/// The random choices of one client. The seed and the client's number decide all of them.
+/// The random choices of one client. The seed and the client's number decide them. In an open loop, the operations of
+/// all clients can decide when a collection is replaced.
 #[derive(Debug)]
 pub struct Chooser {
     /// Whether the client may only read. Such a client is never held up by a write without an answer, so it sees
