@@ -27,7 +27,8 @@ pub(super) static BUILD: LazyLock<Option<String>> = LazyLock::new(|| {
 pub(super) struct Journal<R> {
     path: PathBuf,
     layout: Layout<R>,
-    results: Mutex<BTreeMap<String, Stamped<R>>>,
+    /// The results of `Layout::Lines`. The others stay on disk, so that a long night does not grow in memory.
+    lines: Mutex<BTreeMap<String, Stamped<R>>>,
 }
 
 /// How the results lie on disk. All three forms are released, and scripts may read them.
@@ -40,7 +41,7 @@ pub(super) enum Layout<R> {
     Lines(fn(&R) -> String),
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Stamped<R> {
     #[serde(flatten)]
     result: R,
@@ -50,43 +51,35 @@ struct Stamped<R> {
 }
 
 impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
-    /// Reads the results at `path`, which need not exist yet.
+    /// Opens the results at `path`, which need not exist yet.
     pub(super) fn open(path: PathBuf, layout: Layout<R>) -> Result<Journal<R>, Error> {
-        let results = match layout {
-            Layout::Cells => {
-                let read = |key: &str| Ok((key.to_owned(), read_json(&path.join(format!("{key}.json")))?));
-                let files = names(&path);
-                let keys = files.iter().filter_map(|name| name.strip_suffix(".json"));
-                keys.map(read).collect::<Result<_, Error>>()?
-            }
-            Layout::Attempts => {
-                let read = |key: &str| read_json(&path.join(key).join("attempt.json")).ok();
-                names(&path).iter().filter_map(|key| Some((key.clone(), read(key)?))).collect()
-            }
-            Layout::Lines(key) => {
-                let text = fs::read(&path).unwrap_or_default();
-                // A full disk can truncate the last line. Its task is made again, and needs a line of its own.
-                let is_truncated = text.last().is_some_and(|&last| last != b'\n');
-                // An empty write shows, before the first long task, whether results can be stored.
-                append(&path, if is_truncated { "\n" } else { "" })?;
-                let lines = text.split(|&byte| byte == b'\n');
-                let results = lines.filter_map(|line| serde_json::from_slice::<Stamped<R>>(line).ok());
-                results.map(|stamped| (key(&stamped.result), stamped)).collect()
-            }
-        };
-        Ok(Journal { path, layout, results: Mutex::new(results) })
+        let mut lines = BTreeMap::new();
+        if let Layout::Lines(key) = layout {
+            let text = fs::read(&path).unwrap_or_default();
+            // A full disk can truncate the last line. Its task is made again, and needs a line of its own.
+            let is_truncated = text.last().is_some_and(|&last| last != b'\n');
+            // An empty write shows, before the first long task, whether results can be stored.
+            append(&path, if is_truncated { "\n" } else { "" })?;
+            let parse = |line| serde_json::from_slice::<Stamped<R>>(line).ok();
+            let results = text.split(|&byte| byte == b'\n').filter_map(parse);
+            lines.extend(results.map(|stamped| (key(&stamped.result), stamped)));
+        }
+        let journal = Journal { path, layout, lines: Mutex::new(lines) };
+        // A damaged file must show before the first task, too.
+        journal.keys().iter().try_for_each(|key| journal.read(key).map(drop))?;
+        Ok(journal)
     }
 
-    /// The result of a task, with a warning if another build made it.
+    /// The result of a task if it is readable, with a warning if another build made it.
     pub(super) fn get(&self, key: &str) -> Option<R> {
-        let results = self.results.lock().expect(NO_PANIC);
-        let Stamped { result, build } = results.get(key)?;
+        let Stamped { result, build } = self.read(key).ok()??;
         check_build(build.as_ref(), &self.path);
-        Some(result.clone())
+        Some(result)
     }
 
-    pub(super) fn all(&self) -> Vec<R> {
-        self.results.lock().expect(NO_PANIC).values().map(|stamped| stamped.result.clone()).collect()
+    pub(super) fn all(&self) -> Result<Vec<R>, Error> {
+        let found = self.keys().into_iter().filter_map(|key| self.read(&key).transpose());
+        found.map(|stamped| Ok(stamped?.result)).collect()
     }
 
     pub(super) fn put(&self, key: String, result: R) -> Result<(), Error> {
@@ -94,19 +87,49 @@ impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
     }
 
     /// Copies the results that only `other` has. They keep their build.
-    pub(super) fn merge(&self, other: Journal<R>) -> Result<(), Error> {
-        let mut missing = other.results.into_inner().expect(NO_PANIC);
-        missing.retain(|key, _| !self.results.lock().expect(NO_PANIC).contains_key(key));
-        missing.into_iter().try_for_each(|(key, stamped)| self.store(key, stamped))
+    pub(super) fn merge(&self, other: &Journal<R>) -> Result<(), Error> {
+        for key in other.keys() {
+            if let (None, Some(stamped)) = (self.read(&key)?, other.read(&key)?) {
+                self.store(key, stamped)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn keys(&self) -> Vec<String> {
+        match self.layout {
+            Layout::Cells => names(&self.path)
+                .iter()
+                .filter_map(|name| name.strip_suffix(".json"))
+                .map(Into::into)
+                .collect(),
+            Layout::Attempts => names(&self.path),
+            Layout::Lines(_) => self.lines.lock().expect(NO_PANIC).keys().cloned().collect(),
+        }
+    }
+
+    fn file(&self, key: &str) -> PathBuf {
+        match self.layout {
+            Layout::Cells => self.path.join(format!("{key}.json")),
+            Layout::Attempts => self.path.join(key).join("attempt.json"),
+            Layout::Lines(_) => self.path.clone(),
+        }
+    }
+
+    fn read(&self, key: &str) -> Result<Option<Stamped<R>>, Error> {
+        let file = self.file(key);
+        match self.layout {
+            Layout::Cells if matches!(file.try_exists(), Ok(false)) => Ok(None),
+            Layout::Cells => read_json(&file).map(Some),
+            Layout::Attempts => Ok(read_json(&file).ok()),
+            Layout::Lines(_) => Ok(self.lines.lock().expect(NO_PANIC).get(key).cloned()),
+        }
     }
 
     fn store(&self, key: String, stamped: Stamped<R>) -> Result<(), Error> {
-        match self.layout {
-            Layout::Cells => write_json(&self.path.join(format!("{key}.json")), &stamped)?,
-            Layout::Attempts => write_json(&self.path.join(&key).join("attempt.json"), &stamped)?,
-            Layout::Lines(_) => append(&self.path, &format!("{}\n", serde_json::json!(stamped)))?,
-        }
-        self.results.lock().expect(NO_PANIC).insert(key, stamped);
+        let Layout::Lines(_) = self.layout else { return write_json(&self.file(&key), &stamped) };
+        append(&self.path, &format!("{}\n", serde_json::json!(stamped)))?;
+        self.lines.lock().expect(NO_PANIC).insert(key, stamped);
         Ok(())
     }
 }
@@ -172,19 +195,22 @@ mod tests {
             };
             write(&folder.path().join(file), r#"{"seed":1}"#).expect("a file");
             open("in").put("2".into(), json!({ "seed": 2 })).expect("a file");
-            open("out").merge(open("in")).expect("a copy");
+            open("out").merge(&open("in")).expect("a copy");
 
             let merged = open("out");
-            assert_eq!(merged.all(), [json!({ "seed": 1 }), json!({ "seed": 2 })], "{file}");
-            let results = merged.results.into_inner().expect(NO_PANIC);
-            assert!(results["1"].build.is_none() && results["2"].build.is_some(), "{file}");
+            assert_eq!(merged.all().expect(file), [json!({ "seed": 1 }), json!({ "seed": 2 })], "{file}");
+            let build = |key| merged.read(key).expect(file).expect("a result").build;
+            assert!(build("1").is_none() && build("2").is_some(), "{file}");
         }
     }
 
     #[test]
     fn a_damaged_cell_is_an_error() {
         let folder = tempfile::tempdir().expect("a folder");
+        let running = Journal::open(folder.path().to_owned(), Layout::Cells).expect("a journal");
+        running.put("7".into(), json!({ "seed": 7 })).expect("a file");
         write(&folder.path().join("7.json"), "{").expect("a file");
+        assert!(running.all().is_err(), "the journal has kept the result in memory");
         let opened = Journal::<Value>::open(folder.path().to_owned(), Layout::Cells);
         assert!(opened.is_err_and(|error| error.to_string().contains("7.json:1:1")));
     }

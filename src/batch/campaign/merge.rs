@@ -168,7 +168,7 @@ fn merge_night(from: &Path, to: &Path) -> Result<(), Error> {
         merged.ended &= new.ended;
     }
     merged.stopped = merged.stopped.or(new.stopped);
-    journal(to)?.merge(journal(from)?)?;
+    journal(to)?.merge(&journal(from)?)?;
     let (known, mut more) = (canaries(to), canaries(from));
     more.retain(|canary| !known.contains(canary));
     put_canaries(to, &[known, more].concat())?;

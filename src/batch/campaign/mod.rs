@@ -207,7 +207,7 @@ impl Night<'_> {
     fn explore(&mut self, shard: Shard, has_fixed_jobs: bool) -> Result<StoredNight, Error> {
         let journal = night_folder::journal(&self.folder.path)?;
         self.folder.recover_runs(&[], &journal)?;
-        journal.all().iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
+        journal.all()?.iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
         let left = self.runner.budget.unwrap_or_default().saturating_sub(self.runner.spent_before);
         let (name, night) = (&self.folder.record.name, &self.folder.record.night);
         tracing::info!("{name} {night}: searching for {}", Span(Duration::from_secs(left.as_secs())));
@@ -241,7 +241,7 @@ impl Night<'_> {
         let cells = self.campaign.cells(self.folder.seed(self.campaign));
         let journal = night_folder::journal(&self.folder.path)?;
         self.folder.recover_runs(&cells, &journal)?;
-        journal.all().iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
+        journal.all()?.iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
         let mut share = shard.select(&cells);
         // Otherwise a time budget would leave out the same combinations every night.
         share.sort_by_key(|cell| cell.round);

@@ -258,7 +258,7 @@ pub(super) fn put_canaries(path: &Path, canaries: &[Canary]) -> Result<(), Error
 
 /// Sums up the night in this folder, and writes that in all formats.
 pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
-    let (record, mut entries) = (record(path)?, journal(path)?.all());
+    let (record, mut entries) = (record(path)?, journal(path)?.all()?);
     entries.sort_by_key(|stored| stored.entry.cell);
     // Merged shards can overlap, such as 1/2 and 1/4.
     let share: BTreeSet<_> = record.shards.iter().flat_map(|shard| shard.select(0..record.cells)).collect();

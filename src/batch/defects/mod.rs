@@ -200,7 +200,7 @@ fn measure(arguments: &MeasureArguments, is_json: bool) -> Result<Verdict, Error
         Ok((trial, line))
     })?;
     // Read again, because other measurements may share the store.
-    let trials = journal()?.all();
+    let trials = journal()?.all()?;
     if let Some(output) = &arguments.output {
         fs::write(output, table::page(&trials)).map_err(unwritable(output))?;
     }

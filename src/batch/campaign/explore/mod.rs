@@ -105,7 +105,7 @@ pub(super) fn explore(
 ) -> Result<Setup, Error> {
     let explorer =
         Explorer { night, shard, space: Space::new(night.campaign)?, journal, state: Mutex::default() };
-    explorer.recall();
+    explorer.recall()?;
     let file = night.folder.path.join(MEASURED_FILE);
     let measured = if file.exists() { read_json(&file)? } else { explorer.measure()? };
     if !night.runner.is_interrupted() {
@@ -206,8 +206,8 @@ impl Explorer<'_> {
     }
 
     /// Takes up the memory of the previous night, and the runs of this night before an interruption.
-    fn recall(&self) {
-        let (folder, runs, state) = (&self.night.folder, self.journal.all(), &mut *self.state());
+    fn recall(&self) -> Result<(), Error> {
+        let (folder, runs, state) = (&self.night.folder, self.journal.all()?, &mut *self.state());
         if let Some(mut before) = night_folder::previous_night(&folder.path, &folder.record) {
             state.tally.coverage = before.coverage;
             before
@@ -233,6 +233,7 @@ impl Explorer<'_> {
             }
         }
         runs.iter().for_each(|run| self.learn(state, run));
+        Ok(())
     }
 
     fn learn(&self, state: &mut State, run: &StoredEntry) {
@@ -257,11 +258,17 @@ impl Explorer<'_> {
             }
             Task::Canary => return self.find_own_canary(),
             Task::Shrink(signature, cell) => {
-                let run = || self.journal.get(&cell.to_string()).expect("it has counted");
-                let shrunk = self.shrink(&signature, &run(), gate)?;
+                let night = self.night.folder.path.display();
+                let lost = || {
+                    Error::Cluster(format!(
+                        "cannot read `{night}/cells/{cell}.json` (hint: the same command continues the night)"
+                    ))
+                };
+                let run = || self.journal.get(&cell.to_string()).ok_or_else(lost);
+                let shrunk = self.shrink(&signature, &run()?, gate)?;
                 let needs = shrunk.as_ref().map_or_else(|| "no time".into(), |shrunk| shrunk.needs.join(" "));
                 // Under the lock, because another job may shrink another failure of the same run.
-                let (mut state, mut run) = (self.state(), run());
+                let (mut state, mut run) = (self.state(), run()?);
                 state.agenda.shrinking -= 1;
                 // This example has failed by a rare chance. The next one may repeat better.
                 if shrunk.as_ref().is_some_and(|shrunk| shrunk.failed == 0) {
