@@ -69,9 +69,8 @@ pub(crate) fn around(folder: &Path, results: &Results, moment_ns: i64) -> Vec<No
             .collect();
         let mut untimed = Vec::new();
         for (source, file) in [("stderr", "stderr.log"), ("stdout", "stdout.log")] {
-            let (near, last) = log_lines(&folder.join(file), source, results.wall_start_ns, is_near);
-            timed.extend(near);
-            untimed.extend(last);
+            let keep_if_near = |line: Line| timed.extend(line.time_ns.is_some_and(is_near).then_some(line));
+            untimed.extend(log_lines(&folder.join(file), source, results.wall_start_ns, keep_if_near));
         }
         nearest(node, timed, untimed, moment_ns)
     });
@@ -83,7 +82,7 @@ pub(crate) fn last_lines(folder: &Path, wanted: impl Fn(&String) -> bool) -> Vec
     let logs = nodes(folder).into_iter().filter(|(node, _)| wanted(node)).map(|(node, folder)| {
         let mut lines = Vec::new();
         for (source, file) in [("stdout", "stdout.log"), ("stderr", "stderr.log")] {
-            lines.extend(log_lines(&folder.join(file), source, None, |_| false).1);
+            lines.extend(log_lines(&folder.join(file), source, None, drop));
         }
         nearest(node, Vec::new(), lines, 0)
     });
@@ -94,8 +93,8 @@ pub(crate) fn last_lines(folder: &Path, wanted: impl Fn(&String) -> bool) -> Vec
 pub(crate) fn for_each_line(folder: &Path, results: &Results, mut take: impl FnMut(&str, Line)) {
     for (node, folder) in nodes(folder) {
         for (source, file) in [("stderr", "stderr.log"), ("stdout", "stdout.log")] {
-            let (timed, last) = log_lines(&folder.join(file), source, results.wall_start_ns, |_| true);
-            timed.into_iter().chain(last).for_each(|line| take(&node, line));
+            let last = log_lines(&folder.join(file), source, results.wall_start_ns, |line| take(&node, line));
+            last.into_iter().for_each(|line| take(&node, line));
         }
     }
 }
@@ -201,32 +200,32 @@ fn trace_line(event: &TraceEvent, start_ns: u64) -> Option<Line> {
     })
 }
 
-/// The lines whose time is near, and the last lines without a time.
+/// Gives `take_timed` each line that has a time, and returns the last lines without one.
+///
+/// It reads line by line. Each thread of a night would otherwise keep the memory of the largest log that it has read.
 fn log_lines(
     file: &Path,
     source: &'static str,
     wall_start_ns: Option<i64>,
-    is_near: impl Fn(i64) -> bool,
-) -> (Vec<Line>, VecDeque<Line>) {
-    let (mut near, mut last) = (Vec::new(), VecDeque::new());
-    for line in
-        String::from_utf8_lossy(&end_of(file, LOG_BYTES_MAX)).lines().filter(|line| !line.trim().is_empty())
+    mut take_timed: impl FnMut(Line),
+) -> VecDeque<Line> {
+    let mut last = VecDeque::new();
+    for bytes in
+        open_end(file, LOG_BYTES_MAX).into_iter().flat_map(|end| end.split(b'\n')).map_while(Result::ok)
     {
-        let line =
-            |time_ns| Line { time_ns, source, text: shortened(line.trim_end(), CHARACTERS_MAX).into_owned() };
-        match clock::time_ns(&line(None).text, wall_start_ns) {
-            Some(time_ns) if is_near(time_ns) => near.push(line(Some(time_ns))),
-            Some(_) => {}
-            None => {
-                last.push_back(line(None));
-                // One more than is shown, to know whether there are more.
-                if last.len() > LINES_MAX + 1 {
-                    last.pop_front();
-                }
+        let text = shortened(String::from_utf8_lossy(&bytes).trim_end(), CHARACTERS_MAX).into_owned();
+        let line = Line { time_ns: clock::time_ns(&text, wall_start_ns), source, text };
+        if line.time_ns.is_some() {
+            take_timed(line);
+        } else if !line.text.is_empty() {
+            last.push_back(line);
+            // One more than is shown, to know whether there are more.
+            if last.len() > LINES_MAX + 1 {
+                last.pop_front();
             }
         }
     }
-    (near, last)
+    last
 }
 
 /// The lines to show: those nearest to the moment, then the last lines without a time if there is room.
@@ -247,19 +246,24 @@ fn open(file: &Path) -> Option<File> {
     is_file.then(|| File::open(file).ok()).flatten()
 }
 
+/// A reader for the end of a file, from the start of a line. Only a last line that is too long is cut.
+fn open_end(file: &Path, bytes_max: u64) -> Option<impl BufRead> {
+    let file = open(file)?;
+    let length = file.metadata().ok()?.len();
+    let (mut reader, mut start) = (BufReader::new(file), length.saturating_sub(bytes_max));
+    if start > 0 {
+        reader.seek(SeekFrom::Start(start)).ok()?;
+        let next = start + reader.skip_until(b'\n').ok()? as u64;
+        start = reader.seek(SeekFrom::Start(if next < length { next } else { start })).ok()?;
+    }
+    Some(reader.take(length - start))
+}
+
 /// The end of a file, from the start of a line.
 pub(crate) fn end_of(file: &Path, bytes_max: u64) -> Vec<u8> {
-    let read = || -> Option<Vec<u8>> {
-        let mut file = open(file)?;
-        let length = file.metadata().ok()?.len();
-        let skipped = length.saturating_sub(bytes_max);
-        file.seek(SeekFrom::Start(skipped)).ok()?;
-        let mut bytes = Vec::new();
-        file.take(bytes_max).read_to_end(&mut bytes).ok()?;
-        let first = bytes.iter().position(|&byte| byte == b'\n').map_or(0, |end| end + 1);
-        Some(if skipped > 0 { bytes.split_off(first) } else { bytes })
-    };
-    read().unwrap_or_default()
+    let mut bytes = Vec::new();
+    let read = open_end(file, bytes_max).and_then(|mut end| end.read_to_end(&mut bytes).ok());
+    read.map_or_else(Vec::new, |_| bytes)
 }
 
 fn since(time_ns: u64, start_ns: u64) -> i64 {
@@ -291,6 +295,15 @@ mod tests {
         let lines = logs.iter().flat_map(|log| log.lines.iter().map(move |line| (log, line)));
         let ms = |line: &Line| line.time_ns.map(|time_ns| time_ns / 1_000_000);
         lines.map(|(log, line)| (log.node.as_str(), ms(line), line.text.as_str())).collect()
+    }
+
+    #[test]
+    fn the_end_of_a_log_begins_with_a_whole_line_if_it_can() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, "one\ntwo\nthree\n").expect("a file");
+        for (bytes_max, end) in [(99, "one\ntwo\nthree\n"), (8, "three\n"), (4, "ree\n")] {
+            assert_eq!(end_of(file.path(), bytes_max), end.as_bytes(), "{bytes_max}");
+        }
     }
 
     #[test]
