@@ -506,6 +506,16 @@ mod tests {
     }
 
     #[test]
+    fn a_long_night_with_one_vacuous_run_names_no_failure() {
+        let verdict = |cell| if cell == 0 { Verdict::Vacuous } else { Verdict::Valid };
+        let night = night((0..1200).map(|cell| entry(cell, verdict(cell), None)).collect());
+        let setup = Setup { is_exploring: true, ..Setup::default() };
+        let page = StoredNight::new(night, &[], None, setup).html(&str::to_owned);
+        assert!(page.contains("1,200 runs: 1 vacuous, 1,199 valid."));
+        assert!(page.contains("No failure was found") && !page.contains("What failed"));
+    }
+
+    #[test]
     fn texts_of_systems_cannot_become_markup() {
         let hostile = "<img src=x onerror=alert(1)> | `x`\n# heading\u{1b}[2J";
         let message = Entry::broken(0, hostile.into(), "etcd", hostile.into(), hostile.into(), 1.0);

@@ -65,7 +65,7 @@ fn failures(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
     html! {
         @if !groups.is_empty() || !gone.is_empty() {
             section {
-                h2 { "What failed, by cause" }
+                h2 { @if shown.is_empty() { "No failure was found" } @else { "What failed, by cause" } }
                 @for (number, group) in shown { (card(number, group, &stored.night, link)) }
                 @if !gone.is_empty() {
                     h3 { "Earlier failures" }

@@ -191,15 +191,18 @@ pub(super) fn canary_sentence(canary: &Canary) -> String {
 
 /// How many runs there were, and their verdicts.
 pub(super) fn sentence(night: &Night, is_exploring: bool) -> String {
+    let grouped = |count: usize| wording::grouped(count as u64);
     let stopped = if night.stopped.is_some() { "Stopped after " } else { "" };
     let runs = wording::counted(night.share as u64, "run");
-    let made = if is_exploring { String::new() } else { format!("{} of ", night.entries.len()) };
+    let made = if is_exploring { String::new() } else { format!("{} of ", grouped(night.entries.len())) };
     let mut text = format!("{stopped}{made}{runs}");
     if night.share < night.cells {
-        let _ = write!(text, " (this shard; {} in all shards)", night.cells);
+        let _ = write!(text, " (this shard; {} in all shards)", grouped(night.cells));
     }
     let counts = VERDICTS.map(|verdict| (verdict, night.count(verdict))).into_iter();
-    let counts = counts.filter(|(_, count)| *count > 0).map(|(verdict, count)| format!("{count} {verdict}"));
+    let counts = counts
+        .filter(|(_, count)| *count > 0)
+        .map(|(verdict, count)| format!("{} {verdict}", grouped(count)));
     let counts: Vec<String> = counts.collect();
     if !counts.is_empty() {
         let _ = write!(text, ": {}", counts.join(", "));
