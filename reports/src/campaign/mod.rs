@@ -507,8 +507,9 @@ mod tests {
 
     #[test]
     fn a_long_night_with_one_vacuous_run_names_no_failure() {
-        let verdict = |cell| if cell == 0 { Verdict::Vacuous } else { Verdict::Valid };
-        let night = night((0..1200).map(|cell| entry(cell, verdict(cell), None)).collect());
+        let vacuous = entry(0, Verdict::Vacuous, Some(("no fault took effect", "")));
+        let entries = (1..1200).map(|cell| entry(cell, Verdict::Valid, None)).chain([vacuous]).collect();
+        let night = Night { cells: 1200, share: 1200, ..night(entries) };
         let setup = Setup { is_exploring: true, ..Setup::default() };
         let page = StoredNight::new(night, &[], None, setup).html(&str::to_owned);
         assert!(page.contains("1,200 runs: 1 vacuous, 1,199 valid."));
