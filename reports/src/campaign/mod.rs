@@ -511,7 +511,9 @@ mod tests {
         let entries = (1..1200).map(|cell| entry(cell, Verdict::Valid, None)).chain([vacuous]).collect();
         let night = Night { cells: 1200, share: 1200, ..night(entries) };
         let setup = Setup { is_exploring: true, ..Setup::default() };
-        let page = StoredNight::new(night, &[], None, setup).html(&str::to_owned);
+        let stored = StoredNight::new(night, &[], None, setup);
+        assert!(stored.markdown().contains("### Runs that prove nothing\n\n| cause |"));
+        let page = stored.html(&str::to_owned);
         assert!(page.contains("1,200 runs: 1 vacuous, 1,199 valid."));
         assert!(page.contains("No failure was found") && !page.contains("What failed"));
     }

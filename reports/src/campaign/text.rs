@@ -36,7 +36,10 @@ impl StoredNight {
         text.extend(self.notes().iter().map(|note| format!("- {}\n", markdown::cell(&plain(note)))));
         let groups = self.groups();
         if !groups.is_empty() {
-            text += "\n### What failed\n\n| cause | runs | new | first run | repeat it |\n|---|--:|---|---|---|\n";
+            let has_failed =
+                !self.setup.is_exploring || groups.iter().any(|group| group.entries[0].is_conclusive());
+            text += if has_failed { "\n### What failed" } else { "\n### Runs that prove nothing" };
+            text += "\n\n| cause | runs | new | first run | repeat it |\n|---|--:|---|---|---|\n";
         }
         for group in &groups {
             let run = group.entries[0]
