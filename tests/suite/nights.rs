@@ -126,6 +126,17 @@ fn a_night_leaves_out_a_fault_that_the_system_lacks() {
 }
 
 #[test]
+fn a_night_keeps_the_history_that_its_checker_could_not_decide() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = "name = 'n'\nexplore = true\n[run]\nnodes = 1\nrate = 200\nworkload = 'append'\ncheck-time-limit = '0s'\n";
+    fs::write(folder.path().join("night.toml"), file).expect("a file");
+    let night = end(rafture("campaign night.toml --time-budget 1s").current_dir(folder.path()));
+    assert!(night.out.contains("1 run: 1 unknown"), "{}{}", night.err, night.out);
+    let again = end(rafture("check runs/n/latest/history.jsonl").current_dir(folder.path()));
+    assert_eq!(again.code, 0, "{}{}", again.err, again.out);
+}
+
+#[test]
 fn a_system_that_does_not_start_ends_the_night_at_once() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join("my.toml"), "client = 'resp'\nnode.command = ['false', '{client}']")
