@@ -13,6 +13,16 @@ pub(crate) fn processors() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
+/// Makes the threads that start later share the malloc arenas that exist. This suits workers that mostly wait.
+/// With an arena for each thread, glibc keeps the peak memory of each, and their sum grows for hours.
+pub(crate) fn share_malloc_arenas() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the call takes no pointer, and only sets a limit under the allocator's lock.
+    unsafe {
+        nix::libc::mallopt(nix::libc::M_ARENA_MAX, 1);
+    }
+}
+
 /// Does `work` for each task, on `jobs` threads. A thread ends at its first error, and the others go on.
 pub(crate) fn for_each<T>(
     tasks: impl Iterator<Item = T> + Send,

@@ -103,6 +103,7 @@ pub(super) fn explore(
     journal: &Journal<StoredEntry>,
     has_fixed_jobs: bool,
 ) -> Result<Setup, Error> {
+    workers::share_malloc_arenas();
     let explorer =
         Explorer { night, shard, space: Space::new(night.campaign)?, journal, state: Mutex::default() };
     explorer.recall()?;
