@@ -8,6 +8,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, setns};
+use nix::sys::socket::{Shutdown, shutdown};
 use rafture_nemesis::hosts::{Condition, DATAGRAMS, Hosts, Link, Measurement, NetworkChoice};
 use skipped_tests::skip;
 
@@ -77,7 +78,10 @@ fn play<T: Send + 'static>(
         }
         let listener = TcpListener::bind(address).expect("a free port");
         ready.send(()).expect("the test waits");
-        act(listener.accept().expect("a connection").0)
+        let (stream, _) = listener.accept().expect("a connection");
+        // Closing may not free the port: a child that another test forks has a copy of the socket until its `exec`.
+        shutdown(listener.as_raw_fd(), Shutdown::Both).expect("a listening socket");
+        act(stream)
     });
     wait.recv().expect("it listens");
     thread
