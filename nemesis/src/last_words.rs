@@ -68,7 +68,7 @@ fn is_thrown(line: &str, next: &str) -> bool {
 fn crash<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     let mut outside = log.iter().enumerate().rev().filter(|(_, line)| !is_in_stack(line));
     let recent = &log[outside.nth(LINES_AFTER_MAX).map_or(0, |(number, _)| number)..];
-    go(log).or_else(|| [rust, native, java, python].iter().find_map(|find| find(recent)))
+    go(log).or_else(|| [rust, native, java, python, json].iter().find_map(|find| find(recent)))
 }
 
 fn is_in_stack(line: &str) -> bool {
@@ -154,6 +154,11 @@ fn python<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     Some([log[end]].into_iter().chain(place.copied()).collect())
 }
 
+/// The fatal line of a JSON log. Other threads may log around it.
+fn json<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
+    log.iter().rfind(|line| line.contains(r#""level":"fatal""#)).map(|line| vec![*line])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -217,6 +222,7 @@ mod tests {
                 "terminate called after throwing an instance of 'std::out_of_range'\n  what():  at\nAborted\n".to_owned(),
                 "terminate called after throwing an instance of 'std::out_of_range' / what():  at",
             ),
+            ("{\"level\":\"fatal\"}\n{\"level\":\"info\"}\n".to_owned(), r#"{"level":"fatal"}"#),
         ] {
             assert_eq!(of(&format!("started\n{log}"), "serving"), expected);
             assert_eq!(of("a warning", &log), expected, "on the standard output");

@@ -120,15 +120,26 @@ fn of_crash(sentence: &str) -> String {
     if CRASH_WORDS.iter().any(|word| lines[0].contains(word)) {
         // Any thread can meet the same bug.
         let words =
-            |line: &&str| stable_words(line.split_once(" panicked at ").map_or(line, |(_, place)| place));
+            |line: &&str| with_error(line.split_once(" panicked at ").map_or(line, |(_, place)| place));
         return Vec::from_iter(lines.iter().filter(|line| !line.starts_with("[signal")).take(2).map(words))
             .join(" ");
     }
     match end.rsplit_once(" with ") {
         // The last lines before a signal are whatever the node was doing.
         Some((_, how)) if how.starts_with("signal") => how.to_owned(),
-        _ => stable_words(lines[lines.len() - 1]),
+        _ => with_error(lines[lines.len() - 1]),
     }
+}
+
+/// In a JSON log, one message wraps many different errors.
+fn with_error(line: &str) -> String {
+    let error = field(line, "msg").and(field(line, "error"));
+    Vec::from_iter([line].into_iter().chain(error).map(stable_words)).join(" ")
+}
+
+/// A text field of a JSON log line. The line may be truncated, so a parser would refuse it.
+fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+    line.split_once(&format!(r#""{name}":""#))?.1.split('"').next()
 }
 
 fn of_checker(name: &str, checker: &CheckerResult) -> Symptom {
@@ -150,7 +161,7 @@ fn of_checker(name: &str, checker: &CheckerResult) -> Symptom {
 
 /// The first words of a line of a log, without times, numbers, ids and folders.
 pub(super) fn stable_words(line: &str) -> String {
-    let message = line.split_once(r#""msg":""#).and_then(|(_, rest)| rest.split('"').next()).unwrap_or(line);
+    let message = field(line, "msg").unwrap_or(line);
     let names = message.split_whitespace().filter_map(|part| part.rsplit('/').next());
     let words = names.flat_map(|name| name.split(|letter: char| !letter.is_alphanumeric()));
     let words = words.filter(|word| word.len() > 1 && word.chars().all(char::is_alphabetic));
@@ -182,6 +193,8 @@ mod tests {
                 "exit code 1: RuntimeException: no start / Caused by: EOFException / at Log.open(Log.java:7)",
                 "EOFException at Log open Log java",
             ),
+            (r#"exit code 1: {"msg":"no start","error":"torn record 7","stack":"ma"#, "no start torn record"),
+            (r#"exit code 1: {"msg":"no start","error":"IO Error"}"#, "no start IO Error"),
             ("signal 11: sent a vote / got a vote", "signal 11"),
         ] {
             assert_eq!(of_crash(&format!("n2 exited unexpectedly at a restart, with {end}")), expected);
