@@ -14,7 +14,7 @@ pub(crate) fn processors() -> usize {
 }
 
 /// Makes the threads that start later share the malloc arenas that exist. This suits workers that mostly wait.
-/// With an arena for each thread, glibc keeps the peak memory of each, and their sum grows for hours.
+/// With an arena for each thread, glibc can keep the peak memory of each thread.
 pub(crate) fn share_malloc_arenas() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the call takes no pointer, and only sets a limit under the allocator's lock.
