@@ -1,8 +1,10 @@
 //! The cluster under test: what the plan of a run asks of the launcher.
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 pub(super) use rafture_launcher::layout;
 use rafture_launcher::{self as launcher, node_spec};
@@ -12,6 +14,7 @@ use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::process::NodeSpec;
 use rafture_workloads::systems::{self, Layout, NodeLayout, Settings, Status, System};
 use tokio::runtime::Handle;
+use tokio::time::timeout;
 
 use super::Plan;
 use crate::command_line::quoted;
@@ -89,7 +92,7 @@ impl TestCluster {
         let (system, layout, cluster) = (&*self.system, &self.layout, &mut self.cluster);
         // It ends with the runtime.
         self.control.spawn(system.accompany(Arc::clone(layout)));
-        launcher::start_nodes(system, layout, |node| cluster.start(node).map_err(Error::from)).await?;
+        start_nodes(system, layout, cluster).await?;
         let folders = cluster.folders();
         let mut first_response = None;
         let mut restart_after = system.restarts_silent_nodes_after();
@@ -122,6 +125,19 @@ impl TestCluster {
             Some(format!("{} logged a fatal line: {line}", node.name))
         };
         self.layout.nodes.iter().zip(self.cluster.folders()).filter_map(sentence).collect()
+    }
+}
+
+/// Some systems start one node after the other. The wait for a node ends as soon as that node has exited.
+async fn start_nodes(system: &dyn System, layout: &Layout, cluster: &mut Cluster) -> Result<(), Error> {
+    let cluster = RefCell::new(cluster);
+    let mut starting =
+        pin!(launcher::start_nodes(system, layout, |node| Ok(cluster.borrow_mut().start(node)?)));
+    loop {
+        match timeout(Duration::from_millis(100), &mut starting).await {
+            Ok(started) => return started,
+            Err(_) => check_alive(&mut cluster.borrow_mut())?,
+        }
     }
 }
 
