@@ -94,13 +94,18 @@ pub async fn drive(
             // of clients. That load alone can keep a correct system from recovering.
             choose.share_collections(&ages[workload]);
         }
+        let mut client = system.client(Arc::clone(layout), route);
+        // One writer and one reader see the end of an outage at once. The retries of hundreds would starve the nodes that recover.
+        if number >= 2 {
+            client.allow_backoff();
+        }
         Worker {
             process: number as u64,
             stride: load.rate.map_or(load.concurrency, |_| CLIENTS_MAX) as u64,
             free_since_ns: 0,
             timeout: Arc::clone(&timeout),
             layout: Arc::clone(layout),
-            client: system.client(Arc::clone(layout), route),
+            client,
             workload,
             generator: workloads[workload].generator(choose),
             recorder: recorders[workload].clone(),

@@ -12,13 +12,15 @@ use std::future::Future;
 use std::ops::Range;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{Boxed, Client, Route};
 use crate::operation::{Completion, Operation, UNKNOWN_ERROR};
 
 /// Pause before the next node is tried if no leader is known. Recovery times cannot be measured more finely.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
+/// With backoff, that pause grows up to this length.
+const BACKOFF_MAX: Duration = Duration::from_millis(100);
 
 /// An operation that can be repeated gets so many times more time.
 const REPEATS: u32 = 10;
@@ -86,13 +88,20 @@ pub(super) trait Protocol: Send + 'static {
 /// Creates a client for a cluster of `count` nodes.
 pub(super) fn new(protocol: impl Protocol, count: usize, route: Route) -> Box<dyn Client> {
     let (Route::Leader(node) | Route::Fixed(node)) = route;
-    Box::new(RetryingClient { protocol, connections: BTreeMap::new(), nodes: 0..count, route, node })
+    Box::new(RetryingClient {
+        protocol,
+        connections: BTreeMap::new(),
+        nodes: 0..count,
+        route,
+        node,
+        backs_off: false,
+    })
 }
 
 /// Creates a client that never tries another node.
 pub(super) fn only_at(protocol: impl Protocol, node: usize) -> Box<dyn Client> {
     let (nodes, route) = (node..node + 1, Route::Fixed(node));
-    Box::new(RetryingClient { protocol, connections: BTreeMap::new(), nodes, route, node })
+    Box::new(RetryingClient { protocol, connections: BTreeMap::new(), nodes, route, node, backs_off: false })
 }
 
 struct RetryingClient<P: Protocol> {
@@ -104,6 +113,7 @@ struct RetryingClient<P: Protocol> {
     route: Route,
     /// The node that is tried next.
     node: usize,
+    backs_off: bool,
 }
 
 impl<P: Protocol> RetryingClient<P> {
@@ -131,7 +141,7 @@ impl<P: Protocol> RetryingClient<P> {
         // An attempt that starts just before the deadline has no time for a reply, so it would only turn a certain
         // failure into an unknown outcome.
         let last_start = deadline - (deadline - Instant::now()) / 8;
-        let mut is_unknown = false;
+        let (mut is_unknown, mut pause) = (false, RETRY_INTERVAL);
         self.protocol.begin();
         loop {
             let node = self.node;
@@ -164,7 +174,10 @@ impl<P: Protocol> RetryingClient<P> {
                 return (end, node);
             }
             if leader.is_none() {
-                sleep(RETRY_INTERVAL).await;
+                sleep_until(last_start.min(Instant::now() + pause)).await;
+                if self.backs_off {
+                    pause = BACKOFF_MAX.min(pause * 3 / 2);
+                }
             }
         }
     }
@@ -173,6 +186,10 @@ impl<P: Protocol> RetryingClient<P> {
 impl<P: Protocol> Client for RetryingClient<P> {
     fn node(&self) -> usize {
         self.node
+    }
+
+    fn allow_backoff(&mut self) {
+        self.backs_off = true;
     }
 
     fn invoke<'a>(
@@ -205,5 +222,40 @@ impl<P: Protocol> Client for RetryingClient<P> {
             self.node = next;
             attempt
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its refusals have the number of the attempt.
+    struct Down(u32);
+
+    impl Protocol for Down {
+        type Connection = std::convert::Infallible;
+
+        async fn connect(
+            &mut self,
+            _: usize,
+            _: Option<Self::Connection>,
+        ) -> Result<Self::Connection, Refusal> {
+            self.0 += 1;
+            Err(Refusal::new(self.0.to_string()))
+        }
+
+        async fn execute(&mut self, connection: &mut Self::Connection, _: &Operation) -> Attempt {
+            match *connection {}
+        }
+    }
+
+    #[tokio::test]
+    async fn backoff_limits_the_attempts_in_an_outage() {
+        let mut client = new(Down(0), 3, Route::Leader(0));
+        client.allow_backoff();
+        let (end, _) = client.invoke(&Operation::read("k"), Instant::now() + Duration::from_secs(1)).await;
+        let Completion::Fail(attempts) = end else { panic!("nothing was sent: {end:?}") };
+        // A slow machine makes only fewer attempts.
+        assert!(attempts.parse::<u32>().expect("a number") <= 16, "{attempts}");
     }
 }

@@ -288,6 +288,8 @@ pub trait Client: Send {
         operation: &'a Operation,
         deadline: Instant,
     ) -> Boxed<'a, (Completion, usize)>;
+    /// From now on, the client may retry with exponential backoff, because other clients measure the recovery time.
+    fn allow_backoff(&mut self) {}
     /// Sends an operation once, and only to `node`. By default it uses [`Client::invoke`], and takes an answer of another node for a
     /// refusal.
     fn attempt_at<'a>(

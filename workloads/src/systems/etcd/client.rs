@@ -52,6 +52,10 @@ impl Client for EtcdClient {
         self.routed.node()
     }
 
+    fn allow_backoff(&mut self) {
+        self.routed.allow_backoff();
+    }
+
     fn invoke<'a>(
         &'a mut self,
         operation: &'a Operation,

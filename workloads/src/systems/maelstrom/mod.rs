@@ -245,6 +245,10 @@ impl Client for LocalClient {
         self.node
     }
 
+    fn allow_backoff(&mut self) {
+        self.inner.allow_backoff();
+    }
+
     fn invoke<'a>(
         &'a mut self,
         operation: &'a Operation,
