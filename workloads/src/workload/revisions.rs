@@ -47,7 +47,7 @@ pub(super) fn new() -> Definition {
         summary: "all of etcd's API: ranges, transactions, watches, leases, roles, compactions",
         model: ModelKind::Etcd,
         operations: &["kv-range", "kv-put", "kv-txn", "watch-stream"],
-        generator: generators(MIX, |_, _, _| None),
+        generator: generators(MIX, |draw, _, _| due_role_change(draw)),
         ending: ending(ROOT),
     }
 }
@@ -249,11 +249,19 @@ fn change_leases(draw: &mut Draw<'_>) -> Operation {
     operation(Method::LeaseRevoke, json!({ "id": id }))
 }
 
-/// Only one client changes roles, so a role is never deleted between the requests that grant it.
+/// Any client makes a change due. Otherwise changes would be rare in a run with many clients.
 fn change_roles(draw: &mut Draw<'_>) -> Operation {
-    if !draw.known.features.users || draw.choose.client() != 0 {
-        return single_put(draw);
-    }
+    draw.known.is_role_change_due = draw.known.features.users;
+    due_role_change(draw).unwrap_or_else(|| single_put(draw))
+}
+
+/// Only one client changes roles, so a role is never deleted between the requests that grant it.
+fn due_role_change(draw: &mut Draw<'_>) -> Option<Operation> {
+    (draw.choose.client() == 0 && std::mem::take(&mut draw.known.is_role_change_due))
+        .then(|| role_change(draw))
+}
+
+fn role_change(draw: &mut Draw<'_>) -> Operation {
     if !draw.known.has_auth {
         return operation(Method::AuthEnable, json!({}));
     }

@@ -38,6 +38,7 @@ pub(crate) struct Knowledge {
     pub(crate) leases: Vec<u64>,
     pub(crate) roles: Vec<String>,
     pub(crate) has_auth: bool,
+    pub(crate) is_role_change_due: bool,
     /// The size of values in this phase.
     pub(super) padding: usize,
     weights: Vec<u32>,
@@ -61,6 +62,7 @@ impl Knowledge {
             leases,
             roles,
             has_auth: false,
+            is_role_change_due: false,
             padding: 0,
             weights,
             remaining: 0,
