@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rafture_checker::verdict::Verdict;
+use rafture_reports::Results;
 use rafture_reports::campaign::Canary;
 use rafture_workloads::systems::guarantees;
 use serde::{Deserialize, Serialize};
@@ -60,6 +61,10 @@ impl Explorer<'_> {
         self.count(first)?;
         let stated = space.system.election_timeout(usual.election_timeout.high);
         let election_s = stated.map_or(1.0, |longest| longest.as_secs_f64());
+        let (leader, pause_s) = (if space.knows_leader() { "leader" } else { "one" }, 2.0 * election_s);
+        let failover_s = self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s)?;
+        let restart_s = self.outage_s("kill", "=200ms@all", (3.0 * election_s).min(6.0))?;
+        let results = self.without_stall(results, &loaded)?;
         let slowest_ms = results.latency.values().map(|latency| latency.p99_ms).fold(0.0, f64::max);
         let (safe_ms, default) =
             (ELECTION_MS_MIN.max(10 * (slowest_ms / 2.0).ceil() as u64), RunArguments::default());
@@ -68,9 +73,6 @@ impl Explorer<'_> {
             && !space.is_given("election-timeout")
             && !space.is_given("heartbeat");
 
-        let (leader, pause_s) = (if space.knows_leader() { "leader" } else { "one" }, 2.0 * election_s);
-        let failover_s = self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s)?;
-        let restart_s = self.outage_s("kill", "=200ms@all", (3.0 * election_s).min(6.0))?;
         let shown = |name: &str, seconds: Option<f64>| {
             seconds.map(|seconds| format!(", {name} of {seconds:.1} s")).unwrap_or_default()
         };
@@ -95,6 +97,18 @@ impl Explorer<'_> {
             measured.notes.push("No run has a power loss: the file, the system or this machine rules it out (see `rafture doctor`).".into());
         }
         Ok(measured)
+    }
+
+    /// All rates of the night follow from one short run. If that run has stalled, the faster of two runs counts.
+    fn without_stall(&self, first: Results, settings: &Settings) -> Result<Results, Error> {
+        let has_stalled = first.operations.values().any(|counts| counts.info > 0)
+            || first.latency.values().any(|latency| latency.max_ms / 1e3 > first.time_limit_s / 5.0);
+        if !has_stalled || self.is_over() {
+            return Ok(first);
+        }
+        let second = self.make(settings, Purpose::Trial)?;
+        let faster = second.results.clone().filter(|second| second.throughput > first.throughput);
+        self.end_trial(second).map(|()| faster.unwrap_or(first))
     }
 
     pub(super) fn light(&self) -> Settings {
