@@ -19,7 +19,7 @@ const LONG_S: f64 = 50.0;
 const USUAL_MAX_S: f64 = 50.0;
 const LONGEST_S: f64 = 120.0;
 /// With fewer operations a second, a workload may never succeed with one of its requests in a short run.
-const WORKLOAD_RATE_MIN: f64 = 30.0;
+const WORKLOAD_RATE_MIN: f64 = 20.0;
 /// An estimate of the most that fewer nodes multiply the throughput by. The work of the leader and of our clients remains.
 pub(super) const SPEEDUP_MAX: f64 = 1.5;
 
@@ -98,8 +98,8 @@ impl Draw<'_> {
         // Three nodes show most bugs. A single node is cheap, and often has code of its own.
         let weight = |nodes: &usize| match nodes {
             1 | 2 if loses_node && self.space.plain_size() > 2 => 0,
-            1 => 18,
-            3 => 32,
+            1 => 40,
+            3 => 56,
             5 => 3,
             _ => 1,
         };
@@ -119,7 +119,10 @@ impl Draw<'_> {
             let others = Vec::from_iter(others.filter(|option| !self.measured.refused.contains_key(option)));
             if !others.is_empty() && self.chance(share) {
                 let option = self.one_of(&others);
-                self.settings.set("option", option);
+                // Such an option rules out power losses, and a slow disk no longer delays a write.
+                if !self.space.gives_up_durability(&option) || self.chance(0.25) {
+                    self.settings.set("option", option);
+                }
             }
         }
         if let Some(low) = self.measured.election_ms.filter(|_| self.random.random_bool(0.7)) {
@@ -133,14 +136,19 @@ impl Draw<'_> {
         let (usual, nodes) = (&self.space.usual, self.nodes());
         let capacity =
             self.measured.capacity * (self.space.plain_size() as f64 / nodes as f64).min(SPEEDUP_MAX);
-        let shares = [0.0, 0.03, 0.1, 0.1, 0.2, 0.2, 0.3, 0.3, 1.0];
+        // A saturated system works in batches, so a third of its capacity can already take most of its CPU time.
+        // Lower rates leave room for more clusters, and so for more faults.
+        let shares = [0.0, 0.03, 0.05, 0.05, 0.08, 0.08, 0.12, 0.12, 0.2, 0.3, 0.5, 1.0];
         let mut share = self.one_of(match (has_sequence, self.writes) {
-            (true, Writes::Any) => &shares[..7],
-            (true, _) => &shares[4..8],
+            (true, Writes::Any) => &shares[..8],
+            (true, Writes::Many) => &shares[4..9],
+            (true, Writes::Waiting) => &shares[8..11],
             (false, _) => &shares,
         });
         // With slow elections, runs are long. The CPU time for their load is better spent on more clusters.
-        if !self.chance(1.0 / self.measured.failover_s.max(1.0)) {
+        // But an isolated leader accepts writes only for a short time.
+        let must_wait = self.writes == Writes::Waiting;
+        if !must_wait && !self.chance(1.0 / self.measured.failover_s.max(1.0)) {
             share /= self.measured.failover_s;
         }
         let is_idle = share == 0.0 && !self.space.is_given("rate");
@@ -153,7 +161,6 @@ impl Draw<'_> {
         if share < 1.0 || usual.rate.is_some() {
             self.settings.set("rate", rate);
         }
-        let must_wait = self.writes == Writes::Waiting;
         if self.space.system.client_command().is_empty() {
             let workloads = self.mix_workloads(rate);
             let (few, many) =
@@ -177,7 +184,7 @@ impl Draw<'_> {
     fn mix_workloads(&mut self, rate: f64) -> usize {
         // A system with slow elections gets longer runs.
         let least = WORKLOAD_RATE_MIN / (self.measured.failover_s / 2.0).clamp(1.0, 4.0);
-        let count = self.one_of(&[1, 3, 4, 6]).min((rate / least) as usize);
+        let count = self.one_of(&[1, 4, 6, 6]).min((rate / least) as usize);
         let mut names = vec![self.settings.get("workload").unwrap_or_default().to_owned()];
         while names.len() < count {
             let fits = |name: &&String| {
@@ -330,6 +337,13 @@ mod tests {
         let mixed = Vec::from_iter(all.iter().filter(is_mixed));
         assert!(!mixed.is_empty() && mixed.iter().all(|run| !run.contains("workload=revisions")));
         assert!(!has(&["fsync=off", "power-loss"]) && !has(&["read=serializable"]) && !has(&["partition"]));
+    }
+
+    #[test]
+    fn options_without_durability_leave_most_runs_open_to_disk_faults() {
+        let all = drawn("run = { system = 'etcd', faults = 'kill,slow-disk' }");
+        let percent = |option: &str| 100 * all.iter().filter(|run| run.contains(option)).count() / all.len();
+        assert!((1..30).contains(&percent("fsync=off")) && percent("snapshots=frequent") > 50);
     }
 
     #[test]

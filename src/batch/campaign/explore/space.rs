@@ -195,6 +195,11 @@ impl Space {
         self.faults.iter().any(|fault| features::kind(fault) == kind)
     }
 
+    /// `option` is `NAME=VALUE`.
+    pub(super) fn gives_up_durability(&self, option: &str) -> bool {
+        self.guarantees.options.get(option) == Some(&GivesUp::Durability)
+    }
+
     pub(super) fn knows_leader(&self) -> bool {
         self.system.leadership() == Leadership::Reported
     }
@@ -272,7 +277,7 @@ impl Space {
             let chosen =
                 plan.arguments.options.iter().find(|one| one.starts_with(&format!("{}=", option.name)));
             let value = chosen.cloned().unwrap_or_else(|| format!("{}={}", option.name, option.values[0]));
-            self.guarantees.options.get(&value) == Some(&GivesUp::Durability)
+            self.gives_up_durability(&value)
         });
         let shapes = self.system.avoided_faults().iter().filter(|name| name.contains([':', '@']));
         let is_avoided = |fault: String| {
