@@ -547,7 +547,7 @@ fn a_system_that_does_not_start_has_results_and_prints_one_json_object() {
     let results = serde_json::from_str(&ended.out).expect("one object");
     check_harness_failure(&runs, &results, "exited unexpectedly with exit code 2: no such option");
     // The other nodes start only after the wait for the first one.
-    let has_log = |node: &str| runs.join("latest/nodes").join(node).join("stderr").exists();
+    let has_log = |node: &str| runs.join("latest/nodes").join(node).join("stderr.log").exists();
     assert!(has_log("n1") && !has_log("n2"));
 }
 
