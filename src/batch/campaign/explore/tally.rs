@@ -9,6 +9,8 @@ use rafture_reports::campaign::failures::{Example, Features};
 
 /// A failure with so many runs needs no further example.
 pub(super) const EXAMPLES: usize = 3;
+/// A frequent failure is in at least this share of the runs with one of its features.
+const FREQUENT_SHARE: f64 = 0.25;
 /// No kind of run is given up entirely, because another bug may be behind the frequent one.
 const WORTH_MIN: f64 = 0.02;
 /// Each feature begins as if it had so many average runs.
@@ -24,16 +26,23 @@ pub(super) type Key = (String, Option<usize>);
 pub(super) struct Tally {
     /// The number of its runs, and the features that all of them have.
     failures: BTreeMap<Key, (usize, Features)>,
-    /// By feature: its runs, and those of them that were of use.
-    runs: BTreeMap<String, (f64, f64)>,
-    /// The same for all runs.
-    all: (f64, f64),
+    features: BTreeMap<String, Feature>,
+    /// By [`workload`]: its runs, and those of them that did not only repeat failures.
+    workloads: BTreeMap<String, (f64, f64)>,
     /// Also of earlier nights.
     pub(super) coverage: Coverage,
     /// By the pattern of their name.
     files: BTreeMap<String, File>,
     /// The features with which a cluster has served.
     pub(super) working: Features,
+}
+
+/// The runs that have one feature.
+#[derive(Default)]
+struct Feature {
+    /// By [`workload`].
+    runs: BTreeMap<String, f64>,
+    useful: f64,
 }
 
 /// A file with crash points.
@@ -54,6 +63,14 @@ fn flag<'a>(example: &'a Example, name: &str) -> Option<&'a String> {
     example.flags.iter().find(|flag| flag.0 == name).map(|flag| &flag.1)
 }
 
+/// All mixes count as one workload, because the same mix is seldom drawn twice.
+fn workload(features: &Features) -> &str {
+    match Vec::from_iter(features.iter().filter_map(|one| one.strip_prefix("workload=")))[..] {
+        [only] => only,
+        _ => "",
+    }
+}
+
 impl Tally {
     pub(super) fn runs_with(&self, key: &Key) -> usize {
         self.failures.get(key).map_or(0, |(runs, _)| *runs)
@@ -67,12 +84,9 @@ impl Tally {
             let (runs, common) = self.failures.entry(key.clone()).or_insert_with(|| (0, features.clone()));
             (*runs, *common) = (*runs + 1, &*common & features);
         }
-        self.all = (self.all.0 + 1.0, self.all.1 + f64::from(run.entry.is_conclusive() && !is_repetition));
-        for feature in features {
-            // A workload that shows one bug in most runs is often the only one that can show others.
-            let is_useful = run.entry.is_conclusive() && (!is_repetition || feature.starts_with("workload="));
-            let (runs, useful) = self.runs.entry(feature.clone()).or_default();
-            (*runs, *useful) = (*runs + 1.0, *useful + f64::from(u8::from(is_useful)));
+        // Many aimed runs copy one example, so they are no independent samples.
+        if flag(&run.facts.example, "files").is_none_or(|file| !self.files.contains_key(file)) {
+            self.note_features(features, run.entry.is_conclusive(), is_repetition);
         }
         if run.entry.throughput > 0.0 {
             // Only a valid run shows that its faults had an effect.
@@ -85,6 +99,17 @@ impl Tally {
         }
         self.coverage.add(&run.facts.reached);
         self.note_files(run);
+    }
+
+    fn note_features(&mut self, features: &Features, is_conclusive: bool, is_repetition: bool) {
+        let workload = workload(features);
+        let (runs, fresh) = self.workloads.entry(workload.into()).or_default();
+        (*runs, *fresh) = (*runs + 1.0, *fresh + f64::from(!is_repetition));
+        for name in features {
+            let feature = self.features.entry(name.clone()).or_default();
+            *feature.runs.entry(workload.into()).or_default() += 1.0;
+            feature.useful += f64::from(is_conclusive && !is_repetition);
+        }
     }
 
     fn note_files(&mut self, run: &StoredEntry) {
@@ -112,18 +137,27 @@ impl Tally {
 
     /// Between 0 and 1. It is low if such runs prove nothing, or have what a frequent failure needs.
     pub(super) fn worth(&self, features: &Features) -> f64 {
-        // A failure that needs no feature lowers all shares alike. Without the mean, each untried feature would then look better.
-        let mean = (self.all.1 + PRIOR_RUNS) / (self.all.0 + PRIOR_RUNS);
-        let shares = features
-            .iter()
-            .filter_map(|feature| self.runs.get(feature))
-            .map(|(runs, useful)| (useful / mean + PRIOR_RUNS) / (runs + PRIOR_RUNS));
+        // A feature is compared with other runs of the same workloads, so no fault is blamed for a workload that always fails.
+        // Nor is that workload: often no other one can show the remaining bugs.
+        let shares = features.iter().filter_map(|name| self.features.get(name)).map(|feature| {
+            let expected = feature.runs.iter().map(|(workload, runs)| {
+                let (all, fresh) = self.workloads[workload];
+                runs * fresh / all
+            });
+            (feature.useful + PRIOR_RUNS) / (expected.sum::<f64>() + PRIOR_RUNS)
+        });
         let is_avoidable = |need: &String| {
             !need.starts_with("workload=") && !need.starts_with("system=") && need != "nodes=3"
         };
-        let mut frequent = self.failures.values().filter(|(runs, _)| *runs >= EXAMPLES);
+        let mut frequent = self.failures.values().filter(|(runs, needs)| self.is_frequent(*runs, needs));
         let repeats = frequent.any(|(_, needs)| needs.is_subset(features) && needs.iter().any(is_avoidable));
         (shares.fold(1.0, f64::min).powi(3) * if repeats { 0.3 } else { 1.0 }).max(WORTH_MIN)
+    }
+
+    /// A rare failure also gets its examples in time. But it hides little, and other bugs are often near it.
+    fn is_frequent(&self, runs: usize, needs: &Features) -> bool {
+        let mut features = needs.iter().filter_map(|name| self.features.get(name));
+        runs >= EXAMPLES && features.any(|one| runs as f64 >= FREQUENT_SHARE * one.runs.values().sum::<f64>())
     }
 
     /// The next file with a crash point that was never hit, and a run that uses it. The files take turns.
@@ -181,6 +215,23 @@ mod tests {
             tally.add(&run(Verdict::Valid, features), &[]);
         }
         assert!(tally.worth(&["kill".into()].into()) > 0.8 * tally.worth(&["nodes=7".into()].into()));
+    }
+
+    #[test]
+    fn a_fault_is_not_avoided_for_a_rare_failure_or_for_a_workload_that_always_fails() {
+        let mut tally = Tally::default();
+        let mut add = |count, features, signature: Option<&str>| {
+            let verdict = signature.map_or(Verdict::Valid, |_| Verdict::Invalid);
+            let keys = Vec::from_iter(signature.map(|signature| (signature.into(), None)));
+            (0..count).for_each(|_| tally.add(&run(verdict, features), &keys));
+        };
+        add(20, "workload=set kill", None);
+        add(3, "workload=set kill", Some("rare"));
+        add(20, "workload=log pause", Some("always"));
+        add(5, "workload=log", Some("always"));
+        for feature in ["kill", "pause", "workload=log"] {
+            assert!(tally.worth(&["workload=set".into(), feature.into()].into()) > 0.9, "{feature}");
+        }
     }
 
     #[test]
