@@ -232,8 +232,7 @@ impl Connection {
         stream.set_nodelay(true)?;
         let mut connection = Connection { stream: BufReader::new(stream), inbox: String::new(), requests: 0 };
         let greeting = connection.line().await?;
-        let about: Value = serde_json::from_str(greeting.strip_prefix("INFO ").unwrap_or_default())?;
-        connection.inbox = format!("_INBOX.{}.{}", node.name, about["client_id"]);
+        connection.inbox = inbox(&greeting)?;
         let options = json!({ "verbose": false, "pedantic": false, "headers": true, "no_responders": true, "protocol": 1 });
         let hello = format!("CONNECT {options}\r\nSUB {}.* 1\r\nPING\r\n", connection.inbox);
         connection.stream.write_all(hello.as_bytes()).await?;
@@ -323,6 +322,14 @@ impl Protocol for NatsProtocol {
     }
 }
 
+/// A subject that no other connection has had. Otherwise a late reply would acknowledge the request of another client.
+/// `client_id` begins again at each start of a server, and `server_id` is new then.
+fn inbox(greeting: &str) -> io::Result<String> {
+    let about: Value = serde_json::from_str(greeting.strip_prefix("INFO ").unwrap_or_default())?;
+    let server = about["server_id"].as_str().ok_or_else(|| io::Error::other("`INFO` has no `server_id`"))?;
+    Ok(format!("_INBOX.{server}.{}", about["client_id"]))
+}
+
 async fn publish(connection: &mut Connection, operation: &Operation, subject: &str, value: &str) -> Attempt {
     let message = match connection.request(subject, value).await {
         Ok(message) => message,
@@ -401,5 +408,14 @@ mod tests {
         assert_eq!(meaning(error(10054)), Attempt::Completed(Completion::Fail("10054 no".into())));
         assert_eq!(meaning(error(10077)), Attempt::Unknown("unknown error: 10077 no".into()));
         assert!(matches!(meaning(json!({ "seq": 0 })), Attempt::Completed(Completion::Info(_))));
+    }
+
+    #[test]
+    fn a_restarted_server_gives_no_inbox_twice() {
+        let [first, second, restarted] = [("NA", 7), ("NA", 8), ("NB", 7)].map(|(server, client)| {
+            let about = json!({ "server_name": "n1", "server_id": server, "client_id": client });
+            inbox(&format!("INFO {about}")).expect("an inbox")
+        });
+        assert!(first != second && first != restarted);
     }
 }
