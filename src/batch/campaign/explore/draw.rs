@@ -119,7 +119,7 @@ impl Draw<'_> {
             let others = Vec::from_iter(others.filter(|option| !self.measured.refused.contains_key(option)));
             if !others.is_empty() && self.chance(share) {
                 let option = self.one_of(&others);
-                // Such an option rules out power losses, and a slow disk no longer delays a write.
+                // Without durability, a power loss is unfair, and a slow disk no longer delays a write.
                 if !self.space.gives_up_durability(&option) || self.chance(0.25) {
                     self.settings.set("option", option);
                 }

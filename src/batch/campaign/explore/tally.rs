@@ -84,7 +84,7 @@ impl Tally {
             let (runs, common) = self.failures.entry(key.clone()).or_insert_with(|| (0, features.clone()));
             (*runs, *common) = (*runs + 1, &*common & features);
         }
-        // Many aimed runs copy one example, so they are no independent samples.
+        // Many aimed runs copy one example, so they are not independent samples.
         if flag(&run.facts.example, "files").is_none_or(|file| !self.files.contains_key(file)) {
             self.note_features(features, run.entry.is_conclusive(), is_repetition);
         }
