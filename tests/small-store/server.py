@@ -1,8 +1,12 @@
-"""A store on one node, with two bugs. The file `third-bug` beside it adds another."""
+"""A store on one node, with two bugs. The file `third-bug` beside it adds another.
+
+With the file `stall` beside it, the next server stalls once, after a few writes.
+"""
 
 import os
 import sys
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -11,6 +15,7 @@ has_third_bug = Path(__file__).with_name("third-bug").exists()
 log = os.open("changes.log", os.O_CREAT | os.O_APPEND | os.O_WRONLY)
 lines = [line.split() for line in Path("changes.log").read_text().split("\n")[:-1]]
 values = dict(line for line in lines if len(line) == 2 and "\0" not in "".join(line))
+stall = Path(__file__).with_name("stall")
 first_values = {}
 lock = threading.Lock()
 
@@ -26,6 +31,10 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body.encode())
 
     def do_GET(self):
+        with lock:
+            if os.fstat(log).st_size > 200 and stall.exists():
+                stall.unlink()
+                time.sleep(2)
         value = first_values.get(self.path) or values.get(self.path)
         self.answer(200 if value else 404, value or "")
 

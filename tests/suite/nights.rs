@@ -31,6 +31,14 @@ fn night_in_ci(folder: &Path, budget: &str) -> (i32, Value) {
     )
 }
 
+fn small_store() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().expect("a folder");
+    for file in ["server.py", "store.toml"] {
+        fs::copy(format!("{ROOT}/tests/small-store/{file}"), folder.path().join(file)).expect("a copy");
+    }
+    folder
+}
+
 fn signatures<'s>(summary: &'s Value, status: &str) -> Vec<&'s str> {
     let failures =
         summary["failures"].as_array().expect("a list").iter().filter(|one| one["status"] == status);
@@ -48,11 +56,8 @@ fn three_nights_are_red_then_green_then_red_with_one_new_entry() {
     if !has_python() {
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = small_store();
     let folder = folder.path();
-    for file in ["server.py", "store.toml"] {
-        fs::copy(format!("{ROOT}/tests/small-store/{file}"), folder.join(file)).expect("a copy");
-    }
     let file = "name = 'n'\nexplore = true\nseed = 1\njobs = 3\n[run]\nsystem = 'store.toml'\nfaults = 'power-loss=100ms'\n\
                 time-limit = '3s'\ninterval = '2s'\nrate = 200\n";
     fs::write(folder.join("night.toml"), file).expect("a file");
@@ -79,6 +84,29 @@ fn three_nights_are_red_then_green_then_red_with_one_new_entry() {
     fs::write(folder.join("third-bug"), "").expect("a file");
     let (code, third) = night_in_ci(folder, "8s");
     assert_eq!((code, signatures(&third, "new")), (1, vec!["history/stale-read"]));
+}
+
+#[test]
+#[ignore = "second tier: a server in Python"]
+fn a_stall_in_the_first_run_does_not_set_the_rates_of_the_night() {
+    if !has_python() {
+        return;
+    }
+    let folder = small_store();
+    let folder = folder.path();
+    let file = "name = 'n'\nexplore = true\n[run]\nsystem = 'store.toml'\nfaults = 'none'\nconcurrency = 2\ntime-limit = '2s'\n";
+    fs::write(folder.join("night.toml"), file).expect("a file");
+    fs::write(folder.join("stall"), "").expect("a file");
+    reserve(Load::Alone);
+    let ended = end(rafture("campaign night.toml --time-budget 12s --night a").current_dir(folder));
+    assert!(!folder.join("stall").exists(), "{}{}", ended.err, ended.out);
+    let [measured, summary] = ["measured.json", "summary.json"].map(|file| {
+        let text = fs::read(folder.join("runs/n/nights/a").join(file)).expect("a file");
+        serde_json::from_slice::<Value>(&text).expect("JSON")
+    });
+    let stalled = summary["entries"][0]["throughput"].as_f64().expect("a first run");
+    // No night takes a capacity below 10.
+    assert!(measured["capacity"].as_f64() > Some(stalled.max(10.0)), "{stalled}: {measured}");
 }
 
 #[test]

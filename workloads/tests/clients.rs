@@ -25,6 +25,8 @@ enum Behavior {
     Replies(&'static str),
     /// It names the other node as the leader.
     Redirects,
+    /// It knows no leader, and counts its refusals.
+    Refuses(&'static AtomicU64),
     HangsUp,
     IsSilent,
     /// It does not even answer the first request of a connection, like a paused process.
@@ -53,6 +55,10 @@ fn node(behavior: Behavior, other: Arc<Mutex<Option<SocketAddr>>>) -> SocketAddr
                         Behavior::Redirects => {
                             let other = other.lock().expect("no panic").expect("another node");
                             format!("-MOVED 0 {other}\r\n")
+                        }
+                        Behavior::Refuses(count) => {
+                            count.fetch_add(1, Ordering::Relaxed);
+                            "-NOLEADER\r\n".to_owned()
                         }
                         Behavior::HangsUp => return,
                         Behavior::IsSilent => continue,
@@ -207,6 +213,38 @@ fn an_open_loop_does_not_wait_for_a_system_that_stalls() {
     History::of(&events).expect("operations of one process do not overlap");
     let processes: BTreeSet<Process> = events.iter().map(|event| event.process).collect();
     assert_eq!(processes.len(), started, "after an unknown outcome, a process does nothing else");
+}
+
+#[test]
+fn all_clients_but_two_back_off_in_an_outage() {
+    static ATTEMPTS: AtomicU64 = AtomicU64::new(0);
+    let events = events("register", 20, None, Behavior::Refuses(&ATTEMPTS));
+    // The timeout has room for 18 attempts, or for 7 with backoff. A slow machine makes only fewer attempts.
+    let room = |event: &Event| match event.process {
+        Process::Client(number) if number % 20 < 2 => 18,
+        _ => 7,
+    };
+    let limit: u64 = events.iter().filter(|event| event.kind == EventKind::Invoke).map(room).sum();
+    let attempts = ATTEMPTS.load(Ordering::Relaxed);
+    assert!((1..=limit).contains(&attempts), "{attempts} attempts, and the limit is {limit}");
+}
+
+#[test]
+fn role_changes_do_not_get_rare_with_many_clients() {
+    let changes = |clients: usize, seed| {
+        let workload = workload::find("revisions").expect("a workload");
+        let mut all =
+            Vec::from_iter((0..clients).map(|one| workload.generator(Chooser::new(one, false, seed))));
+        let changes_role = |turn: &usize| {
+            let generator = &mut all[turn % clients];
+            let operation = generator.next();
+            generator.learn(&operation, &Completion::Ok(serde_json::Value::Null));
+            operation.f.starts_with("role-")
+        };
+        (0..2000).filter(changes_role).count()
+    };
+    let [one, twenty] = [1, 20].map(|clients| (0..8).map(|seed| changes(clients, seed)).sum::<usize>());
+    assert!(one > 0 && twenty > one / 2, "{one} changes with one client, {twenty} with twenty");
 }
 
 /// No client gets to do so many operations that it would replace one of the first five sets by itself.
