@@ -34,7 +34,7 @@ class Handler(BaseHTTPRequestHandler):
         with lock:
             if os.fstat(log).st_size > 200 and stall.exists():
                 stall.unlink()
-                time.sleep(2)
+                time.sleep(3)
         value = first_values.get(self.path) or values.get(self.path)
         self.answer(200 if value else 404, value or "")
 
