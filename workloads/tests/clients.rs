@@ -216,7 +216,7 @@ fn an_open_loop_does_not_wait_for_a_system_that_stalls() {
 }
 
 #[test]
-fn all_clients_but_two_back_off_in_an_outage() {
+fn the_clients_of_a_run_back_off_in_an_outage() {
     static ATTEMPTS: AtomicU64 = AtomicU64::new(0);
     let events = events("register", 20, None, Behavior::Refuses(&ATTEMPTS));
     // The timeout has room for 18 attempts, or for 7 with backoff. A slow machine makes only fewer attempts.
