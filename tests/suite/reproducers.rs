@@ -126,6 +126,14 @@ fn of_kafka() {
     assert_script_reproduces("kafka@4.4.0", "kafka-retention-after-power-loss", "the first record is lost");
 }
 
+#[test]
+#[ignore = "second tier: another system"]
+fn of_etcd() {
+    if has("strace", "--version") {
+        assert_script_reproduces("etcd@3.7.4", "etcd-read-during-snapshot-panics", "isOpPermitted");
+    }
+}
+
 /// The race itself is too rare for a test.
 #[test]
 #[ignore = "second tier: another system"]
