@@ -97,10 +97,10 @@ pub struct Night {
     pub before: Option<PreviousNight>,
 }
 
-/// A planted bug that a night must find.
+/// A planted bug, or a fault that no system survives. A night must find it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Canary {
-    /// The id of the planted bug.
+    /// The id of the planted bug, or the fault as `KIND@TARGET`.
     pub defect: String,
     /// Whether it was found.
     pub is_found: bool,
@@ -454,7 +454,7 @@ mod tests {
         let night = night(entries);
         assert_eq!(night.figures()["rafture"].runs, 1);
         assert!(
-            markdown(&night).contains("1 of 6 runs are not part of these figures"),
+            markdown(&night).contains("1 of 6 comparable runs do not count for recovery and throughput"),
             "{}",
             markdown(&night)
         );
@@ -477,6 +477,8 @@ mod tests {
             "{}",
             markdown(&calm)
         );
+        calm.canaries[0].defect = "amnesia@all".into();
+        assert!(markdown(&calm).contains("did not find the fault `amnesia@all`"), "{}", markdown(&calm));
         assert_eq!(night(Vec::new()).verdict(), Verdict::Vacuous);
     }
 

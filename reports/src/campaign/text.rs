@@ -169,7 +169,7 @@ pub(super) fn overload_note(night: &Night) -> Option<String> {
     let runs = night.entries.len();
     (overloaded > 0).then(|| {
         format!(
-            "{overloaded} of {runs} runs are not part of these figures, because the machine was overloaded (hint: use fewer `--jobs`)."
+            "{overloaded} of {runs} comparable runs do not count for recovery and throughput, because the machine was overloaded (hint: use fewer `--jobs`)."
         )
     })
 }
@@ -181,13 +181,14 @@ pub(super) fn previous(night: &Night) -> &str {
 pub(super) fn canary_sentence(canary: &Canary) -> String {
     let runs = wording::counted(canary.tries as u64, "run");
     let (defect, command) = (&canary.defect, code(&canary.command));
+    let kind = if defect.contains('@') { "fault" } else { "planted bug" };
     match canary.is_found {
         true => format!(
-            "canary: the planted bug `{defect}` was found in {runs}. {}",
+            "canary: the {kind} `{defect}` was found in {runs}. {}",
             canary.sentence.replace('`', "'")
         ),
         false => format!(
-            "canary: {runs} did not find the planted bug `{defect}`, so this night proves nothing (repeat: `{command}`)"
+            "canary: {runs} did not find the {kind} `{defect}`, so this night proves nothing (repeat: `{command}`)"
         ),
     }
 }
