@@ -2,7 +2,7 @@
 """With authentication, a follower of etcd can panic at a read while it installs a snapshot.
 
 The exit code is 1 if that happens. With `--control`, authentication is off.
-The script needs `etcd` 3.6 or later in PATH, and `strace` for a slow disk.
+The script needs `etcd` 3.7.4 in PATH, and `strace` for a slow disk.
 """
 
 import base64
