@@ -1,0 +1,47 @@
+# For `.ci/run`: timed steps, and one background job at a time. The caller has `set -e`.
+logs=$(mktemp -d)
+job= job_name=
+
+# Runs a command, and notes how long it took.
+step() {
+    local began=$SECONDS
+    echo "ci: minute $((began / 60)): $*"
+    "$@"
+    printf 'ci: from minute %2d, %4d s: %s\n' $((began / 60)) $((SECONDS - began)) "$*" >>"$logs/times"
+}
+
+# Starts a step as the background job. It gets a process group, so that its children can be stopped with it.
+start() {
+    set -m
+    step "$@" >"$logs/job" 2>&1 </dev/null &
+    job=$! job_name=$1
+    set +m
+}
+
+# Waits for the background job, prints its output, and fails if the job has failed.
+finish() {
+    local code=0
+    wait "$job" || code=$?
+    job= job_name=
+    cat "$logs/job"
+    return "$code"
+}
+
+# For `start`: the job gets only the CPU time that the tests leave. Most tests wait for a cluster, which must not wait for a compiler.
+when_idle() {
+    local pid=$BASHPID
+    # A night counts the CPU time of other programs as free only if they have a nice value.
+    renice 19 -p "$pid" >/dev/null
+    chrt --idle --pid 0 "$pid"
+    "$@"
+}
+
+end_run() {
+    # An installation must end by itself. A stopped one would leave the packages of the machine broken.
+    [ "$job_name" != when_idle ] || kill -- "-$job" 2>/dev/null || true
+    wait
+    [ ! -e "$logs/times" ] || cat "$logs/times"
+    echo "ci: ended after $((SECONDS / 60)) minutes"
+    rm -r "$logs"
+}
+trap end_run EXIT
