@@ -93,8 +93,12 @@ def enable_authentication() -> None:
 def read() -> None:
     """An open loop: a read must begin during the installation, while earlier reads wait."""
     request = [FOLLOWER, "kv/range", KEY | {"serializable": True}]
+    reads = []
     while not done.wait(0.02):
-        threading.Thread(target=call, args=request, daemon=True).start()
+        reads.append(threading.Thread(target=call, args=request, daemon=True))
+        reads[-1].start()
+    for one in reads:
+        one.join()
 
 
 def send_snapshot(follower: "subprocess.Popen[bytes]") -> None:
@@ -107,10 +111,13 @@ def send_snapshot(follower: "subprocess.Popen[bytes]") -> None:
     follower.send_signal(signal.SIGSTOP)
     # The leader stops after 512 unanswered appends, and compacts the entries after them.
     assert call(0, "kv/put", KEY, 1000)
-    threading.Thread(target=read, daemon=True).start()
+    reader = threading.Thread(target=read, daemon=True)
+    reader.start()
     follower.send_signal(signal.SIGCONT)
     wait_for("catch-up", has_caught_up_or_exited)
     done.set()
+    # A read waits for the last commit of the old backend, so its panic can come after the catch-up.
+    reader.join()
 
 
 def main() -> None:
