@@ -1,7 +1,6 @@
 //! Faults on other people's programs: a fault reaches the program and the target that it names, and takes only what Linux would take.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rafture_workloads::systems::find_program;
@@ -9,6 +8,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::command::{Ended, end, rafture, skip};
+use crate::programs::write_script;
 
 /// A run that has ended, with its store.
 struct Run {
@@ -164,8 +164,7 @@ fn a_crash_at_a_restart_is_quoted_and_drawn() {
 fn a_program_among_the_checks_that_is_not_run_is_named() {
     let checks = tempfile::tempdir().expect("a folder");
     for name in ["finally_right", "first_fill", "parallel_driver_write", "helper_library"] {
-        fs::write(checks.path().join(name), "#!/bin/sh\n").expect("a file");
-        fs::set_permissions(checks.path().join(name), fs::Permissions::from_mode(0o755)).expect("a mode");
+        write_script(&checks.path().join(name), "");
     }
     let flags =
         format!("--faults none --time-limit 1s --recovery-time 100ms --checks {}", checks.path().display());

@@ -7,6 +7,7 @@ use rafture_workloads::systems::find_program;
 use serde_json::Value;
 
 use crate::command::{end, rafture, run_if_possible, skip};
+use crate::programs::copy_program;
 
 /// Makes a short run with one fault, which must be valid. Returns its store, or `None` if it is not possible on this machine.
 fn run_valid(system: &str, fault: &str, more: &[&str]) -> Option<tempfile::TempDir> {
@@ -295,7 +296,7 @@ fn a_replaced_node_leaves_its_trace_beside_that_of_the_new_node() {
 /// A copy of a program, in the place of another build.
 fn other_build(program: &Path, folder: &Path) -> PathBuf {
     let other = folder.join("other-build");
-    fs::copy(program, &other).expect("a copy");
+    copy_program(program, &other);
     other
 }
 

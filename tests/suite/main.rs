@@ -26,6 +26,7 @@ mod outcomes;
 mod own_model;
 mod own_system;
 mod packages;
+mod programs;
 mod record;
 mod recovery_times;
 mod releases;

@@ -1,13 +1,13 @@
 //! `--model PROGRAM`: the examples, and programs that break.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
 
 use crate::command::{Ended, end, rafture, run, skip};
+use crate::programs::write_script;
 
 fn example(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/models").join(name)
@@ -112,16 +112,9 @@ fn the_register_in_python_has_the_counterexample_of_the_built_in_one() {
 
 /// A shell script that answers `init`, and then runs `step` for each question.
 fn script(folder: &Path, step: &str) -> PathBuf {
-    let (text, path) = (folder.join("model.txt"), folder.join("model.sh"));
+    let path = folder.join("model.sh");
     let init = r#"*init*) echo '{"state": null}';;"#;
-    fs::write(
-        &text,
-        format!("#!/bin/sh\nwhile read -r line; do case $line in {init} *) {step};; esac; done\n"),
-    )
-    .expect("a file");
-    // A file that this process wrote could still be open in a child of another test, and then it cannot be executed.
-    assert!(Command::new("cp").args([&text, &path]).status().is_ok_and(|status| status.success()));
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("a file");
+    write_script(&path, &format!("while read -r line; do case $line in {init} *) {step};; esac; done"));
     path
 }
 

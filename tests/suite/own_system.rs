@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -11,6 +10,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 
 use crate::command::{at_once, end, rafture, run_if_possible, skip};
+use crate::programs::write_script;
 
 /// A program of the examples, and where it is.
 fn example(path: &str) -> String {
@@ -272,14 +272,10 @@ fn checks_of_the_owner_run_during_and_after_the_faults() {
         return;
     }
     let folder = tempfile::tempdir().expect("a folder");
-    let write = |name: &str, text: &str| {
-        let file = folder.path().join(name);
-        fs::write(&file, text).expect("a file");
-        fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).expect("a program");
-    };
-    write("anytime_nodes", "#!/bin/sh\ncase $RAFTURE_NODES in n1=*,n2=*) exit 0;; esac\nexit 1\n");
-    write("finally_sum", "#!/bin/sh\necho the sum is 7, not 8\nexit 1\n");
-    write("notes", "this is not a check\n");
+    let write = |name: &str, commands: &str| write_script(&folder.path().join(name), commands);
+    write("anytime_nodes", "case $RAFTURE_NODES in n1=*,n2=*) exit 0;; esac\nexit 1");
+    write("finally_sum", "echo the sum is 7, not 8\nexit 1");
+    write("notes", "this is not a check");
     let system = example("http-store/store.toml");
     let flags = format!(
         "--nodes 2 --faults none --time-limit 2s --recovery-time 1s --seed 3 --checks {}",
@@ -307,11 +303,10 @@ fn assertions_inside_of_the_nodes_are_judged() {
     let assertion = r#"{"antithesis_assert":{"hit":true,"must_hit":true,"assert_type":"always","display_type":"Always","condition":false,"id":"one primary","message":"one primary","location":{"file":"server.py","begin_line":7},"details":{}}}"#;
     let program = folder.path().join("store");
     let script = format!(
-        "#!/bin/sh\necho '{assertion}' >$ANTITHESIS_SDK_LOCAL_OUTPUT\nshift\nexec python3 {} \"$@\"\n",
+        "echo '{assertion}' >$ANTITHESIS_SDK_LOCAL_OUTPUT\nshift\nexec python3 {} \"$@\"",
         example("http-store/server.py")
     );
-    fs::write(&program, script).expect("a file");
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("a program");
+    write_script(&program, &script);
     let flags = format!(
         "--nodes 2 --faults none --time-limit 1s --recovery-time 1s --seed 3 --program {}",
         program.display()

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::adaptors::assert_ends;
 use crate::command::{end, rafture};
-use crate::record::script;
+use crate::programs::write_script;
 
 /// It notes each call in `calls`, and does not finish while the file `hold` exists. Version 9 is not in its registry.
 const TOOL: &str = r#"
@@ -28,7 +28,7 @@ struct Machine(TempDir);
 impl Machine {
     fn new() -> Machine {
         let folder = tempfile::tempdir().expect("a folder");
-        script(&folder.path().join("micromamba"), TOOL);
+        write_script(&folder.path().join("micromamba"), TOOL);
         let bare =
             include_str!("../../examples/rafture-bare.toml").replace("{rafture-program}", "own-server");
         let package = "package = { tool = 'conda', name = 'own-server', program = 'own-server' }";

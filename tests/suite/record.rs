@@ -1,21 +1,15 @@
 //! `rafture record`: the benchmark of real bugs, here with bugs of our own. Also what it shares with `defects measure`.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 
 use crate::adaptors::{VOTES_TWICE, assert_ends, has, lab_with};
 use crate::command::{Ended, end, rafture};
+use crate::programs::write_script;
 
 fn bug(id: &str, versions: &str, signature: &str) -> String {
     format!(
         "[[bug]]\nid = '{id}'\n{versions}\nsource = 'https://example.org'\nwhat = 'a | <b>'\nsignature = '{signature}'\n"
     )
-}
-
-pub(crate) fn script(file: &Path, text: &str) {
-    fs::write(file, format!("#!/bin/sh\n{text}\n")).expect("a file");
-    fs::set_permissions(file, fs::Permissions::from_mode(0o755)).expect("a program");
 }
 
 fn row<'a>(ended: &'a Ended, id: &str) -> &'a str {
@@ -37,7 +31,7 @@ fn a_bug_counts_only_if_the_good_version_is_clean_and_shards_make_one_table() {
     let versions = format!(
         "case $VERSION in [12]) exec adaptor/run ;; 3) exec '{lab}' ;; *) echo no such version >&2 ;; esac"
     );
-    script(&folder.join("run"), &versions);
+    write_script(&folder.join("run"), &versions);
     let bugs = [
         bug("fixed", "bad = '1'\ngood = '3'", "^vote"),
         bug("not-fixed", "bad = '2'\ngood = '1'", "^vote"),
@@ -79,7 +73,7 @@ fn versions_of_a_server_are_installed_into_the_cache_and_a_missing_one_is_skippe
          case $package in *==1) defect='--defect mem-log' ;; *==9) mkdir \"$prefix\"; echo nothing provides it >&2; exit 1 ;; esac\n\
          mkdir -p \"$prefix/bin\" && cat >\"$prefix/bin/server\" <<END\n{node}\nEND\nchmod +x \"$prefix/bin/server\""
     );
-    script(&folder.join("micromamba"), &tool);
+    write_script(&folder.join("micromamba"), &tool);
     let system = format!(
         "system = 'Server'\ninstall = {{ tool = 'conda', package = 'store', program = 'server' }}\n\
          runs = [\"--system '{}/examples/rafture-bare.toml' --nodes 3 --faults kill@all --interval 1s --time-limit 5s --rate 100\"]\n",

@@ -1,7 +1,6 @@
 //! Whole runs with real node processes, faults and reports.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Stdio};
@@ -17,6 +16,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::command::{Load, end, rafture, reserve, run, run_if_possible, skip};
+use crate::programs::{copy_program, write_script};
 
 /// Checks that a finished run has all its files.
 fn check_files(run: &Path) {
@@ -280,7 +280,7 @@ fn network_namespaces_work_without_root() {
     // Other users may not be able to read the build folder.
     let folder = tempfile::tempdir_in("/tmp").expect("a folder");
     let binary = folder.path().join("rafture");
-    fs::copy(env!("CARGO_BIN_EXE_rafture"), &binary).expect("a copy");
+    copy_program(Path::new(env!("CARGO_BIN_EXE_rafture")), &binary);
     for path in [folder.path(), &binary] {
         std::os::unix::fs::chown(path, Some(65534), Some(65534)).expect("root can change the owner");
     }
@@ -510,18 +510,12 @@ fn check_harness_failure(store: &Path, results: &Value, reason: &str) {
     assert_eq!(row.verdict.as_deref(), Some("harness"));
 }
 
-/// Writes an executable shell script.
-fn write_script(path: &Path, text: &str) {
-    fs::write(path, text).expect("a script");
-    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("a program");
-}
-
 /// Uses the suite as a library, with a program that is not a node.
 #[test]
 fn a_node_that_ends_at_once_is_a_harness_failure_with_its_last_log_lines() {
     let store = tempfile::tempdir().expect("a folder");
     let program = store.path().join("node.sh");
-    write_script(&program, "#!/bin/sh\necho the disk is on fire >&2\nexit 7\n");
+    write_script(&program, "echo the disk is on fire >&2\nexit 7");
     let runs = store.path().join("runs");
     let plan = Plan::new(&RunArguments { store: runs.clone(), ..RunArguments::default() }).expect("a plan");
     let (_stop, stopped) = watch::channel(false);
@@ -535,7 +529,7 @@ fn a_system_that_does_not_start_has_results_and_prints_one_json_object() {
     let store = tempfile::tempdir().expect("a folder");
     let programs = store.path().join("bin");
     fs::create_dir(&programs).expect("a folder");
-    write_script(&programs.join("etcd"), "#!/bin/sh\necho no such option >&2\nexit 2\n");
+    write_script(&programs.join("etcd"), "echo no such option >&2\nexit 2");
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
     let runs = store.path().join("runs");
     let mut command = rafture("run --json --system etcd --nodes 3 --faults none --time-limit 1s --store");

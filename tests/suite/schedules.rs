@@ -1,13 +1,13 @@
 //! Schedule files: written by hand with triggers, recorded by a run and repeated, and shrunk.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use crate::command::{self, end, rafture, run_if_possible};
 use crate::faults::for_both_systems;
+use crate::programs::write_script;
 
 /// Makes a run with this schedule, or returns `None` if that is not possible on this machine.
 fn run(store: &Path, schedule: &Path, arguments: &str) -> Option<(i32, Value)> {
@@ -159,8 +159,7 @@ fn a_failed_run_is_shrunk_to_the_faults_that_are_needed() {
     let checks = tempfile::tempdir().expect("a folder");
     let check = checks.path().join("finally_no_partition");
     let ledger = store.path().join("latest/faults.jsonl");
-    fs::write(&check, format!("#!/bin/sh\n! grep -q partition {}\n", ledger.display())).expect("a file");
-    fs::set_permissions(&check, fs::Permissions::from_mode(0o755)).expect("a program");
+    write_script(&check, &format!("! grep -q partition {}", ledger.display()));
     let arguments = format!("--network proxy --seed 3 --checks {}", checks.path().display());
     let (code, results) = run(store.path(), &schedule, &arguments).expect("proxies need nothing");
     assert_eq!(code, 1, "{results:#}");

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use rafture_workloads::systems::package::Package;
 
 use crate::command::{Load, reserve, run_if_possible, skip};
+use crate::programs::write_script;
 
 /// Both faults hit n3, which is no primary at the start. Some of these systems lose data in a failover by design, or have no failover.
 /// The first seconds are for the clients, whose processes may need that long to start.
@@ -111,7 +112,7 @@ fn zookeeper_runs_from_a_folder_like_the_archive_of_apache() {
     let folder = tempfile::tempdir().expect("a folder");
     let (archive, store) = (folder.path(), folder.path().join("runs"));
     fs::create_dir(archive.join("bin")).expect("a folder");
-    crate::record::script(&archive.join("bin/zkServer.sh"), "exit 1");
+    write_script(&archive.join("bin/zkServer.sh"), "exit 1");
     std::os::unix::fs::symlink(package.join("lib"), archive.join("lib")).expect("a link");
     let line =
         format!("--system zookeeper --program {} --nodes 1 --faults none --time-limit 3s", archive.display());

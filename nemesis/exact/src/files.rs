@@ -274,9 +274,10 @@ mod tests {
         assert!(length < content.len(), "a test has debug information");
         content.truncate(length);
         let folder = tempfile::tempdir().expect("a folder");
-        let stripped = folder.path().join("test");
-        fs::write(&stripped, content).expect("a file");
-        fs::set_permissions(&stripped, fs::Permissions::from_mode(0o755)).expect("its own file");
+        let (written, stripped) = (folder.path().join("written"), folder.path().join("test"));
+        fs::write(&written, content).expect("a file");
+        // A child of another test may have inherited the open file, and then Linux does not execute the file (`ETXTBSY`).
+        assert!(Command::new("install").args([&written, &stripped]).status().expect("it starts").success());
         let output = Command::new(stripped).arg("--list").output().expect("it starts");
         assert!(String::from_utf8_lossy(&output.stdout).contains("a_stripped_program_still_runs"));
     }
