@@ -4,6 +4,7 @@
 //! healthy, a Raft cluster elects a leader and answers, so a long time without a successful operation is a violation.
 //! When the majority changes, the time starts anew: the new majority may need an election first.
 
+use crate::sorting::{SharedSort, inserted};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::iter::once;
@@ -85,7 +86,7 @@ pub fn outage_limit(
     /// A healed connection needs some time, however short the election timeout is.
     const SHORTEST: Duration = Duration::from_secs(3);
     let mut healthy: Vec<u64> = successes.filter(|&time| time < fault_ns).chain([fault_ns]).collect();
-    healthy.sort_unstable();
+    healthy.order();
     let longest_gap = Duration::from_nanos(healthy.windows(2).map(|two| two[1] - two[0]).max()?);
     (healthy.len() > HEALTHY_OPERATIONS_MIN).then(|| (ELECTIONS * (failover + longest_gap)).max(SHORTEST))
 }
@@ -154,7 +155,7 @@ fn majority_windows(
     end_ns: u64,
 ) -> Vec<(Range<u64>, Vec<String>)> {
     let changes = faults.iter().flat_map(|fault| [fault.from_ns, fault.to_ns]).chain([0, end_ns]);
-    let changes: BTreeSet<u64> = changes.filter(|&time| time <= end_ns).collect();
+    let changes: BTreeSet<u64> = inserted(changes.filter(|&time| time <= end_ns));
     let changes: Vec<u64> = changes.into_iter().collect();
     let is_majority = |healthy: &[String]| {
         healthy.len() > nodes.len() / 2 && node.is_none_or(|node| healthy.iter().any(|one| one == node))

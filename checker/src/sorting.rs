@@ -40,6 +40,13 @@ impl<T> SharedSort<T> for [T] {
     }
 }
 
+/// Collects into a `BTreeMap` or a `BTreeSet`. Their own `collect` contains another copy of the standard sort for each caller.
+pub(crate) fn inserted<T, C: Default + Extend<T>>(items: impl IntoIterator<Item = T>) -> C {
+    let mut all = C::default();
+    all.extend(items);
+    all
+}
+
 #[inline(never)]
 fn sorted_places(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut places: Vec<usize> = (0..count).collect();

@@ -14,6 +14,7 @@ use super::Object;
 use super::findings::{Anomaly, Evidence, Findings};
 use crate::history::{Datum, Operation, Outcome};
 use crate::question::ShapeError;
+use crate::sorting::SharedSort;
 
 pub(super) const COMMIT: &str = "commit_offsets";
 pub(super) const LIST: &str = "list_committed_offsets";
@@ -42,7 +43,7 @@ pub(super) fn judge(
             _ => {}
         }
     }
-    events.sort_unstable_by_key(|&(at, _)| at);
+    events.order_by_key(|&(at, _)| at);
     let mut highest: HashMap<Datum, (i64, &Operation)> = HashMap::new();
     let mut wrong = Vec::new();
     for (_, operation) in events {

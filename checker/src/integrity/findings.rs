@@ -79,6 +79,9 @@ pub(super) struct Evidence<'h> {
     pub(super) sentence: String,
 }
 
+/// A trait object, so that the code which uses it is not compiled again for each caller.
+type Explain<'e, 'h> = Box<dyn FnOnce(&Describer<'h>) -> Evidence<'h> + 'e>;
+
 /// The maximum number of operations that a drawing can show.
 const OPERATIONS_MAX: usize = 24;
 
@@ -92,9 +95,19 @@ impl Findings {
         evidence: impl FnOnce(&Describer<'h>) -> Evidence<'h>,
     ) {
         if count > 0 {
-            let first = || (0, failure(anomaly, object, evidence));
-            self.anomalies.entry(anomaly).or_insert_with(first).0 += count as u64;
+            self.add_some(anomaly, count, object, Box::new(evidence));
         }
+    }
+
+    fn add_some<'h>(
+        &mut self,
+        anomaly: Anomaly,
+        count: usize,
+        object: &Object<'h>,
+        evidence: Explain<'_, 'h>,
+    ) {
+        let first = || (0, failure(anomaly, object, evidence));
+        self.anomalies.entry(anomaly).or_insert_with(first).0 += count as u64;
     }
 
     /// Adds to a figure.
@@ -114,11 +127,7 @@ impl Findings {
     }
 }
 
-fn failure<'h>(
-    anomaly: Anomaly,
-    object: &Object<'h>,
-    evidence: impl FnOnce(&Describer<'h>) -> Evidence<'h>,
-) -> Failure {
+fn failure<'h>(anomaly: Anomaly, object: &Object<'h>, evidence: Explain<'_, 'h>) -> Failure {
     let history = object.history;
     let describer = Describer::of(history, object.operations.iter().copied());
     let Evidence { mut operations, culprit, sentence } = evidence(&describer);

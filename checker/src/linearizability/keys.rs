@@ -118,8 +118,4 @@ impl<'h, M: Model> Key<'h, M> {
         }
         Ok(Key { history, name: keys.names[number], model, places, timed })
     }
-
-    pub(super) fn operation(&self, at: usize) -> &'h Operation {
-        &self.history.operations[self.places[at] as usize]
-    }
 }

@@ -11,7 +11,7 @@ use crate::accesses::accesses;
 use crate::history::{Datum, History, Operation, Outcome as OperationOutcome};
 use crate::models::{ModelKind, Register, Text};
 use crate::question::{Limits, Outcome, ShapeError};
-use crate::sorting::SharedSort;
+use crate::sorting::{SharedSort, inserted};
 
 /// Checks a history whose keys may have held anything at first.
 ///
@@ -96,7 +96,7 @@ fn texts(keys: &Keys<'_>, number: usize) -> Vec<String> {
     appends.remove("");
     let early = gets.into_iter().filter(|&(_, invoked, _)| invoked < first_put);
     let mut texts: Vec<&str> = distinct([""].into_iter().chain(early.map(|(.., found)| found)));
-    let (mut known, mut next): (BTreeSet<&str>, usize) = (texts.iter().copied().collect(), 0);
+    let (mut known, mut next): (BTreeSet<&str>, usize) = (inserted(texts.iter().copied()), 0);
     while let Some(&text) = texts.get(next) {
         let shorter = appends.iter().filter_map(|append| text.strip_suffix(append));
         texts.extend(shorter.filter(|shorter| known.insert(shorter)));

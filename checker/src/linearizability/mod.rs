@@ -21,12 +21,13 @@ mod program;
 mod search;
 mod slots;
 
-use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::consistency::Consistency;
+use crate::failure::Failure;
 use crate::history::{Datum, History};
+use crate::lists::sorted;
 use crate::models::{Model, ModelKind, ModelTask};
 use crate::monitors;
 pub use crate::old_names::linearizability::*;
@@ -56,7 +57,7 @@ pub fn check(
     impl ModelTask for Check<'_> {
         type Output = Result<Outcome, ShapeError>;
 
-        fn run<M: Model>(self, model: impl Fn() -> M + Sync) -> Self::Output {
+        fn run<M: Model>(self, model: &(dyn Fn() -> M + Sync)) -> Self::Output {
             check_with(&self.name, model, self.history, self.limits)
         }
     }
@@ -88,19 +89,65 @@ struct Starts<'i, I, F> {
     initials: &'i (dyn Fn(&Keys<'_>, usize) -> Vec<I> + Sync),
 }
 
+/// The steps of a check that depend on the type of the model. All other steps are compiled only once.
+trait KeyChecker: Sync {
+    fn check(
+        &self,
+        keys: &Keys<'_>,
+        number: usize,
+        threads: usize,
+        limits: &Limits<'_>,
+    ) -> Result<CheckedKey, ShapeError>;
+
+    /// The counterexample of a key with one of its initial values. `found` are the core and the rank of [`SearchEnd::NoOrder`].
+    fn explain(
+        &self,
+        keys: &Keys<'_>,
+        number: usize,
+        initial: usize,
+        found: (Option<&[u32]>, usize),
+        limits: &Limits<'_>,
+    ) -> Result<Failure, ShapeError>;
+}
+
+impl<I, M: Model, F: Fn(&I) -> M + Sync> KeyChecker for Starts<'_, I, F> {
+    fn check(
+        &self,
+        keys: &Keys<'_>,
+        number: usize,
+        threads: usize,
+        limits: &Limits<'_>,
+    ) -> Result<CheckedKey, ShapeError> {
+        let initials = (self.initials)(keys, number);
+        best_of(initials.len(), &|at| check_one(keys, number, (self.model)(&initials[at]), threads, limits))
+    }
+
+    fn explain(
+        &self,
+        keys: &Keys<'_>,
+        number: usize,
+        initial: usize,
+        found: (Option<&[u32]>, usize),
+        limits: &Limits<'_>,
+    ) -> Result<Failure, ShapeError> {
+        let model = (self.model)(&(self.initials)(keys, number)[initial]);
+        Ok(explain::failure(&Key::of(keys, number, model)?, found, limits, limits.out_of_time))
+    }
+}
+
 /// Checks a history in which each key has one of these initial values.
-fn check_from<I, M: Model>(
+fn check_from(
     name: &str,
-    starts: &Starts<'_, I, impl Fn(&I) -> M + Sync>,
+    starts: &dyn KeyChecker,
     history: &History,
     limits: &Limits<'_>,
 ) -> Result<Outcome, ShapeError> {
     let keys = Keys::of(history);
     let threads = limits.threads.clamp(1, keys.len().max(1));
-    let checked = check_keys(&keys, threads, &|number| check_key(&keys, number, starts, threads, limits));
-    let engines: BTreeSet<&str> = checked.iter().flatten().flatten().map(|checked| checked.engine).collect();
+    let checked = check_keys(&keys, threads, &|number| starts.check(&keys, number, threads, limits));
+    let engines = sorted(checked.iter().flatten().flatten().map(|checked| checked.engine));
     let mut outcome = Outcome {
-        engine: engines.into_iter().collect::<Vec<_>>().join("+"),
+        engine: engines.join("+"),
         keys: keys.len(),
         ..Outcome::of(keys.operations, name.to_owned(), Consistency::Linearizable)
     };
@@ -113,10 +160,9 @@ fn check_from<I, M: Model>(
                 outcome.witness.extend(limits.witness.then_some(order));
             }
             Some(Ok(CheckedKey { end: SearchEnd::NoOrder { core, rank, .. }, initial, .. })) => {
-                let initial = &(starts.initials)(&keys, number)[initial];
-                let key = Key::of(&keys, number, (starts.model)(initial))?;
                 outcome.verdict = Verdict::Invalid;
-                outcome.failure = Some(explain::failure(&key, core.as_deref(), rank, limits));
+                outcome.failure =
+                    Some(starts.explain(&keys, number, initial, (core.as_deref(), rank), limits)?);
                 outcome.reason = None;
                 outcome.witness.clear();
                 return Ok(outcome);
@@ -147,7 +193,7 @@ struct CheckedKey {
 }
 
 /// Checks all keys. After a violation, later keys are skipped, so the first violated key is always the one that is
-/// reported. `check` is a trait object, so that the code for threads is not compiled again for each model.
+/// reported.
 fn check_keys(
     keys: &Keys<'_>,
     threads: usize,
@@ -179,12 +225,9 @@ fn check_keys(
 }
 
 /// Tries the initial values of a key until one explains it. If none does, the one that explains the longest part counts.
-fn check_key<I, M: Model>(
-    keys: &Keys<'_>,
-    number: usize,
-    starts: &Starts<'_, I, impl Fn(&I) -> M>,
-    threads: usize,
-    limits: &Limits<'_>,
+fn best_of(
+    initials: usize,
+    check: &dyn Fn(usize) -> Result<(&'static str, SearchEnd), ShapeError>,
 ) -> Result<CheckedKey, ShapeError> {
     let rank = |checked: &CheckedKey| match checked.end {
         SearchEnd::Linearized(_) => (2, 0),
@@ -192,8 +235,8 @@ fn check_key<I, M: Model>(
         SearchEnd::NoOrder { rank, .. } => (0, rank),
     };
     let mut best: Option<CheckedKey> = None;
-    for (initial, value) in (starts.initials)(keys, number).iter().enumerate() {
-        let (engine, end) = check_one(keys, number, (starts.model)(value), threads, limits)?;
+    for initial in 0..initials {
+        let (engine, end) = check(initial)?;
         let checked = CheckedKey { engine, end, initial };
         if best.as_ref().is_none_or(|best| rank(&checked) > rank(best)) {
             best = Some(checked);

@@ -25,6 +25,7 @@ use std::str::FromStr;
 use hashbrown::HashSet;
 
 use crate::history::{Datum, History, Operation, Outcome};
+use crate::sorting::inserted;
 
 pub use crate::old_names::models::*;
 pub use counter::Counter;
@@ -48,7 +49,7 @@ pub(crate) trait ModelTask {
     type Output;
 
     /// `model` creates one instance for each key.
-    fn run<M: Model>(self, model: impl Fn() -> M + Sync) -> Self::Output;
+    fn run<M: Model>(self, model: &(dyn Fn() -> M + Sync)) -> Self::Output;
 }
 
 /// The built-in models.
@@ -181,9 +182,9 @@ const LOG: &[&str] = &[
 impl ModelKind {
     /// Guesses the model of a history from the names and results of its operations.
     pub fn of(history: &History) -> Option<ModelKind> {
-        let used: BTreeSet<_> = history.operations.iter().map(|operation| operation.f).collect();
+        let used: BTreeSet<_> = inserted(history.operations.iter().map(|operation| operation.f));
         let names: BTreeSet<&str> =
-            history.names().filter(|(name, _)| used.contains(name)).map(|(_, text)| text).collect();
+            inserted(history.names().filter(|(name, _)| used.contains(name)).map(|(_, text)| text));
         let only = |all: &[&str]| names.iter().all(|name| all.contains(name));
         let has = |name: &str| names.contains(name);
         let first_read = || {
@@ -276,29 +277,28 @@ impl ModelKind {
     /// Calls `task` with the constructor of this model. Registers hold `initial` at first. `None` if there
     /// is no single object (transactions), or if the order of operations does not matter.
     pub(crate) fn instantiate<T: ModelTask>(self, initial: Datum, task: T) -> Option<T::Output> {
-        // Each closure is compiled for itself, so similar models share one.
         let sequence = |kind| move || Sequence::new(kind);
         let lock = |kind| move || OwnedLock::new(kind);
         let mutex = |is_reentrant, is_fenced| lock(LockKind::Mutex { is_reentrant, is_fenced });
         Some(match self {
-            ModelKind::Register => task.run(|| Register::new(false, initial)),
-            ModelKind::CasRegister => task.run(|| Register::new(true, initial)),
-            ModelKind::Kv => task.run(Text::default),
-            ModelKind::MultiRegister => task.run(|| Registers::new(initial)),
-            ModelKind::Mutex => task.run(|| Semaphore::new(1)),
-            ModelKind::OwnerMutex => task.run(mutex(false, false)),
-            ModelKind::ReentrantMutex => task.run(mutex(true, false)),
-            ModelKind::FencedMutex => task.run(mutex(false, true)),
-            ModelKind::ReentrantFencedMutex => task.run(mutex(true, true)),
-            ModelKind::Semaphore(permits) => task.run(|| Semaphore::new(permits)),
-            ModelKind::OwnerSemaphore(permits) => task.run(lock(LockKind::Semaphore(permits))),
-            ModelKind::Counter => task.run(|| Counter),
-            ModelKind::Number => task.run(|| NumberRegister::new(initial)),
-            ModelKind::Set => task.run(Set::default),
-            ModelKind::Queue => task.run(sequence(SequenceKind::Queue)),
-            ModelKind::Stack => task.run(sequence(SequenceKind::Stack)),
-            ModelKind::List => task.run(sequence(SequenceKind::List)),
-            ModelKind::Etcd => task.run(Etcd::default),
+            ModelKind::Register => task.run(&|| Register::new(false, initial)),
+            ModelKind::CasRegister => task.run(&|| Register::new(true, initial)),
+            ModelKind::Kv => task.run(&Text::default),
+            ModelKind::MultiRegister => task.run(&|| Registers::new(initial)),
+            ModelKind::Mutex => task.run(&|| Semaphore::new(1)),
+            ModelKind::OwnerMutex => task.run(&mutex(false, false)),
+            ModelKind::ReentrantMutex => task.run(&mutex(true, false)),
+            ModelKind::FencedMutex => task.run(&mutex(false, true)),
+            ModelKind::ReentrantFencedMutex => task.run(&mutex(true, true)),
+            ModelKind::Semaphore(permits) => task.run(&|| Semaphore::new(permits)),
+            ModelKind::OwnerSemaphore(permits) => task.run(&lock(LockKind::Semaphore(permits))),
+            ModelKind::Counter => task.run(&|| Counter),
+            ModelKind::Number => task.run(&|| NumberRegister::new(initial)),
+            ModelKind::Set => task.run(&Set::default),
+            ModelKind::Queue => task.run(&sequence(SequenceKind::Queue)),
+            ModelKind::Stack => task.run(&sequence(SequenceKind::Stack)),
+            ModelKind::List => task.run(&sequence(SequenceKind::List)),
+            ModelKind::Etcd => task.run(&Etcd::default),
             ModelKind::Append
             | ModelKind::RwRegister
             | ModelKind::Bank

@@ -97,7 +97,7 @@ impl<'t, C> OrderBuilder<'t, C> {
     /// Adds the call after all calls that were added with `push`.
     pub(super) fn push(&mut self, at: u32) {
         self.latest = self.latest.max(self.timed[at as usize].invoked);
-        debug_assert!(self.latest <= self.timed[at as usize].deadline(), "call {at} has to be done by then");
+        assert!(self.latest <= self.timed[at as usize].deadline(), "call {at} has to be done by then");
         self.positions.push((self.latest, at));
     }
 

@@ -6,7 +6,7 @@ use super::call::{Call, Method, Step};
 use crate::describe::Describer;
 use crate::failure::{Failure, FailureOperation, shortened};
 use crate::history::{History, Outcome};
-use crate::sorting::SharedSort;
+use crate::sorting::{SharedSort, inserted};
 
 /// A cause comes before the anomalies that follow from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,7 +100,7 @@ impl<'h> Findings<'h> {
     }
 
     pub(super) fn counts(&self) -> BTreeMap<String, u64> {
-        self.0.iter().map(|(anomaly, finding)| (anomaly.name().to_owned(), finding.count)).collect()
+        inserted(self.0.iter().map(|(anomaly, finding)| (anomaly.name().to_owned(), finding.count)))
     }
 
     /// Draws the first anomaly. The anomalies of watches are independent of each other, so each of them gets a sentence.

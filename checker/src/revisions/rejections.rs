@@ -10,6 +10,7 @@ use super::real_time::RealTime;
 use super::store::{State, Store};
 use crate::history::{Datum, Outcome};
 use crate::question::ShapeError;
+use crate::sorting::inserted;
 
 /// A lease or a role. It is granted once, and does not expire.
 struct Lifetime<'h> {
@@ -171,7 +172,7 @@ const PERMISSION_DENIED: &str = "permission denied";
 fn check_permissions<'h>(calls: &'h [Call<'h>], findings: &mut Findings<'h>) -> Result<(), ShapeError> {
     let roles = lifetimes(calls, [Method::UserGrantRole, Method::RoleDelete], "role")?;
     let mut roles: BTreeMap<u32, Lifetime<'h>> =
-        roles.into_values().map(|role| (role.grant.start(), role)).collect();
+        inserted(roles.into_values().map(|role| (role.grant.start(), role)));
     let enabled = calls.iter().find(|call| call.step.method == Method::AuthEnable && call.has_succeeded());
     let is_judged =
         |call: &&Call<'_>| call.is_kv() && call.operation.outcome == Outcome::Ok && !call.is_serializable();

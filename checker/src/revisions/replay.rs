@@ -13,7 +13,7 @@ use super::real_time::RealTime;
 use super::sightings::{Sighting, Sightings};
 use super::store::{Mismatch, State, Store, Version};
 use super::streams::Coverage;
-use crate::sorting::SharedSort;
+use crate::sorting::{SharedSort, inserted};
 
 /// After a few anomalies, the store no longer is that of any member. Later anomalies would only hide the cause.
 const ANOMALIES_MAX: u64 = 100;
@@ -64,7 +64,7 @@ impl<'h> Replay<'h> {
         };
         let mut answered: Vec<&Call<'_>> = calls.iter().filter(is_answer).collect();
         answered.order_by_key(|call| (call.revision, !call.has_written, call.end()));
-        let mut revisions: BTreeSet<i64> = answered.iter().map(|call| call.revision).collect();
+        let mut revisions: BTreeSet<i64> = inserted(answered.iter().map(|call| call.revision));
         revisions.extend(sightings.by_revision.keys());
         let (mut rest, mut next) = (&answered[..], 2);
         for revision in revisions {

@@ -17,11 +17,10 @@ use crate::question::{Limits, ShapeError};
 /// Steps between two checks of the time limit.
 const STEPS_PER_CHECK: u64 = 1 << 12;
 
-struct Candidate<C> {
+struct Candidate {
     /// The position in the history.
     position: u32,
     key: u32,
-    call: C,
     is_read: bool,
     is_optional: bool,
     needs: Option<u32>,
@@ -30,19 +29,61 @@ struct Candidate<C> {
     predecessors: u32,
 }
 
-struct Search<'h, M: Model> {
+/// The models of all keys. The search depends only on the type of their states, so it is not compiled again for each model.
+trait Objects<T> {
+    fn initial(&self, key: u32) -> T;
+    /// Adds the operation at this position, which follows the last one. Keys are numbered in order of appearance.
+    fn add(&mut self, history: &History, position: u32, key: u32) -> Result<Candidate, String>;
+    fn step(&self, state: &T, next: &Candidate) -> Option<T>;
+    fn number(&self, key: u32, state: &T) -> Option<u32>;
+}
+
+struct Models<'m, M: Model> {
+    new: &'m dyn Fn() -> M,
+    by_key: Vec<M>,
+    /// By the position in the history.
+    calls: Vec<M::Call>,
+}
+
+impl<M: Model> Objects<M::State> for Models<'_, M> {
+    fn initial(&self, key: u32) -> M::State {
+        self.by_key[key as usize].initial()
+    }
+
+    fn add(&mut self, history: &History, position: u32, key: u32) -> Result<Candidate, String> {
+        if key as usize == self.by_key.len() {
+            self.by_key.push((self.new)());
+        }
+        let (model, operation) = (&mut self.by_key[key as usize], &history.operations[position as usize]);
+        let call = model.call(history, operation)?;
+        let (is_read, needs, makes) = (model.is_read(&call), model.needs(&call), model.makes(&call));
+        let is_optional = operation.outcome == Outcome::Info;
+        self.calls.push(call);
+        Ok(Candidate { position, key, is_read, is_optional, needs, makes, predecessors: 0 })
+    }
+
+    fn step(&self, state: &M::State, next: &Candidate) -> Option<M::State> {
+        self.by_key[next.key as usize].step(state, &self.calls[next.position as usize])
+    }
+
+    fn number(&self, key: u32, state: &M::State) -> Option<u32> {
+        self.by_key[key as usize].number(state)
+    }
+}
+
+struct Search<'h, T> {
     history: &'h History,
-    models: Vec<M>,
-    sessions: Vec<Vec<Candidate<M::Call>>>,
+    objects: &'h mut dyn Objects<T>,
+    sessions: Vec<Vec<Candidate>>,
     /// For each operation, those of other processes that must come after it: session and number.
     successors: HashMap<u32, Vec<(u32, u32)>>,
     /// How many operations of each session are in the order.
     progress: Vec<u32>,
-    states: Vec<M::State>,
+    states: Vec<T>,
     /// For each state of each key: how many remaining operations need it, and how many make it.
     counts: Vec<HashMap<u32, (u32, u32)>>,
     /// The current order: the session of each operation, and the previous state of its key if the operation changed it.
-    trail: Vec<(u32, Option<M::State>)>,
+    trail: Vec<(u32, Option<T>)>,
     /// Remaining operations that certainly took effect.
     left: usize,
     seen: HashSet<u128>,
@@ -63,18 +104,24 @@ pub(super) struct OrderSearch<'a> {
 impl ModelTask for OrderSearch<'_> {
     type Output = Result<Decision, ShapeError>;
 
-    fn run<M: Model>(self, model: impl Fn() -> M + Sync) -> Self::Output {
-        let mut search = Search::of(self.history, &model)?;
+    fn run<M: Model>(self, model: &(dyn Fn() -> M + Sync)) -> Self::Output {
+        self.search(&mut Models { new: model, by_key: Vec::new(), calls: Vec::new() })
+    }
+}
+
+impl OrderSearch<'_> {
+    fn search<T: Hash>(self, objects: &mut dyn Objects<T>) -> Result<Decision, ShapeError> {
+        let mut search = Search::of(self.history, objects)?;
         search.add_constraints(self.constraints);
         Ok(search.run(self.limits))
     }
 }
 
-impl<'h, M: Model> Search<'h, M> {
-    fn of(history: &'h History, model: &dyn Fn() -> M) -> Result<Search<'h, M>, ShapeError> {
+impl<'h, T: Hash> Search<'h, T> {
+    fn of(history: &'h History, objects: &'h mut dyn Objects<T>) -> Result<Search<'h, T>, ShapeError> {
         let mut search = Search {
             history,
-            models: Vec::new(),
+            objects,
             sessions: Vec::new(),
             successors: HashMap::new(),
             progress: Vec::new(),
@@ -91,19 +138,15 @@ impl<'h, M: Model> Search<'h, M> {
         let mut session_of: HashMap<u64, usize> = HashMap::new();
         for (operation, position) in history.operations.iter().zip(0..) {
             let key = *keys.entry(operation.key).or_insert_with(|| {
-                search.models.push(model());
                 search.counts.push(HashMap::new());
-                search.models.len() as u32 - 1
+                search.counts.len() as u32 - 1
             });
-            let model = &mut search.models[key as usize];
-            let shaped = model.call(history, operation);
-            let call = shaped.map_err(|message| ShapeError { line: operation.line(), message })?;
-            let is_read = model.is_read(&call);
-            let is_optional = operation.outcome == Outcome::Info;
+            let shaped = search.objects.add(history, position, key);
+            let candidate = shaped.map_err(|message| ShapeError { line: operation.line(), message })?;
+            let Candidate { is_read, is_optional, mut needs, makes, .. } = candidate;
             if operation.outcome == Outcome::Fail || is_optional && is_read {
                 continue;
             }
-            let (mut needs, makes) = (model.needs(&call), model.makes(&call));
             if is_optional {
                 search.needed_by_unknown.extend(needs.take().map(|state| (key, state)));
             }
@@ -115,12 +158,10 @@ impl<'h, M: Model> Search<'h, M> {
                 search.sessions.len() - 1
             });
             search.left += usize::from(!is_optional);
-            let candidate =
-                Candidate { position, key, call, is_read, is_optional, needs, makes, predecessors: 0 };
-            search.sessions[session].push(candidate);
+            search.sessions[session].push(Candidate { needs, ..candidate });
         }
         search.progress = vec![0; search.sessions.len()];
-        search.states = search.models.iter().map(Model::initial).collect();
+        search.states = (0..keys.len() as u32).map(|key| search.objects.initial(key)).collect();
         Ok(search)
     }
 
@@ -174,18 +215,17 @@ impl<'h, M: Model> Search<'h, M> {
         Decision::Valid
     }
 
-    fn next(&self, session: u32) -> Option<&Candidate<M::Call>> {
+    fn next(&self, session: u32) -> Option<&Candidate> {
         self.sessions[session as usize].get(self.progress[session as usize] as usize)
     }
 
     fn take_reads(&mut self) {
         let mut waiting: Vec<u32> = (0..self.sessions.len() as u32).collect();
         while let Some(session) = waiting.pop() {
-            let is_possible = |next: &Candidate<M::Call>| {
-                let model = &self.models[next.key as usize];
+            let is_possible = |next: &Candidate| {
                 next.is_read
                     && next.predecessors == 0
-                    && model.step(&self.states[next.key as usize], &next.call).is_some()
+                    && self.objects.step(&self.states[next.key as usize], next).is_some()
             };
             if self.next(session).is_some_and(is_possible) {
                 waiting.push(session);
@@ -199,7 +239,7 @@ impl<'h, M: Model> Search<'h, M> {
     fn choices(&self) -> Vec<u32> {
         let all = 0..self.sessions.len() as u32;
         let possible = all.filter(|&session| self.is_possible_next(session));
-        // A sort with a closure would be compiled again for each model.
+        // A sort with a closure would be compiled again for each type of state.
         let mut choices = Vec::from_iter(possible.map(|session| (u32::MAX - self.urgency(session), session)));
         choices.sort_unstable();
         choices.into_iter().map(|(_, session)| session).collect()
@@ -215,8 +255,8 @@ impl<'h, M: Model> Search<'h, M> {
         let Some(next) = self.next(session).filter(|next| !next.is_read && next.predecessors == 0) else {
             return false;
         };
-        let (model, state) = (&self.models[next.key as usize], &self.states[next.key as usize]);
-        let Some(after) = model.step(state, &next.call) else {
+        let state = &self.states[next.key as usize];
+        let Some(after) = self.objects.step(state, next) else {
             return false;
         };
         // An operation with unknown outcome is useful only if another one needs the state that it makes.
@@ -228,7 +268,7 @@ impl<'h, M: Model> Search<'h, M> {
         {
             return false;
         }
-        let (before, after) = (model.number(state), model.number(&after));
+        let (before, after) = (self.objects.number(next.key, state), self.objects.number(next.key, &after));
         let own = u32::from(next.needs.is_some() && next.needs == before);
         let is_lost = |&(needed, makers): &(u32, u32)| needed > own && makers == 0;
         before == after || !counts(before).is_some_and(is_lost)
@@ -240,7 +280,7 @@ impl<'h, M: Model> Search<'h, M> {
         let next = &self.sessions[session as usize][self.progress[session as usize] as usize];
         let (key, position, is_read) = (next.key, next.position, next.is_read);
         let state = &self.states[key as usize];
-        let after = self.models[key as usize].step(state, &next.call).expect("the operation is possible");
+        let after = self.objects.step(state, next).expect("the operation is possible");
         self.left -= usize::from(!next.is_optional);
         count(&mut self.counts[key as usize], (next.needs, next.makes), |count| *count -= 1);
         let before = (!is_read).then(|| self.change(key, after));
@@ -273,7 +313,7 @@ impl<'h, M: Model> Search<'h, M> {
     }
 
     /// Changes the state of a key. Returns the previous one.
-    fn change(&mut self, key: u32, state: M::State) -> M::State {
+    fn change(&mut self, key: u32, state: T) -> T {
         self.hash ^= self.mixed(&(key, &self.states[key as usize]));
         let before = std::mem::replace(&mut self.states[key as usize], state);
         self.hash ^= self.mixed(&(key, &self.states[key as usize]));

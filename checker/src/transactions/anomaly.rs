@@ -9,6 +9,7 @@ use std::fmt;
 
 use crate::consistency::Consistency;
 use crate::failure::Failure;
+use crate::sorting::inserted;
 
 /// An anomaly, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -219,7 +220,7 @@ impl Anomalies {
 
     /// How often each anomaly occurred, by name.
     pub(super) fn counts(&self) -> BTreeMap<String, u64> {
-        self.0.iter().map(|(anomaly, &(count, _))| (anomaly.to_string(), count)).collect()
+        inserted(self.0.iter().map(|(anomaly, &(count, _))| (anomaly.to_string(), count)))
     }
 
     /// The evidence for the worst anomaly that `consistency` forbids. Of those that are about an order, the shortest cycle is the easiest to

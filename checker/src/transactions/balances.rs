@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::history::{History, Operation, Outcome};
-use crate::sorting::SharedSort;
+use crate::sorting::{SharedSort, inserted};
 
 /// The transfers of one account, as prefix sums of what they added and took.
 #[derive(Default)]
@@ -47,7 +47,7 @@ pub(super) fn contradiction(
 ) -> Option<(String, [usize; 2])> {
     let named = reads.iter().flat_map(|(_, balances)| balances.keys());
     let mut accounts: BTreeMap<String, Account> =
-        named.map(|name| (name.clone(), Account::default())).collect();
+        inserted(named.map(|name| (name.clone(), Account::default())));
     let transfers = history.operations.iter().filter(|operation| may_have_moved(history, operation));
     for operation in transfers {
         let (from, to, amount) = transfer(history, operation)?;

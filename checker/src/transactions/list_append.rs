@@ -143,7 +143,10 @@ impl<'t> List<'t> {
     }
 
     fn is_prefix(&self, read: &Read) -> bool {
-        self.order.starts_with(self.seen(read))
+        let seen = self.seen(read);
+        // Without an early exit, the compiler compares several elements at once.
+        seen.len() <= self.order.len()
+            && seen.iter().zip(self.order.iter()).fold(true, |all, (one, other)| all & (one == other))
     }
 
     fn show(&self, value: Datum) -> String {

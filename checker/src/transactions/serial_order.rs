@@ -13,6 +13,7 @@ use super::Initial;
 use super::graph::Graph;
 use super::micro_ops::Transactions;
 use crate::history::{Datum, Outcome};
+use crate::sorting::inserted;
 
 /// The committed transactions in an order that respects all edges of `graph`.
 pub(super) fn find(
@@ -31,7 +32,7 @@ pub(super) fn find(
     };
     let mut registers = initial.map(|initial| Registers::of(transactions, initial));
     let free = (0..nodes).filter(|&node| predecessors[node as usize] == 0);
-    let mut ready: BTreeSet<(u32, Reverse<u32>)> = free.map(|node| (deadline(node), Reverse(node))).collect();
+    let mut ready: BTreeSet<(u32, Reverse<u32>)> = inserted(free.map(|node| (deadline(node), Reverse(node))));
     let (mut order, mut left) = (Vec::new(), nodes);
     while left > 0 {
         let is_transaction = |node: u32| is_committed.get(node as usize).copied().unwrap_or(false);

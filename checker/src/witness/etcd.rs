@@ -1,5 +1,6 @@
 //! The simplest model of etcd: a list of all changes, which is scanned for every request.
 
+use crate::sorting::SharedSort;
 use serde_json::{Map, Value, json};
 
 /// The initial state: a list of changes `[revision, "put" or "delete", key, value, lease]`, a list of leases, and the revision
@@ -116,7 +117,7 @@ fn found(state: &Value, range: &Value, revision: u64) -> Option<Value> {
     };
     let keys = keys_at(state, if requested == 0 { revision } else { requested })?;
     let mut items: Vec<(&String, &Value)> = keys.iter().filter(|(key, _)| is_included(key)).collect();
-    items.sort_unstable_by_key(|&(key, _)| key);
+    items.order_by_key(|&(key, _)| key);
     let count = items.len();
     let limit = range["limit"].as_u64()?;
     let shown = if limit == 0 { count } else { count.min(limit as usize) };
@@ -141,7 +142,7 @@ fn matches_watch(state: &Value, argument: &Value, result: &Value) -> Option<bool
     }
     // A watch may receive the changes of one revision in any order.
     let by_revision = |changes: &mut Vec<Value>| {
-        changes.sort_by_key(|change| (change[0].as_u64(), change[2].to_string()));
+        changes.order_by_key(|change| (change[0].as_u64(), change[2].to_string()));
     };
     let mut result = result["changes"].as_array()?.clone();
     let is_ordered = result.is_sorted_by_key(|change| change[0].as_u64());

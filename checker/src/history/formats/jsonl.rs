@@ -223,6 +223,7 @@ impl<'t> Scanner<'t> {
     }
 
     /// A string without escapes.
+    #[inline(always)]
     fn text(&mut self) -> Option<&'t [u8]> {
         self.expect(b'"')?;
         let rest = &self.text[self.at..];
@@ -232,14 +233,17 @@ impl<'t> Scanner<'t> {
     }
 
     /// An unsigned integer of at most [`DIGITS_MAX`] digits. If there is none, the position stays.
+    #[inline(always)]
     fn unsigned(&mut self) -> Option<u64> {
         self.skip_spaces();
         let start = self.at;
-        let mut number = 0u64;
-        while let Some(digit @ b'0'..=b'9') = self.peek() {
+        // A local position stays in a register.
+        let (mut number, mut end) = (0u64, start);
+        while let Some(digit @ b'0'..=b'9') = self.text.get(end).copied() {
             number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
-            self.at += 1;
+            end += 1;
         }
+        self.at = end;
         let is_number = match self.at - start {
             0 => false,
             1 => true,

@@ -33,6 +33,7 @@ use super::order;
 use super::recorded_event::RecordedEvent;
 use super::values::Datum;
 use crate::lines::ParseError;
+use crate::sorting::SharedSort;
 use etcd_report::EtcdReport;
 use events::Events;
 pub use field_names::FieldMap;
@@ -331,7 +332,7 @@ impl Reader {
             return Err(no_event());
         }
         if !events.names.guesses.is_empty() {
-            events.names.guesses.sort_unstable();
+            events.names.guesses.order();
             notices.push(format!("reading {}", events.names.guesses.join(", ")));
         }
         let unused = events.unused.listed(&history.values);

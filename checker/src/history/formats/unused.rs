@@ -11,6 +11,7 @@ use super::super::{EventKind, RecordedEvent};
 use super::field_names::plain;
 use super::{names, times};
 use crate::lines::ParseError;
+use crate::sorting::SharedSort;
 
 /// No real history has more names of fields.
 pub(super) const FIELDS_MAX: usize = 1000;
@@ -168,7 +169,7 @@ impl UnusedFields {
     pub(super) fn listed(&self, values: &Values) -> Option<String> {
         let shown = |field: &Field| format!("`{}`", values.shown_name(field.name));
         let mut names: Vec<String> = self.fields.iter().map(shown).collect();
-        names.sort_unstable();
+        names.order();
         if names.len() > LISTED_MAX {
             names.truncate(LISTED_MAX);
             names.push("…".into());

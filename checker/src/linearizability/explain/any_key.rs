@@ -1,12 +1,15 @@
 //! A key without the type of its model.
 //!
-//! Naming an anomaly takes much code and little time. With this type, that code is compiled once, and not once for each model.
+//! Explaining a violation takes much code, but spends its time in the searches. With this type, that code is compiled once, and not once for each model.
 
+use super::orders::{self, Longest};
+use super::shrink::Subset;
 use crate::describe::Describer;
 use crate::history::{Datum, History, Operation};
 use crate::linearizability::keys::Key;
+use crate::linearizability::search::{Bounds, SearchEnd, search};
 use crate::models::{Access, ElementEffect, Model, TextEffect};
-use crate::monitors::Timed;
+use crate::monitors::{CounterCall, Decision, Timed};
 
 /// See [`Key`].
 pub(super) struct AnyKey<'k, 'h> {
@@ -44,6 +47,30 @@ pub(super) trait Calls {
     fn element_effect(&self, at: usize) -> ElementEffect;
     fn text_effect(&self, at: usize) -> Option<TextEffect>;
     fn accesses(&self, at: usize) -> Option<Vec<Access>>;
+    fn counter_call(&self, at: usize) -> Option<CounterCall>;
+    fn number_range(&self) -> (i64, i64);
+    fn shown_initial(&self) -> String;
+    /// The calls of a subset. With `hides_values`, they are as if only the values of the subset had ever existed.
+    fn part(&self, subset: &Subset, hides_values: bool) -> Box<dyn Part + '_>;
+}
+
+/// Some calls of a key, as a history of their own. A *place* is an index into these calls.
+pub(super) trait Part {
+    /// See [`Model::decide`].
+    fn decide(&self) -> Option<Decision>;
+    fn search(&self, bounds: &Bounds<'_>) -> (SearchEnd, u64);
+    fn element_effect(&self, place: usize) -> ElementEffect;
+    /// Whether the call at this place differs from the call `at` of the key.
+    fn differs(&self, place: usize, at: usize) -> bool;
+    /// The longest valid orders, with their states as text. Each comes with the [`Model::refusal`] of the key's call `culprit` at its end.
+    fn longest_orders(&self, culprit: usize) -> Vec<ShownOrder>;
+}
+
+pub(super) type ShownOrder = (Longest<String>, Option<&'static str>);
+
+struct PartOf<'k, 'h, M: Model> {
+    key: &'k Key<'h, M>,
+    timed: Vec<Timed<M::Call>>,
 }
 
 impl<M: Model> Calls for Key<'_, M> {
@@ -69,5 +96,58 @@ impl<M: Model> Calls for Key<'_, M> {
 
     fn accesses(&self, at: usize) -> Option<Vec<Access>> {
         self.model.accesses(&self.timed[at].call)
+    }
+
+    fn counter_call(&self, at: usize) -> Option<CounterCall> {
+        self.model.counter_call(&self.timed[at].call)
+    }
+
+    fn number_range(&self) -> (i64, i64) {
+        self.model.number_range()
+    }
+
+    fn shown_initial(&self) -> String {
+        self.model.show(self.history, &self.model.initial())
+    }
+
+    fn part(&self, subset: &Subset, hides_values: bool) -> Box<dyn Part + '_> {
+        let is_gone = |value: Datum| subset.values.binary_search(&value).is_err();
+        let call = |&at: &usize| {
+            let timed = &self.timed[at];
+            let call = match hides_values {
+                true => self.model.without_elements(&timed.call, &is_gone),
+                false => timed.call.clone(),
+            };
+            Timed { completed: timed.completed.filter(|&at| at <= subset.end), ..timed.with(call) }
+        };
+        Box::new(PartOf { key: self, timed: subset.kept.iter().map(call).collect() })
+    }
+}
+
+impl<M: Model> Part for PartOf<'_, '_, M> {
+    fn decide(&self) -> Option<Decision> {
+        Some(self.key.model.decide(&self.timed)?.1)
+    }
+
+    fn search(&self, bounds: &Bounds<'_>) -> (SearchEnd, u64) {
+        search(&self.key.model, &self.timed, bounds)
+    }
+
+    fn element_effect(&self, place: usize) -> ElementEffect {
+        self.key.model.element_effect(&self.timed[place].call)
+    }
+
+    fn differs(&self, place: usize, at: usize) -> bool {
+        self.timed[place].call != self.key.timed[at].call
+    }
+
+    fn longest_orders(&self, culprit: usize) -> Vec<ShownOrder> {
+        let Key { model, history, timed, .. } = self.key;
+        let (initial, mut shown) = (model.initial(), Vec::new());
+        for order in orders::longest(model, &self.timed) {
+            let refusal = model.refusal(order.end(&initial), &timed[culprit].call);
+            shown.push((order.shown(&|state| model.show(history, state)), refusal));
+        }
+        shown
     }
 }

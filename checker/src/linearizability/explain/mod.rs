@@ -60,7 +60,7 @@ use crate::history::Datum;
 use crate::models::{ElementEffect, Model};
 use crate::question::Limits;
 use crate::sorting::SharedSort;
-use any_key::AnyKey;
+use any_key::{AnyKey, ShownOrder};
 use orders::Longest;
 use shrink::Shrunk;
 
@@ -81,6 +81,8 @@ struct Counterexample<'k, 'h> {
     values: &'k [Datum],
     describer: Describer<'h>,
     culprit: usize,
+    /// The initial state as text.
+    initial: String,
     /// What the culprit does without the values that were left out.
     culprit_effect: Option<ElementEffect>,
 }
@@ -140,19 +142,17 @@ impl Counterexample<'_, '_> {
     }
 
     /// What the model itself says about the state at the end of one of the longest orders.
-    fn refusal<M: Model>(&self, key: &Key<'_, M>, orders: &[Longest<M::State>]) -> Option<Finding> {
+    fn refusal(&self, orders: &[ShownOrder]) -> Option<Finding> {
         let is_culprit = |&at: &usize| self.kept[at] == self.culprit;
-        let order = orders.iter().find(|order| order.stuck.iter().any(is_culprit))?;
-        let initial = key.model.initial();
-        let state = order.steps.last().map_or(&initial, |(_, state)| state);
-        let name = key.model.refusal(state, &key.timed[self.culprit].call)?;
+        let (order, name) = orders.iter().find(|(order, _)| order.stuck.iter().any(is_culprit))?;
+        let (key, name) = (self.key, (*name)?);
         let culprit = self.operation(self.culprit);
         let object = self.describer.object(key.operation(self.culprit));
         // Who held the lock at that time does not matter, and may not be part of the counterexample.
         if key.history.f(key.operation(self.culprit)) == "release" {
             return Some((name, format!("{culprit}, but this client did not hold it")));
         }
-        let state = shortened(key.model.show(key.history, state));
+        let state = shortened(order.end(&self.initial).clone());
         Some((name, format!("{culprit}, but {object} was {state}")))
     }
 
@@ -192,22 +192,18 @@ impl Counterexample<'_, '_> {
     }
 
     /// Converts an order for the report; `None` if it contains operations that are not shown.
-    fn shown_order<M: Model>(
+    fn shown_order(
         &self,
-        key: &Key<'_, M>,
-        shrunk: &Shrunk<M::Call>,
+        shrunk: &Shrunk<'_>,
         shown: &[usize],
-        longest: &Longest<M::State>,
+        longest: &Longest<String>,
     ) -> Option<LongestOrder> {
         let place = |at: usize| shown.binary_search(&at).ok();
-        let step = |(at, state): &(usize, M::State)| {
-            Some(OrderStep { operation: place(*at)?, state: key.model.show(key.history, state) })
-        };
-        let initial = key.model.initial();
-        let last = longest.steps.last().map_or(&initial, |(_, state)| state);
+        let step =
+            |(at, state): &(usize, String)| Some(OrderStep { operation: place(*at)?, state: state.clone() });
         let stuck = |&at: &usize| {
-            let effect = key.model.element_effect(&shrunk.timed[at].call);
-            let reason = self.obstacle(key.model.show(key.history, last), shrunk.kept[at], effect);
+            let effect = shrunk.calls.element_effect(at);
+            let reason = self.obstacle(longest.end(&self.initial).clone(), shrunk.kept[at], effect);
             Some(Stuck { operation: place(at)?, reason })
         };
         Some(LongestOrder {
@@ -219,18 +215,18 @@ impl Counterexample<'_, '_> {
 
 /// The counterexample for a key that is not linearizable. `core` are a few operations that are not linearizable by
 /// themselves, if they are known. `rank` is the number of completed operations that can be ordered.
+/// The counterexample gets no smaller once `is_spent` is true.
 pub(super) fn failure<M: Model>(
     key: &Key<'_, M>,
-    core: Option<&[u32]>,
-    rank: usize,
+    (core, rank): (Option<&[u32]>, usize),
     limits: &Limits<'_>,
+    is_spent: &dyn Fn() -> bool,
 ) -> Failure {
-    failure_until(key, (core, rank), limits, limits.out_of_time)
+    failure_of_any(&AnyKey::of(key), (core, rank), limits, is_spent)
 }
 
-/// Like [`failure`], but the counterexample gets no smaller once `is_spent` is true.
-pub(super) fn failure_until<M: Model>(
-    key: &Key<'_, M>,
+fn failure_of_any(
+    key: &AnyKey<'_, '_>,
     (core, rank): (Option<&[u32]>, usize),
     limits: &Limits<'_>,
     is_spent: &dyn Fn() -> bool,
@@ -239,19 +235,20 @@ pub(super) fn failure_until<M: Model>(
         return failure;
     }
     let shrunk = shrink::shrink(key, (core, rank), limits.memory_bytes, is_spent);
-    let (any_key, culprit) = (AnyKey::of(key), shrunk.culprit);
+    let culprit = shrunk.culprit;
     let place = shrunk.kept.iter().position(|&at| at == culprit);
     let found = Counterexample {
-        key: &any_key,
+        key,
         kept: &shrunk.kept,
         values: &shrunk.values,
-        describer: any_key.describer(&shrunk.kept),
+        describer: key.describer(&shrunk.kept),
         culprit,
-        culprit_effect: place.map(|place| key.model.element_effect(&shrunk.timed[place].call)),
+        initial: key.calls.shown_initial(),
+        culprit_effect: place.map(|place| shrunk.calls.element_effect(place)),
     };
     let shown = shown(&found);
-    let orders = orders::longest(&key.model, &shrunk.timed);
-    let (anomaly, sentence) = found.refusal(key, &orders).unwrap_or_else(|| found.anomaly());
+    let orders = shrunk.calls.longest_orders(culprit);
+    let (anomaly, sentence) = found.refusal(&orders).unwrap_or_else(|| found.anomaly());
     let mut operations: Vec<FailureOperation> = shown
         .iter()
         .map(|&place| FailureOperation::of(key.history, key.operation(shrunk.kept[place])))
@@ -260,7 +257,7 @@ pub(super) fn failure_until<M: Model>(
         operations[place].culprit = true;
     }
     let orders: Vec<LongestOrder> =
-        orders.iter().filter_map(|longest| found.shown_order(key, &shrunk, &shown, longest)).collect();
+        orders.iter().filter_map(|(longest, _)| found.shown_order(&shrunk, &shown, longest)).collect();
     if orders.is_empty() {
         for (number, place) in shrunk.order.iter().enumerate() {
             if let Ok(place) = shown.binary_search(place) {
@@ -280,7 +277,7 @@ pub(super) fn failure_until<M: Model>(
         before: shrunk
             .has_hidden_values
             .then(|| "Reads are shown without the values that do not matter.".to_owned()),
-        initial: Some(key.model.show(key.history, &key.model.initial())),
+        initial: Some(found.initial),
         operations,
         orders,
         relations: Vec::new(),

@@ -8,8 +8,6 @@ use super::any_key::AnyKey;
 use crate::accesses::failed_writer;
 use crate::failure::{Failure, FailureOperation, LongestOrder, Stuck};
 use crate::history::Datum;
-use crate::linearizability::keys::Key;
-use crate::models::Model;
 use crate::monitors::{CounterCall, Timed};
 use crate::sorting::SharedSort;
 
@@ -20,17 +18,10 @@ const PAIRS_MAX: usize = 200;
 const NUMBER_MAX: u64 = 1 << 30;
 
 /// `None` if the state is not a number, or if the sums do not show the violation.
-pub(super) fn failure<M: Model>(key: &Key<'_, M>) -> Option<Failure> {
-    let timed = key.timed.iter().map(|timed| Some(timed.with(key.model.counter_call(&timed.call)?)));
-    let timed = timed.collect::<Option<_>>()?;
-    failure_of_sums(&AnyKey::of(key), timed, key.model.number_range())
-}
-
-fn failure_of_sums(
-    key: &AnyKey<'_, '_>,
-    timed: Vec<Timed<CounterCall>>,
-    bounds: (i64, i64),
-) -> Option<Failure> {
+pub(super) fn failure(key: &AnyKey<'_, '_>) -> Option<Failure> {
+    let timed = key.timed.iter().enumerate().map(|(at, timed)| Some(timed.with(key.calls.counter_call(at)?)));
+    let timed: Vec<Timed<CounterCall>> = timed.collect::<Option<_>>()?;
+    let bounds = key.calls.number_range();
     let mut reads: Vec<(u32, usize, i64)> = Vec::new();
     let (mut completed, mut invoked) = (Vec::new(), Vec::new());
     for (at, timed) in timed.iter().enumerate() {

@@ -4,6 +4,7 @@
 //! orders, so this tries every order of a few calls.
 
 use std::collections::HashSet;
+use std::hash::Hash;
 
 use crate::models::Model;
 use crate::monitors::Timed;
@@ -25,13 +26,29 @@ pub(super) struct Longest<T> {
     pub(super) stuck: Vec<usize>,
 }
 
-struct Walk<'a, M: Model> {
-    model: &'a M,
-    timed: &'a [Timed<M::Call>],
-    visited: HashSet<(u64, M::State)>,
-    steps: Vec<(usize, M::State)>,
+impl<T> Longest<T> {
+    /// The state after all steps.
+    pub(super) fn end<'a>(&'a self, initial: &'a T) -> &'a T {
+        self.steps.last().map_or(initial, |(_, state)| state)
+    }
+
+    pub(super) fn shown(self, show: &dyn Fn(&T) -> String) -> Longest<String> {
+        Longest {
+            steps: self.steps.iter().map(|(at, state)| (*at, show(state))).collect(),
+            stuck: self.stuck,
+        }
+    }
+}
+
+/// It depends only on the type of the state, which most models share.
+struct Walk<'a, T> {
+    /// [`Model::step`] of the call at an index.
+    step: &'a dyn Fn(&T, usize) -> Option<T>,
+    timed: &'a [Timed<()>],
+    visited: HashSet<(u64, T)>,
+    steps: Vec<(usize, T)>,
     /// The orders that were found, each with the set of its calls.
-    found: Vec<(u64, Longest<M::State>)>,
+    found: Vec<(u64, Longest<T>)>,
 }
 
 /// The longest valid orders of `timed`. Each contains different calls. Empty if there are too many calls.
@@ -39,14 +56,18 @@ pub(super) fn longest<M: Model>(model: &M, timed: &[Timed<M::Call>]) -> Vec<Long
     if timed.len() > CALLS_MAX {
         return Vec::new();
     }
-    let mut walk = Walk { model, timed, visited: HashSet::new(), steps: Vec::new(), found: Vec::new() };
-    walk.go_on(0, &model.initial());
-    let Walk { found, .. } = walk;
-    found.into_iter().map(|(_, longest)| longest).collect()
+    let step = &|state: &M::State, at: usize| model.step(state, &timed[at].call);
+    let timed = &Vec::from_iter(timed.iter().map(|timed| timed.with(())));
+    Walk { step, timed, visited: HashSet::new(), steps: Vec::new(), found: Vec::new() }.run(&model.initial())
 }
 
-impl<M: Model> Walk<'_, M> {
-    fn go_on(&mut self, placed: u64, state: &M::State) {
+impl<T: Clone + Eq + Hash> Walk<'_, T> {
+    fn run(mut self, initial: &T) -> Vec<Longest<T>> {
+        self.go_on(0, initial);
+        self.found.into_iter().map(|(_, longest)| longest).collect()
+    }
+
+    fn go_on(&mut self, placed: u64, state: &T) {
         if self.visited.len() >= CONFIGURATIONS_MAX || !self.visited.insert((placed, state.clone())) {
             return;
         }
@@ -54,7 +75,7 @@ impl<M: Model> Walk<'_, M> {
         let deadline = unplaced.clone().map(|at| self.timed[at].deadline()).min().unwrap_or(0);
         let (mut stuck, mut is_longest) = (Vec::new(), true);
         for at in unplaced.filter(|&at| self.timed[at].invoked <= deadline) {
-            let Some(next) = self.model.step(state, &self.timed[at].call) else {
+            let Some(next) = (self.step)(state, at) else {
                 stuck.push(at);
                 continue;
             };

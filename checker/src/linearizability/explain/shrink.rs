@@ -13,13 +13,12 @@
 
 use hashbrown::HashMap;
 
-use super::super::search::{Bounds, SearchEnd, search};
+use super::super::search::{Bounds, SearchEnd};
+use super::any_key::{AnyKey, Part};
 use super::sources::Sources;
 use crate::history::Datum;
-use crate::linearizability::keys::Key;
 use crate::lists::sorted;
 use crate::models::ElementEffect::{Insert, Observe, Opaque, Remove, RemoveUnknown};
-use crate::models::Model;
 use crate::monitors::{Decision, Timed};
 use crate::sorting::SharedSort;
 
@@ -44,11 +43,11 @@ const MONITORED_MIN: usize = 2000;
 const QUICK_STEPS: u64 = 10_000;
 
 /// A part of a key's history that is not linearizable.
-pub(super) struct Shrunk<C> {
+pub(super) struct Shrunk<'k> {
     /// The indices of its operations, in order of invocation.
     pub(super) kept: Vec<usize>,
     /// The same operations as calls, without the values that were left out.
-    pub(super) timed: Vec<Timed<C>>,
+    pub(super) calls: Box<dyn Part + 'k>,
     /// The operation after whose completion there is no valid order.
     pub(super) culprit: usize,
     /// The longest valid order that the search met, as indices into `kept`; empty for a long history.
@@ -62,12 +61,12 @@ pub(super) struct Shrunk<C> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Subset {
-    kept: Vec<usize>,
+pub(super) struct Subset {
+    pub(super) kept: Vec<usize>,
     /// The remaining values of a collection, in ascending order; empty for other objects.
-    values: Vec<Datum>,
+    pub(super) values: Vec<Datum>,
     /// Completions after this position are ignored.
-    end: u32,
+    pub(super) end: u32,
 }
 
 enum Rule {
@@ -83,9 +82,9 @@ enum Item {
     Value(Datum),
 }
 
-struct Shrink<'k, 'l, M: Model> {
-    model: &'k M,
-    timed: &'k [Timed<M::Call>],
+struct Shrink<'k, 'l> {
+    key: &'k AnyKey<'k, 'k>,
+    timed: &'k [Timed<()>],
     rule: Rule,
     memory_bytes: usize,
     out_of_time: &'l dyn Fn() -> bool,
@@ -99,19 +98,18 @@ struct Shrink<'k, 'l, M: Model> {
 
 /// Shrinks a key that is not linearizable, but of which `rank` completed operations can be ordered. `core` are a few
 /// operations that are not linearizable by themselves, if they are known.
-pub(super) fn shrink<M: Model>(
-    key: &Key<'_, M>,
+pub(super) fn shrink<'k>(
+    key: &'k AnyKey<'k, 'k>,
     (core, rank): (Option<&[u32]>, usize),
     memory_bytes: Option<usize>,
     out_of_time: &dyn Fn() -> bool,
-) -> Shrunk<M::Call> {
-    let (model, timed) = (&key.model, &key.timed[..]);
-    let rule = Rule::of(model, timed);
+) -> Shrunk<'k> {
+    let (timed, rule) = (&key.timed, Rule::of(key));
     let sources = HashMap::new();
     let tried = HashMap::new();
     let memory_bytes = memory_bytes.unwrap_or(usize::MAX);
     let mut shrink =
-        Shrink { model, timed, rule, memory_bytes, out_of_time, steps: 0, examined: 0, sources, tried };
+        Shrink { key, timed, rule, memory_bytes, out_of_time, steps: 0, examined: 0, sources, tried };
     let mut subset = shrink.start(core, rank);
     let mut minimal = shrink.drop_items(&mut subset);
     if matches!(shrink.rule, Rule::Values) && subset.end != u32::MAX {
@@ -123,33 +121,25 @@ pub(super) fn shrink<M: Model>(
     let minimal = minimal && !matches!(shrink.rule, Rule::Reads) && shrink.each_is_needed(&subset);
     let culprit = shrink.culprit(&subset);
     let calls = shrink.calls(&subset);
-    let order = match shrink.search(&calls, STEPS_MAX) {
+    let order = match shrink.search(&*calls, STEPS_MAX) {
         SearchEnd::NoOrder { order, .. } => order.into_iter().map(|place| place as usize).collect(),
         SearchEnd::Linearized(_) | SearchEnd::GaveUp { .. } => Vec::new(),
     };
-    let has_hidden_values = subset.kept.iter().zip(&calls).any(|(&at, left)| left.call != timed[at].call);
-    Shrunk {
-        timed: calls,
-        kept: subset.kept,
-        culprit,
-        order,
-        values: subset.values,
-        has_hidden_values,
-        minimal,
-    }
+    let has_hidden_values = subset.kept.iter().enumerate().any(|(place, &at)| calls.differs(place, at));
+    Shrunk { calls, kept: subset.kept, culprit, order, values: subset.values, has_hidden_values, minimal }
 }
 
 impl Rule {
-    fn of<M: Model>(model: &M, timed: &[Timed<M::Call>]) -> Rule {
-        if let Some(sources) = Sources::of(model, timed) {
+    fn of(key: &AnyKey<'_, '_>) -> Rule {
+        if let Some(sources) = Sources::of(key) {
             return Rule::Sources(sources);
         }
-        let is_whole = |timed: &Timed<M::Call>| model.element_effect(&timed.call) == Opaque;
-        if timed.iter().any(is_whole) { Rule::Reads } else { Rule::Values }
+        let is_whole = |at| key.calls.element_effect(at) == Opaque;
+        if (0..key.timed.len()).any(is_whole) { Rule::Reads } else { Rule::Values }
     }
 }
 
-impl<M: Model> Shrink<'_, '_, M> {
+impl<'k> Shrink<'k, '_> {
     /// A first subset that fails. A smaller one saves work.
     fn start(&mut self, core: Option<&[u32]>, rank: usize) -> Subset {
         if let Some(core) = core {
@@ -197,7 +187,7 @@ impl<M: Model> Shrink<'_, '_, M> {
         let reads = sorted(calls.iter().copied());
         let mut subset = Subset { kept: Vec::new(), values, end: u32::MAX };
         subset.kept = (0..self.timed.len())
-            .filter(|&at| match self.model.element_effect(&self.timed[at].call) {
+            .filter(|&at| match self.key.calls.element_effect(at) {
                 Insert(value) | Remove(value) => subset.values.binary_search(&value).is_ok(),
                 Observe(_) => reads.binary_search(&at).is_ok(),
                 RemoveUnknown | Opaque => true,
@@ -211,12 +201,11 @@ impl<M: Model> Shrink<'_, '_, M> {
         let Rule::Sources(sources) = &self.rule else {
             return &[];
         };
-        let (model, timed) = (self.model, self.timed);
-        self.sources.entry(at).or_insert_with(|| sources.of_call(model, timed, at))
+        self.sources.entry(at).or_insert_with(|| sources.of_call(self.key, at))
     }
 
     fn values_of(&self, at: usize) -> Vec<Datum> {
-        match self.model.element_effect(&self.timed[at].call) {
+        match self.key.calls.element_effect(at) {
             Insert(value) | Remove(value) => vec![value],
             Observe(values) => values,
             RemoveUnknown | Opaque => Vec::new(),
@@ -232,7 +221,7 @@ impl<M: Model> Shrink<'_, '_, M> {
             let start = rank.saturating_sub(before);
             let from = completions.get(start).map_or(0, |&first| self.timed[first].invoked);
             let last = self.timed[completions[end - 1]].deadline();
-            let is_near = |timed: &Timed<M::Call>| {
+            let is_near = |timed: &Timed<()>| {
                 timed.invoked < last && timed.completed.is_some_and(|completed| completed >= from)
             };
             let calls: Vec<usize> = (0..self.timed.len()).filter(|&at| is_near(&self.timed[at])).collect();
@@ -278,7 +267,6 @@ impl<M: Model> Shrink<'_, '_, M> {
 
     /// The completed operations among these, in order of completion.
     fn completions(&self, calls: impl Iterator<Item = usize>) -> Vec<usize> {
-        // Pairs need no closure to be sorted, so all models share the code of this sort.
         let mut completions: Vec<_> = calls.filter_map(|at| Some((self.timed[at].completed?, at))).collect();
         completions.order();
         completions.into_iter().map(|(_, at)| at).collect()
@@ -290,7 +278,7 @@ impl<M: Model> Shrink<'_, '_, M> {
         let began = |&at: &usize| {
             let timed = &self.timed[at];
             // A pending read has no result yet.
-            timed.invoked < end && (timed.deadline() <= end || !self.model.is_read(&timed.call))
+            timed.invoked < end && (timed.deadline() <= end || !self.key.calls.is_read(at))
         };
         let kept: Vec<usize> = (0..self.timed.len()).filter(began).collect();
         let has_values = matches!(self.rule, Rule::Values);
@@ -298,17 +286,8 @@ impl<M: Model> Shrink<'_, '_, M> {
         Subset { kept, values, end }
     }
 
-    fn calls(&self, subset: &Subset) -> Vec<Timed<M::Call>> {
-        let is_gone = |value: Datum| subset.values.binary_search(&value).is_err();
-        let call = |&at: &usize| {
-            let timed = &self.timed[at];
-            let call = match self.rule {
-                Rule::Values => self.model.without_elements(&timed.call, &is_gone),
-                Rule::Sources(_) | Rule::Reads => timed.call.clone(),
-            };
-            Timed { completed: timed.completed.filter(|&at| at <= subset.end), ..timed.with(call) }
-        };
-        subset.kept.iter().map(call).collect()
+    fn calls(&self, subset: &Subset) -> Box<dyn Part + 'k> {
+        self.key.calls.part(subset, matches!(self.rule, Rule::Values))
     }
 
     /// Whether the subset is not linearizable; `None` if a limit was reached.
@@ -326,8 +305,8 @@ impl<M: Model> Shrink<'_, '_, M> {
     fn has_no_order(&mut self, subset: &Subset) -> Option<bool> {
         self.examined += subset.kept.len();
         let calls = self.calls(subset);
-        if calls.len() >= MONITORED_MIN
-            && let Some((_, decision)) = self.model.decide(&calls)
+        if subset.kept.len() >= MONITORED_MIN
+            && let Some(decision) = calls.decide()
         {
             return Some(matches!(decision, Decision::Violation(_)));
         }
@@ -336,19 +315,19 @@ impl<M: Model> Shrink<'_, '_, M> {
             SearchEnd::Linearized(_) => Some(false),
             SearchEnd::GaveUp { .. } => None,
         };
-        has_no_order(self.search(&calls, QUICK_STEPS)).or_else(|| match self.model.decide(&calls) {
-            Some((_, decision)) => Some(matches!(decision, Decision::Violation(_))),
-            None => has_no_order(self.search(&calls, STEPS_MAX)),
+        has_no_order(self.search(&*calls, QUICK_STEPS)).or_else(|| match calls.decide() {
+            Some(decision) => Some(matches!(decision, Decision::Violation(_))),
+            None => has_no_order(self.search(&*calls, STEPS_MAX)),
         })
     }
 
-    fn search(&mut self, calls: &[Timed<M::Call>], steps: u64) -> SearchEnd {
+    fn search(&mut self, calls: &dyn Part, steps: u64) -> SearchEnd {
         let bounds = Bounds {
             out_of_time: self.out_of_time,
             memory_bytes: self.memory_bytes,
             steps: steps.min(STEPS_MAX.saturating_sub(self.steps)),
         };
-        let (found, steps) = search(self.model, calls, &bounds);
+        let (found, steps) = calls.search(&bounds);
         self.steps += steps;
         found
     }
@@ -411,9 +390,9 @@ impl<M: Model> Shrink<'_, '_, M> {
         let calls = subset.kept.iter().copied().filter(|&at| match self.rule {
             Rule::Sources(_) => true,
             Rule::Values => {
-                matches!(self.model.element_effect(&self.timed[at].call), Observe(_))
+                matches!(self.key.calls.element_effect(at), Observe(_))
             }
-            Rule::Reads => self.model.is_read(&self.timed[at].call),
+            Rule::Reads => self.key.calls.is_read(at),
         });
         subset.values.iter().map(|&value| Item::Value(value)).chain(calls.map(Item::Call)).collect()
     }
@@ -433,7 +412,7 @@ impl<M: Model> Shrink<'_, '_, M> {
         values.sort_unstable();
         let mut rest = subset.clone();
         rest.values.retain(|value| values.binary_search(value).is_err());
-        rest.kept.retain(|&at| match self.model.element_effect(&self.timed[at].call) {
+        rest.kept.retain(|&at| match self.key.calls.element_effect(at) {
             Insert(value) | Remove(value) => values.binary_search(&value).is_err(),
             Observe(_) | RemoveUnknown | Opaque => calls.binary_search(&at).is_err(),
         });
@@ -463,14 +442,14 @@ impl<M: Model> Shrink<'_, '_, M> {
     fn drop_unknown_takes(&self, subset: &mut Subset) {
         let mut put_more_often: HashMap<Datum, i64> = HashMap::new();
         for &at in &subset.kept {
-            match self.model.element_effect(&self.timed[at].call) {
+            match self.key.calls.element_effect(at) {
                 Insert(value) => *put_more_often.entry(value).or_default() += 1,
                 Remove(value) => *put_more_often.entry(value).or_default() -= 1,
                 Observe(_) | RemoveUnknown | Opaque => {}
             }
         }
         if put_more_often.values().all(|&more| more <= 0) {
-            subset.kept.retain(|&at| self.model.element_effect(&self.timed[at].call) != RemoveUnknown);
+            subset.kept.retain(|&at| self.key.calls.element_effect(at) != RemoveUnknown);
         }
     }
 

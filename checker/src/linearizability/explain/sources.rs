@@ -6,8 +6,7 @@
 
 use hashbrown::HashMap;
 
-use crate::models::Model;
-use crate::monitors::Timed;
+use super::any_key::AnyKey;
 use crate::sorting::SharedSort;
 
 /// All calls that make a state, by state.
@@ -30,16 +29,12 @@ struct Makers {
 
 impl Sources {
     /// `None` if the model does not say what some call makes, or what some read observed.
-    pub(super) fn of<M: Model>(model: &M, timed: &[Timed<M::Call>]) -> Option<Sources> {
-        let mut sources = Sources {
-            makers: HashMap::new(),
-            over: Vec::new(),
-            initial: Some(model.number(&model.initial())?),
-        };
-        for (at, timed) in timed.iter().enumerate() {
-            let Some(made) = model.makes(&timed.call) else {
-                let says_what = timed.completed.is_none() || model.needs(&timed.call).is_some();
-                if model.is_read(&timed.call) && says_what {
+    pub(super) fn of(key: &AnyKey<'_, '_>) -> Option<Sources> {
+        let mut sources = Sources { makers: HashMap::new(), over: Vec::new(), initial: Some(key.initial?) };
+        for (at, timed) in key.timed.iter().enumerate() {
+            let Some(made) = key.calls.makes(at) else {
+                let says_what = timed.completed.is_none() || key.calls.needs(at).is_some();
+                if key.calls.is_read(at) && says_what {
                     continue;
                 }
                 return None;
@@ -67,9 +62,9 @@ impl Sources {
     /// All calls whose state the call at `at` may have observed. If there is none, the closest one: the last that was
     /// invoked before the call completed, or else the first of all. Without it the call would look like a phantom read,
     /// which is another anomaly.
-    pub(super) fn of_call<M: Model>(&self, model: &M, timed: &[Timed<M::Call>], at: usize) -> Vec<usize> {
-        let own = &timed[at];
-        let Some(needed) = model.needs(&own.call) else {
+    pub(super) fn of_call(&self, key: &AnyKey<'_, '_>, at: usize) -> Vec<usize> {
+        let (timed, own) = (&key.timed, &key.timed[at]);
+        let Some(needed) = key.calls.needs(at) else {
             return Vec::new();
         };
         let before = self.over.partition_point(|&(completed, _)| completed < own.invoked);

@@ -45,7 +45,9 @@ pub(super) fn failure<'a, 'p>(
     let known = if searched.model.table.is_some() { None } else { part.with_table(EXPLAINING_TABLE)? };
     let known = known.unwrap_or(searched);
     let failure = match &known.model.table {
-        Some(table) if table.has_all_hints() => explain::failure(&known, core.as_deref(), rank, limits),
+        Some(table) if table.has_all_hints() => {
+            explain::failure(&known, (core.as_deref(), rank), limits, limits.out_of_time)
+        }
         table => {
             let reads =
                 table.as_ref().map_or_else(|| known.model.reads.clone(), |table| table.reads().collect());
@@ -86,9 +88,9 @@ impl<'a, 'p> Explaining<'_, 'a, 'p> {
             let limits = Limits { out_of_time: &|| true, ..*limits };
             explain::failure(
                 &self.window(0, Steps::new(self.part.program, 0, self.reads.clone())),
-                None,
-                ends.len() - 1,
+                (None, ends.len() - 1),
                 &limits,
+                limits.out_of_time,
             )
         })
     }
@@ -118,7 +120,7 @@ impl<'a, 'p> Explaining<'_, 'a, 'p> {
         let mut failure = loop {
             let reads = window.timed.iter().map(|timed| timed.call).filter(|call| !changing.contains(call));
             window.model = Steps::new(program, initial, reads.collect());
-            let failure = explain::failure_until(&window, (None, rank), limits, &|| self.is_spent());
+            let failure = explain::failure(&window, (None, rank), limits, &|| self.is_spent());
             if !window.model.has_changing_read() {
                 break failure;
             }

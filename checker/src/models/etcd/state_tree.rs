@@ -11,6 +11,7 @@ use hashbrown::HashMap;
 
 use super::request::{Change, Condition, Found, Key, KeyRange, Range, Request, Response, Step, StepResult};
 use crate::history::{Datum, History};
+use crate::sorting::SharedSort;
 
 #[derive(Debug, Clone, PartialEq)]
 struct Entry {
@@ -206,8 +207,8 @@ impl State {
             return false;
         };
         let (before, mut observed) = (&left[..rest], left[rest..].iter().collect::<Vec<_>>());
-        changed.sort_by(|one, other| one.key.cmp(&other.key));
-        observed.sort_by(|one, other| one.key.cmp(&other.key));
+        changed.order_by(|one, other| one.key.cmp(&other.key));
+        observed.order_by(|one, other| one.key.cmp(&other.key));
         *left = before;
         changed == observed
     }

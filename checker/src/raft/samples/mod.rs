@@ -21,6 +21,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::lines::{self, ParseError};
+use crate::sorting::inserted;
 use crate::trace::Role;
 use coverage::Coverage;
 pub use events::{events, situations};
@@ -256,7 +257,7 @@ pub fn check(answers: &mut dyn Iterator<Item = Answer>, circumstances: &Circumst
     }
     let is_timed = !circumstances.catch_up.is_zero();
     let (mut timing, mut stability) = (Timing::new(circumstances), Stability::new(circumstances));
-    let mut samples: BTreeMap<String, u64> = nodes.iter().map(|node| (node.clone(), 0)).collect();
+    let mut samples: BTreeMap<String, u64> = inserted(nodes.iter().map(|node| (node.clone(), 0)));
     let (mut parts, mut coverage) = (BTreeSet::new(), Coverage::default());
     for answer in answers {
         samples.get_mut(&answer.node).into_iter().for_each(|count| *count += 1);
@@ -288,7 +289,7 @@ pub fn check(answers: &mut dyn Iterator<Item = Answer>, circumstances: &Circumst
     let all = Promise::ALL.iter().map(|&(promise, _)| promise);
     let made = all.filter(|&one| promises.has(one) && has_parts(one) && is_possible(one));
     let seen_shares: BTreeMap<Promise, f64> =
-        made.map(|one| (one, (100.0 * coverage.share(one, circumstances)).floor() / 100.0)).collect();
+        inserted(made.map(|one| (one, (100.0 * coverage.share(one, circumstances)).floor() / 100.0)));
     let (checked, blind) = seen_shares.keys().partition(|one| seen_shares[one] >= SEEN_MIN);
     Outcome {
         samples,

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::{Answer, Circumstances, Disturbance, Harm, Promise, Sample, Violations};
 use crate::liveness::{self, AffectedSpan};
+use crate::sorting::SharedSort;
 use crate::trace::Role;
 
 /// A node that needs longer for an answer may not have run meanwhile.
@@ -276,6 +277,6 @@ fn disagreement(own: &Sample, leader: &Answer) -> Option<String> {
 
 fn sorted(sample: &Sample) -> Option<String> {
     let mut members = sample.members.clone()?;
-    members.sort();
+    members.order();
     Some(members.join(", "))
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::{Circumstances, Invariant, TRACES, examine};
 use crate::lines::ParseError;
+use crate::sorting::inserted;
 use crate::trace::{TraceBody, TraceEvent, VOTE_NAMES, parse_line};
 use crate::verdict::Verdict;
 
@@ -169,9 +170,9 @@ fn wrong_index(event: &TraceBody) -> Option<String> {
 /// Checks the traces of all nodes of one cluster, by their names.
 pub fn check(traces: BTreeMap<String, RecordedTrace>) -> Findings {
     let unused: BTreeSet<String> =
-        traces.values().flat_map(|trace| &trace.unused).map(|name| format!("`{name:.40}`")).collect();
+        inserted(traces.values().flat_map(|trace| &trace.unused).map(|name| format!("`{name:.40}`")));
     let unused = Vec::from_iter(unused.into_iter().take(UNUSED_MAX)).join(", ");
-    let traces: BTreeMap<_, _> = traces.into_iter().map(|(name, trace)| (name, trace.events)).collect();
+    let traces: BTreeMap<_, _> = inserted(traces.into_iter().map(|(name, trace)| (name, trace.events)));
     let (outcome, comparisons, kinds) = examine(&traces, &Circumstances::default());
     let count = |invariant: Invariant| comparisons[invariant as usize];
     let violations = Vec::from_iter(outcome.violations.into_iter().map(|violation| LocatedViolation {
