@@ -258,6 +258,8 @@ impl Case {
     ///
     /// # Errors
     /// A message that begins with `line:column: `.
+    // The caller's crate compiles an inline function. So the large parser costs no time in this crate, which is fully optimized.
+    #[inline]
     pub fn parse(text: &str) -> Result<Case, String> {
         #[derive(Deserialize)]
         struct Head {

@@ -4,7 +4,7 @@
 //! operation of a cell represents the others. The grid gets coarser until the number of points fits the budget.
 //! The slowest operations of the whole run are always shown.
 
-use std::collections::HashMap;
+use hashbrown::{HashMap, HashSet};
 
 use super::Operation;
 
@@ -39,8 +39,8 @@ pub(crate) fn points(operations: &[Operation], end_ns: u64, budget: usize, kept:
         points = slowest_per_cell(points.into_iter(), operations, end_ns, coarseness);
         coarseness *= 1.2;
     }
-    let drawn: std::collections::HashSet<usize> = points.iter().map(|point| point.operation).collect();
-    let missing = kept.iter().filter(|at| !drawn.contains(at) && operations[**at].completed_ns().is_some());
+    let drawn: HashSet<usize> = points.iter().map(|point| point.operation).collect();
+    let missing = kept.iter().filter(|at| !drawn.contains(*at) && operations[**at].completed_ns().is_some());
     points.extend(missing.map(|&operation| Point { operation, count: 1 }));
     // Operations of an open loop may start in another order than planned.
     points.sort_unstable_by_key(|point| (operations[point.operation].invoked_ns, point.operation));

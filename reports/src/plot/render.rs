@@ -2,9 +2,9 @@
 //!
 //! Plotters uses whole pixels, so a scene is painted at [`SCALE`] times its size, which also suits high-resolution screens.
 
-use std::collections::HashMap;
 use std::sync::LazyLock;
 
+use hashbrown::HashMap;
 use plotters::backend::{BitMapBackend, DrawingBackend};
 use plotters::drawing::DrawingAreaErrorKind;
 use plotters::prelude::{Circle, DrawingArea, IntoDrawingArea, PathElement, Polygon, RGBColor, Rectangle};
@@ -58,26 +58,50 @@ pub(crate) fn png(scene: &Scene) -> Result<Vec<u8>, RenderError> {
 /// The 256 most frequent colours, and for each pixel the index of the nearest one. A plot has few colours besides the shades at the
 /// edges of its texts, so nobody sees the difference, and the file has a third of the size.
 fn with_palette(pixels: &[u8]) -> (Vec<u8>, Vec<u8>) {
-    let (pixels, _) = pixels.as_chunks::<3>();
+    let runs = runs(pixels);
     let mut counts: HashMap<[u8; 3], usize> = HashMap::new();
-    for run in pixels.chunk_by(|left, right| left == right) {
-        *counts.entry(run[0]).or_default() += run.len();
+    for &(color, length) in &runs {
+        *counts.entry(color).or_default() += length;
     }
     let mut colors: Vec<([u8; 3], usize)> = counts.into_iter().collect();
     colors.order_by_key(|&(color, count)| (std::cmp::Reverse(count), color));
     let colors: Vec<[u8; 3]> = colors.into_iter().map(|(color, _)| color).collect();
     let palette = &colors[..colors.len().min(256)];
-    let distance = |one: &[u8; 3], other: &[u8; 3]| -> u32 {
-        one.iter().zip(other).map(|(one, other)| u32::from(one.abs_diff(*other)).pow(2)).sum()
+    let distance = |one: &[u8; 3], other: &[u8; 3]| {
+        let apart = |channel: usize| i32::from(one[channel]) - i32::from(other[channel]);
+        let (red, green, blue) = (apart(0), apart(1), apart(2));
+        red * red + green * green + blue * blue
     };
     let nearest = |color: &[u8; 3]| {
         let near = (0..palette.len()).min_by_key(|&index| distance(&palette[index], color));
         near.map_or(0, |index| index as u8)
     };
     let indexes: HashMap<[u8; 3], u8> = colors.iter().map(|color| (*color, nearest(color))).collect();
-    let runs = pixels.chunk_by(|left, right| left == right);
-    let indexes = runs.flat_map(|run| std::iter::repeat_n(indexes[&run[0]], run.len())).collect();
-    (palette.as_flattened().to_vec(), indexes)
+    let (mut picture, mut start) = (vec![0; pixels.len() / 3], 0);
+    for (color, length) in runs {
+        // Most pixels are the background, whose index is 0.
+        if color != palette[0] {
+            picture[start..start + length].fill(indexes[&color]);
+        }
+        start += length;
+    }
+    (palette.as_flattened().to_vec(), picture)
+}
+
+/// The colour and the length of each run of equal pixels. A plot has millions of pixels, so long runs are compared in blocks.
+fn runs(mut pixels: &[u8]) -> Vec<([u8; 3], usize)> {
+    let mut runs = Vec::new();
+    while let [red, green, blue, ..] = *pixels {
+        let mut end = 3;
+        while end < pixels.len() && pixels[end] == red && pixels[end + 1] == green && pixels[end + 2] == blue
+        {
+            let block = end.min(48);
+            end += if pixels[end..].starts_with(&pixels[..block]) { block } else { 3 };
+        }
+        runs.push(([red, green, blue], end / 3));
+        pixels = &pixels[end..];
+    }
+    runs
 }
 
 pub(crate) fn text_width(text: &str, size: f64) -> f64 {
@@ -171,6 +195,13 @@ fn stroked(paint: Paint, width: f64) -> ShapeStyle {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn runs_of_every_length_end_at_the_first_other_pixel() {
+        let expected = Vec::from_iter((1..100u8).map(|length| ([7, 7, length % 2], usize::from(length))));
+        let pixels = Vec::from_iter(expected.iter().flat_map(|(color, length)| color.repeat(*length)));
+        assert_eq!(runs(&pixels), expected);
+    }
 
     #[test]
     fn a_picture_keeps_its_frequent_colours_and_gets_the_nearest_for_the_others() {

@@ -83,6 +83,8 @@ pub enum ServeError {
 ///
 /// # Errors
 /// If the store, the address or the token cannot be used.
+// The caller's crate compiles an inline function. So the generic code of the web server is not optimized, which saves build time.
+#[inline]
 pub fn serve(
     settings: &Settings,
     ready: impl FnOnce(SocketAddr),
@@ -121,6 +123,7 @@ fn is_plain(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'~')
 }
 
+#[inline]
 fn router(server: Arc<Server>) -> Router {
     Router::new()
         .route("/", get(list::page))
