@@ -1,6 +1,8 @@
 //! The two promises of `docs/compatibility.md`, held against what the releases really printed and stored. `tests/releases/README.md` says how
 //! that data was made. The test of their command lines is `tests/releases/command_lines.rs`.
 
+mod nights;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -25,7 +27,8 @@ use crate::node::{Connection, Running, wait_for};
 const FIRST: &str = "4b444a4";
 const SECOND: &str = "3367b60";
 const THIRD: &str = "d5153fe";
-const RELEASES: [&str; 3] = [FIRST, SECOND, THIRD];
+const FOURTH: &str = "0fb9686c";
+const RELEASES: [&str; 4] = [FIRST, SECOND, THIRD, FOURTH];
 
 /// A copy of what one release has written.
 struct Stored(TempDir);
@@ -203,6 +206,8 @@ fn a_run_opens_with_all_operations_and_faults() {
         (SECOND, "exact", 0),
         (THIRD, "valid", 0),
         (THIRD, "invalid", 1),
+        (FOURTH, "valid", 0),
+        (FOURTH, "invalid", 1),
     ];
     at_once(&runs, |&(release, name, code)| {
         let (stored, run) = (Stored::by(release), format!("runs/{name}/latest"));
@@ -434,9 +439,9 @@ fn run_http_store(stored: &Stored, flags: &str) -> Option<Ended> {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_description_still_describes_its_system() {
-    let copies =
-        ["consul", "nomad", "dqlite", "ovsdb", "mongodb", "rafture"].map(|name| format!("like/{name}.toml"));
-    for (release, more) in [(SECOND, &[][..]), (THIRD, &copies[..])] {
+    let copies = ["consul", "nomad", "dqlite", "ovsdb", "mongodb", "rafture", "vault", "kafka"]
+        .map(|name| format!("like/{name}.toml"));
+    for (release, more) in [(SECOND, &[][..]), (THIRD, &copies[..6]), (FOURTH, &copies[..])] {
         let stored = Stored::by(release);
         let files = ["init.toml", "store.toml", "stale-store.toml", "own-client.toml"];
         for file in files.into_iter().chain(more.iter().map(String::as_str)) {
