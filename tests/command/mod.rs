@@ -50,12 +50,16 @@ pub(crate) fn run(store: &Path, arguments: &str) -> (i32, Value) {
 
 /// Like [`run`], or `None` if this machine does not have what the run needs.
 pub(crate) fn run_if_possible(store: &Path, arguments: &[&str]) -> Option<(i32, Value)> {
+    try_run(store, arguments).inspect_err(|lack| skip(lack)).ok()
+}
+
+/// Like [`run`], or what this machine lacks for the run.
+pub(crate) fn try_run(store: &Path, arguments: &[&str]) -> Result<(i32, Value), String> {
     let ended = run_in(store, arguments);
     if ended.code == 4 && ended.err.contains("cannot run here") {
-        skip(ended.err.trim_end());
-        return None;
+        return Err(ended.err);
     }
-    Some(results(&ended))
+    Ok(results(&ended))
 }
 
 fn results(ended: &Ended) -> (i32, Value) {

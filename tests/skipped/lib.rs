@@ -7,7 +7,9 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::process::parent_id;
 use std::panic::Location;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+const REQUIRE_ALL: &str = "RAFTURE_REQUIRE_ALL";
 
 /// Records that the calling test, or a part of it, is skipped. The caller then returns. A thread that a test starts needs the name
 /// of the test's thread, because that is the name in the list.
@@ -16,9 +18,28 @@ use std::path::PathBuf;
 /// If `RAFTURE_REQUIRE_ALL` is set, as in CI.
 #[track_caller]
 pub fn skip(reason: &str) {
+    skip_if_allowed(reason, std::env::var_os(REQUIRE_ALL).is_none());
+}
+
+/// The path of a file or folder of the public data, which is beside the repository. If it is missing, the calling test is skipped.
+///
+/// # Panics
+/// If it is missing, and `RAFTURE_REQUIRE_ALL` is set to another value than `except-data`.
+#[track_caller]
+pub fn public_data(name: &str) -> Option<PathBuf> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data").join(name);
+    if path.exists() {
+        return Some(path);
+    }
+    let is_allowed = std::env::var_os(REQUIRE_ALL).is_none_or(|value| value == "except-data");
+    skip_if_allowed(&format!("`../shared/data/{name}` is missing (hint: see docs/testing.md)"), is_allowed);
+    None
+}
+
+#[track_caller]
+fn skip_if_allowed(reason: &str, is_allowed: bool) {
     let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
-    let is_allowed = std::env::var_os("RAFTURE_REQUIRE_ALL").is_none();
-    assert!(is_allowed, "`RAFTURE_REQUIRE_ALL` is set, and this test cannot run: {reason}");
+    assert!(is_allowed, "`{REQUIRE_ALL}` is set, and this test cannot run: {reason}");
     let thread = std::thread::current();
     let test = thread.name().map_or_else(|| Location::caller().to_string(), str::to_owned);
     // The harness captures only the printing macros. A run of one package has no summary, and shows only this line.

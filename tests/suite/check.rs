@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::command::{Ended, end, rafture, skip};
+use crate::command::{Ended, end, rafture};
 
 const VALID: &str = r#"{"index":0,"time":10,"process":1,"type":"invoke","f":"write","key":"x","value":1,"node":"n1"}
 {"index":1,"time":20,"process":2,"type":"invoke","f":"read","key":"x","value":null}
@@ -307,23 +307,20 @@ fn a_closed_output_ends_the_command_without_a_message() {
     assert_eq!(ended.status.signal(), Some(13));
 }
 
-/// Small histories after public reports, with their right verdicts. They are expected next to the repository.
+/// Small histories after public reports, with their right verdicts.
 #[test]
-#[ignore = "second tier: public data"]
 fn histories_of_public_reports_have_the_right_verdict() {
-    assert_right_verdicts("cases");
+    assert_right_verdicts("reported");
 }
 
 #[test]
 fn histories_as_people_save_them_have_the_right_verdict() {
-    assert_right_verdicts("cases-2");
+    assert_right_verdicts("saved");
 }
 
 fn assert_right_verdicts(cases: &str) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/data").join(cases);
-    let Ok(table) = fs::read_to_string(folder.join("expected.tsv")) else {
-        return skip("the recorded histories are not in `../shared/data`");
-    };
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/check-cases").join(cases);
+    let table = fs::read_to_string(folder.join("expected.tsv")).expect("a table");
     let mut wrong = Vec::new();
     for line in table.lines().skip(1) {
         let columns: Vec<&str> = line.split('\t').collect();

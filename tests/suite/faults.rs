@@ -1,4 +1,6 @@
-//! Every kind of fault in a run of its own, with built-in nodes and with etcd: it is applied, proven and undone, and the run is valid.
+//! Every kind of fault, with built-in nodes and with etcd: it is applied, proven and undone, and the run is valid.
+
+mod each;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +14,7 @@ use crate::programs::copy_program;
 /// Makes a short run with one fault, which must be valid. Returns its store, or `None` if it is not possible on this machine.
 fn run_valid(system: &str, fault: &str, more: &[&str]) -> Option<tempfile::TempDir> {
     let (store, code, results) = run(system, fault, more)?;
-    assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{system}: {results:#}");
+    assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{system} with `{fault}`: {results:#}");
     Some(store)
 }
 
@@ -83,53 +85,6 @@ macro_rules! for_both_systems {
     )*};
 }
 pub(crate) use for_both_systems;
-
-macro_rules! faults {
-    ($($name:ident: $fault:literal,)*) => {
-        $(fn $name(system: &str) { run_valid(system, $fault, &[]); })*
-        for_both_systems! { $($name,)* }
-    };
-}
-
-faults! {
-    kill: "kill",
-    kill_gently: "kill:gentle",
-    kill_again_and_again: "kill:storm",
-    kill_one_after_another: "kill:rolling",
-    pause: "pause",
-    partition: "partition",
-    partition_from_clients: "partition:clients",
-    delay: "delay",
-    delay_to_clients: "delay:clients=60ms@leader",
-    loss: "loss:from@leader",
-    duplicate: "duplicate",
-    reorder: "reorder",
-    bandwidth: "bandwidth",
-    one_link_is_cut: "partition@n1-n2",
-    one_link_is_slow: "bandwidth=50kB/s@clients-n3",
-    reset: "reset",
-    clock: "clock",
-    wall_clock_jumps: "clock:wall-jump=1m@leader",
-    monotonic_clock_is_slow: "clock:monotonic-skew=20%",
-    power_loss: "power-loss",
-    torn_write: "torn-write",
-    slow_disk: "slow-disk=20ms",
-    io_error: "io-error@follower",
-    disk_full: "disk-full@follower",
-    power_loss_for_one_file: "power-loss:one-file",
-    syncs_hang: "slow-disk:stall=400ms",
-    a_rare_sync_hangs: "slow-disk:rare=1s",
-    crash_points_of_the_start: "crash-point:start=1s@follower",
-    a_connection_is_held: "hold=1s",
-    reads_fail: "io-error:read@follower",
-    writes_fail: "io-error:write@follower",
-    cpu: "cpu=1%@leader",
-    memory: "memory@follower",
-    twin: "twin",
-    membership: "membership",
-    wipe: "wipe",
-    transfer: "transfer",
-}
 
 for_both_systems! {
     swap_addresses,

@@ -1,6 +1,7 @@
 //! The `rafture` command as its users run it. All tests are one program, so that they are built and run quickly.
 
 mod adaptors;
+mod architecture;
 mod bad_input;
 mod bench_and_sim;
 mod brokers;
@@ -16,6 +17,7 @@ mod fault_cases;
 mod faults;
 mod go;
 mod hosts;
+mod libraries;
 mod maelstrom;
 mod nights;
 mod node;

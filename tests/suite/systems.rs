@@ -1,4 +1,4 @@
-//! A real cluster of each shipped system survives a kill and a partition. etcd gets all faults, in `faults.rs`.
+//! A real cluster of each shipped system survives a kill and a partition. Vault is in `descriptions.rs`, and Kafka in `brokers.rs`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -43,6 +43,12 @@ fn check_survives_all(text: &str, faults: &[&str], system: &str, flags: &str) ->
 fn check_description(system: &str, flags: &str) {
     let Some(samples) = check_survives(system, flags) else { return };
     assert!(samples.contains(r#""role":"leader""#), "{samples}");
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn etcd() {
+    check_survives("etcd", "--workload cas-register");
 }
 
 #[test]

@@ -1,6 +1,4 @@
-//! ParsedHistory histories of real systems with known verdicts.
-//!
-//! They are expected next to the repository, in `../shared/data`. Without them, the tests are skipped.
+//! Histories of real systems with known verdicts. Most are public data, which `docs/testing.md` lists.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,16 +10,9 @@ use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
 use rafture_checker::witness::verify;
 use serde_json::Value;
-use skipped_tests::skip;
+use skipped_tests::public_data;
 
-fn folder(name: &str) -> Option<PathBuf> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data").join(name);
-    let is_there = path.is_dir();
-    if !is_there {
-        skip("the recorded histories are not in `../shared/data`");
-    }
-    is_there.then_some(path)
-}
+const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/check-cases/reported");
 
 fn files(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
@@ -81,7 +72,7 @@ fn table(file: &Path) -> Vec<(String, bool)> {
 #[test]
 #[ignore = "second tier: public data"]
 fn registers_of_etcd_as_porcupine_judges_them() {
-    let Some(folder) = folder("porcupine") else { return };
+    let Some(folder) = public_data("porcupine") else { return };
     let mut checked = 0;
     for (name, is_valid) in table(&folder.join("etcd-verdicts.csv")) {
         let file = folder.join("jepsen").join(name);
@@ -96,7 +87,7 @@ fn registers_of_etcd_as_porcupine_judges_them() {
 #[test]
 #[ignore = "second tier: public data"]
 fn key_value_maps_of_porcupine() {
-    let Some(folder) = folder("porcupine/kv") else { return };
+    let Some(folder) = public_data("porcupine/kv") else { return };
     for file in files(&folder) {
         let name = file.display().to_string();
         assert_verdict(&file, name.contains("-ok"));
@@ -106,7 +97,7 @@ fn key_value_maps_of_porcupine() {
 #[test]
 #[ignore = "second tier: public data"]
 fn histories_of_knossos() {
-    let Some(folder) = folder("knossos") else { return };
+    let Some(folder) = public_data("knossos") else { return };
     for file in files(&folder) {
         assert_verdict(&file, file.components().any(|part| part.as_os_str() == "good"));
     }
@@ -114,9 +105,8 @@ fn histories_of_knossos() {
 
 /// Small files after public reports, in the forms that people have.
 #[test]
-#[ignore = "second tier: public data"]
 fn forms_of_other_programs() {
-    let Some(folder) = folder("cases") else { return };
+    let folder = Path::new(CASES);
     let valid =
         ["kv-only-empty-reads.edn", "kv-one-unkeyed-op.edn", "forms-tagged.edn", "reg-late-writes.txt"];
     let invalid = [
@@ -140,7 +130,7 @@ fn forms_of_other_programs() {
 #[test]
 #[ignore = "second tier: public data"]
 fn queues_and_stacks_of_limo() {
-    let Some(folder) = folder("limo") else { return };
+    let Some(folder) = public_data("limo") else { return };
     for (name, is_valid) in table(&folder.join("verdicts.csv")) {
         let file = folder.join(name);
         if file.exists() {
@@ -152,7 +142,7 @@ fn queues_and_stacks_of_limo() {
 #[test]
 #[ignore = "second tier: public data"]
 fn histories_of_the_command_of_elle() {
-    let Some(folder) = folder("elle-cli") else { return };
+    let Some(folder) = public_data("elle-cli") else { return };
     let valid = ["bank.edn", "bank-neg.edn", "counter.edn", "set.edn"];
     // Elle accepts the registers, although a read returned a value that nobody wrote.
     let registers = ["rw-register.edn", "rw-register.json"];
@@ -172,7 +162,7 @@ fn histories_of_the_command_of_elle() {
 #[test]
 #[ignore = "second tier: public data"]
 fn transactions_of_elle() {
-    let Some(folder) = folder("elle") else { return };
+    let Some(folder) = public_data("elle") else { return };
     let anomalies = |name: &str| {
         let outcome = outcome_of(&folder.join(name));
         assert_eq!(outcome.verdict, Verdict::Invalid, "{name}");
@@ -193,7 +183,7 @@ fn transactions_of_elle() {
 #[test]
 #[ignore = "second tier: public data"]
 fn transactions_of_awdit_keep_what_their_folder_says_and_no_more() {
-    let Some(folder) = folder("awdit/tests") else { return };
+    let Some(folder) = public_data("awdit/tests") else { return };
     let levels = [Consistency::ReadCommitted, Consistency::ReadAtomic, Consistency::Causal];
     let mut checked = 0;
     for (level, kept) in levels.iter().zip(1..) {
@@ -215,7 +205,7 @@ fn transactions_of_awdit_keep_what_their_folder_says_and_no_more() {
 
 /// All files of a report, read as the command line does. `edit` can change the text of a file.
 fn report(edit: impl Fn(&Path, String) -> String) -> Option<ParsedHistory> {
-    let folder = folder("etcd-robustness")?;
+    let folder = public_data("etcd-robustness")?;
     let mut reader = Reader::new(Some(Format::EtcdReport));
     for file in files(&folder) {
         reader.begin_file().expect("the file before is whole");
@@ -290,9 +280,8 @@ fn lies_in_a_report_of_etcd_are_found() {
 
 /// Small histories made after public reports.
 #[test]
-#[ignore = "second tier: public data"]
 fn ids_sets_and_locks_of_other_people() {
-    let Some(folder) = folder("cases") else { return };
+    let folder = Path::new(CASES);
     for (name, anomaly) in [
         ("unique-ids.edn", "duplicated id"),
         ("set-duplicate.edn", "duplicated element"),

@@ -118,9 +118,8 @@ mod tests {
     #[test]
     #[ignore = "second tier: public data"]
     fn the_published_percentiles_are_those_of_the_figure() {
-        let Ok(points) = std::fs::read_to_string("../../shared/data/fig16_cdf.csv") else {
-            return skipped_tests::skip("the published curves are not in `../shared/data`");
-        };
+        let Some(file) = skipped_tests::public_data("fig16_cdf.csv") else { return };
+        let points = std::fs::read_to_string(file).expect("a table");
         for curve in &CURVES {
             let panel = ["randomness", "scale"][curve.panel];
             let range = format!("{}-{}", curve.range[0], curve.range[1]);

@@ -1,14 +1,11 @@
 //! The log and snapshots after crashes. Synced data are recovered, an incomplete last write is cleared, and earlier
 //! damage is refused.
 
-mod memory_disk;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use memory_disk::MemoryDisk;
 use rafture_node::raft::{
     Chunk, Configuration, Entry, EntryId, HardState, Index, NodeId, Payload, Snapshot, Term, Write, WriteId,
 };
@@ -16,6 +13,8 @@ use rafture_node::rules::{Defect, Rules};
 use rafture_node::storage::{
     Damage, Folder, Lock, Opened, Storage, StorageError, StorageOptions, read_chunk, save,
 };
+
+use crate::memory_disk::MemoryDisk;
 
 const ME: NodeId = NodeId(1);
 /// Small, so that a few entries fill a segment.

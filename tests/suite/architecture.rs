@@ -223,3 +223,14 @@ fn the_core_of_the_node_has_no_planted_bug_and_no_self_check() {
         }
     }
 }
+
+/// Most crates are compiled without debug assertions, also for the tests. There, such an assertion would never run.
+#[test]
+fn no_assertion_depends_on_the_profile() {
+    for (part, _) in PARTS {
+        for path in sources(&root().join(part)) {
+            let text = fs::read_to_string(&path).expect("a file");
+            assert!(!text.contains("debug_assert"), "{} (hint: use `assert!`)", path.display());
+        }
+    }
+}

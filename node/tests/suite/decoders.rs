@@ -1,14 +1,11 @@
 //! Fuzzing of all decoders: whatever arrives on a port or is on a disk must be decoded or refused.
 //!
 //! Inputs are valid ones with random changes, and sometimes pure noise. `FUZZ=10000000 cargo test --release -p
-//! rafture-node --test decoders` sets the number of inputs for each decoder, `SEED=17` the first seed.
-
-mod memory_disk;
+//! rafture-node decoders::` sets the number of inputs for each decoder, `SEED=17` the first seed.
 
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use memory_disk::MemoryDisk;
 use rafture_node::machine::{Machine, Operation, Proposal, Requests};
 use rafture_node::raft::{
     AppendResult, Body, Configuration, Entry, EntryId, HardState, Index, Message, NodeId, Payload, Snapshot,
@@ -20,6 +17,8 @@ use rafture_node::storage::{Storage, StorageOptions, save};
 use rafture_node::wire::{self, Hello};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+
+use crate::memory_disk::MemoryDisk;
 
 fn number(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(otherwise)

@@ -1,9 +1,7 @@
 //! The core under random faults: messages are lost, delayed, duplicated and reordered, disks are slow, nodes crash.
 //!
 //! After every step, the safety properties of the paper's Figure 3 must hold. When the faults end, the cluster must
-//! recover. `SEED=17 cargo test -p rafture-node --test random_faults` repeats one seed.
-
-mod world;
+//! recover. `SEED=17 cargo test -p rafture-node random_faults::` repeats one seed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +10,8 @@ use rafture_node::raft::{Entry, EntryId, Index, Input, NodeId, Payload, Role, Te
 use rafture_node::rules::{Rule, Rules};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use world::World;
+
+use crate::world::World;
 
 /// Facts that must never change.
 #[derive(Default)]

@@ -108,7 +108,6 @@ impl World {
     }
 
     /// Starts a node in `term`, with a log whose entries have these terms.
-    #[allow(dead_code, reason = "only the scripts need it")]
     pub(crate) fn start_with(&mut self, id: NodeId, term: Term, terms: impl Iterator<Item = Term>) {
         let disk = &mut self.nodes.get_mut(&id).expect("a member").disk;
         disk.hard_state = HardState { term, vote: None };

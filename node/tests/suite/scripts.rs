@@ -1,16 +1,15 @@
 //! Raft scenarios as scripts: commands, and the events that follow.
 //!
-//! `REWRITE=1 cargo test -p rafture-node --test scripts` writes the current events into the scripts. Review the
+//! `REWRITE=1 cargo test -p rafture-node scripts::` writes the current events into the scripts. Review the
 //! difference.
-
-mod world;
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use rafture_node::raft::{AppendResult, Body, Change, Input, Message, NodeId, Payload, Term};
 use rafture_node::rules::{Defect, Rules};
-use world::World;
+
+use crate::world::World;
 
 #[test]
 fn scripts() {
