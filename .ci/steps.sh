@@ -1,19 +1,36 @@
 # For `.ci/run`: timed steps, and one background job at a time. The caller has `set -e`.
-logs=$(mktemp -d)
+scratch=$(mktemp -d)
+finished=target/ci-steps
 job= job_name=
+
+# Prints a line now, and again at the end of the log.
+note() { echo "ci: $*" | tee -a "$scratch/notes"; }
 
 # Runs a command, and notes how long it took.
 step() {
     local began=$SECONDS
     echo "ci: minute $((began / 60)): $*"
     "$@"
-    printf 'ci: from minute %2d, %4d s: %s\n' $((began / 60)) $((SECONDS - began)) "$*" >>"$logs/times"
+    printf 'ci: from minute %2d, %4d s: %s\n' $((began / 60)) $((SECONDS - began)) "$*" >>"$scratch/times"
 }
+
+# A step that is left out if it has passed with the same key. The key is the first argument, and stands for the files that it reads.
+step_once() {
+    if grep -qsxF -- "$*" "$finished"; then
+        echo "ci: has passed before: ${*:2}"
+        return
+    fi
+    step "${@:2}"
+    mkdir -p "${finished%/*}"
+    echo "$*" >>"$finished"
+}
+
+forget_steps() { rm -f "$finished"; }
 
 # Starts a step as the background job. It gets a process group, so that its children can be stopped with it.
 start() {
     set -m
-    step "$@" >"$logs/job" 2>&1 </dev/null &
+    step "$@" >"$scratch/job" 2>&1 </dev/null &
     job=$! job_name=$1
     set +m
 }
@@ -23,7 +40,7 @@ finish() {
     local code=0
     wait "$job" || code=$?
     job= job_name=
-    cat "$logs/job"
+    cat "$scratch/job"
     return "$code"
 }
 
@@ -40,8 +57,10 @@ end_run() {
     # An installation must end by itself. A stopped one would leave the packages of the machine broken.
     [ "$job_name" != when_idle ] || kill -- "-$job" 2>/dev/null || true
     wait
-    [ ! -e "$logs/times" ] || cat "$logs/times"
-    echo "ci: ended after $((SECONDS / 60)) minutes"
-    rm -r "$logs"
+    if [ -e "$scratch/times" ]; then
+        grep -hsv ' 0 s: ' "$scratch/times" "$scratch/notes" || true
+        echo "ci: ended after $((SECONDS / 60)) minutes and $((SECONDS % 60)) s"
+    fi
+    rm -r "$scratch"
 }
 trap end_run EXIT

@@ -7,6 +7,7 @@ mod bench_and_sim;
 mod brokers;
 mod campaign;
 mod check;
+mod ci;
 #[path = "../command/mod.rs"]
 mod command;
 mod descriptions;
