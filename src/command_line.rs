@@ -6,7 +6,7 @@ use std::borrow::Cow;
 pub(crate) fn quoted(argument: &str) -> String {
     let quote = |text: &str| shlex::try_quote(text).map_or_else(|_| text.to_owned(), Cow::into_owned);
     // `shlex` quotes `,` and `=` too, but shells do not change them, and lists of faults are easier to read without quotes.
-    let rest = argument.replace([',', '='], "");
+    let rest: String = argument.replace([',', '='], "");
     let is_plain = !rest.is_empty() && quote(&rest) == rest;
     if is_plain { argument.to_owned() } else { quote(argument) }
 }
