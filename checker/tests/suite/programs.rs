@@ -292,3 +292,28 @@ fn a_step_that_was_not_asked_in_time_proves_nothing() {
         "{reason}"
     );
 }
+
+#[test]
+fn a_stale_read_hides_no_later_violation() {
+    let register = |asked: &Value| match asked["f"].as_str() {
+        Some("write") => json!({"states": [asked["value"]]}),
+        _ if asked["outcome"] == "info" || asked["result"] == asked["state"] => {
+            json!({"states": [asked["state"]]})
+        }
+        _ => json!({"states": []}),
+    };
+    let write = |value| ("write", "x", json!(value), json!(value));
+    let read = |key, value| ("read", key, Value::Null, json!(value));
+    for (partition, last, expected) in [
+        (json!("key"), read("x", 9), 2),
+        (json!("key"), read("y", 2), 2),
+        (Value::Null, read("y", 9), 2),
+        // Without a partition, both keys name one register.
+        (Value::Null, read("y", 2), 1),
+    ] {
+        let history = serial([write(1), write(2), read("x", 2), read("x", 1), last]);
+        let mut model = program(json!({"state": 0, "partition": partition}), register);
+        let found = rafture_checker::counterexamples::of_program(&history, &mut model, &Limits::NONE);
+        assert_eq!(BTreeSet::from_iter(found.iter().map(|one| &one.anomaly)).len(), expected, "{found:?}");
+    }
+}

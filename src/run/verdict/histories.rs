@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use rafture_checker::check::{self, Limits, Outcome, Question};
+use rafture_checker::check::{self, Limits, Question};
 use rafture_checker::counterexamples;
 use rafture_checker::history::History;
 use rafture_checker::models::ModelKind;
@@ -79,10 +79,14 @@ fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> 
     };
     let question = Question { consistency: (evidence.consistency_of)(model), ..Question::strongest(model) };
     let check = if evidence.maelstrom.is_some() { check::check_as_elle } else { check::check };
-    let checked = match evidence.model_program {
-        Some(program) => {
-            check_program(program, history, evidence, &limits).map_err(|error| (Verdict::Harness, error))
-        }
+    let program =
+        match evidence.model_program.map(|program| RunningModel::start(program, evidence.time_limit)) {
+            Some(Err(error)) => return because(Verdict::Harness, error.to_string()),
+            started => started.and_then(Result::ok),
+        };
+    let checked = match &program {
+        Some(program) => check::check_program(history, &mut program.model.lock(), &limits)
+            .map_err(|error| (Verdict::Harness, error.to_string())),
         None => check(history, &question, &limits).map_err(|error| (Verdict::Unknown, error.to_string())),
     };
     let outcome = match checked {
@@ -114,13 +118,11 @@ fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> 
         details["failure"] = json!(failure);
         let (mut all, deadline) = (vec![failure], Instant::now() + FURTHER_TIME.max(2 * start.elapsed()));
         let out_of_time = || Instant::now() > deadline;
-        if evidence.model_program.is_none() {
-            all.extend(counterexamples::all(
-                history,
-                &question,
-                &Limits { out_of_time: &out_of_time, ..limits },
-            ));
-        }
+        let limits = Limits { out_of_time: &out_of_time, ..limits };
+        all.extend(match &program {
+            Some(program) => counterexamples::of_program(history, &mut program.model.lock(), &limits),
+            None => counterexamples::all(history, &question, &limits),
+        });
         if out_of_time() {
             details[REMARKS] =
                 json!(["the history has too many violations to explain all, so it may have further kinds"]);
@@ -128,14 +130,4 @@ fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> 
         details[FOUND] = json!(Violation::of_history(&all, evidence.faults));
     }
     result(outcome.verdict, details)
-}
-
-fn check_program(
-    program: &str,
-    history: &History,
-    evidence: &Evidence<'_>,
-    limits: &Limits<'_>,
-) -> Result<Outcome, String> {
-    let running = RunningModel::start(program, evidence.time_limit).map_err(|error| error.to_string())?;
-    check::check_program(history, &mut running.model.lock(), limits).map_err(|error| error.to_string())
 }
