@@ -36,7 +36,7 @@ pub use index::{Index, IndexError};
 pub use page::{Counterexample, counterexample_html};
 pub use results::Results;
 pub use store::{RunFolder, Store};
-pub use violation::answer;
+pub use violation::{LostFiles, answer, answer_after_losses};
 pub use wording::{counted, visible};
 pub use write::{ReportError, RunView, write_reports, write_results};
 

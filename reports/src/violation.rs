@@ -9,8 +9,6 @@ use crate::fault::{FaultSpan, LeaderChange, restarts_nodes};
 use crate::results::Results;
 use crate::wording::duration;
 
-/// The proof of a power loss has these words before the files that have lost data.
-const LOST_FILES: &str = "not synced: ";
 const CRASHES: &str = "crashes";
 /// These partitions separate a node from the majority. With others, it still reaches some nodes.
 const CUT_OFF: [&str; 2] = ["partition:halves", "partition:isolate"];
@@ -55,11 +53,33 @@ pub(crate) fn downs(results: &Results) -> Vec<Down> {
     listed.and_then(|listed| serde_json::from_value(listed.clone()).ok()).unwrap_or_default()
 }
 
+/// What one power loss has taken from one node.
+#[doc(hidden)]
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct LostFiles {
+    pub node: String,
+    /// Since the start of the run.
+    pub time_ns: u64,
+    /// The files with unsynced data, in the node's data folder.
+    pub files: Vec<String>,
+}
+
 /// Which node answered the operation that no order explains, and what it was when the operation began:
 /// `n3 answered; it had been partitioned for 900 ms, and n4 was leader of term 7`.
 ///
 /// `None` if the history does not name the node.
 pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange]) -> Option<String> {
+    answer_after_losses(failure, faults, leaders, &[])
+}
+
+/// Like [`answer`]. It also names the files in which a power loss may have taken the write.
+#[doc(hidden)]
+pub fn answer_after_losses(
+    failure: &Failure,
+    faults: &[FaultSpan],
+    leaders: &[LeaderChange],
+    losses: &[LostFiles],
+) -> Option<String> {
     let culprit =
         failure.operations.iter().find(|operation| operation.culprit && operation.completed_ns.is_some())?;
     let (node, began_ns) = (culprit.node.as_ref()?, culprit.invoked_ns);
@@ -76,13 +96,21 @@ pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange])
         Some((only, [])) => format!("{node} answered; {only}"),
         Some((last, others)) => format!("{node} answered; {}, and {last}", others.join(", ")),
     };
-    let Some(restart) = restart_before(failure, faults) else { return Some(sentence) };
+    let loss_in = |fault: &FaultSpan| {
+        let time = fault.planned_ns..=fault.undone_ns.unwrap_or(u64::MAX);
+        let during =
+            losses.iter().filter(|lost| time.contains(&lost.time_ns) && fault.nodes.contains(&lost.node));
+        during.min_by_key(|lost| lost.node != *node)
+    };
+    // A fault that takes data comes before a kill. Among those, a fault at the node that has answered comes first.
+    let rank = |fault: &&FaultSpan| (loss_in(fault).is_none(), !fault.nodes.contains(node), fault.planned_ns);
+    let Some(restart) = restarts_before(failure, faults).into_iter().min_by_key(rank) else {
+        return Some(sentence);
+    };
     let (nodes, earlier) = (restart.nodes.join(" "), began_ns.saturating_sub(restart.planned_ns));
-    let proofs = restart.evidence.iter().flat_map(|evidence| evidence.split("; "));
-    let loss = proofs.filter(|proof| proof.contains(LOST_FILES));
-    let loss = loss
-        .min_by_key(|proof| proof.split([' ', ':']).next() != Some(node))
-        .map(|proof| format!(" ({proof})"));
+    let loss = loss_in(restart).map(|LostFiles { node, files, .. }| {
+        format!(" ({node} had not synced: `{}`)", files[..files.len().min(3)].join("` `"))
+    });
     Some(format!(
         "{sentence}. After the write, and {} before this operation, `{}` had stopped {nodes}{}",
         duration(earlier as f64 / 1e6),
@@ -91,18 +119,18 @@ pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange])
     ))
 }
 
-/// The fault that has restarted nodes between the last acknowledged write of a counterexample and the operation that misses it.
-/// Then the write is probably lost, and not only late. A fault that takes data comes before a kill.
-/// Among those, a fault at the node that has answered comes first.
-pub(crate) fn restart_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> Option<&'f FaultSpan> {
+/// The faults that have restarted nodes between the last acknowledged write of a counterexample and the operation that misses it.
+/// After one of them, the write is probably lost, and not only late.
+pub(crate) fn restarts_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> Vec<&'f FaultSpan> {
     let culprit = failure
         .operations
         .iter()
         .find(|operation| operation.culprit)
-        .filter(|_| !was_cut_off(failure, faults))?;
+        .filter(|_| !was_cut_off(failure, faults));
     let others = || failure.operations.iter().filter(|one| !one.culprit && one.completed_ns.is_some());
     let last_write = others().filter(|one| one.f != "read").map(|one| one.invoked_ns).max();
-    let written_ns = last_write.or_else(|| others().map(|one| one.invoked_ns).min())?;
+    let written_ns = last_write.or_else(|| others().map(|one| one.invoked_ns).min());
+    let Some((culprit, written_ns)) = culprit.zip(written_ns) else { return Vec::new() };
     let restarts = faults.iter().filter(|fault| {
         // These kill again and again, or at a moment that they wait for.
         let is_lasting =
@@ -113,11 +141,7 @@ pub(crate) fn restart_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> 
             && last_kill_ns > Some(written_ns)
             && Some(fault.planned_ns) < culprit.completed_ns
     });
-    let has_lost =
-        |fault: &FaultSpan| fault.evidence.as_ref().is_some_and(|proof| proof.contains(LOST_FILES));
-    let is_elsewhere =
-        |fault: &FaultSpan| culprit.node.as_ref().is_some_and(|node| !fault.nodes.contains(node));
-    restarts.min_by_key(|fault| (!has_lost(fault), is_elsewhere(fault), fault.planned_ns))
+    restarts.collect()
 }
 
 /// Whether the node that has answered was partitioned ever since another node got the last write. It never had that write, so it has not lost it.
@@ -239,23 +263,25 @@ mod tests {
         let power_loss = |nodes: &[&str], time_ns| FaultSpan {
             kind: "power-loss".into(),
             nodes: nodes.iter().map(ToString::to_string).collect(),
-            evidence: Some(
-                Vec::from_iter(nodes.iter().map(|node| format!("{node}: {LOST_FILES}`log`"))).join("; "),
-            ),
             planned_ns: time_ns,
             applied_ns: Some(time_ns),
             proven_ns: Some(time_ns),
             ..FaultSpan::default()
         };
         let faults = [power_loss(&["n3"], 2_011_000_000), power_loss(&["n1", "n2"], 2_012_000_000)];
-        let sentence = answer(&failure, &faults, &[]).expect("a node");
-        assert!(sentence.ends_with("had stopped n1 n2 (n2: not synced: `log`)"), "{sentence}");
+        let losses = [("n3", "log"), ("n1", "vote"), ("n2", "log")].map(|(node, file)| LostFiles {
+            node: node.into(),
+            time_ns: 2_013_000_000,
+            files: vec![file.into()],
+        });
+        let sentence = answer_after_losses(&failure, &faults, &[], &losses).expect("a node");
+        assert!(sentence.ends_with("had stopped n1 n2 (n2 had not synced: `log`)"), "{sentence}");
         // A node that never had the write has not lost it.
         for (from_ns, is_lost) in [(1_900_000_000, false), (2_011_000_000, true)] {
             let (kind, label) = ("partition".into(), "partition:isolate@n2".into());
             let partition =
                 FaultSpan { kind, label, affected: vec!["n2".into()], ..power_loss(&["n2"], from_ns) };
-            assert_eq!(restart_before(&failure, &[faults[1].clone(), partition]).is_some(), is_lost);
+            assert_eq!(!restarts_before(&failure, &[faults[1].clone(), partition]).is_empty(), is_lost);
         }
     }
 

@@ -18,6 +18,7 @@ use rafture_nemesis::injector::{Injector, InjectorError};
 use rafture_nemesis::ledger::{Ledger, LedgerLine, State};
 use rafture_nemesis::machine::Reserve;
 use rafture_nemesis::trigger::{RaftEvent, TriggerWatch};
+use rafture_reports::LostFiles;
 use rafture_reports::fault::parse_ledger;
 use rafture_reports::measure::RunHistory;
 use rafture_reports::recovery_time::AFTERMATH_NS;
@@ -90,6 +91,8 @@ pub(crate) struct Record {
     /// What the power losses assumed beyond ext4.
     #[serde(default)]
     pub(super) assumptions: Vec<String>,
+    #[serde(default)]
+    pub(super) losses: Vec<LostFiles>,
     pub(super) clock: RunClock,
     pub(super) wall_start: SystemTime,
     /// When all faults were healed; `None` if the run ended before its recovery time was over.
@@ -135,6 +138,7 @@ impl Record {
             availability: Availability::default(),
             crash_points: None,
             assumptions: Vec::new(),
+            losses: Vec::new(),
             clock: RunClock::start(),
             wall_start: SystemTime::now(),
             healed_ns: None,
@@ -370,6 +374,14 @@ async fn execute_load(
     record.downtime = Downtime::of(&cluster.cluster, clock);
     record.crash_points = cluster.cluster.disks.as_ref().and_then(Disks::crash_points);
     record.assumptions = cluster.cluster.disks.iter().flat_map(Disks::assumptions).collect();
+    for node in 0..cluster.cluster.len() {
+        let losses = cluster.cluster.disks.iter().flat_map(|disks| disks.losses(node));
+        record.losses.extend(losses.map(|(time_ns, files)| LostFiles {
+            node: cluster.cluster.name(node).into(),
+            time_ns: time_ns.saturating_sub(clock.start_ns()),
+            files: files.iter().map(|file| file.display().to_string()).collect(),
+        }));
+    }
     let disturbance = cluster.cluster.disturbance().map(str::to_owned).or(shortage.take());
     let stopped = cluster.cluster.stop();
     let written = writer.finish();

@@ -76,7 +76,7 @@ use rafture_nemesis::machine::Reserve;
 use rafture_reports::measure::measure;
 use rafture_reports::results::{CheckerResult, Results};
 use rafture_reports::store::{RunFolder, Store, UtcTime};
-use rafture_reports::{Index, RunView, answer, counted, write_reports, write_results};
+use rafture_reports::{Index, RunView, answer_after_losses, counted, write_reports, write_results};
 use rafture_workloads::systems::package::Package;
 use rafture_workloads::systems::{self, Launch, Layout, System, guarantees};
 use tokio::sync::watch;
@@ -497,7 +497,8 @@ fn conclude(
         command: plan.command.clone(),
         answer: failure.and_then(|failure| {
             let is_certain = seen_leaders::are_certain(&shown_leaders, &failure);
-            answer(&failure, &faults, if is_certain { &shown_leaders } else { &leaders })
+            let leaders = if is_certain { &shown_leaders } else { &leaders };
+            answer_after_losses(&failure, &faults, leaders, &record.losses)
         }),
         note: notes.join("; "),
         labels: plan.labels.clone(),

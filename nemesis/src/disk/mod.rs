@@ -99,6 +99,7 @@ struct Disk {
     /// The time of the earlier copy, if there is one.
     copied: Option<Instant>,
     assumptions: BTreeSet<&'static str>,
+    losses: Vec<(u64, Vec<PathBuf>)>,
 }
 
 /// The folder of a node. Dropping it moves the data back to the data folder.
@@ -136,6 +137,7 @@ impl Disks {
                 condition: DiskCondition::default(),
                 copied: None,
                 assumptions: BTreeSet::new(),
+                losses: Vec::new(),
             })
         };
         let disks = folders.iter().map(open).collect::<Result<_, _>>()?;
@@ -279,8 +281,17 @@ impl Disks {
             (disk.probe.lost, disk.probe.beyond, disk.probe.lost_files) =
                 disk.run("lose unsynced data in", |mount, _| mount.lose_as(loss, promise))?;
             disk.assumptions.extend(disk.probe.assumed());
+            if !disk.probe.lost_files.is_empty() {
+                disk.losses.push((crate::clock::monotonic_ns(), disk.probe.lost_files.clone()));
+            }
         }
         Ok(())
+    }
+
+    /// When a node has lost unsynced data, by the machine's monotonic clock, and in which files.
+    #[doc(hidden)]
+    pub fn losses(&self, node: usize) -> &[(u64, Vec<PathBuf>)] {
+        &self.disks[node].losses
     }
 
     /// What all power losses so far have assumed beyond ext4, each as a clause.

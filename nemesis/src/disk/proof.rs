@@ -277,7 +277,7 @@ impl DiskProbe {
         )
     }
 
-    /// The first files that have lost data, after a comma. Reports look for these words.
+    /// The first files that have lost data, after a comma.
     fn lost_paths(&self) -> String {
         let paths =
             Vec::from_iter(self.lost_files.iter().take(3).map(|path| format!("`{}`", path.display())));

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{CheckerResult, Results};
 use crate::fault::FaultSpan;
-use crate::violation::{restart_before, was_cut_off};
+use crate::violation::{restarts_before, was_cut_off};
 
 /// The detail of a checker with its [`Violation`]s.
 pub const FOUND: &str = "found";
@@ -132,7 +132,7 @@ fn name<'f>(failure: &'f Failure, faults: &[FaultSpan]) -> &'f str {
     match anomaly {
         "lost element" if was_cut_off(failure, faults) => STALE_READ,
         "lost element" => LOST_WRITE,
-        _ if has_missed && restart_before(failure, faults).is_some() => LOST_WRITE,
+        _ if has_missed && !restarts_before(failure, faults).is_empty() => LOST_WRITE,
         LOST_WRITE if is_update => "lost update",
         LOST_WRITE => STALE_READ,
         _ if has_missed && STALE_CYCLES.iter().any(|cycle| anomaly.starts_with(cycle)) => STALE_READ,
