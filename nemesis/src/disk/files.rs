@@ -12,7 +12,7 @@ use std::os::unix::fs::{DirEntryExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{Errno, FileAttr, FileType, INodeNo, OpenFlags};
 use nix::fcntl::{AtFlags, FallocateFlags, OFlag, fallocate, openat};
@@ -336,6 +336,7 @@ impl Files {
         names.synced_file(inode.id);
         if (commits || names.has_direct_write) && inode.id != self.faults.probe_file {
             names.commit();
+            names.is_commit_early = !commits;
         }
         Ok(())
     }
@@ -418,8 +419,9 @@ impl Files {
     }
 
     /// The time up to which ext4 would have committed its journal.
-    fn committed(&self) -> Instant {
-        locked(&self.names).durable_until(0)
+    fn committed(&self) -> undo::Commit {
+        let names = locked(&self.names);
+        undo::Commit { until: names.durable_until(0), is_early: names.is_commit_early }
     }
 
     pub(super) fn set_length(&self, inode: &Inode, length: u64) -> Reply<()> {

@@ -6,7 +6,6 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
-use std::time::Instant;
 
 use nix::errno::Errno;
 
@@ -137,7 +136,7 @@ impl Inode {
     /// Changes the content with `change`, after `keep` has saved the old data. The journal is on the disk up to `committed`.
     pub(super) fn change(
         &self,
-        committed: Instant,
+        committed: super::undo::Commit,
         keep: impl FnOnce(&mut Undo, &File) -> io::Result<()>,
         change: impl FnOnce(&File) -> io::Result<()>,
     ) -> io::Result<()> {

@@ -38,6 +38,8 @@ pub(super) struct Names {
     committed_at: Instant,
     /// A write with `O_DIRECT` is in the cache of the disk, which the next sync of any file flushes.
     pub(super) has_direct_write: bool,
+    /// The last commit stands only for such a flush, so that of ext4 is still to come.
+    pub(super) is_commit_early: bool,
 }
 
 /// A name in a folder.
@@ -76,6 +78,7 @@ impl Names {
             committed: 0,
             committed_at: Instant::now(),
             has_direct_write: false,
+            is_commit_early: false,
         }
     }
 
@@ -131,6 +134,7 @@ impl Names {
     pub(super) fn commit(&mut self) {
         (self.committed, self.committed_at, self.has_direct_write) =
             (self.changes.len(), Instant::now(), false);
+        self.is_commit_early = false;
     }
 
     /// The time up to which the journal is on the disk, if it has at least the first `durable` changes.

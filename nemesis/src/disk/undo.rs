@@ -52,6 +52,15 @@ pub(super) struct Resize {
     pub(super) length: Option<u64>,
 }
 
+/// The last commit of the journal.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Commit {
+    /// The journal is on the disk up to this time.
+    pub(super) until: Instant,
+    /// ext4 would commit later, and then save the data that was written meanwhile too.
+    pub(super) is_early: bool,
+}
+
 /// What a disk promises about changes that were not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Promise {
@@ -169,9 +178,13 @@ impl Undo {
             || length(file).is_ok_and(|length| length != self.length)
     }
 
-    /// Must be called before each change. `committed` is the time up to which the journal is on the disk.
-    pub(super) fn settle(&mut self, file: &File, committed: Instant) -> io::Result<()> {
-        self.on_its_way.take_if(|at| *at <= committed).map_or(Ok(()), |_| self.set_flushed(file))
+    /// Must be called before each change.
+    pub(super) fn settle(&mut self, file: &File, commit: Commit) -> io::Result<()> {
+        if self.on_its_way.is_none_or(|at| at > commit.until) {
+            return Ok(());
+        }
+        self.on_its_way = commit.is_early.then(Instant::now);
+        self.set_flushed(file)
     }
 
     /// Notes a write that bypasses the cache, or that ext4 does not keep there for long.
