@@ -7,23 +7,22 @@ use super::measure::Measured;
 use super::space::{Settings, Space};
 use crate::batch::campaign::features;
 
+/// These faults bring only the files of a start, of an election and of catching up.
+const OUTAGES: [&str; 7] = ["crash-point", "kill", "power-loss", "pause", "partition", "slow-disk", "reset"];
+
 /// `example` has used the file. The same seed brings the same requests, and so the same files. The other faults bring the snapshots.
 pub(super) fn at_file(space: &Space, measured: &Measured, example: &Settings, file: &str) -> Settings {
-    let (mut faults, mut settings) = (example.faults(), example.clone().with("files", file));
+    let (mut faults, settings) = (example.faults(), example.clone().with("files", file));
     let shape = if faults.iter().any(|fault| fault.starts_with("crash-point:kill")) { ":kill" } else { "" };
     let sequence = Sequence::parse(example.get("faults").unwrap_or_default()).ok().flatten();
-    let (mut sequence_ms, length_s) =
-        (sequence.map(|one| one.length_ms()), (4.0 * measured.failover_s).max(3.0));
-    // Without fixed times, the faults of a single node take turns. Then it would never start while its crash points are armed.
-    if sequence_ms.is_none() && example.get("nodes") == Some("1") {
-        let pause_s = (1.5 * measured.restart_s).max(2.0);
-        settings.set("interval", time(pause_s));
-        settings.set("time-limit", time((2.0 * (pause_s + length_s)).max(15.0).ceil()));
-        sequence_ms = Some((1e3 * length_s) as u64);
-        faults.clear();
+    let nodes = example.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(space.usual.nodes);
+    let length_s = (4.0 * measured.failover_s).max(3.0);
+    let needs_its_faults = nodes > 1 && faults.iter().any(|fault| !OUTAGES.contains(&features::kind(fault)));
+    if sequence.is_none() && !needs_its_faults && space.has_fault("kill") {
+        return with_restarts(settings, measured, nodes, shape, length_s);
     }
     // Some files are used only at a start, and the crashes at other files no longer cause one.
-    let (aimed, restart) = match sequence_ms {
+    let (aimed, restart) = match sequence.map(|one| one.length_ms()) {
         Some(ms) => (
             format!("crash-point{shape}@all+0s..{ms}ms"),
             format!("kill@one+{}ms..{}ms", ms / 2, ms / 2 + 100),
@@ -38,20 +37,49 @@ pub(super) fn at_file(space: &Space, measured: &Measured, example: &Settings, fi
     settings.with_faults(&faults)
 }
 
+/// Without fixed times, a node seldom starts or catches up while its crash points are armed. Here the last node falls behind, and all restart.
+fn with_restarts(
+    settings: Settings,
+    measured: &Measured,
+    nodes: usize,
+    shape: &str,
+    length_s: f64,
+) -> Settings {
+    let (pause_s, back_s) = ((1.5 * measured.restart_s).max(2.0), length_s / 2.0);
+    let armed_s = back_s + back_s.max(1.5 * measured.restart_s);
+    let (back_ms, armed_ms) = ((1e3 * back_s) as u64, (1e3 * armed_s) as u64);
+    let mut faults = vec![format!("crash-point{shape}@all+0s..{armed_ms}ms")];
+    faults.extend((1..=nodes).map(|node| {
+        let from_ms = if node == nodes && nodes > 2 { 100 } else { back_ms };
+        format!("kill@n{node}+{from_ms}ms..{}ms", back_ms + 100)
+    }));
+    let round_s = pause_s + armed_s + 0.1;
+    let limit_s = (round_s * (15.0 / round_s).ceil()).ceil();
+    settings
+        .with("faults", faults.join(","))
+        .with("interval", time(pause_s))
+        .with("time-limit", time(limit_s))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::batch::campaign::campaign_file;
 
     #[test]
-    fn a_single_node_restarts_while_its_crash_points_are_armed() {
-        let file = "name = 'n'\nexplore = true\nrun.faults = 'kill,pause,crash-point'";
+    fn nodes_restart_while_their_crash_points_are_armed() {
+        let file = "name = 'n'\nexplore = true\nrun.faults = 'kill,pause,wipe,crash-point'";
         let space = Space::new(&campaign_file::parse(file).expect("a campaign")).expect("a space");
         let measured = Measured { failover_s: 0.5, restart_s: 1.0, ..Measured::default() };
         for (nodes, faults, expected) in [
-            (1, "crash-point,pause", "crash-point@all+0s..3000ms,kill@one+1500ms..1600ms"),
-            (1, "crash-point:kill", "crash-point:kill@all+0s..3000ms,kill@one+1500ms..1600ms"),
-            (3, "crash-point,pause", "crash-point=3s@all,kill=100ms@one,pause"),
+            (1, "crash-point,pause", "crash-point@all+0s..3000ms,kill@n1+1500ms..1600ms"),
+            (1, "crash-point:kill", "crash-point:kill@all+0s..3000ms,kill@n1+1500ms..1600ms"),
+            (
+                3,
+                "crash-point,pause",
+                "crash-point@all+0s..3000ms,kill@n1+1500ms..1600ms,kill@n2+1500ms..1600ms,kill@n3+100ms..1600ms",
+            ),
+            (3, "crash-point,wipe", "crash-point=3s@all,kill=100ms@one,wipe"),
         ] {
             let aimed = at_file(
                 &space,

@@ -66,9 +66,10 @@ impl Explorer<'_> {
         let election_s = stated.map_or(1.0, |longest| longest.as_secs_f64());
         let (leader, pause_s) = (if space.knows_leader() { "leader" } else { "one" }, 2.0 * election_s);
         let (failover_s, _) =
-            self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s)?;
-        let (restart_s, has_busy_restarts) =
-            self.outage_s("kill", "=200ms@all", (3.0 * election_s).min(6.0))?;
+            self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s, 0.0)?;
+        // With slow elections, clients get through only after this short run, so they need time then.
+        let (interval_s, after_s) = ((3.0 * election_s).min(6.0), (3.0 * election_s - 6.0).min(15.0));
+        let (restart_s, has_busy_restarts) = self.outage_s("kill", "=200ms@all", interval_s, after_s)?;
         let results = self.fastest(first, described)?;
         let slowest_ms = results.latency.values().map(|latency| latency.p99_ms).fold(0.0, f64::max);
         let (safe_ms, default) =
@@ -156,13 +157,22 @@ impl Explorer<'_> {
 
     /// The median outage under one fault. `None` if the night has no such fault, or the cluster has not recovered.
     /// The second value says whether the nodes have competed for the CPUs.
-    fn outage_s(&self, kind: &str, details: &str, interval_s: f64) -> Result<(Option<f64>, bool), Error> {
+    fn outage_s(
+        &self,
+        kind: &str,
+        details: &str,
+        interval_s: f64,
+        after_s: f64,
+    ) -> Result<(Option<f64>, bool), Error> {
         let limit = Span(std::time::Duration::from_secs_f64(interval_s.ceil().max(4.0)));
-        let settings = self
+        let mut settings = self
             .light()
             .with("faults", format!("{kind}{details}"))
             .with("interval", time(interval_s))
             .with("time-limit", limit);
+        if after_s > 1.0 {
+            settings.set("recovery-time", time(after_s));
+        }
         if !self.space.faults.iter().any(|fault| fault == kind)
             || self.space.plan(&settings).is_err()
             || self.is_over()
