@@ -1,12 +1,14 @@
 //! All processes of one node: the first one, which rafture has started, and all that descend from it.
 //!
 //! A process group is not enough, because daemons and the workers of PostgreSQL leave it. So a process belongs to the family if its parent
-//! or the leader of its group does, or if it has inherited the mark of the family in its environment.
+//! or the leader of its group does, or if it has inherited the mark of the family in its environment. Redis overwrites its environment,
+//! so the namespace of the host name counts too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::os::unix::fs::DirEntryExt;
+use std::os::unix::fs::{DirEntryExt, MetadataExt};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::errno::Errno;
@@ -38,6 +40,8 @@ pub(crate) struct Family {
 pub(crate) struct Ancestry {
     /// The value of [`MARK_VARIABLE`], which no other family has.
     pub(crate) mark: String,
+    /// The namespace of its host name, which no other family has. While it is open, no other one gets its number.
+    pub(crate) host: Option<Arc<fs::File>>,
     /// Processes that do not belong to it. To list `/proc` is much faster than to read about each process.
     strangers: BTreeSet<Listed>,
 }
@@ -47,7 +51,7 @@ impl Ancestry {
     pub(crate) fn new() -> Ancestry {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let mark = format!("{}:{}", controller(), COUNT.fetch_add(1, Ordering::Relaxed));
-        Ancestry { mark, strangers: list() }
+        Ancestry { mark, host: None, strangers: list() }
     }
 }
 
@@ -92,6 +96,11 @@ impl Family {
 
     /// `None` if that cannot be seen yet: in the middle of an `exec`, a process has no environment.
     fn is_marked(&self, id: u32) -> Option<bool> {
+        if let Some(Ok(own)) = self.ancestry.host.as_ref().map(|host| host.metadata())
+            && fs::metadata(format!("/proc/{id}/ns/uts")).is_ok_and(|its| its.ino() == own.ino())
+        {
+            return Some(true);
+        }
         let Ok(environment) = fs::read(format!("/proc/{id}/environ")) else {
             return Some(false);
         };

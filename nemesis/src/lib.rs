@@ -25,6 +25,7 @@ pub mod clock;
 pub mod clocks;
 pub mod cluster;
 mod controller;
+mod core_dumps;
 pub mod disk;
 pub mod doctor;
 pub mod duration;

@@ -19,8 +19,11 @@ use nix::unistd::{Pid, getppid};
 
 use crate::clocks::ProcessClocks;
 use crate::controller::{CONTROLLER_VARIABLE, controller};
+use crate::core_dumps;
+#[doc(hidden)]
+pub use crate::core_dumps::CORE;
 use crate::family::{Ancestry, Family, MARK_VARIABLE};
-use crate::hosts::{RemoteShell, remote};
+use crate::hosts::{RemoteShell, names, remote};
 use crate::logs::last_words::{self, LastWords};
 use crate::node_spec::END_OF_SETUP;
 pub use crate::node_spec::{DATA, NodeSpec};
@@ -53,10 +56,10 @@ pub struct Process {
     logs: [(PathBuf, u64); 2],
     /// It got SIGTERM. A start script ends at once then, and its program needs time.
     is_asked_to_end: bool,
-    /// Other processes of its family were running when it ended.
-    pub(crate) has_survivors: bool,
-    /// One of them was listening for clients.
-    pub(crate) has_daemon: bool,
+    /// Its server goes into the background. So it runs as long as any process of its family does, and nobody learns its exit status.
+    pub(crate) is_daemon: bool,
+    /// Where it may leave a core dump.
+    dump_folder: Option<PathBuf>,
     /// Its clocks, once a fault has used them.
     clocks: Option<ProcessClocks>,
     quota: Option<Quota>,
@@ -121,6 +124,18 @@ impl Process {
         shell: Option<&RemoteShell>,
         spawner: &Spawner,
     ) -> io::Result<Process> {
+        Process::start_on(spec, prefix, namespace, false, shell, spawner)
+    }
+
+    /// The same. With `is_named`, the node's name is its host name.
+    pub(crate) fn start_on(
+        spec: &NodeSpec,
+        prefix: &str,
+        namespace: Option<OwnedFd>,
+        is_named: bool,
+        shell: Option<&RemoteShell>,
+        spawner: &Spawner,
+    ) -> io::Result<Process> {
         let spec = &spec.with_setup();
         let place =
             if spec.runs_in_data && shell.is_none() { spec.folder.join(DATA) } else { spec.folder.clone() };
@@ -150,7 +165,15 @@ impl Process {
                 command
             }
         };
-        let ancestry = Ancestry::new();
+        let host = is_named.then(|| names::host_named(&spec.name).map(std::sync::Arc::new)).transpose()?;
+        let mut ancestry = Ancestry::new();
+        ancestry.host.clone_from(&host);
+        // One dump is kept for each node. Only the programs of users run in their data.
+        let may_dump = spec.runs_in_data
+            && shell.is_none()
+            && prefix.is_empty()
+            && core_dumps::are_possible()
+            && !spec.folder.join(CORE).exists();
         command
             .env(CONTROLLER_VARIABLE, controller())
             .env(MARK_VARIABLE, &ancestry.mark)
@@ -168,6 +191,12 @@ impl Process {
                 if getppid() != parent {
                     return Err(io::Error::from_raw_os_error(libc::ESRCH));
                 }
+                if may_dump {
+                    core_dumps::allow()?;
+                }
+                if let Some(host) = &host {
+                    setns(host.as_fd(), CloneFlags::CLONE_NEWUTS)?;
+                }
                 match &namespace {
                     Some(namespace) => Ok(setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET)?),
                     None => Ok(()),
@@ -183,8 +212,8 @@ impl Process {
             port: None,
             logs,
             is_asked_to_end: false,
-            has_survivors: false,
-            has_daemon: false,
+            is_daemon: false,
+            dump_folder: may_dump.then_some(place),
             clocks: None,
             quota: None,
             is_paused: false,
@@ -196,6 +225,12 @@ impl Process {
     /// Its process id.
     pub fn id(&self) -> u32 {
         self.child.id()
+    }
+
+    /// The process that stands for the node.
+    pub(crate) fn main_id(&self) -> u32 {
+        let mut others = self.family.members().into_iter().filter(|&id| self.is_daemon && id != self.id());
+        others.next_back().unwrap_or(self.id())
     }
 
     /// Its family, as far as it is known.
@@ -249,7 +284,9 @@ impl Process {
     /// Whether the main thread of one of its processes has ended. A process stays until its other threads have left their system calls.
     pub(crate) fn is_ending(&self) -> bool {
         let has_ended = |process: u32| thread_states(process).contains(&'Z');
-        has_ended(self.id()) || self.family.members().into_iter().any(has_ended)
+        has_ended(self.main_id())
+            || self.is_daemon && thread_states(self.main_id()).is_empty()
+            || self.family.members().into_iter().any(has_ended)
     }
 
     /// Calls `act`. Returns `None` if the call fails and the process is ending. Another fault or a bug can end a process at any time.
@@ -337,22 +374,46 @@ impl Process {
 
     /// Its exit status; `None` while it runs. When it has ended, this kills its family. After SIGTERM, it runs until they have ended.
     pub fn ended(&mut self) -> Option<ExitStatus> {
+        self.ended_unless(|_| false)
+    }
+
+    /// The same. If its first process has ended with success and others run on, `has_detached` says whether they are the server.
+    pub(crate) fn ended_unless(
+        &mut self,
+        has_detached: impl FnOnce(&mut Process) -> bool,
+    ) -> Option<ExitStatus> {
+        let is_stuck = self.dump_folder.is_some() && core_dumps::await_written(&self.family.members());
         // Only look at first: once it is reaped, another process may get the id of its group.
         let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
-        match waitid(Id::Pid(Pid::from_raw(self.id().cast_signed())), look) {
+        let is_success = match waitid(Id::Pid(Pid::from_raw(self.id().cast_signed())), look) {
+            Ok(WaitStatus::StillAlive) if is_stuck => {
+                // That ends the dump. The exit status stays that of the crash.
+                self.dump_folder = None;
+                return self.signal(Signal::SIGKILL).ok().and(None);
+            }
             Ok(WaitStatus::StillAlive) | Err(_) => return None,
-            Ok(_) => {}
-        }
-        self.family.refresh();
-        self.has_survivors = !self.family.members().is_empty();
-        if self.is_asked_to_end && self.has_survivors {
+            Ok(status) => matches!(status, WaitStatus::Exited(_, 0)),
+        };
+        // A daemon forks twice, and a look at `/proc` can miss both the parent and the child.
+        let has_survivors = (0..3).any(|_| self.family.refresh() || !self.family.members().is_empty());
+        self.is_daemon =
+            is_success && (self.is_daemon || has_survivors && !self.is_asked_to_end && has_detached(self));
+        if has_survivors && (self.is_asked_to_end || self.is_daemon) {
             return None;
         }
-        self.has_daemon = self.has_survivors && self.listens();
         self.quota = None;
         // Errors are ignored: the node has ended in any case.
         let _ = self.signal(Signal::SIGKILL).and_then(|()| self.await_family_end());
         self.child.wait().ok()
+    }
+
+    /// Takes the core dumps of a process that has ended out of the node's data. One is moved to `kept`, if that is given.
+    pub(crate) fn take_dumps(&self, mut kept: Option<PathBuf>) {
+        for dump in self.dump_folder.iter().flat_map(|folder| core_dumps::find(folder)) {
+            // A fault of the disk can prevent both. The crash counts all the same.
+            let _ = kept.take().map(|kept| core_dumps::keep(&dump, &kept));
+            let _ = fs::remove_file(dump);
+        }
     }
 
     /// Waits for the end of its family after SIGKILL.
@@ -413,7 +474,7 @@ impl Process {
         let (mut family, deadline) = (self.family.clone(), Instant::now() + SIGNAL_TIMEOUT);
         loop {
             // A process that has just continued may end. The cluster notices that later.
-            let first = thread_states(self.id());
+            let first = thread_states(self.main_id());
             if is_stopped && (first.is_empty() || first.iter().any(|state| matches!(state, 'Z' | 'X'))) {
                 return Err(io::Error::other(format!("process {} has ended", self.id())));
             }

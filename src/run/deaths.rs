@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{DeadThread, REPLACED};
 use rafture_nemesis::logs::Cause;
+use rafture_nemesis::process::CORE;
 use rafture_reports::campaign::earlier;
 use rafture_reports::results::violations::{Kind, Violation};
 use rafture_workloads::systems::described::operator;
@@ -23,7 +24,7 @@ pub(super) struct Deaths {
     pub(super) found: Vec<Violation>,
     /// Whether one of them is a panic, and not just an exit with an error.
     pub(super) has_panic: bool,
-    /// One sentence for each kind of dead thread that the description calls harmless.
+    /// One sentence for each kind of dead thread that the description calls harmless, and for each core dump.
     pub(super) remarks: Vec<String>,
 }
 
@@ -57,6 +58,11 @@ impl Deaths {
         }
         deaths.remarks.dedup();
         for (node, folder) in cluster.folders().iter().enumerate() {
+            if folder.join(CORE).is_file() {
+                deaths
+                    .remarks
+                    .push(format!("`nodes/{}/{CORE}` is the core dump of that node", cluster.name(node)));
+            }
             let replaced = (1..).map(|number| folder.join(format!("{REPLACED}{number}")));
             let folders = replaced.take_while(|folder| Path::exists(folder)).chain([folder.clone()]);
             for lines in folders.flat_map(|folder| operator::fatal_lines(&**system, &folder)) {

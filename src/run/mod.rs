@@ -315,10 +315,17 @@ fn check_requirements(plan: &Plan, system: &dyn System) -> Result<Hosts, Error> 
     {
         return missing(reason);
     }
-    let hosts = match plan.arguments.machines()? {
+    let mut hosts = match plan.arguments.machines()? {
         Some(machines) => Hosts::remote(&machines)?,
         None => Hosts::open(plan.arguments.network.parse().map_err(Error::Argument)?, plan.arguments.nodes)?,
     };
+    if systems::described::is_description(system.name())
+        && let Err(error) = hosts.name_nodes()
+    {
+        tracing::info!(
+            "the nodes have no host names here: {error} (hint: give them addresses, such as `{{peer}}`)"
+        );
+    }
     if !system.supports_proxies()
         && let Some(reason) = hosts.missing_namespaces()
     {

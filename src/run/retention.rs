@@ -19,8 +19,8 @@ use super::plan::Plan;
 /// The number of valid runs with the same name that keep their history under [`Keep::Recent`].
 const RECENT_RUNS: usize = 3;
 
-/// What is large in the folder of a node: its data, and the messages of a program for Maelstrom.
-const NODE_DATA: [&str; 2] = ["data", "messages.jsonl"];
+/// What is large in the folder of a node: its data, the messages of a program for Maelstrom, and a core dump.
+const NODE_DATA: [&str; 3] = ["data", "messages.jsonl", rafture_nemesis::process::CORE];
 /// What reports are made of.
 const RAW_DATA: [&str; 3] = ["history.jsonl", "nodes", SAMPLES];
 const REPORTS: [&str; 4] = ["report.html", "plots", "summary.md", "junit.xml"];

@@ -57,6 +57,8 @@ macro_rules! cases {
     )+};
 }
 
+const FOLLOWED: (&str, &str, &str) = ("case.txt", "\n0 4\n", "\n0\n");
+
 cases! {
     check_clock_step_hint;
     check_clock_step_invalid;
@@ -67,8 +69,12 @@ cases! {
     terminal_reverses_text;
     thread_panics_process_lives;
     server_daemonizes,
-        [("server.py", "os.setsid()", "")],
-        [("server.py", "if os.fork():", "if os.fork() or os.fork():")];
+        [("server.py", "os.setsid()", ""), FOLLOWED],
+        [("server.py", "if os.fork():", "if os.fork() or os.fork():"), FOLLOWED];
+    #[ignore = "second tier: needs network namespaces"]
+    peers_by_name,
+        [("server.py", "serve(sys", "assert sys.argv[1].startswith(socket.gethostbyname(socket.gethostname()) + ':')\nserve(sys")],
+        [("store.toml", "[node]", "start.after-node = [{ command = ['getent', 'hosts', '{name}'] }]\n[node]")];
     #[ignore = "second tier: waits for a cluster"]
     markdown_changes_command;
     #[ignore = "second tier: waits for a cluster"]
@@ -111,4 +117,63 @@ cases! {
     fatal_with_large_logs;
     #[ignore = "second tier: a long simulation"]
     tune_far_regions_no_advice;
+}
+
+#[test]
+#[ignore = "second tier: needs network namespaces"]
+fn faults_reach_a_server_in_the_background_and_its_end_is_a_crash() {
+    let faults = (
+        "case.txt",
+        "none --time-limit 2s",
+        "kill@n1+0s..500ms,pause@n1+2s..2500ms --interval 1s --time-limit 4s",
+    );
+    // Then only its namespace says that it belongs to the node.
+    let unmarked = "os.setsid()\nos.execve(sys.executable, [sys.executable, '-c', 'import store, sys; store.serve(*sys.argv[1:])', *sys.argv[1:]], {'PYTHONPATH': sys.path[0]})";
+    check("server_daemonizes", &[faults, ("server.py", "os.setsid()", unmarked), FOLLOWED]);
+    // A crash before the first process has exited could not be told from that exit.
+    let detached = (
+        "server.py",
+        "if os.fork():\n    sys.exit(0)",
+        "first = os.getpid()\nif os.fork(): os._exit(0)\nwhile os.getppid() == first: pass",
+    );
+    let crash = ("store.py", "os.fsync(log.fileno())", "os._exit(3)");
+    check(
+        "server_daemonizes",
+        &[
+            detached,
+            crash,
+            ("case.txt", "--seed 1", "--seed 1 --fail-fast"),
+            ("case.txt", "\n0 4\n", "\n1\n"),
+            ("case.txt", "never: another program", "must: n1 exited unexpectedly with an unknown status"),
+        ],
+    );
+}
+
+#[test]
+#[ignore = "second tier: needs FUSE"]
+fn a_core_dump_is_kept_if_the_machine_writes_it_into_the_working_directory() {
+    let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").expect("a pattern");
+    let limit = nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_CORE).expect("a limit").1;
+    let is_possible = limit > 0 && !pattern.contains('/') && pattern.starts_with(char::is_alphabetic);
+    for faults in ["none", "slow-disk=1ms"].into_iter().filter(|_| has_python()) {
+        let folder = files("peers-by-name");
+        let store = folder.path().join("store.py");
+        fs::write(
+            &store,
+            fs::read_to_string(&store).expect("a file").replace("os.fsync(log.fileno())", "os.abort()"),
+        )
+        .expect("a file");
+        let ended = end(rafture(&format!(
+            "run --system store.toml --nodes 1 --faults {faults} --time-limit 5s --fail-fast"
+        ))
+        .current_dir(&folder));
+        assert!(ended.code == 1 && ended.out.contains("signal 6"), "{}{}", ended.out, ended.err);
+        let has = |file: &str| folder.path().join("runs/latest/nodes/n1").join(file).exists();
+        assert_eq!(
+            (has("core"), ended.out.contains("core dump"), has("data/core")),
+            (is_possible, is_possible, false),
+            "{}",
+            ended.out
+        );
+    }
 }

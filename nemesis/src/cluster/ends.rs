@@ -147,19 +147,17 @@ impl Ends {
             excuse.ended_by_fault = !excuse.is_expected;
         } else if let Some(reason) = machine::reason_of_end(status, &spec.folder, self.memory_kills) {
             self.disturb(format!("{name} {reason}"));
-        } else if status.success()
-            && (process.has_daemon || process.has_survivors && was_starting)
-            && self.restarts[node].is_none()
-        {
-            let hint = "hint: start it in the foreground; in a script, use `exec`";
-            self.disturb(format!(
-                "{name} went into the background: its first process has ended, and others ran on ({hint})"
-            ));
         } else {
-            let (how, LastWords { lines, fatal, last }) = (process::describe(status), process.last_words());
+            let LastWords { lines, fatal, last } = process.last_words();
+            let how = if process.is_daemon {
+                "an unknown status, in the background".into()
+            } else {
+                process::describe(status)
+            };
             // The last lines before a signal are whatever the node was doing.
-            let logged =
-                fatal.or(last.filter(|_| status.code().is_some())).filter(|cause| !cause.name.is_empty());
+            let logged = fatal
+                .or(last.filter(|_| status.code().is_some() && !process.is_daemon))
+                .filter(|cause| !cause.name.is_empty());
             let is_at_restart =
                 self.restarts[node].is_some_and(|restart| was_starting || restart.elapsed() < RESTART_TIME);
             let when = if is_at_restart { " at a restart," } else { "" };
@@ -198,16 +196,31 @@ impl Cluster {
             if self.ends.excuses[node].has_grace() && self.process(node).is_some_and(Process::is_paused) {
                 self.grant_grace(node);
             }
-            if let Some(status) = self.nodes[node].process.as_mut().and_then(Process::ended)
+            // A server that exits later has failed, also if it leaves a helper behind.
+            let has_detached = |process: &mut Process| {
+                self.ends.restarts[node].is_none()
+                    && (self.starts.pending().contains(&node) || process.listens())
+            };
+            let super::Node { process, launch, .. } = &mut self.nodes[node];
+            let ended = process.as_mut().and_then(|process| process.ended_unless(has_detached));
+            launch.is_daemon |= process.as_ref().is_some_and(|process| process.is_daemon);
+            if let Some(status) = ended
                 && let Some(process) = self.nodes[node].process.take()
             {
                 let (point, was_starting) = (self.settle_disk(node), self.starts.cancel(node));
                 self.ends.mark(node);
                 let crashes_before = self.ends.times.len();
-                if point.is_none() || status.signal() != Some(libc::SIGKILL) {
+                if point.is_none() || status.signal() != Some(libc::SIGKILL) && !process.is_daemon {
                     self.ends.judge(node, &self.nodes[node].launch.spec, &process, status, was_starting);
                 }
-                if self.ends.times.len() == crashes_before {
+                let has_crashed = self.ends.times.len() > crashes_before;
+                // A shell reports the signal of its program as an exit code above 128.
+                if status.core_dumped() || status.code() > Some(128) || process.is_daemon {
+                    process.take_dumps(
+                        has_crashed.then(|| self.nodes[node].launch.spec.folder.join(process::CORE)),
+                    );
+                }
+                if !has_crashed {
                     self.quorum.stop(&[node]);
                 }
                 self.ends.last_points[node] = point;

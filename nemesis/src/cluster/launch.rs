@@ -20,6 +20,8 @@ pub(super) struct Launch {
     pub(super) spec: NodeSpec,
     /// It must not be started before [`Cluster::allow_start`].
     is_wiped: bool,
+    /// Its first process has gone into the background, so the later ones will too.
+    pub(super) is_daemon: bool,
     number: usize,
     /// The node on whose host it is started.
     host: usize,
@@ -29,7 +31,7 @@ pub(super) struct Launch {
 
 impl Launch {
     pub(super) fn new(number: usize, spec: NodeSpec) -> Launch {
-        Launch { spec, is_wiped: false, number, host: number, replaced: 0 }
+        Launch { spec, is_wiped: false, is_daemon: false, number, host: number, replaced: 0 }
     }
 
     /// The number of its disk, if it starts at its own address.
@@ -50,10 +52,13 @@ impl Launch {
         let [own, other] = [number, host].map(|&host| hosts.addresses(host).client.ip().to_string());
         let arguments = arguments.iter().map(|argument| exchanged(argument, &own, &other)).collect();
         let chosen = NodeSpec { arguments, ..spec.clone() };
-        let start = |namespace| Process::start(&chosen, prefix, namespace, hosts.shell(*number), spawner);
+        let start = |namespace| {
+            Process::start_on(&chosen, prefix, namespace, hosts.has_names, hosts.shell(*number), spawner)
+        };
         let mut process =
             namespace.transpose().and_then(start).map_err(failed(format!("start {}", spec.name)))?;
         process.port = Some(hosts.addresses(*number).client.port());
+        process.is_daemon = self.is_daemon;
         Ok(process)
     }
 }

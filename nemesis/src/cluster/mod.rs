@@ -140,13 +140,13 @@ impl Cluster {
     /// The program that a node runs, according to the kernel. `None` if it is down.
     pub fn running_program(&self, node: usize) -> Option<PathBuf> {
         let process = self.process(node)?;
-        std::fs::read_link(format!("/proc/{}/exe", process.id())).ok()
+        std::fs::read_link(format!("/proc/{}/exe", process.main_id())).ok()
     }
 
     /// The node on whose host a node runs, according to the kernel. `None` if it is down.
     pub fn running_on(&self, node: usize) -> Option<usize> {
         let process = self.process(node)?;
-        let namespace = std::fs::metadata(format!("/proc/{}/ns/net", process.id())).ok()?.ino();
+        let namespace = std::fs::metadata(format!("/proc/{}/ns/net", process.main_id())).ok()?.ino();
         let is_there = |host: &usize| {
             let namespace_there = self.hosts.namespace(*host).and_then(|host| fstat(host).ok());
             namespace_there.is_some_and(|status| status.st_ino == namespace)

@@ -139,7 +139,11 @@ impl Files {
         let may_hang = matches!(call.verb, Verb::Sync | Verb::SyncFolder) && self.hangs.is_armed();
         let catalog = self.points.catalog.get();
         let is_watched = (catalog.is_some() || may_hang) && is_of_program(call.thread);
-        let Some(path) = is_watched.then(|| self.path_of(call.place)).flatten() else {
+        let Some(path) = is_watched
+            .then(|| self.path_of(call.place))
+            .flatten()
+            .filter(|path| !crate::core_dumps::is_written(call.thread, path))
+        else {
             return act();
         };
         let to = call.to.and_then(|to| self.path_of(to));

@@ -20,6 +20,7 @@ mod connections;
 mod filter;
 mod holds;
 mod link;
+pub(crate) mod names;
 mod namespaces;
 mod netlink;
 mod packets;
@@ -91,6 +92,8 @@ const REQUESTED: &str = "requested";
 pub struct Hosts {
     kind: Kind,
     reason: String,
+    /// See [`Hosts::name_nodes`].
+    pub(crate) has_names: bool,
 }
 
 /// A host for the controller, from which no fault affects the way to the nodes.
@@ -123,7 +126,7 @@ impl Hosts {
     pub fn open(choice: NetworkChoice, count: usize) -> Result<Hosts, ClusterError> {
         let proxies = |reason: String| {
             let proxies = Proxies::open(count).map_err(failed("open proxies"))?;
-            Ok(Hosts { kind: Kind::Proxies(proxies), reason })
+            Ok(Hosts { has_names: false, kind: Kind::Proxies(proxies), reason })
         };
         if count > NODES_MAX {
             let error = io::Error::other(format!("at most {NODES_MAX} are possible, not {count}"));
@@ -138,9 +141,11 @@ impl Hosts {
             None => format!("{error}"),
         };
         match Namespaces::open(count).map_err(explained) {
-            Ok(namespaces) => {
-                Ok(Hosts { kind: Kind::Namespaces(namespaces), reason: format!("netns: {privilege}") })
-            }
+            Ok(namespaces) => Ok(Hosts {
+                has_names: false,
+                kind: Kind::Namespaces(namespaces),
+                reason: format!("netns: {privilege}"),
+            }),
             Err(error) if choice == NetworkChoice::Auto => {
                 proxies(format!("proxy: no network namespaces here ({error})"))
             }
@@ -157,7 +162,7 @@ impl Hosts {
     /// When a machine cannot be reached, or asks for a password.
     pub fn remote(lines: &[String]) -> Result<Hosts, ClusterError> {
         let remote = RemoteHosts::open(lines).map_err(failed("connect to the hosts"))?;
-        Ok(Hosts { kind: Kind::Remote(remote), reason: "ssh".into() })
+        Ok(Hosts { has_names: false, kind: Kind::Remote(remote), reason: "ssh".into() })
     }
 
     /// Runs commands on the machine of a node; `None` if it is this machine.
