@@ -19,6 +19,7 @@ python3                         python3 python3-pip
 chromium                        chromium
 nft                             nftables
 mkfs.ext4                       e2fsprogs
+javac                           default-jdk-headless
 mvn                             maven
 ping                            iputils-ping
 strace                          strace
@@ -31,6 +32,7 @@ dqlite-demo                     go-dqlite
 ovsdb-server                    openvswitch-common
 END
     python3 -c 'import pysyncobj' 2>/dev/null || python3 -m pip install -q --break-system-packages pysyncobj
+    python3 -c 'import grpc_reflection, grpc_tools' 2>/dev/null || python3 -m pip install -q --break-system-packages grpcio-reflection grpcio-tools
     # Debian does not have these.
     local program package
     while read -r program package; do

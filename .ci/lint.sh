@@ -32,13 +32,24 @@ check_python() {
     done
 }
 
-# Checks each Go module, and the template as `rafture init` writes it.
+# Checks each Go module, and the templates as `rafture init` writes them.
 check_go() (
     export CGO_ENABLED=0 GOBIN=$PWD/target/go-tools
     go install honnef.co/go/tools/cmd/staticcheck@v0.8.2
-    rm -rf target/go-template
+    rm -rf target/go-template target/go-kit
+    target/debug/rafture init --client go target/go-kit
     target/debug/rafture init --adaptor go target/go-template
-    for module in adaptors/*/go.mod reproducers/*/go.mod tests/*/go.mod target/go-template/go.mod; do
+    for module in adaptors/*/go.mod reproducers/*/go.mod tests/*/go.mod target/go-{template,kit}/go.mod; do
         (cd "$(dirname "$module")" && ! gofmt -l . | grep . && go vet ./... && "$GOBIN/staticcheck" ./...)
     done
 )
+
+# Checks the kit for Java and the sources for Ratis, as `rafture init` writes them.
+check_java() {
+    local folder=target/java-kit jars=("${XDG_CACHE_HOME:-$HOME/.cache}"/rafture/packages/ratis-server-3.2.2-*/lib)
+    rm -rf "$folder"
+    target/debug/rafture init --client java "$folder"
+    target/debug/rafture init --like ratis "$folder/ratis.toml"
+    javac -Xlint -Werror "$folder/Client.java"
+    javac -Xlint -Werror -cp "${jars[0]}/*" "$folder"/Ratis*.java
+}

@@ -93,13 +93,22 @@ fn manifest() -> String {
 
 /// Writes an adaptor into a new folder.
 pub(crate) fn write(language: Language, folder: &Path) -> Result<Verdict, Error> {
+    write_folder(folder, files(language))?;
+    let doctor =
+        as_started(&format!("rafture doctor --adaptor {}", quoted(&folder.join(RUN).to_string_lossy())));
+    println!("{}: a small adaptor that works; put your library into it, then: {doctor}", folder.display());
+    Ok(Verdict::Valid)
+}
+
+/// Makes a folder with these names and texts, or leaves nothing.
+pub(crate) fn write_folder(folder: &Path, files: Vec<(String, String)>) -> Result<(), Error> {
     fs::create_dir(folder).map_err(|source| match source.kind() {
         ErrorKind::AlreadyExists => {
             Error::Argument(format!("`{}` exists already (hint: another name)", folder.display()))
         }
         _ => Error::UnwritableFile(folder.to_owned(), source),
     })?;
-    for (name, text) in files(language) {
+    for (name, text) in files {
         let (path, mode) = (folder.join(&name), if name == RUN { 0o777 } else { 0o666 });
         let file = fs::create_dir_all(path.parent().unwrap_or(folder));
         let file = file.and_then(|()| File::options().write(true).create_new(true).mode(mode).open(&path));
@@ -108,8 +117,5 @@ pub(crate) fn write(language: Language, folder: &Path) -> Result<Verdict, Error>
             return Err(Error::UnwritableFile(path, source));
         }
     }
-    let doctor =
-        as_started(&format!("rafture doctor --adaptor {}", quoted(&folder.join(RUN).to_string_lossy())));
-    println!("{}: a small adaptor that works; put your library into it, then: {doctor}", folder.display());
-    Ok(Verdict::Valid)
+    Ok(())
 }

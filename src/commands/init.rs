@@ -1,4 +1,4 @@
-//! `rafture init`: writes a description of a program or an adaptor, to be filled in.
+//! `rafture init`: writes a description of a program, a client or an adaptor, to be filled in.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
+use rafture_workloads::systems::described::kits::{DESCRIPTION, KITS};
 use rafture_workloads::systems::described::{EXAMPLE, SHIPPED, Shipped};
 
 use crate::adaptor::template::{self, Language};
+use crate::command_line::{as_started, quoted};
 use crate::error::Error;
 
 /// The built-in node, described from outside.
@@ -17,44 +19,61 @@ const OWN_NODE: &str = include_str!("../../examples/rafture.toml");
 /// Write a commented description of a program of your own for `rafture run --system`, or an adaptor for `rafture sim`
 #[derive(Debug, Args)]
 pub(crate) struct InitArguments {
-    /// The new file, such as `my-store.toml`, or the folder of an adaptor [default: NAME.toml with --like, `adaptor` with --adaptor]
-    #[arg(value_name = "FILE", required_unless_present_any = ["like", "adaptor"])]
+    /// The new file, such as `my-store.toml`, or the folder of an adaptor or a client [default: NAME.toml with --like, `adaptor` with --adaptor, `client` with --client]
+    #[arg(value_name = "FILE", required_unless_present_any = ["like", "adaptor", "client"])]
     file: Option<PathBuf>,
-    /// Copy the description of a real server: consul, nomad, dqlite, ovsdb, mongodb, vault, kafka, or rafture for the built-in node
+    /// Copy the description of a real server: consul, nomad, dqlite, ovsdb, mongodb, vault, kafka, ratis, or rafture for the built-in node
     #[arg(long, value_name = "NAME")]
     like: Option<String>,
     /// Write a small adaptor in this language that works, to put your library into
     #[arg(long, value_name = "LANGUAGE", conflicts_with = "like")]
     adaptor: Option<Language>,
+    /// Write a client process in this language that works, and its description, to put your driver into
+    #[arg(long, value_name = "LANGUAGE", conflicts_with_all = ["like", "adaptor"], value_parser = KITS.map(|kit| kit.language))]
+    client: Option<String>,
 }
 
-pub(crate) fn init(InitArguments { file, like, adaptor }: InitArguments) -> Result<Verdict, Error> {
+pub(crate) fn init(InitArguments { file, like, adaptor, client }: InitArguments) -> Result<Verdict, Error> {
     if let Some(language) = adaptor {
         return template::write(language, &file.unwrap_or("adaptor".into()));
     }
-    let (text, script) = match like.as_deref() {
-        None => (EXAMPLE, None),
-        Some("rafture") => (OWN_NODE, None),
-        Some(name) => {
-            Shipped::named(name).map(|shipped| (shipped.text, shipped.script)).ok_or_else(|| {
+    if let Some(kit) = KITS.iter().find(|kit| client.as_deref() == Some(kit.language)) {
+        let folder = file.unwrap_or("client".into());
+        template::write_folder(&folder, kit.files())?;
+        let [source, description] =
+            [kit.source.0, DESCRIPTION].map(|name| quoted(&folder.join(name).to_string_lossy()));
+        let build = kit
+            .build
+            .map(|build| format!("(cd {} && {build}) && ", quoted(&folder.to_string_lossy())))
+            .unwrap_or_default();
+        println!("{source}: a client of the built-in node; put your driver into its first part");
+        println!("{description}: put the command of your server there");
+        println!("next: {build}{}", as_started(&format!("rafture doctor {description}")));
+        return Ok(Verdict::Valid);
+    }
+    let (text, scripts) = match like.as_deref() {
+        None => (EXAMPLE, Vec::new()),
+        Some("rafture") => (OWN_NODE, Vec::new()),
+        Some(name) => Shipped::named(name)
+            .map(|shipped| (shipped.text, Vec::from_iter(shipped.script.iter().chain(shipped.sources))))
+            .ok_or_else(|| {
                 let names: Vec<&str> = SHIPPED.iter().map(|shipped| shipped.name).collect();
                 Error::Argument(format!(
                     "no description is named `{name}` (hint: one of {}, rafture)",
                     names.join(", ")
                 ))
-            })?
-        }
+            })?,
     };
     let file = file.or(like.map(PathBuf::from)).expect("one of them is required");
     let file = if file.extension().is_none() { file.with_extension("toml") } else { file };
     create(&file, text)?;
-    if let Some((name, text)) = script {
+    for &(name, text) in scripts {
         let script = file.with_file_name(name);
         // Another copy of the description may use the same script.
         if !fs::read_to_string(&script).is_ok_and(|existing| existing == text) {
             create(&script, text).inspect_err(|_| drop(fs::remove_file(&file)))?;
         }
-        println!("{}: its client process", script.display());
+        println!("{}: the description runs it", script.display());
     }
     println!("{}: describe your program there, then: rafture doctor {0}", file.display());
     Ok(Verdict::Valid)

@@ -13,7 +13,7 @@ use rafture_nemesis::fault::Requirement;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::process::NodeSpec;
 use rafture_nemesis::short_path::ShortPath;
-use rafture_workloads::systems::described::is_description;
+use rafture_workloads::systems::described::{is_description, operator};
 use rafture_workloads::systems::{self, Layout, Settings, Status, System};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -107,6 +107,7 @@ impl TestCluster {
         let mut restart_after = system.restarts_silent_nodes_after();
         let find_leader = |statuses: &[Option<Status>]| {
             check_alive(cluster)?;
+            operator::client_failure(system).map(Error::Cluster).map_or(Ok(()), Err)?;
             let leader = systems::leader_of(statuses);
             if leader.is_none() && statuses.iter().any(Option::is_some) {
                 let waited = first_response.get_or_insert_with(Instant::now).elapsed();

@@ -26,6 +26,7 @@ use rafture_workloads::history_writer::{HistoryWriter, OnlineChecks};
 use rafture_workloads::load::{self, Gaps, Load, Probes, Replicas};
 use rafture_workloads::observer::{Observer, SAMPLES};
 use rafture_workloads::recorder::Recorder;
+use rafture_workloads::systems::described::operator;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -231,6 +232,7 @@ async fn execute_load(
     let clients = load::drive(&load, system, layout, workloads, &recorder, ended);
     let (healed_ns, stopped_ns, stopped_at) = (Cell::new(None), Cell::new(None), Cell::new(None));
     let (shortage, replicas, absent) = (RefCell::new(None), RefCell::new(None), RefCell::new(None));
+    let client_failure = RefCell::new(None);
     let nodes = &mut cluster.cluster;
     let nemesis = async {
         let on_line = |line: &LedgerLine| {
@@ -288,6 +290,10 @@ async fn execute_load(
             shortage.replace(Some(await_shortage(folder).await));
             halt.send_replace(true);
         };
+        let client = async {
+            client_failure.replace(Some(operator::await_client_failure(system).await));
+            halt.send_replace(true);
+        };
         let self_checks = async {
             if fails_fast {
                 await_failed_self_check(&folders).await;
@@ -299,6 +305,7 @@ async fn execute_load(
             leader,
             shown,
             reserves,
+            client,
             self_checks,
             admin.watch_starts(&starts),
             roll_call.learn_refusals(&recorder, || !activity.was_active_since(0)),
@@ -392,6 +399,8 @@ async fn execute_load(
     if !cluster.system.has_planted_bugs() || plan.arguments.hosts.is_some() {
         leaders.or_observed(observer.as_ref(), &cluster.layout).write(folder)?;
     }
+    // A cancelled job signals the client too.
+    client_failure.take().filter(|_| record.stopped_ns.is_none()).map(Error::Cluster).map_or(Ok(()), Err)?;
     injected?;
     stopped?;
     disturbance.map_or(Ok(()), |disturbance| Err(InjectorError::Disturbed(disturbance).into()))

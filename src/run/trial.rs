@@ -41,7 +41,7 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     let plan = plan(&*trial.system(), workload, folder.path())?;
     process::prepare_run(plan.arguments.local_network()?);
     let mut stop = interrupt::watch("the cluster is stopped")?;
-    let mut examination = Examination { trial: &trial, plan: &plan, failures: 0, operator: None };
+    let mut examination = Examination { trial: &trial, plan: &plan, first_failure: None, operator: None };
     let examine = || {
         let hosts = check_requirements(&plan, &*trial.system())?;
         let control = control_runtime(&hosts)?;
@@ -67,11 +67,12 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     for (key, adds) in missing {
         println!("    {key:<30} {adds}");
     }
-    if examination.failures > 0 {
+    if let Some(part) = examination.first_failure {
         println!(
             "\nsome parts do not work; the logs of the nodes are in {}",
             folder.keep().join("nodes").display()
         );
+        println!("next: correct the first of them, `{part}`, and repeat: rafture doctor {}", quoted(name));
         return Ok(Verdict::Harness);
     }
     let has_size = trial.system().usual_run().contains("--nodes");
@@ -102,14 +103,17 @@ fn plan(system: &dyn System, workload: Option<&str>, store: &Path) -> Result<Pla
 struct Examination<'a> {
     trial: &'a Trial,
     plan: &'a Plan,
-    failures: usize,
+    /// The first part that does not work. The later failures often follow from it.
+    first_failure: Option<String>,
     /// `None` until the cluster has started.
     operator: Option<Arc<Operator>>,
 }
 
 impl Examination<'_> {
     fn show(&mut self, Finding { part, transcript, understood, .. }: Finding) {
-        self.failures += usize::from(understood.is_err());
+        if understood.is_err() {
+            self.first_failure.get_or_insert_with(|| part.clone());
+        }
         let (mark, text) = understood.map_or_else(|problem| ("no ", problem), |text| ("yes", text));
         println!("{mark} {part:<20} {}", plain(&text));
         for line in transcript {
@@ -136,6 +140,7 @@ impl Examination<'_> {
         }
         self.operator = start_operator(cluster);
         trial.kept(&layout).into_iter().for_each(|finding| self.show(finding));
+        trial.client_process(&layout).await.into_iter().for_each(|finding| self.show(finding));
         for node in 0..layout.nodes.len() {
             self.show(trial.status(&layout, node).await);
         }
@@ -143,9 +148,12 @@ impl Examination<'_> {
             trial.operations(&layout, &*workload, |finding| self.show(finding)).await;
         }
         // Wrong requests would fail here too.
-        if layout.nodes.len() > 1 && self.failures == 0 {
+        if layout.nodes.len() > 1 && self.first_failure.is_none() {
             self.show(trial.cluster(&layout, &*self.plan.arguments.workloads()?[0]).await);
         }
+        trial
+            .further_operations(&layout, &self.plan.arguments.workloads()?, |finding| self.show(finding))
+            .await;
         self.try_commands(cluster).await?;
         self.try_faults(cluster).await;
         if cluster.system.writes_traces() {
@@ -158,6 +166,9 @@ impl Examination<'_> {
                 || "a node has written no event that can be read (hint: docs/trace-format.md)".to_owned();
             let events = is_complete.then(|| format!("{} events", counts.iter().sum::<usize>()));
             self.show(Finding::new("trace", events.ok_or_else(missing)));
+        }
+        if let Some(failure) = operator::client_failure(&*cluster.system) {
+            self.show(Finding::new("client process", Err(failure)));
         }
         let Deaths { found, remarks, .. } = Deaths::of(cluster, RunClock::start(), None)?;
         for sentence in found.into_iter().map(|death| Err(death.evidence)).chain(remarks.into_iter().map(Ok))

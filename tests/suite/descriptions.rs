@@ -42,7 +42,7 @@ fn a_shipped_description_is_copied_with_its_script() {
 }
 
 /// What the doctor says about a description. `None` if it cannot run here.
-fn doctor(text: &str) -> Option<Ended> {
+pub(crate) fn doctor(text: &str) -> Option<Ended> {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join("my.toml"), text).expect("a file");
     let ended = end(rafture("doctor my.toml").current_dir(&folder).env("TMPDIR", folder.path()));

@@ -77,3 +77,27 @@ fn an_old_version_breaks_a_guarantee_of_watches_without_any_fault() {
     let Some(results) = run(store.path(), flags) else { return };
     assert!(results["reasons"].to_string().contains("watch not bookmarkable"), "{}", results["reasons"]);
 }
+
+#[test]
+#[ignore = "second tier: another system"]
+fn etcd_can_be_described_by_its_proto_files() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let download = ["mod", "download", "-json", "go.etcd.io/etcd/api/v3@v3.7.4"];
+    let Ok(found) = std::process::Command::new("go").args(download).current_dir(&folder).output() else {
+        return crate::command::skip("there is no program `go`");
+    };
+    let module: Value = serde_json::from_slice(&found.stdout).expect("JSON");
+    std::os::unix::fs::symlink(module["Dir"].as_str().expect("a folder"), folder.path().join("api"))
+        .expect("a link");
+    let file = folder.path().join("etcd.toml");
+    fs::write(&file, include_str!("../../examples/etcd-grpc.toml")).expect("a file");
+    for (flags, verdict) in [
+        ("--faults membership+0s..2s,kill@leader+6s..7s", "valid"),
+        ("--faults partition:isolate@follower+0s..4s --option serializable=true", "invalid"),
+    ] {
+        let line = format!("--system {}@3.7.4 --interval 2s --time-limit 10s {flags}", file.display());
+        let Some(results) = run(&folder.path().join("runs"), &line) else { return };
+        assert_eq!(results["verdict"], verdict, "{}", results["reasons"]);
+        assert_eq!(results["checkers"]["linearizability"]["verdict"], verdict);
+    }
+}

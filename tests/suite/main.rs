@@ -8,6 +8,7 @@ mod brokers;
 mod campaign;
 mod check;
 mod ci;
+mod client_kits;
 #[path = "../command/mod.rs"]
 mod command;
 mod descriptions;
@@ -32,6 +33,7 @@ mod own_model;
 mod own_system;
 mod packages;
 mod programs;
+mod protocols;
 mod record;
 mod recovery_times;
 mod releases;

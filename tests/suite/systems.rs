@@ -180,3 +180,10 @@ fn pysyncobj() {
     }
     check_survives("examples/pysyncobj/store.toml", "--operation-timeout 1s");
 }
+
+#[test]
+#[ignore = "second tier: another system"]
+fn ratis() {
+    reserve(Load::Alone);
+    check_description("ratis@3.2.2", "");
+}

@@ -24,7 +24,12 @@ const SNAPSHOT: SystemOption = SystemOption {
 /// The library of the Debian package.
 const LIBRARY: &str = "/usr/lib/galera/libgalera_smm.so";
 
+/// For descriptions. At MySQL's default isolation level, our transactions may lose updates.
+pub(super) static SERIALIZABLE: Dialect =
+    Dialect { first: "set session transaction isolation level serializable", ..DIALECT };
+
 static DIALECT: Dialect = Dialect {
+    program: ("mariadb", "mariadb-client"),
     client: |node| {
         let (host, port) = (format!("--host={}", node.client.ip()), format!("--port={}", node.client.port()));
         let flags = [
@@ -36,7 +41,7 @@ static DIALECT: Dialect = Dialect {
             "--force",
             "--skip-reconnect",
         ];
-        let words = ["mariadb", "--no-defaults", &host, &port].into_iter().chain(flags).chain(["test"]);
+        let words = ["--no-defaults", &host, &port].into_iter().chain(flags).chain(["--database=test"]);
         words.map(str::to_owned).collect()
     },
     end: "select '--end--';",

@@ -6,8 +6,8 @@ use std::error::Error as _;
 use std::fmt;
 
 use bytes::Bytes;
-use http::header::{CONNECTION, HOST, LOCATION};
-use http::{HeaderName, HeaderValue, StatusCode, Version};
+use http::header::{CONNECTION, HOST};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Version};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -30,15 +30,49 @@ pub(super) struct HttpClient {
 
 pub(super) struct Response {
     pub(super) status: StatusCode,
-    pub(super) location: Option<String>,
+    /// The status code of gRPC, if it is the response to such a call. Then the body is its message as JSON, or the text of its error.
+    pub(super) grpc: Option<u16>,
+    pub(super) headers: HeaderMap,
     pub(super) body: String,
+}
+
+/// Why a request has no response.
+pub(super) enum CallError {
+    /// No node could get it.
+    Invalid(String),
+    NotSent(String),
+    /// It may have taken effect.
+    NoResponse(String),
+}
+
+impl From<CallError> for String {
+    fn from(
+        (CallError::Invalid(why) | CallError::NotSent(why) | CallError::NoResponse(why)): CallError,
+    ) -> String {
+        why
+    }
+}
+
+impl Response {
+    pub(super) fn code(&self) -> u16 {
+        self.grpc.unwrap_or(self.status.as_u16())
+    }
+
+    pub(super) fn is_success(&self) -> bool {
+        self.grpc.map_or(self.status.is_success(), |code| code == 0)
+    }
+
+    /// `404 Not Found`, or `NOT_FOUND`.
+    pub(super) fn label(&self) -> String {
+        self.grpc.map_or_else(|| self.status.to_string(), |code| super::grpc::CODES[usize::from(code)].into())
+    }
 }
 
 /// For messages: `404 Not Found`, and the body unless it is a web page.
 impl fmt::Display for Response {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let body = if self.body.trim_start().starts_with('<') { "" } else { &self.body };
-        write!(out, "`{}`", excerpt(&format!("{} {body}", self.status)))
+        write!(out, "`{}`", excerpt(&format!("{} {body}", self.label())))
     }
 }
 
@@ -132,6 +166,6 @@ impl HttpClient {
         // The sender notices the end of the connection only later. A request until then would have an unknown outcome.
         let is_last = header(CONNECTION) == Some("close") || head.version == Version::HTTP_10;
         self.idle = (!is_last).then_some(sender);
-        Ok(Response { status: head.status, location: header(LOCATION).map(str::to_owned), body })
+        Ok(Response { status: head.status, grpc: None, headers: head.headers, body })
     }
 }

@@ -6,12 +6,14 @@
 //!
 //! [`maelstrom`] and [`described`] are not in the list, because their names contain a file: `maelstrom:PROGRAM` and `FILE.toml`.
 //!
-//! `client` and `outcome` are what the clients of all systems have in common, and `http_client` speaks HTTP for them.
+//! `client` and `outcome` are what the clients of all systems have in common, and `http_client` and `grpc` speak these protocols for them.
 //! [`elections`] and [`timing`] are for `rafture tune`. `package` installs the version that `NAME@VERSION` names.
 
 mod client;
+mod client_process;
 pub mod described;
 pub mod elections;
+mod grpc;
 #[doc(hidden)]
 pub mod guarantees;
 mod http_client;

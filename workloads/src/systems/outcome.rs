@@ -21,6 +21,7 @@ use crate::operation::{Access, Completion, Operation, UNKNOWN_ERROR, WRONG_ANSWE
 const ANSWER_MAX: usize = 200;
 
 /// The errors of a protocol which prove that an operation had no effect, and never will.
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct NoEffect<'a, Code> {
     /// Another node may carry the operation out, or this one later.
     pub(crate) refusals: &'a [Code],

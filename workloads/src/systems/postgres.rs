@@ -24,10 +24,11 @@ const VERSIONS: &str = "/usr/lib/postgresql";
 /// The version of the protocol, 3.0.
 const PROTOCOL: i32 = 3 << 16;
 
-static DIALECT: Dialect = Dialect {
+pub(super) static DIALECT: Dialect = Dialect {
+    program: ("psql", "postgresql-client"),
     client: |node| {
         let (host, port) = (node.client.ip().to_string(), node.client.port().to_string());
-        ["psql", "-XqAt", "-F", "\t", "-U", "postgres", "-h", &host, "-p", &port].map(str::to_owned).into()
+        ["-XqAt", "-F", "\t", "-U", "postgres", "-h", &host, "-p", &port].map(str::to_owned).into()
     },
     end: r"\warn --end-- :SQLSTATE",
     // Only serializable transactions are checked against each other (`README-SSI`), and a standby has none.

@@ -23,8 +23,11 @@ use crate::operation::{Access, Completion, Operation, Step, Unexpected};
 const END: &str = "--end--";
 
 /// What is special about a database.
-pub(super) struct Dialect {
-    /// The command of a client for one node. It reads statements from its standard input, and prints columns with tabs between them.
+#[derive(Debug)]
+pub(crate) struct Dialect {
+    /// The command-line client, and its Debian package.
+    pub(super) program: (&'static str, &'static str),
+    /// Its arguments for one node. It reads statements from its standard input, and prints columns with tabs between them.
     pub(super) client: fn(&NodeLayout) -> Vec<String>,
     /// Makes the client print a line that begins with `--end--`.
     pub(super) end: &'static str,
@@ -40,6 +43,12 @@ pub(super) struct Dialect {
     pub(super) no_effect: NoEffect<'static, &'static str>,
     /// Those of them that do not prove it if they answer a commit, or a single statement that commits.
     pub(super) uncertain_at_commit: &'static [&'static str],
+}
+
+impl Dialect {
+    pub(super) fn missing_client(&self) -> Option<String> {
+        super::missing_program(self.program.0, self.program.1)
+    }
 }
 
 /// Why a statement did not succeed.
@@ -69,9 +78,21 @@ pub(super) struct Session {
 impl Session {
     /// Connects to a node.
     pub(super) async fn open(dialect: &'static Dialect, node: &NodeLayout) -> Result<Session, SqlError> {
+        Session::open_with(dialect, node, &[]).await
+    }
+
+    /// The same with further arguments. They come last, so they replace the usual user and database.
+    pub(super) async fn open_with(
+        dialect: &'static Dialect,
+        node: &NodeLayout,
+        arguments: &[String],
+    ) -> Result<Session, SqlError> {
         // Errors and results come in order if they use one pipe.
         let mut command = Command::new("sh");
-        command.args(["-c", "exec \"$0\" \"$@\" 2>&1"]).args((dialect.client)(node));
+        command
+            .args(["-c", "exec \"$0\" \"$@\" 2>&1", dialect.program.0])
+            .args((dialect.client)(node))
+            .args(arguments);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn()?;
         let (input, output) = (child.stdin.take().expect("a pipe"), child.stdout.take().expect("a pipe"));
@@ -83,6 +104,7 @@ impl Session {
 
     /// Executes a statement, and returns the lines of its result.
     pub(super) async fn call(&mut self, statement: &str) -> Result<Vec<String>, SqlError> {
+        super::transcript::sent(|| statement.into());
         self.input.write_all(format!("{statement};\n{}\n", self.dialect.end).as_bytes()).await?;
         let (mut lines, mut code) = (Vec::new(), None);
         while let Some(line) = self.output.next_line().await? {
@@ -135,7 +157,9 @@ impl Session {
     }
 }
 
-struct SqlProtocol {
+pub(super) struct SqlProtocol {
+    /// The further arguments for each node, if there are any.
+    arguments: Vec<Vec<String>>,
     layout: Arc<Layout>,
     dialect: &'static Dialect,
     /// Processes that are starting, by node. On a busy machine, that can take longer than an operation may wait.
@@ -145,7 +169,17 @@ struct SqlProtocol {
 /// A client for the databases of `layout`.
 pub(super) fn client(layout: Arc<Layout>, dialect: &'static Dialect, route: Route) -> Box<dyn Client> {
     let count = layout.nodes.len();
-    client::new(SqlProtocol { layout, dialect, starting: BTreeMap::new() }, count, route)
+    client::new(SqlProtocol::new(layout, dialect, Vec::new()), count, route)
+}
+
+impl SqlProtocol {
+    pub(super) fn new(
+        layout: Arc<Layout>,
+        dialect: &'static Dialect,
+        arguments: Vec<Vec<String>>,
+    ) -> SqlProtocol {
+        SqlProtocol { arguments, layout, dialect, starting: BTreeMap::new() }
+    }
 }
 
 impl Session {
@@ -175,7 +209,10 @@ impl Protocol for SqlProtocol {
             return Ok(session);
         }
         let (layout, dialect) = (Arc::clone(&self.layout), self.dialect);
-        let start = || tokio::spawn(async move { Session::open(dialect, &layout.nodes[node]).await });
+        let arguments = self.arguments.get(node).cloned().unwrap_or_default();
+        let start = || {
+            tokio::spawn(async move { Session::open_with(dialect, &layout.nodes[node], &arguments).await })
+        };
         let started = self.starting.entry(node).or_insert_with(start).await;
         self.starting.remove(&node);
         let started = started.map_err(io::Error::from).map_err(SqlError::from).flatten();

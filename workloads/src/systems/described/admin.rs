@@ -6,8 +6,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::clients;
 use super::clients::prober::{Failure, Probed, Prober};
-use super::file::probe::{At, Probe};
+use super::file::probe::{At, Probe, Transport};
 use super::plan::Plan;
 use crate::systems::outcome::excerpt;
 use crate::systems::{Layout, System, leader};
@@ -61,6 +62,11 @@ impl Admin<'_> {
         let has_files = !self.plan.file.start.before_cluster.is_empty() || self.plan.file.tls.is_some();
         if let Some(shared) = self.layout.nodes[0].folder.parent().filter(|_| has_files) {
             std::fs::create_dir_all(shared).map_err(|error| excerpt(&error.to_string()))?;
+            for (name, text) in self.plan.sources {
+                let file = shared.join(name);
+                std::fs::write(&file, text)
+                    .map_err(|error| format!("cannot write `{}`: {error}", file.display()))?;
+            }
         }
         self.plan.begin_cluster(&self.layout)?;
         for step in
@@ -68,6 +74,7 @@ impl Admin<'_> {
         {
             self.send(step, 0).await?;
         }
+        clients::start_processes(self.plan, &self.layout);
         Ok(())
     }
 
@@ -89,12 +96,17 @@ impl Admin<'_> {
             (steps.done, steps.first_refusal) = (steps.done + 1, None);
         }
         // A node that a fault hits while it joins would make the start a matter of chance.
-        let Some(ready) = file.start.ready.as_ref().or(file.status_probe()) else { return Ok(()) };
-        for node in steps.done - changes.len()..nodes {
-            self.send(ready, node).await?;
-            steps.done += 1;
+        if let Some(ready) = file.start.ready.as_ref().or(file.status_probe()) {
+            for node in steps.done - changes.len()..nodes {
+                match ready.transport {
+                    // A process may take longer to start than the caller waits.
+                    Transport::Message(_) => self.finish(ready, node, steps).await?,
+                    _ => drop(self.send(ready, node).await?),
+                }
+                (steps.done, steps.first_refusal) = (steps.done + 1, None);
+            }
         }
-        Ok(())
+        clients::prepare(self.plan, &self.layout).await
     }
 
     /// Sends a step unless it runs already, and waits a while for its end. A step may work only once, so it goes on when its caller

@@ -12,7 +12,7 @@ use super::clients::http::{check_ready, why_no_leader};
 use super::clients::inferred_leader::Accepting;
 use super::clients::prober::{Prober, http_at};
 use super::clients::sampler::{Latest, StatusSampler};
-use super::plan::{Leader, Plan, Readiness};
+use super::plan::{BuiltIn, Leader, Plan, Readiness};
 use crate::systems::{Layout, NodeLayout, Sampler, Status, etcd};
 
 pub(super) struct Health {
@@ -47,7 +47,18 @@ impl Health {
         for probe in &self.plan.readiness {
             match probe {
                 Readiness::Status => sample = self.sample(&layout, number).await?,
-                Readiness::Etcd => status = etcd::status(node).await?,
+                Readiness::BuiltIn(BuiltIn::Etcd) => status = etcd::status(node).await?,
+                Readiness::BuiltIn(other) => {
+                    let request = if *other == BuiltIn::Nats { "the stream's information" } else { "`srvr`" };
+                    let silent = || {
+                        format!(
+                            "{} does not answer the request for {request} (hint: `[status]` with `role` replaces it)",
+                            node.client
+                        )
+                    };
+                    status =
+                        other.system().status(node, std::time::Duration::MAX).await.ok_or_else(silent)?;
+                }
                 Readiness::Http | Readiness::Tcp if self.accepting.was_heard(number) => {}
                 Readiness::Http => check_ready(&mut http, &self.plan, node).await?,
                 Readiness::Tcp => {
@@ -63,7 +74,7 @@ impl Health {
                 status.leads = why.is_none();
             }
             Leader::Inferred if layout.nodes.len() > 1 => status = self.accepting.status(number),
-            Leader::Inferred | Leader::Etcd => {}
+            Leader::Inferred | Leader::BuiltIn => {}
         }
         status.term = sample.term.unwrap_or(status.term);
         status.progress = sample.last.or(sample.commit).or(sample.applied).unwrap_or(status.progress);

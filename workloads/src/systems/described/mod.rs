@@ -11,6 +11,7 @@
 //! | `admin` | the steps around the start, and commands such as `snapshot` |
 //! | `system` | these capabilities behind the trait `System` |
 //! | `operator` | those for which the trait has no method: steps after a restart, and faults |
+//! | `kits` | the client processes that `rafture init --client` writes |
 //! | `shipped` | the descriptions that come with rafture |
 //! | [`trial`] | each part by itself, for `rafture doctor` |
 
@@ -18,6 +19,8 @@ mod admin;
 mod clients;
 mod file;
 mod health;
+#[doc(hidden)]
+pub mod kits;
 #[doc(hidden)]
 pub mod operator;
 mod plan;

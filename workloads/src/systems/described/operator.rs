@@ -84,6 +84,24 @@ pub fn harmless(system: &dyn System, texts: &[&str]) -> Option<String> {
     all.iter().find(|one| texts.iter().any(|text| one.pattern.0.is_match(text))).map(|one| one.reason.clone())
 }
 
+/// How the shared client process of a system has failed, if it has.
+pub fn client_failure(system: &dyn System) -> Option<String> {
+    plan_of(system)?.processes.failure()
+}
+
+/// Waits for such a failure.
+pub async fn await_client_failure(system: &dyn System) -> String {
+    let Some(plan) = plan_of(system).filter(|plan| plan.file.one_process) else {
+        return std::future::pending().await;
+    };
+    loop {
+        match plan.processes.failure() {
+            Some(failure) => return failure,
+            None => sleep(INTERVAL).await,
+        }
+    }
+}
+
 /// Whether a run makes certificates for a system. They are files on this machine.
 pub fn has_certificates(system: &dyn System) -> bool {
     plan_of(system).is_some_and(|plan| plan.file.tls.is_some())

@@ -18,6 +18,9 @@ pub struct Shipped {
     pub text: &'static str,
     /// The name and the text of its client process, if it has one. The description expects the file beside it.
     pub script: Option<(&'static str, &'static str)>,
+    /// The same for files that one of its steps compiles.
+    #[doc(hidden)]
+    pub sources: &'static [(&'static str, &'static str)],
 }
 
 /// All of them.
@@ -27,42 +30,62 @@ pub const SHIPPED: &[Shipped] = &[
         summary: "the key-value store of Consul, with consistent reads",
         text: include_str!("shipped/consul.toml"),
         script: None,
+        sources: &[],
     },
     Shipped {
         name: "nomad",
         summary: "the variables of Nomad's servers",
         text: include_str!("shipped/nomad.toml"),
         script: None,
+        sources: &[],
     },
     Shipped {
         name: "dqlite",
         summary: "SQLite with Raft, through the key-value store `dqlite-demo`",
         text: include_str!("shipped/dqlite.toml"),
         script: None,
+        sources: &[],
     },
     Shipped {
         name: "ovsdb",
         summary: "the clustered database of Open vSwitch, with reads through its log",
         text: include_str!("shipped/ovsdb.toml"),
         script: Some(("ovsdb_client.py", include_str!("shipped/ovsdb_client.py"))),
+        sources: &[],
     },
     Shipped {
         name: "mongodb",
         summary: "a replica set of MongoDB, with majority writes and linearizable reads",
         text: include_str!("shipped/mongodb.toml"),
         script: Some(("mongodb_client.py", include_str!("shipped/mongodb_client.py"))),
+        sources: &[],
     },
     Shipped {
         name: "vault",
         summary: "the key-value secrets of Vault with integrated storage, over TLS",
         text: include_str!("shipped/vault.toml"),
         script: None,
+        sources: &[],
     },
     Shipped {
         name: "kafka",
         summary: "a topic of Apache Kafka with KRaft, `acks=all` and an idempotent producer",
         text: include_str!("shipped/kafka.toml"),
         script: Some(("kafka_client.py", include_str!("shipped/kafka_client.py"))),
+        sources: &[],
+    },
+    Shipped {
+        name: "ratis",
+        summary: "a small key-value store on Apache Ratis, with linearizable reads",
+        text: include_str!("shipped/ratis.toml"),
+        script: None,
+        sources: &[
+            ("RatisServer.java", include_str!("shipped/RatisServer.java")),
+            (
+                "RatisClient.java",
+                concat!(include_str!("shipped/RatisClient.java"), include_str!("kits/Kit.java")),
+            ),
+        ],
     },
 ];
 
@@ -103,6 +126,12 @@ impl Shipped {
             }
             plan.script = Some(script);
         }
+        for (_, word) in
+            plan.file.words_mut().filter(|(_, word)| self.sources.iter().any(|(name, _)| name == word))
+        {
+            word.insert_str(0, "{cluster-folder}/");
+        }
+        plan.sources = self.sources;
         let mut described = Described::new(name, plan);
         described.summary = self.summary;
         described

@@ -12,10 +12,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::admin::{Admin, Steps};
 use super::clients;
+use super::clients::exec::ExecProtocol;
 use super::file::expression::shown;
+use super::file::probe::Transport;
 use super::file::values::Time;
 use super::health::Health;
-use super::plan::{Plan, logs};
+use super::plan::{Clients, Plan, logs};
 use crate::operation::Operation;
 use crate::systems::timing::{Timing, TimingConfig, TimingLimits};
 use crate::systems::{
@@ -135,7 +137,9 @@ impl System for Described {
     fn needs_few_clients(&self) -> bool {
         // After an outage, the handshakes of hundreds of new clients would all time out, again and again.
         let has_tls = self.plan.file.tls.iter().flat_map(|tls| &tls.ports).any(|port| port == "client");
-        self.plan.file.few_clients || has_tls || !self.client_command().is_empty()
+        self.plan.file.few_clients
+            || has_tls
+            || matches!(self.plan.clients, Clients::Exec { .. } | Clients::Sql(_))
     }
 
     fn leadership(&self) -> Leadership {
@@ -147,7 +151,29 @@ impl System for Described {
     }
 
     fn missing_requirement(&self) -> Option<String> {
-        self.plan.missing_program()
+        self.plan.missing_program().or_else(|| self.plan.check_calls().err())
+    }
+
+    /// The controller's own client process starts beside that of the clients, so the first fault does not wait for it.
+    fn accompany(&self, layout: Arc<Layout>) -> Boxed<'static, ()> {
+        let plan = Arc::clone(&self.plan);
+        Box::pin(async move {
+            let during_run = plan
+                .file
+                .probes()
+                .filter(|(path, _)| path[0] != "start" || path[1] == "after-each-start")
+                .map(|(_, probe)| probe);
+            let has_messages = during_run
+                .chain(plan.file.status_probe())
+                .any(|probe| matches!(probe.transport, Transport::Message(_)));
+            if plan.file.one_process && has_messages {
+                // A step may build the program first.
+                while plan.processes.is_empty() {
+                    sleep(START_INTERVAL / 10).await;
+                }
+                ExecProtocol::new(&layout, &plan, plan.client_command()).start_shared();
+            }
+        })
     }
 
     fn before_start<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {

@@ -1,24 +1,21 @@
 //! Tries each part of a description by itself on a running cluster, and says what the parts would add that it does not have.
 
 mod one_cluster;
+mod operations;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rafture_checker::samples::Promise;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::file::status::StatusDescription;
 use super::operator::{DescribedFault, FaultStep, Operator};
 use super::plan::Clients;
 use super::{Described, read};
-use crate::operation::{Completion, Operation, Unexpected};
 use crate::systems::outcome::excerpt;
-use crate::systems::{
-    AdminCommand, Client, Layout, Leadership, Options, Route, System, statuses, transcript,
-};
-use crate::workload::{self, Workload};
+use crate::systems::{AdminCommand, Layout, Leadership, Options, System, transcript};
 
 /// How long a healthy cluster has for each part.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -49,15 +46,29 @@ impl Finding {
         Finding { part: part.into(), transcript: Vec::new(), understood }
     }
 
-    /// Repeats an attempt until it succeeds, or a healthy cluster has had enough time. The finding is that of the last attempt.
+    /// Repeats an attempt until it succeeds, or a healthy cluster has had enough time. The finding is that of the last attempt,
+    /// and also has the first error: a request that works only once gets another one later.
     pub async fn of(
+        part: impl Into<String>,
+        attempt: impl AsyncFnMut() -> Result<String, String>,
+    ) -> Finding {
+        Finding::within(ATTEMPT, part, attempt).await
+    }
+
+    /// The same with another time for each attempt.
+    async fn within(
+        limit: Duration,
         part: impl Into<String>,
         mut attempt: impl AsyncFnMut() -> Result<String, String>,
     ) -> Finding {
-        let deadline = Instant::now() + PATIENCE;
+        let (deadline, mut first) = (Instant::now() + PATIENCE, None);
         loop {
-            let (understood, transcript) = transcript::of(tokio::time::timeout(ATTEMPT, attempt())).await;
-            let understood = understood.unwrap_or_else(|_| Err(format!("no answer within {ATTEMPT:?}")));
+            let (understood, transcript) = transcript::of(tokio::time::timeout(limit, attempt())).await;
+            let understood = understood.unwrap_or_else(|_| Err(format!("no answer within {limit:.0?}")));
+            let understood = understood.map_err(|error| match first.get_or_insert_with(|| error.clone()) {
+                first if *first == error => error,
+                first => format!("{first}; in the end: {error}"),
+            });
             if understood.is_ok() || Instant::now() > deadline {
                 return Finding::with(part, understood, transcript);
             }
@@ -205,70 +216,6 @@ impl Trial {
         Finding::of(format!("status of {}", place.name), attempt).await
     }
 
-    /// Sends one operation of each kind that the workload has. Those on registers must also have the right results.
-    pub async fn operations(
-        &self,
-        layout: &Arc<Layout>,
-        workload: &dyn Workload,
-        mut show: impl FnMut(Finding),
-    ) {
-        let leader = crate::systems::leader(&*self.0, layout, ATTEMPT).await.map_or(0, |(node, _)| node);
-        let mut client = self.0.client(Arc::clone(layout), Route::Leader(leader));
-        if !["register", "cas-register"].contains(&workload.name()) {
-            let mut sample = workload::sample(workload);
-            sample.sort_by_key(|operation| (operation.is_read(), operation.f));
-            sample.dedup_by_key(|operation| operation.f);
-            for operation in sample {
-                show(invoke(&mut *client, operation.f, &operation, None).await);
-            }
-            return;
-        }
-        let (read, done) = (Operation::read("k0"), |operation: &Operation| operation.done());
-        let (write, cas) = (Operation::write("k0", 1006), Operation::cas("k0", 1006, 2007));
-        let mut steps = vec![
-            ("read of no value", &read, Completion::Ok(Value::Null)),
-            ("write", &write, done(&write)),
-            ("read", &read, Completion::Ok(json!(1006))),
-        ];
-        let has_cas = matches!(&self.0.plan.clients, Clients::Http(requests) if requests.contains_key("cas"));
-        if has_cas || workload.name() == "cas-register" {
-            steps.push(("cas", &cas, done(&cas)));
-            steps.push(("cas that must fail", &cas, Unexpected.into()));
-            steps.push(("read after cas", &read, Completion::Ok(json!(2007))));
-        }
-        let last = steps.last().expect("there are steps").2.clone();
-        for (part, operation, expected) in steps {
-            show(invoke(&mut *client, part, operation, Some(&expected)).await);
-        }
-        let node = (leader + 1) % layout.nodes.len();
-        if let Some(mut reader) = self.0.local_reader(Arc::clone(layout), node) {
-            let attempt =
-                async || understood(reader.invoke(&read, Instant::now() + ATTEMPT).await.0, Some(&last));
-            show(Finding::of(format!("local read at {}", layout.nodes[node].name), attempt).await);
-        }
-        if self.0.leadership() == Leadership::Inferred && layout.nodes.len() > 1 {
-            show(self.inferred_leader(layout, &write).await);
-        }
-    }
-
-    async fn inferred_leader(&self, layout: &Arc<Layout>, write: &Operation) -> Finding {
-        for node in 0..layout.nodes.len() {
-            self.0
-                .client(Arc::clone(layout), Route::Fixed(node))
-                .invoke(write, Instant::now() + ATTEMPT)
-                .await;
-        }
-        let all = statuses(&*self.0, layout, ATTEMPT).await;
-        let accepting =
-            layout.nodes.iter().zip(all).filter(|(_, status)| status.is_some_and(|status| status.leads));
-        let names: Vec<&str> = accepting.map(|(node, _)| node.name.as_str()).collect();
-        let sentence = match names[..] {
-            [name] => format!("inferred: only {name} accepts writes"),
-            _ => format!("cannot be inferred: {} nodes accept writes", names.len()),
-        };
-        Finding::new("leader", Ok(sentence))
-    }
-
     /// Sends a command about a node until the cluster accepts it, as a fault does.
     pub async fn command(&self, layout: &Layout, command: AdminCommand, node: usize) -> Finding {
         let part = format!("{command:?} {}", layout.nodes[node].name).to_lowercase();
@@ -309,11 +256,13 @@ impl Trial {
         }
         let has = |command| description.commands.get(command).is_some();
         let local = match plan.clients {
+            Clients::Http(_) if plan.speaks_grpc() => "grpc.read.local-body",
             Clients::Http(_) => "http.read.local-path",
             Clients::Resp(_) => "resp.local-reads",
-            Clients::Exec { .. } | Clients::Etcd => "local-exec",
+            Clients::Exec { .. } | Clients::BuiltIn(_) | Clients::Sql(_) => "local-exec",
         };
-        let has_local = matches!(plan.clients, Clients::Etcd) || plan.clients.has_local_reads();
+        let has_local =
+            matches!(plan.clients, Clients::BuiltIn(_) | Clients::Sql(_)) || plan.clients.has_local_reads();
         let lacks_cas = matches!(&plan.clients, Clients::Http(requests) if !requests.contains_key("cas"));
         let has_timeout = system.election_timeout(ATTEMPT).is_some();
         let has_settings = description.settings.lists().next().is_some();
@@ -330,7 +279,11 @@ impl Trial {
                 "faults",
                 "faults and maintenance actions that only this system has",
             ),
-            (lacks_cas, "http.cas", "the workload cas-register, which finds lost updates"),
+            (
+                lacks_cas,
+                &format!("{}.cas", description.table()),
+                "the workload cas-register, which finds lost updates",
+            ),
             (!has_local, local, "a comparison of the copies of all nodes"),
             (!has_timeout, "election-timeout", "time limits that fit the system"),
             (!has_settings, "settings", "snapshots and other rare paths in short runs"),
@@ -341,37 +294,5 @@ impl Trial {
             missing.extend(is_missing.then(|| (key.to_owned(), adds.to_owned())));
         }
         missing
-    }
-}
-
-/// Sends an operation once.
-async fn invoke(
-    client: &mut dyn Client,
-    part: &str,
-    operation: &Operation,
-    expected: Option<&Completion>,
-) -> Finding {
-    let ((completion, _), transcript) =
-        transcript::of(client.invoke(operation, Instant::now() + ATTEMPT)).await;
-    Finding::with(part, understood(completion, expected), transcript)
-}
-
-/// An outcome as a history has it. Without an `expected` one, every success is right, and so is a condition that does not hold.
-fn understood(completion: Completion, expected: Option<&Completion>) -> Result<String, String> {
-    let shown = |completion: &Completion| match completion {
-        Completion::Ok(value) => format!("ok: {value}"),
-        Completion::Fail(reason) => format!("fail: {reason}"),
-        Completion::Info(reason) => format!("info: {reason}"),
-    };
-    match (&completion, expected) {
-        (Completion::Fail(_), Some(Completion::Fail(_))) | (Completion::Ok(_), None) => {
-            Ok(shown(&completion))
-        }
-        (_, Some(Completion::Fail(_))) => Err(format!("{}; expected `fail`", shown(&completion))),
-        (_, Some(expected)) if completion != *expected => {
-            Err(format!("{}; expected `{}`", shown(&completion), shown(expected)))
-        }
-        (_, None) if completion != Unexpected.into() => Err(shown(&completion)),
-        _ => Ok(shown(&completion)),
     }
 }

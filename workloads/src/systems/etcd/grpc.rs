@@ -1,25 +1,22 @@
 //! Calls and streams to one member, and the tokens that they need while authentication is enabled.
-//!
-//! tonic sees only bytes. Its generic code is large, and would otherwise be compiled for each type of request.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use http::uri::PathAndQuery;
 use prost::Message;
-use tonic::client::Grpc;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Endpoint;
 use tonic::{Status, Streaming};
 
 use super::messages::{AuthenticateRequest, AuthenticateResponse, Request};
+use crate::systems::grpc::raw;
+pub(super) use crate::systems::grpc::raw::{causes, innermost};
 
 pub(super) const ROOT: &str = "root";
 /// That of each user that a run creates.
@@ -150,10 +147,7 @@ impl Channel {
         if let Some(token) = token.filter(|_| path != AuthenticateRequest::PATH) {
             request.metadata_mut().insert("token", token);
         }
-        // The limit of etcd's own client. A watch that lags gets up to 1,000 revisions in one response.
-        let mut grpc = Grpc::new(self.transport.clone()).max_decoding_message_size(i32::MAX as usize);
-        grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
-        grpc.streaming(request, PathAndQuery::from_static(path), RawBytes)
+        raw::open(&self.transport, PathAndQuery::from_static(path), request)
             .await
             .map(tonic::Response::into_inner)
     }
@@ -172,55 +166,4 @@ impl<R: Message + Default> Responses<R> {
 
 pub(super) fn decode<R: Message + Default>(bytes: &[u8]) -> tonic::Result<R> {
     R::decode(bytes).map_err(|error| Status::internal(error.to_string()))
-}
-
-struct RawBytes;
-
-impl Codec for RawBytes {
-    type Encode = Vec<u8>;
-    type Decode = Bytes;
-    type Encoder = RawBytes;
-    type Decoder = RawBytes;
-
-    fn encoder(&mut self) -> RawBytes {
-        RawBytes
-    }
-
-    fn decoder(&mut self) -> RawBytes {
-        RawBytes
-    }
-}
-
-impl Encoder for RawBytes {
-    type Item = Vec<u8>;
-    type Error = Status;
-
-    fn encode(&mut self, item: Vec<u8>, buffer: &mut EncodeBuf<'_>) -> tonic::Result<()> {
-        buffer.put_slice(&item);
-        Ok(())
-    }
-}
-
-impl Decoder for RawBytes {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> tonic::Result<Option<Bytes>> {
-        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
-    }
-}
-
-pub(super) fn causes<'a>(
-    error: &'a (dyn Error + 'static),
-) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    std::iter::successors(Some(error), |&error| error.source())
-}
-
-/// The first cause of an error. The errors around it only say `transport error`.
-pub(super) fn innermost(error: &(dyn Error + 'static)) -> String {
-    let innermost = causes(error).last().expect("the error itself");
-    match innermost.downcast_ref::<Status>() {
-        Some(status) => status.message().to_owned(),
-        None => innermost.to_string(),
-    }
 }

@@ -228,6 +228,11 @@ fn of_log<'v>(key: &str, map: &'v Value) -> Option<&'v Value> {
     (map.is_object() || map.is_null()).then(|| &map[log(key)])
 }
 
+/// Whether the code of an error says that its request had no effect.
+pub(in crate::systems) fn is_definite(error: &Value) -> bool {
+    ERRORS.find(|&listed| error["code"] == listed, "").is_some()
+}
+
 fn interpret_error(operation: &Operation, answer: &Value) -> Attempt {
     let Some(code) = answer["code"].as_u64() else {
         return outcome::misfit(answer, "expected a number as the `code` of an error");

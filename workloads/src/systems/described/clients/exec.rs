@@ -1,40 +1,28 @@
 //! Clients that are processes of the owner. They get messages as Maelstrom's programs do.
 //!
-//! A client has at most one process for each node, and keeps it: an interpreter takes long to start. A process that is late with an
-//! answer gets no other request until it has answered.
+//! A client has at most one link to each node, and keeps it: an interpreter takes long to start, and a driver to connect. A link that is late
+//! with an answer gets no other request until it has answered.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::sync::LazyLock;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread::available_parallelism;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt;
-use tokio::process::{Child, ChildStdin, Command};
-use tokio::sync::Semaphore;
+use serde_json::Value;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use crate::operation::{Completion, Operation};
 use crate::systems::client::{Attempt, Protocol, Refusal};
+use crate::systems::client_process::{LOG, Link};
 use crate::systems::described::plan::Plan;
 use crate::systems::maelstrom::extensions;
-use crate::systems::maelstrom::output::{Output, SILENT, Unfinished};
 use crate::systems::{Layout, outcome, transcript};
 
-/// The client processes write their errors to this file, in the folder of the run.
-const LOG: &str = "clients.log";
-/// A process that takes longer to start no longer holds up the start of others.
-const START_TIME: Duration = Duration::from_secs(2);
-/// A process that has owed a response for this long is replaced. Its connection may hang for ever.
-const ANSWER_TIME: Duration = Duration::from_secs(3);
-/// The same for the response to `init`.
-const INIT_TIME: Duration = Duration::from_secs(60);
+/// After a failed `connect`, a client leaves the node alone for this long. A driver may start threads for each attempt.
+const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// The time to see whether a late response has come.
 const GLANCE: Duration = Duration::from_millis(1);
 /// One in so many operations of a session is sent again although it has succeeded. Faults alone cause few repeats.
@@ -42,18 +30,19 @@ const REPEAT_EVERY: u64 = 7;
 
 /// The number of the next session.
 static SESSIONS: AtomicU64 = AtomicU64::new(1);
-/// One process starts on each processor. If all started at once, none would be ready for a long time.
-static STARTS: LazyLock<Semaphore> =
-    LazyLock::new(|| Semaphore::new(available_parallelism().map_or(1, usize::from)));
 
 pub(crate) struct ExecProtocol {
     /// For each node.
     commands: Vec<Vec<String>>,
     log: PathBuf,
+    layout: Arc<Layout>,
+    plan: Arc<Plan>,
     /// By node.
-    processes: BTreeMap<usize, Process>,
-    /// Processes that are starting, by node. That can take longer than an operation may wait.
-    starting: BTreeMap<usize, JoinHandle<io::Result<Process>>>,
+    links: BTreeMap<usize, Link>,
+    /// Links that are starting, by node. That can take longer than an operation may wait.
+    starting: BTreeMap<usize, JoinHandle<io::Result<Link>>>,
+    /// The latest failed `connect` to each node.
+    refusals: BTreeMap<usize, (Instant, Refusal)>,
     /// All processes of a client share its session, because an operation may be repeated at another node.
     session: u64,
     /// The number of the present operation in the session.
@@ -67,7 +56,7 @@ impl Drop for ExecProtocol {
 }
 
 impl ExecProtocol {
-    pub(crate) fn new(layout: &Layout, plan: &Plan, command: &[String]) -> ExecProtocol {
+    pub(crate) fn new(layout: &Arc<Layout>, plan: &Arc<Plan>, command: &[String]) -> ExecProtocol {
         let fill = |word: &str, node| match plan.script {
             Some(script) if script == word => word.to_owned(),
             _ => plan.fill(word, node, layout),
@@ -79,11 +68,50 @@ impl ExecProtocol {
         ExecProtocol {
             commands,
             log,
-            processes: BTreeMap::new(),
+            layout: Arc::clone(layout),
+            plan: Arc::clone(plan),
+            links: BTreeMap::new(),
+            refusals: BTreeMap::new(),
             starting: BTreeMap::new(),
             session,
             serial: 0,
         }
+    }
+
+    /// Starts the shared process of this command, unless it runs or needs a value that no step has kept yet.
+    pub(crate) fn start_shared(&self) {
+        if self.plan.file.one_process
+            && !self.commands[0].is_empty()
+            && self.plan.check_kept(&self.commands[0].join(" ")).is_ok()
+        {
+            self.plan.processes.shared(&self.commands[0], &self.log);
+        }
+    }
+
+    async fn open(&mut self, node: usize) -> Result<Link, Refusal> {
+        let is_shared = self.plan.file.one_process;
+        if let Some((_, refusal)) =
+            self.refusals.get(&node).filter(|(at, _)| is_shared && at.elapsed() < CONNECT_PAUSE)
+        {
+            return Err(refusal.clone());
+        }
+        let start = || {
+            let (log, all) = (self.log.clone(), Arc::clone(&self.plan.processes));
+            match is_shared {
+                true => tokio::spawn(Link::shared(
+                    self.commands[0].clone(),
+                    log,
+                    all,
+                    self.layout.nodes[node].clone(),
+                )),
+                false => tokio::spawn(Link::own(self.commands[node].clone(), log, all)),
+            }
+        };
+        let started = self.starting.entry(node).or_insert_with(start).await;
+        self.starting.remove(&node);
+        let started =
+            started.map_err(io::Error::from).flatten().map_err(|error| Refusal::new(error.to_string()));
+        started.inspect_err(|refusal| _ = self.refusals.insert(node, (Instant::now(), refusal.clone())))
     }
 
     /// Sends any message to the process for a node, and returns the body of the response.
@@ -103,57 +131,44 @@ impl ExecProtocol {
     }
 
     async fn exchange(&mut self, node: usize, body: Value) -> io::Result<Value> {
-        let process = self.processes.get_mut(&node).expect("it is connected");
+        let link = self.links.get_mut(&node).expect("it is connected");
         transcript::sent(|| body.to_string());
         let calling = async {
-            process.ask(body).await?;
-            process.answer().await
+            link.ask(body).await?;
+            link.answer().await
         };
-        let answer = calling.await;
-        match &answer {
-            Ok(answer) => transcript::received(|| answer.to_string()),
-            Err(_) => drop(self.processes.remove(&node)),
+        let answer = calling.await.inspect(|answer| transcript::received(|| answer.to_string()));
+        if answer.as_ref().map_or(true, |answer| link.is_spoiled_by(answer)) {
+            self.links.remove(&node);
         }
         answer
     }
 }
 
 impl Protocol for ExecProtocol {
-    /// The number of the node. The process outlives an operation that has no response in time.
+    /// The number of the node. The link outlives an operation that has no response in time.
     type Connection = usize;
 
     async fn connect(&mut self, node: usize, _: Option<usize>) -> Result<usize, Refusal> {
-        let refusal = |error: io::Error| Refusal::new(error.to_string());
-        if self.processes.get_mut(&node).is_some_and(Process::has_ended) {
-            self.processes.remove(&node);
+        if self.links.get_mut(&node).is_none_or(Link::has_ended) {
+            self.links.remove(&node);
+            let link = self.open(node).await?;
+            self.links.insert(node, link);
         }
-        if !self.processes.contains_key(&node) {
-            let start = || tokio::spawn(start(self.commands[node].clone(), self.log.clone()));
-            let started = self.starting.entry(node).or_insert_with(start).await;
-            self.starting.remove(&node);
-            self.processes.insert(node, started.map_err(io::Error::from).flatten().map_err(refusal)?);
-        }
-        let process = self.processes.get_mut(&node).expect("it has started");
-        let Some(asked) = process.asked else { return Ok(node) };
-        let is_starting = process.latest_id == 1;
-        match timeout(GLANCE, process.answer()).await {
-            Ok(Ok(_)) => Ok(node),
-            Ok(Err(error)) => {
-                self.processes.remove(&node);
-                Err(refusal(error))
+        let link = self.links.get_mut(&node).expect("it has started");
+        let Some(asked) = link.asked else { return Ok(node) };
+        let (why, is_over) = match timeout(GLANCE, link.answer()).await {
+            Ok(Ok(late)) if link.is_spoiled_by(&late) => {
+                ("the last request has ended with an error".into(), true)
             }
-            Err(_) => {
-                let unfinished = process.output.unfinished().and_then(Unfinished::complaint);
-                let why = unfinished.or_else(|| is_starting.then(|| SILENT.to_owned()));
-                let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-                let (request, limit) =
-                    if is_starting { ("`init`", INIT_TIME) } else { ("its last request", ANSWER_TIME) };
-                if asked.elapsed() > limit {
-                    self.processes.remove(&node);
-                }
-                Err(Refusal::new(format!("the client process has not answered {request}{why}")))
-            }
+            Ok(Ok(_)) => return Ok(node),
+            Ok(Err(error)) => (error.to_string(), true),
+            Err(_) => link.lateness(asked.elapsed()),
+        };
+        if is_over {
+            self.links.remove(&node);
         }
+        Err(Refusal::new(why))
     }
 
     fn begin(&mut self) {
@@ -174,72 +189,4 @@ impl Protocol for ExecProtocol {
         // The checker judges the second response. An error there does not undo the first.
         Some(self.attempt(*node, operation, &body).await).filter(is_ok).unwrap_or(first)
     }
-}
-
-/// A client process for one node. It is killed when it is dropped.
-struct Process {
-    child: Child,
-    input: ChildStdin,
-    output: Output,
-    latest_id: u64,
-    /// When it got the request that it has not answered yet.
-    asked: Option<Instant>,
-}
-
-impl Process {
-    fn has_ended(&mut self) -> bool {
-        self.child.try_wait().is_ok_and(|status| status.is_some())
-    }
-
-    async fn ask(&mut self, mut body: Value) -> io::Result<()> {
-        self.latest_id += 1;
-        self.asked = Some(Instant::now());
-        body["msg_id"] = json!(self.latest_id);
-        let message = json!({ "src": "c0", "dest": "client", "body": body });
-        self.input.write_all(format!("{message}\n").as_bytes()).await
-    }
-
-    /// Waits for the response to the latest request. Nothing is lost if this is cancelled.
-    async fn answer(&mut self) -> io::Result<Value> {
-        let ended = |error: io::Error| match error.kind() {
-            ErrorKind::UnexpectedEof => {
-                io::Error::other(format!("the client process ended (hint: see `{LOG}`)"))
-            }
-            _ => error,
-        };
-        loop {
-            let Some(line) = self.output.read().await.map_err(ended)? else { continue };
-            let mut answer: Value = serde_json::from_str(&line).map_err(|_| {
-                let line = outcome::excerpt(&line);
-                io::Error::new(
-                    ErrorKind::InvalidData,
-                    format!("the client process wrote a line that is not JSON: {line}"),
-                )
-            })?;
-            if answer["body"]["in_reply_to"] == self.latest_id {
-                self.asked = None;
-                return Ok(answer["body"].take());
-            }
-        }
-    }
-}
-
-/// Starts a process when it is its turn. A slow one may not have answered `init` yet.
-async fn start(words: Vec<String>, log: PathBuf) -> io::Result<Process> {
-    let _turn = STARTS.acquire().await;
-    let mut words = words.into_iter();
-    // If the nodes run on other machines, there is no such folder here.
-    let log = File::options().create(true).append(true).open(log);
-    let log = log.map_or_else(|_| Stdio::null(), Stdio::from);
-    let program = words.next().expect("the command was checked");
-    let mut command = Command::new(&program);
-    command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).kill_on_drop(true);
-    let mut child =
-        command.spawn().map_err(|error| io::Error::other(format!("cannot start `{program}`: {error}")))?;
-    let (input, output) = (child.stdin.take().expect("a pipe"), child.stdout.take().expect("a pipe"));
-    let mut process = Process { child, input, output: Output::new(output), latest_id: 0, asked: None };
-    // Libraries for Maelstrom expect it.
-    process.ask(json!({ "type": "init", "node_id": "client", "node_ids": ["client"] })).await?;
-    timeout(START_TIME, process.answer()).await.ok().transpose()?;
-    Ok(process)
 }

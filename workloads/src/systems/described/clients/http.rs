@@ -1,20 +1,21 @@
-//! Clients that speak HTTP, and the pages of `ready` and `[leader]`. `responses` says what a response to an operation means.
+//! Clients that speak HTTP or gRPC, and the pages of `ready` and `[leader]`. `responses` says what a response to an operation means.
 
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-use super::prober::{Prober, http_at};
-use super::responses;
+use super::prober::{Prober, grpc_at, http_at};
+use super::responses::{self, Exchange};
 use crate::operation::{Access, Completion, Operation, Step, Unexpected};
 use crate::systems::client::{Attempt, Protocol, Refusal};
 use crate::systems::described::file::LeaderPage;
-use crate::systems::described::file::expression::shown;
+use crate::systems::described::file::expression::{Fill, shown};
 use crate::systems::described::file::request::{Request, Requests};
 use crate::systems::described::file::values::filled;
 use crate::systems::described::plan::Plan;
-use crate::systems::http_client::{self, HttpClient, Response};
+use crate::systems::grpc::GrpcClient;
+use crate::systems::http_client::{self, CallError, HttpClient};
 use crate::systems::outcome::{excerpt, misfit};
 use crate::systems::{Layout, NodeLayout, value_sizes};
 
@@ -27,7 +28,12 @@ pub(super) struct HttpProtocol {
 }
 
 /// The connection for operations, and what sends the probes of `before` to the same node.
-type Connection = (HttpClient, Prober);
+type Connection = (Wire, Prober);
+
+pub(in crate::systems) enum Wire {
+    Http(HttpClient),
+    Grpc(GrpcClient),
+}
 
 /// Asks a node whether it is ready.
 pub(crate) async fn check_ready(http: &mut HttpClient, plan: &Plan, node: &NodeLayout) -> Result<(), String> {
@@ -60,22 +66,31 @@ impl Protocol for HttpProtocol {
     type Connection = Connection;
 
     async fn connect(&mut self, node: usize, previous: Option<Connection>) -> Result<Connection, Refusal> {
-        if let Some(previous) = previous.filter(|(http, _)| http.is_open()) {
+        let is_open = |(wire, _): &Connection| match wire {
+            Wire::Http(http) => http.is_open(),
+            Wire::Grpc(grpc) => grpc.is_open(),
+        };
+        if let Some(previous) = previous.filter(is_open) {
             return Ok(previous);
+        }
+        let prober = Prober::new(&self.plan, &self.layout, node);
+        if self.plan.speaks_grpc() {
+            let mut grpc = grpc_at(&self.plan, prober.node(), "client");
+            Box::pin(grpc.greet()).await.map_err(Refusal::no_connection)?;
+            return Ok((Wire::Grpc(grpc), prober));
         }
         let mut http = http_at(&self.plan, &self.layout.nodes[node], "client");
         check_ready(&mut http, &self.plan, &self.layout.nodes[node]).await.map_err(Refusal::no_connection)?;
         // Simple servers close each connection after one response. A timeout here is still a certain failure, but not in `execute`.
         http.connect().await.map_err(Refusal::no_connection)?;
-        Ok((http, Prober::new(&self.plan, &self.layout, node)))
+        Ok((Wire::Http(http), prober))
     }
 
     async fn execute(&mut self, connection: &mut Connection, operation: &Operation) -> Attempt {
         let attempt = async {
             let by_version = operation.f == "cas" && self.requests["cas"].mentions("{version}");
             let version = if by_version { self.version(connection, operation).await? } else { String::new() };
-            let response = self.send(connection, operation, &version).await?;
-            Ok(self.interpret(operation, &response, connection.1.node()))
+            Ok(self.interpret(&self.send(connection, operation, version).await?))
         };
         attempt.await.unwrap_or_else(|early_end| early_end)
     }
@@ -91,41 +106,62 @@ impl HttpProtocol {
     }
 
     /// Sends the request for an operation. Without a response, the error is the outcome.
-    async fn send(
-        &self,
-        (http, prober): &mut Connection,
-        operation: &Operation,
-        version: &str,
-    ) -> Result<Response, Attempt> {
-        let Request { method, path, local_path, headers, body, before, .. } = &self.requests[operation.f];
+    async fn send<'a>(
+        &'a self,
+        (wire, prober): &mut Connection,
+        operation: &'a Operation,
+        version: String,
+    ) -> Result<Exchange<'a>, Attempt> {
+        let described @ Request { method, headers, before, .. } = &self.requests[operation.f];
         let refused = |reason: String| Attempt::Refused(Refusal::new(reason));
         let failed = |reason: String| Attempt::Completed(Completion::Fail(reason.into()));
-        let node = &self.layout.nodes[prober.number];
-        let padding = self.plan.value_sizes().padding(operation);
-        let fill = |text: &str| {
-            let text = fill(text, operation).replace("{version}", version);
-            self.plan.fill_values(&text, "", node).replace(value_sizes::PLACEHOLDER, &padding)
-        };
-        let path = if self.is_local { local_path.as_ref() } else { Some(path) };
-        let path = path.ok_or_else(|| failed(format!("`{}` has no `local-path`", operation.f)))?;
+        if self.is_local && !described.has_local_form() {
+            return Err(failed(format!("`{}` has no `local-path`", operation.f)));
+        }
+        let [path, body] =
+            [(&described.path, &described.local_path), (&described.body, &described.local_body)]
+                .map(|(usual, local)| local.as_ref().filter(|_| self.is_local).unwrap_or(usual));
+        let fill = self.placeholders(prober.number, operation.clone(), version);
         if let Some(before) = before
             .as_ref()
             .filter(|before| !self.is_local && self.plan.is_due(before, prober.number, &self.layout))
         {
             prober.send_once(before, prober.number, &fill).await.map_err(|error| refused(error.into()))?;
         }
-        let request = http_client::request(method, path, headers, body, &fill).map_err(failed)?;
-        http.connect().await.map_err(|error| Attempt::Refused(Refusal::no_connection(error)))?;
-        // From here on, a write may take effect.
-        let lost = |error| if operation.is_read() { refused(error) } else { Attempt::Unknown(error.into()) };
-        http.call(request).await.map_err(lost)
+        let called = match wire {
+            Wire::Grpc(grpc) => Box::pin(grpc.call(path, headers, body, &*fill)).await,
+            Wire::Http(http) => {
+                let request = http_client::request(method, path, headers, body, &*fill).map_err(failed)?;
+                match http.connect().await {
+                    Ok(()) => http.call(request).await.map_err(CallError::NoResponse),
+                    Err(error) => Err(CallError::NotSent(error)),
+                }
+            }
+        };
+        match called {
+            Ok(response) => {
+                Ok(Exchange { described, operation, response, node: &self.layout.nodes[prober.number], fill })
+            }
+            Err(CallError::Invalid(error)) => Err(failed(error)),
+            Err(CallError::NotSent(error)) => Err(Attempt::Refused(Refusal::no_connection(error))),
+            Err(CallError::NoResponse(error)) if operation.is_read() => Err(refused(error)),
+            Err(CallError::NoResponse(error)) => Err(Attempt::Unknown(error.into())),
+        }
     }
 
-    fn interpret(&self, operation: &Operation, response: &Response, node: &NodeLayout) -> Attempt {
-        let described = &self.requests[operation.f];
-        let mut attempt = responses::interpret(described, operation, response, node);
+    fn placeholders(&self, node: usize, operation: Operation, version: String) -> Fill {
+        let (plan, layout) = (Arc::clone(&self.plan), Arc::clone(&self.layout));
+        let padding = plan.value_sizes().padding(&operation);
+        Arc::new(move |text| {
+            let text = fill(text, &operation).replace("{version}", &version);
+            plan.fill_values(&text, "", &layout.nodes[node]).replace(value_sizes::PLACEHOLDER, &padding)
+        })
+    }
+
+    fn interpret(&self, exchange: &Exchange<'_>) -> Attempt {
+        let mut attempt = responses::interpret(exchange);
         if let Attempt::Refused(refusal) = &mut attempt {
-            refusal.leader = self.leader(described, response, node);
+            refusal.leader = self.leader(exchange);
         }
         attempt
     }
@@ -134,26 +170,28 @@ impl HttpProtocol {
     /// changed nothing.
     async fn version(&self, connection: &mut Connection, cas: &Operation) -> Result<String, Attempt> {
         let read = Operation::read(&*cas.steps[0].key);
-        let response = self.send(connection, &read, "").await?;
-        let node = connection.1.node();
-        match self.interpret(&read, &response, node) {
+        let exchange = self.send(connection, &read, String::new()).await?;
+        match self.interpret(&exchange) {
             Attempt::Completed(Completion::Ok(value)) if value == cas.value[0] => {}
             Attempt::Completed(Completion::Ok(_)) => return Err(Attempt::Completed(Unexpected.into())),
             attempt => return Err(attempt),
         }
         let version = self.requests["read"].version.as_ref().expect("it was checked");
-        let version = version.value(&responses::variables(&response, node));
-        version.map(|version| shown(&version)).map_err(|error| misfit(&response.body, error))
+        let version = version.value(&exchange.variables());
+        version.map(|version| shown(&version)).map_err(|error| misfit(&exchange.response.body, error))
     }
 
-    /// The node to which a response of `node` redirects.
-    fn leader(&self, described: &Request, response: &Response, node: &NodeLayout) -> Option<usize> {
-        let variables = || responses::variables(response, node);
-        let named = described.leader.as_ref().and_then(|leader| leader.value(&variables()).ok());
-        let named = named.map(|named| shown(&named)).or_else(|| response.location.clone())?;
+    /// The node to which a response redirects.
+    fn leader(&self, exchange: &Exchange<'_>) -> Option<usize> {
+        let named =
+            exchange.described.leader.as_ref().and_then(|leader| leader.value(&exchange.variables()).ok());
+        let location =
+            || Some(exchange.response.headers.get(http::header::LOCATION)?.to_str().ok()?.to_owned());
+        let named = named.map(|named| shown(&named)).or_else(location)?;
         let named = named.split("//").nth(1).unwrap_or(&named).split('/').next()?;
         let has_name = |node: &NodeLayout| {
-            node.name == named || [node.client, node.peer].iter().any(|address| address.to_string() == named)
+            named.split(':').next() == Some(&node.name)
+                || [node.client, node.peer].iter().any(|address| address.to_string() == named)
         };
         self.layout.nodes.iter().position(has_name)
     }
@@ -161,10 +199,7 @@ impl HttpProtocol {
 
 /// Replaces the placeholders for an operation.
 fn fill(text: &str, operation: &Operation) -> String {
-    let key = match &operation.steps[..] {
-        [step] => &step.key,
-        _ => operation.key.as_deref().unwrap_or_default(),
-    };
+    let key = responses::key(operation);
     if text.contains("-base64}") {
         let encode = |name| BASE64_STANDARD.encode(fill(&format!("{{{name}}}"), operation));
         let values = ["key", "value", "old", "new"].map(|name| (format!("{name}-base64"), encode(name)));

@@ -1,6 +1,6 @@
-//! All that talks to described nodes: the clients of workloads, and probes. The clients for RESP and etcd are those of the built-in systems.
+//! All that talks to described nodes: the clients of workloads, and probes. The clients for RESP, etcd, ZooKeeper, NATS and SQL are those of the built-in systems.
 
-mod exec;
+pub(super) mod exec;
 pub(super) mod http;
 pub(super) mod inferred_leader;
 pub(super) mod prober;
@@ -10,14 +10,15 @@ pub(super) mod sampler;
 use std::sync::Arc;
 
 use self::http::HttpProtocol;
-use super::file::request::is_transaction;
+use super::file::request::{Request, is_transaction};
 use super::plan::{Clients, Plan};
 use crate::node_commands;
 use crate::operation::Operation;
 use crate::systems::client::{self, Protocol, only_at};
 use crate::systems::maelstrom::extensions;
 use crate::systems::rafture::{Dialect, RespProtocol};
-use crate::systems::{Client, Layout, Route, System, etcd};
+use crate::systems::sql::{Session, SqlProtocol};
+use crate::systems::{Client, Layout, Route, System, postgres};
 use exec::ExecProtocol;
 use inferred_leader::{Accepting, Watched};
 
@@ -32,17 +33,18 @@ impl Clients {
             Clients::Resp(dialect) => {
                 node_commands::supports(operation) && (!operation.is_repeatable || dialect.session.is_some())
             }
-            Clients::Etcd => etcd::new().supports(operation),
+            Clients::BuiltIn(built_in) => built_in.system().supports(operation),
+            Clients::Sql(_) => postgres::new().supports(operation),
         }
     }
 
     /// Whether they can read the copy of a single node.
     pub(super) fn has_local_reads(&self) -> bool {
         match self {
-            Clients::Http(requests) => requests.values().any(|request| request.local_path.is_some()),
+            Clients::Http(requests) => requests.values().any(Request::has_local_form),
             Clients::Resp(dialect) => !dialect.local_reads.is_empty(),
             Clients::Exec { local_command, .. } => !local_command.is_empty(),
-            Clients::Etcd => false,
+            Clients::BuiltIn(_) | Clients::Sql(_) => false,
         }
     }
 }
@@ -58,7 +60,11 @@ pub(super) fn new(plan: &Arc<Plan>, layout: Arc<Layout>, route: Route, seen: &Ac
             start(resp(plan, layout, dialect, greeting), nodes, route, seen)
         }
         Clients::Exec { command, .. } => start(ExecProtocol::new(&layout, plan, command), nodes, route, seen),
-        Clients::Etcd => etcd::new().client(layout, route),
+        Clients::BuiltIn(built_in) => built_in.system().client(layout, route),
+        Clients::Sql(dialect) => {
+            let arguments = sql_arguments(plan, &layout);
+            start(SqlProtocol::new(layout, dialect, arguments), nodes, route, seen)
+        }
     }
 }
 
@@ -69,8 +75,59 @@ pub(super) fn local_reader(plan: &Arc<Plan>, layout: Arc<Layout>, node: usize) -
         Clients::Http(requests) => only_at(HttpProtocol::new(layout, plan, requests).local(), node),
         Clients::Resp(dialect) => only_at(resp(plan, layout, dialect, &dialect.local_reads), node),
         Clients::Exec { local_command, .. } => only_at(ExecProtocol::new(&layout, plan, local_command), node),
-        Clients::Etcd => return None,
+        Clients::BuiltIn(_) | Clients::Sql(_) => return None,
     })
+}
+
+/// Does what the clients need in a new cluster. It is repeated until it succeeds.
+pub(super) async fn prepare(plan: &Arc<Plan>, layout: &Arc<Layout>) -> Result<(), String> {
+    match &plan.clients {
+        Clients::BuiltIn(built_in @ super::plan::BuiltIn::Nats) => built_in.system().prepare(layout).await,
+        Clients::Exec { .. } => {
+            start_processes(plan, layout);
+            plan.processes.check()
+        }
+        // Reflection may take longer than an operation has.
+        Clients::Http(_) if plan.speaks_grpc() => {
+            prober::grpc_at(plan, &layout.nodes[0], "client").greet().await
+        }
+        Clients::Sql(dialect) => {
+            let mut errors = Vec::new();
+            // Only one node may accept writes. The others need time to get the table.
+            for (node, arguments) in layout.nodes.iter().zip(sql_arguments(plan, layout)) {
+                let creating = async {
+                    let mut session = Session::open_with(dialect, node, &arguments).await?;
+                    let created = session
+                        .call("create table if not exists kv (name varchar(40) primary key, value text)")
+                        .await;
+                    session.call("select count(*) from kv").await.or(created)
+                };
+                errors.extend(creating.await.err().map(|error| {
+                    format!(
+                        "{} has no table `kv`: {} (hint: `sql-arguments` can name the user and the database)",
+                        node.name, error.message
+                    )
+                }));
+            }
+            errors.into_iter().next().map_or(Ok(()), Err)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Starts the shared client processes, if the description has any.
+pub(super) fn start_processes(plan: &Arc<Plan>, layout: &Arc<Layout>) {
+    if let Clients::Exec { command, local_command, .. } = &plan.clients {
+        for command in [command, local_command] {
+            ExecProtocol::new(layout, plan, command).start_shared();
+        }
+    }
+}
+
+fn sql_arguments(plan: &Plan, layout: &Layout) -> Vec<Vec<String>> {
+    (0..layout.nodes.len())
+        .map(|node| plan.file.sql_arguments.iter().map(|word| plan.fill(word, node, layout)).collect())
+        .collect()
 }
 
 fn resp(plan: &Arc<Plan>, layout: Arc<Layout>, dialect: &Arc<Dialect>, greeting: &[String]) -> RespProtocol {

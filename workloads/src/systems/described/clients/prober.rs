@@ -11,16 +11,14 @@ use tokio::time::timeout;
 
 use super::exec::ExecProtocol;
 use crate::resp::{self, Reply};
-use crate::systems::described::file::expression::{Variables, content, shown};
+use crate::systems::described::file::expression::{Context, Fill, Variables, content, shown};
 use crate::systems::described::file::probe::{Probe, Transport};
 use crate::systems::described::file::values::{Texts, Time};
 use crate::systems::described::plan::Plan;
+use crate::systems::grpc::GrpcClient;
 use crate::systems::http_client::{self, HttpClient};
 use crate::systems::outcome::excerpt;
 use crate::systems::{Layout, NodeLayout, transcript};
-
-/// Replaces the placeholders in a string.
-type Fill<'a> = &'a (dyn Fn(&str) -> String + Sync);
 
 /// The result of a probe.
 pub(crate) type Probed = Result<Response, Failure>;
@@ -39,12 +37,21 @@ pub(crate) enum Failure {
 }
 
 /// What a protocol returns.
+#[derive(Default)]
 struct Returned {
+    headers: http::HeaderMap,
     is_success: bool,
     code: i64,
     text: String,
     /// What only messages show: the status of HTTP, or what a command wrote to its standard error.
     remark: String,
+}
+
+impl From<http_client::Response> for Returned {
+    fn from(response: http_client::Response) -> Returned {
+        let (is_success, code, remark) = (response.is_success(), response.code().into(), response.label());
+        Returned { headers: response.headers, is_success, code, text: response.body, remark }
+    }
 }
 
 impl fmt::Display for Response {
@@ -67,6 +74,7 @@ pub(crate) struct Prober {
     /// The number of the node.
     pub(super) number: usize,
     http: Option<HttpClient>,
+    grpc: Option<GrpcClient>,
     /// With the command that has authenticated it.
     resp: Option<(resp::Connection, Vec<String>)>,
     process: Option<ExecProtocol>,
@@ -75,7 +83,7 @@ pub(crate) struct Prober {
 impl Prober {
     pub(crate) fn new(plan: &Arc<Plan>, layout: &Arc<Layout>, number: usize) -> Prober {
         let (plan, layout) = (Arc::clone(plan), Arc::clone(layout));
-        Prober { plan, layout, number, http: None, resp: None, process: None }
+        Prober { plan, layout, number, http: None, grpc: None, resp: None, process: None }
     }
 
     pub(crate) fn node(&self) -> &NodeLayout {
@@ -85,36 +93,43 @@ impl Prober {
     /// Sends a probe about the node with the number `subject`.
     pub(crate) async fn send(&mut self, probe: &Probe, subject: usize) -> Probed {
         let (plan, layout) = (Arc::clone(&self.plan), Arc::clone(&self.layout));
-        let asked = &layout.nodes[self.number];
-        let fill = |text: &str| plan.fill(&plan.fill_node(text, "asked-", asked), subject, &layout);
+        let asked = self.number;
+        let fill: Fill = Arc::new(move |text| {
+            plan.fill(&plan.fill_node(text, "asked-", &layout.nodes[asked]), subject, &layout)
+        });
         let Some((earlier, value)) = &probe.look_up else {
             return self.send_once(probe, subject, &fill).await;
         };
         // The look-up may be for another port.
-        let response = Prober::new(&plan, &layout, self.number).send_once(earlier, subject, &fill).await?;
+        let response =
+            Prober::new(&self.plan, &self.layout, asked).send_once(earlier, subject, &fill).await?;
         let found = value.value(&response.variables);
         let found = shown(&found.map_err(|error| Failure::Refused(format!("{response}, and {error}")))?);
-        self.send_once(probe, subject, &|text| fill(text).replace("{looked-up}", &found)).await
+        let fill: Fill = Arc::new(move |text| fill(text).replace("{looked-up}", &found));
+        self.send_once(probe, subject, &fill).await
     }
 
     /// The same with other placeholders, and without a `look-up`.
-    pub(super) async fn send_once(&mut self, probe: &Probe, subject: usize, fill: Fill<'_>) -> Probed {
+    pub(super) async fn send_once(&mut self, probe: &Probe, subject: usize, fill: &Fill) -> Probed {
         let request = match &probe.transport {
             Transport::Http { method, path, .. } => format!("{method} {}", fill(path)),
+            Transport::Grpc { call, .. } => fill(call),
             Transport::Resp { words, .. } | Transport::Command(words) => fill(&words.join(" ")),
-            Transport::Message(body) => filled(body, fill).to_string(),
+            Transport::Message(body) => filled(body, &**fill).to_string(),
         };
         self.check_kept(probe, fill)
             .map_err(|error| Failure::NoResponse(format!("`{probe}` was not sent: {error}")))?;
         let limit = probe.timeout.map_or(Duration::MAX, |Time(limit)| limit);
-        let Returned { is_success, code, text, remark } = timeout(limit, self.call(&probe.transport, fill))
-            .await
-            .unwrap_or_else(|_| Err(format!("its `timeout` of {limit:?} is over")))
-            .map_err(|error| {
-                Failure::NoResponse(format!("`{}` got no answer: {error}", excerpt(&request)))
-            })?;
+        let Returned { headers, is_success, code, text, remark } =
+            timeout(limit, self.call(&probe.transport, fill))
+                .await
+                .unwrap_or_else(|_| Err(format!("its `timeout` of {limit:?} is over")))
+                .map_err(|error| {
+                    Failure::NoResponse(format!("`{}` got no answer: {error}", excerpt(&request)))
+                })?;
+        let context = Context { headers: Some(&headers), key: None, fill: Some(Arc::clone(fill)) };
         let variables =
-            Variables::of_response(&content(&text), text.trim(), code, &self.layout.nodes[subject]);
+            Variables::of_response(&content(&text), text.trim(), code, &self.layout.nodes[subject], context);
         if probe.ok.as_ref().map_or(is_success, |ok| ok.holds(&variables)) {
             // A ledger needs more for a proof than an empty text.
             let text = if text.trim().is_empty() { remark.trim_end_matches(':').to_owned() } else { text };
@@ -129,7 +144,7 @@ impl Prober {
     }
 
     /// An error if a probe needs a value that is not known yet.
-    fn check_kept(&self, probe: &Probe, fill: Fill<'_>) -> Result<(), String> {
+    fn check_kept(&self, probe: &Probe, fill: &Fill) -> Result<(), String> {
         if self.plan.file.kept_names().next().is_none() {
             return Ok(());
         }
@@ -156,15 +171,18 @@ impl Prober {
         Ok(response)
     }
 
-    async fn call(&mut self, transport: &Transport, fill: Fill<'_>) -> Result<Returned, String> {
+    async fn call(&mut self, transport: &Transport, fill: &Fill) -> Result<Returned, String> {
         let fill_all = |words: &[String]| words.iter().map(|word| fill(word)).collect::<Vec<String>>();
         match transport {
             Transport::Http { port, method, path, headers, body } => {
                 let (node, port) = (&self.layout.nodes[self.number], port.as_deref().unwrap_or("client"));
                 let http = self.http.get_or_insert_with(|| http_at(&self.plan, node, port));
-                let response = http.call(http_client::request(method, path, headers, body, fill)?).await?;
-                let (is_success, code) = (response.status.is_success(), response.status.as_u16().into());
-                Ok(Returned { is_success, code, text: response.body, remark: response.status.to_string() })
+                Ok(http.call(http_client::request(method, path, headers, body, &**fill)?).await?.into())
+            }
+            Transport::Grpc { port, call, headers, body } => {
+                let (node, port) = (&self.layout.nodes[self.number], port.as_deref().unwrap_or("client"));
+                let grpc = self.grpc.get_or_insert_with(|| grpc_at(&self.plan, node, port));
+                Ok(Box::pin(grpc.call(call, headers, body, &**fill)).await?.into())
             }
             Transport::Resp { port, words } => {
                 self.over_resp(port.as_deref(), &fill_all(words)).await.map_err(|error| error.to_string())
@@ -172,9 +190,10 @@ impl Prober {
             Transport::Command(words) => by_command(&fill_all(words)).await,
             Transport::Message(body) => {
                 let new = || ExecProtocol::new(&self.layout, &self.plan, self.plan.client_command());
-                let body = self.process.get_or_insert_with(new).call(self.number, filled(body, fill)).await?;
+                let body =
+                    self.process.get_or_insert_with(new).call(self.number, filled(body, &**fill)).await?;
                 let (is_success, code) = (body["type"] != "error", body["code"].as_i64().unwrap_or(0));
-                Ok(Returned { is_success, code, text: body.to_string(), remark: String::new() })
+                Ok(Returned { is_success, code, text: body.to_string(), ..Returned::default() })
             }
         }
     }
@@ -197,7 +216,7 @@ impl Prober {
         self.resp = refusal.is_none().then_some((connection, auth));
         let remark = refusal.map(|refusal| format!("(after {refusal})")).unwrap_or_default();
         let code = matches!(reply, Reply::Error(_)).into();
-        Ok(Returned { is_success: code == 0, code, text: shown(&json(reply)), remark })
+        Ok(Returned { is_success: code == 0, code, text: shown(&json(reply)), remark, ..Returned::default() })
     }
 }
 
@@ -206,6 +225,12 @@ pub(in crate::systems::described) fn http_at(plan: &Arc<Plan>, node: &NodeLayout
     let (mut http, plan, node) = (HttpClient::new(plan.endpoint(node, port)), Arc::clone(plan), node.clone());
     http.headers = Box::new(move || plan.headers(&node));
     http
+}
+
+/// The same for gRPC.
+pub(super) fn grpc_at(plan: &Arc<Plan>, node: &NodeLayout, port: &str) -> GrpcClient {
+    let (plan, node) = (Arc::clone(plan), node.clone());
+    GrpcClient::new(plan.endpoint(&node, port), plan.schema(port), Box::new(move || plan.headers(&node)))
 }
 
 async fn by_command(words: &[String]) -> Result<Returned, String> {
@@ -219,7 +244,13 @@ async fn by_command(words: &[String]) -> Result<Returned, String> {
     let code = output.status.code().unwrap_or(-1).into();
     // If `ok` accepts a command that has failed, it needs the message.
     let text = if code == 0 { text } else { text + &errors };
-    Ok(Returned { is_success: code == 0, code, text, remark: format!("{}:", output.status) })
+    Ok(Returned {
+        is_success: code == 0,
+        code,
+        text,
+        remark: format!("{}:", output.status),
+        ..Returned::default()
+    })
 }
 
 fn json(reply: Reply) -> Value {

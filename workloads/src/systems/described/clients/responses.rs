@@ -1,4 +1,4 @@
-//! What a response over HTTP says about an operation: first by the lists of the description, then by the rules of HTTP.
+//! What a response over HTTP or gRPC says about an operation: first by the lists of the description, then by the rules of the protocol.
 //!
 //! Many programs send errors with the status 200. So a body that looks like an error is never taken for a success. It is not
 //! taken for a failure either: the run then asks the user to describe it.
@@ -14,7 +14,7 @@ use crate::node_commands;
 use crate::operation::{Access, Completion, Operation, Step, Unexpected};
 use crate::systems::NodeLayout;
 use crate::systems::client::Attempt;
-use crate::systems::described::file::expression::{Variables, content};
+use crate::systems::described::file::expression::{Context, Fill, Variables, content};
 use crate::systems::described::file::request::{Decode, Request, Sign, has_result, is_transaction};
 use crate::systems::http_client::Response;
 use crate::systems::outcome::{self, NoEffect, misfit};
@@ -27,6 +27,25 @@ const NO_EFFECT: NoEffect<'static, u16> = NoEffect {
     failures: &[400, 401, 403, 404, 405, 406, 409, 410, 411, 412, 413, 414, 415, 422, 428, 429, 431],
 };
 
+/// The same for gRPC. Only the application gives the first three, and the others come before it runs (`doc/statuscodes.md` of gRPC).
+/// Servers also answer `UNAVAILABLE`, `FAILED_PRECONDITION` or `ABORTED` when a leader steps down with the entry in its log.
+const NO_EFFECT_IN_GRPC: NoEffect<'static, u16> = {
+    use tonic::Code::{
+        AlreadyExists, InvalidArgument, NotFound, PermissionDenied, Unauthenticated, Unimplemented,
+    };
+    NoEffect {
+        refusals: &[],
+        failures: &[
+            InvalidArgument as u16,
+            NotFound as u16,
+            AlreadyExists as u16,
+            PermissionDenied as u16,
+            Unimplemented as u16,
+            Unauthenticated as u16,
+        ],
+    }
+};
+
 /// Words of texts that report a success, and of those that report anything else.
 const YES: &str = "ok true ack done success successful successfully succeeded stored saved written set created updated added applied committed swapped";
 const NO: &str = "no not false err error exception fail failed failure cannot unable unavailable unknown invalid timeout timed busy full \
@@ -37,23 +56,29 @@ const SUCCESS_FIELDS: &str = "ok success successful succeeded result status stor
 
 const LIST_IT: &str = "hint: list a part of it under `success`, `fail`, `refused` or `missing`";
 
-/// What a response of `node` means.
-pub(super) fn interpret(
-    described: &Request,
-    operation: &Operation,
-    response: &Response,
-    node: &NodeLayout,
-) -> Attempt {
-    let (status, code, body) = (response.status, response.status.as_u16(), response.body.trim());
-    let variables = LazyCell::new(|| variables(response, node));
+/// An operation, and the response of one node.
+pub(super) struct Exchange<'a> {
+    pub(super) described: &'a Request,
+    pub(super) operation: &'a Operation,
+    pub(super) response: Response,
+    pub(super) node: &'a NodeLayout,
+    pub(super) fill: Fill,
+}
+
+/// What the response means.
+pub(super) fn interpret(exchange: &Exchange<'_>) -> Attempt {
+    let &Exchange { described, operation, ref response, ref fill, .. } = exchange;
+    let (status, code, body) = (response.label(), response.code(), response.body.trim());
+    let variables = LazyCell::new(|| exchange.variables());
     // Web pages say less than the status.
-    let shown = if body.is_empty() || body.starts_with('<') && !status.is_success() {
-        status.to_string()
+    let shown = if body.is_empty() || body.starts_with('<') && !response.is_success() {
+        status.clone()
     } else {
         format!("{status} {body}")
     };
     let has = |sign: &Sign| match sign {
         Sign::Status(listed) => *listed == code,
+        Sign::Text(text) if response.grpc.is_some() && !response.is_success() && *text == status => true,
         Sign::Text(text) => has_words(body, text),
         Sign::If(condition) => condition.holds(&variables),
     };
@@ -68,11 +93,12 @@ pub(super) fn interpret(
         return outcome::unknown_error(operation, &shown);
     }
     // Words of success in the body of an error confirm nothing.
-    let confirms = |sign| has(sign) && (status.is_success() || matches!(sign, Sign::Status(_)));
+    let confirms = |sign| has(sign) && (response.is_success() || matches!(sign, Sign::Status(_)));
     let is_confirmed = described.success.iter().any(confirms);
     // 202 says that the request will be carried out later, or never (RFC 9110, section 15.3.3).
-    if !is_confirmed && (!status.is_success() || status == StatusCode::ACCEPTED) {
-        return NO_EFFECT.interpret(operation, |&listed| listed == code, &shown);
+    if !is_confirmed && (!response.is_success() || response.status == StatusCode::ACCEPTED) {
+        let no_effect = if response.grpc.is_some() { NO_EFFECT_IN_GRPC } else { NO_EFFECT };
+        return no_effect.interpret(operation, |&listed| listed == code, &shown);
     }
     if !is_confirmed && described.success.iter().any(|sign| !matches!(sign, Sign::Status(_))) {
         return misfit(shown, format!("it has no text of `success` ({LIST_IT})"));
@@ -84,7 +110,7 @@ pub(super) fn interpret(
         Some(Err(error)) => return misfit(shown, format!("{error} ({LIST_IT})")),
         None => parse(body),
     };
-    let pointer = described.result.as_deref().unwrap_or_default();
+    let pointer = &*described.result.as_deref().map(&**fill).unwrap_or_default();
     let found = whole.pointer(pointer);
     // As in the key-value API of Consul, `false` says that the condition did not hold. Beside an error, it may say anything.
     if is_conditional(operation) && found == Some(&json!(false)) {
@@ -120,9 +146,21 @@ pub(super) fn interpret(
     }
 }
 
-/// What expressions can say about a response.
-pub(crate) fn variables(Response { status, body, .. }: &Response, node: &NodeLayout) -> Variables {
-    Variables::of_response(&content(body.trim()), body.trim(), status.as_u16().into(), node)
+impl Exchange<'_> {
+    /// What expressions can say about it.
+    pub(super) fn variables(&self) -> Variables {
+        let (headers, body) = (Some(&self.response.headers), self.response.body.trim());
+        let context = Context { headers, key: Some(key(self.operation)), fill: Some(self.fill.clone()) };
+        Variables::of_response(&content(body), body, self.response.code().into(), self.node, context)
+    }
+}
+
+/// The value of `{key}`.
+pub(super) fn key(operation: &Operation) -> &str {
+    match &operation.steps[..] {
+        [step] => &step.key,
+        _ => operation.key.as_deref().unwrap_or_default(),
+    }
 }
 
 /// The value in a body: JSON, or any other text. An empty body is `null`.
@@ -290,9 +328,17 @@ mod tests {
     fn check_request(operation: &Operation, described: &Request, answers: &[(&str, &str)]) {
         for (answer, expected) in answers {
             let (code, body) = answer.split_at(3);
-            let status = code.parse().expect("a status code");
-            let response = Response { status, location: None, body: body.into() };
-            let found = match interpret(described, operation, &response, &layout(1).nodes[0]) {
+            let grpc = code.parse().ok().filter(|code| *code < 100);
+            let status = if grpc.is_some() { StatusCode::OK } else { code.parse().expect("a status code") };
+            let response = Response { status, grpc, headers: Default::default(), body: body.into() };
+            let fill: Fill = std::sync::Arc::new(|text| text.replace("{key}", "k"));
+            let found = match interpret(&Exchange {
+                described,
+                operation,
+                response,
+                node: &layout(1).nodes[0],
+                fill,
+            }) {
                 Attempt::Completed(Completion::Ok(value)) if operation.is_read() => value.to_string(),
                 Attempt::Completed(Completion::Ok(_)) => "ok".into(),
                 Attempt::Completed(Completion::Fail(_)) => "fail".into(),
@@ -356,6 +402,32 @@ mod tests {
         );
         check(&write, "unknown = ['Error']", &[("200 Error: timeout", "unknown")]);
         check(&write, "success = [200]", &[("200 false", "ok")]);
+    }
+
+    #[test]
+    fn few_codes_of_grpc_are_definite_unless_they_are_listed() {
+        let write = Operation::write("k", 5);
+        check(
+            &write,
+            "",
+            &[
+                ("000 {}", "ok"),
+                (r#"000 {"success":false}"#, "misfit"),
+                ("003", "fail"),
+                ("009 not leader", "unknown"),
+                ("014", "unknown"),
+            ],
+        );
+        check(
+            &write,
+            "refused = ['FAILED_PRECONDITION', 'no leader']\nfail = [8]",
+            &[("009", "refused"), ("014 no leader", "refused"), ("014 timeout", "unknown"), ("008", "fail")],
+        );
+        check(
+            &Operation::read("k"),
+            "result = '/{key}'\nmissing = ['NOT_FOUND']",
+            &[(r#"000 {"k":7}"#, "7"), ("005", "null")],
+        );
     }
 
     #[test]

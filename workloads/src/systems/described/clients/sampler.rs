@@ -72,7 +72,7 @@ impl StatusSampler {
         match probe.transport {
             Transport::Command(_) => Duration::from_millis(250),
             Transport::Message(_) => Duration::from_millis(50),
-            Transport::Http { .. } | Transport::Resp { .. } => CHEAP_INTERVAL,
+            Transport::Http { .. } | Transport::Grpc { .. } | Transport::Resp { .. } => CHEAP_INTERVAL,
         }
     }
 }

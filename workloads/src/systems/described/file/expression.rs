@@ -16,7 +16,10 @@ use crate::node_commands;
 use crate::systems::NodeLayout;
 
 /// The variables of an expression about a response.
-const OF_RESPONSE: [&str; 7] = ["answer", "text", "code", "name", "number", "client", "peer"];
+const OF_RESPONSE: [&str; 9] =
+    ["answer", "text", "code", "name", "number", "client", "peer", "headers", "key"];
+/// The function that replaces the placeholders in a string of an expression.
+const FILLED: &str = "filled";
 
 static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut language = Environment::new();
@@ -34,6 +37,7 @@ static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     language.add_filter("from_base64", from_base64);
     language.add_filter("from_json", |text: &str| to_value(&node_commands::value(text.as_bytes())));
     language.add_filter("find_all", find_all);
+    language.add_function(FILLED, |text: String| text);
     language
 });
 
@@ -53,13 +57,37 @@ pub(crate) struct OfResponse(Expression);
 /// The values of variables.
 pub(crate) struct Variables(Value);
 
+/// Replaces the placeholders in a string.
+pub(crate) type Fill = Arc<dyn Fn(&str) -> String + Send + Sync>;
+
+/// What only some responses come with.
+#[derive(Default)]
+pub(crate) struct Context<'a> {
+    pub(crate) headers: Option<&'a http::HeaderMap>,
+    /// The key of the operation.
+    pub(crate) key: Option<&'a str>,
+    /// The placeholders of the request.
+    pub(crate) fill: Option<Fill>,
+}
+
 impl Variables {
     pub(crate) fn new(values: impl IntoIterator<Item = (String, Json)>) -> Variables {
         Variables(Value::from_pairs(values.into_iter().map(|(name, value)| (name, to_value(&value)))))
     }
 
     /// Those for a response of `node`. `answer` is its content, and `code` is its status or exit code.
-    pub(crate) fn of_response(answer: &Json, text: &str, code: i64, node: &NodeLayout) -> Variables {
+    pub(crate) fn of_response(
+        answer: &Json,
+        text: &str,
+        code: i64,
+        node: &NodeLayout,
+        context: Context<'_>,
+    ) -> Variables {
+        let headers =
+            context.headers.into_iter().flatten().map(|(name, value)| {
+                (name.as_str(), Value::from(&*String::from_utf8_lossy(value.as_bytes())))
+            });
+        let fill = context.fill.map(|fill| (FILLED, Value::from_function(move |text: String| fill(&text))));
         let values: [Value; OF_RESPONSE.len()] = [
             to_value(answer),
             text.into(),
@@ -68,8 +96,10 @@ impl Variables {
             node.name.trim_start_matches('n').parse::<u64>().ok().into(),
             node.client.to_string().into(),
             node.peer.to_string().into(),
+            Value::from_pairs(headers),
+            context.key.map_or(Value::UNDEFINED, Value::from),
         ];
-        Variables(Value::from_pairs(OF_RESPONSE.into_iter().zip(values)))
+        Variables(Value::from_pairs(OF_RESPONSE.into_iter().zip(values).chain(fill)))
     }
 }
 
@@ -127,7 +157,14 @@ impl TryFrom<String> for Expression {
     type Error = String;
 
     fn try_from(source: String) -> Result<Expression, String> {
-        let compiled = LANGUAGE.compile_expression_owned(source.clone()).map_err(|error| {
+        Expression::compile(source.clone(), source)
+    }
+}
+
+impl Expression {
+    /// Messages show `source`.
+    fn compile(code: String, source: String) -> Result<Expression, String> {
+        let compiled = LANGUAGE.compile_expression_owned(code).map_err(|error| {
             format!(
                 "`{source}` is no expression: {} (hint: as in Jinja, `answer.state == 'up'`)",
                 reason(&error)
@@ -142,9 +179,22 @@ impl TryFrom<String> for OfResponse {
     type Error = String;
 
     fn try_from(source: String) -> Result<OfResponse, String> {
-        let expression = Expression::try_from(source)?;
+        let expression = Expression::compile(with_placeholders(&source), source)?;
         expression.check_variables(&OF_RESPONSE).map(|()| OfResponse(expression))
     }
+}
+
+/// Turns placeholders into calls of [`FILLED`]. So their values stay data, whatever quotes they have.
+fn with_placeholders(source: &str) -> String {
+    static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r#"'(\\.|[^'\\])*'|"(\\.|[^"\\])*"|\{[a-zA-Z][a-zA-Z0-9_-]*\}"#).expect("a pattern")
+    });
+    let call = |found: &regex::Captures<'_>| match &found[0] {
+        bare if bare.starts_with('{') => format!("({FILLED}('{bare}') | from_json)"),
+        string if string.contains('{') => format!("{FILLED}({string})"),
+        string => string.to_owned(),
+    };
+    if source.contains('{') { TOKEN.replace_all(source, call).into_owned() } else { source.to_owned() }
 }
 
 impl std::ops::Deref for OfResponse {
@@ -256,7 +306,10 @@ mod tests {
     use crate::systems::described::tests::layout;
 
     fn value(source: &str, text: &str) -> Result<Json, String> {
-        let variables = Variables::of_response(&content(text), text, 200, &layout(1).nodes[0]);
+        let headers = http::HeaderMap::from_iter([(http::header::ETAG, 7.into())]);
+        let fill: Fill = Arc::new(|text| text.replace("{key}", "k'1").replace("{new}", "6"));
+        let context = Context { headers: Some(&headers), key: Some("k'1"), fill: Some(fill) };
+        let variables = Variables::of_response(&content(text), text, 200, &layout(1).nodes[0], context);
         OfResponse::try_from(source.to_owned())?.value(&variables)
     }
 
@@ -273,6 +326,12 @@ mod tests {
                 r#"{"b":null}"#,
                 json!([true, false, true]),
             ),
+            (
+                "[answer[key], answer['{key}'], answer[{key}] == {new}, headers.etag]",
+                r#"{"k'1":6}"#,
+                json!([6, 6, true, "7"]),
+            ),
+            ("{'a': text | find_all('x{2}')}.a", "xxx", json!(["xx"])),
             ("answer.digest", "digest:18446744073709551615", json!(u64::MAX)),
         ] {
             assert_eq!(value(source, text), Ok(expected), "{source}");

@@ -39,12 +39,20 @@ pub(crate) struct Description {
     pub(crate) leader: Option<LeaderPage>,
     /// The requests of clients that speak HTTP, by function.
     pub(crate) http: Requests,
+    /// The same for gRPC. The plan moves them to `http`, because all but their transport is the same.
+    pub(crate) grpc: Requests,
+    /// The `.proto` files. Without them, the server's reflection service is asked.
+    pub(crate) proto: Vec<std::path::PathBuf>,
+    /// Further arguments of the command-line client of a database.
+    pub(crate) sql_arguments: Vec<String>,
     /// What clients that speak RESP must know.
     pub(crate) resp: Dialect,
     /// The command of a client process.
     pub(crate) exec: Vec<String>,
     /// That of a client process which reads the copy of its node.
     pub(crate) local_exec: Vec<String>,
+    /// One client process serves all clients and all nodes.
+    pub(crate) one_process: bool,
     /// The operations that client processes know. By default all.
     pub(crate) operations: Option<Vec<String>>,
     /// A rate does not add clients during an outage.
@@ -153,6 +161,11 @@ pub(crate) enum Speaks {
     Resp,
     Etcd,
     Exec,
+    Grpc,
+    Zookeeper,
+    Nats,
+    Postgres,
+    Mysql,
 }
 
 /// `[leader]`: the page on which a node says that it leads. It is older than `status.role`.
@@ -207,6 +220,11 @@ impl Commands {
 }
 
 impl Description {
+    /// The name of the table that has the requests for operations.
+    pub(crate) fn table(&self) -> &'static str {
+        if self.client == Some(Speaks::Grpc) { "grpc" } else { "http" }
+    }
+
     /// The first word of the command of a node.
     pub(crate) fn program(&self) -> Option<&String> {
         self.node.command.first().filter(|words| words.condition.is_none())?.then.first()

@@ -34,6 +34,7 @@ pub(crate) struct Probe {
 #[derive(Debug, Clone)]
 pub(crate) enum Transport {
     Http { port: Option<String>, method: String, path: String, headers: Texts, body: String },
+    Grpc { port: Option<String>, call: String, headers: Texts, body: String },
     Resp { port: Option<String>, words: Vec<String> },
     Command(Vec<String>),
     Message(Value),
@@ -52,6 +53,7 @@ pub(crate) enum At {
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
 struct Keys {
     path: Option<String>,
+    call: Option<String>,
     method: Option<String>,
     body: String,
     headers: Texts,
@@ -77,19 +79,24 @@ impl TryFrom<Keys> for Probe {
         if keys.value.is_some() {
             return Err("`value` is only for `look-up` (hint: remove it)");
         }
-        if path.is_none() && (method.is_some() || !body.is_empty() || !headers.is_empty()) {
-            return Err("`method`, `body` and `headers` need `path` (hint: add it, or remove them)");
+        if path.is_none()
+            && (method.is_some() || keys.call.is_none() && (!body.is_empty() || !headers.is_empty()))
+        {
+            return Err(
+                "`method`, `body` and `headers` need `path` (hint: add it; for gRPC, `call` names the method)",
+            );
         }
         let method = method.unwrap_or_else(|| "GET".into());
-        let transport = match (path, &resp[..], &command[..], message) {
-            (Some(path), [], [], None) => Transport::Http { port, method, path, headers, body },
-            (None, [_, ..], [], None) => Transport::Resp { port, words: resp },
-            (None, [], ..) if port.is_some() => {
-                return Err("`port` needs `path` or `resp` (hint: remove it)");
+        let transport = match (path, keys.call, &resp[..], &command[..], message) {
+            (Some(path), None, [], [], None) => Transport::Http { port, method, path, headers, body },
+            (None, Some(call), [], [], None) => Transport::Grpc { port, call, headers, body },
+            (None, None, [_, ..], [], None) => Transport::Resp { port, words: resp },
+            (None, None, [], ..) if port.is_some() => {
+                return Err("`port` needs `path`, `call` or `resp` (hint: remove it)");
             }
-            (None, [], [_, ..], None) => Transport::Command(command),
-            (None, [], [], Some(body)) => Transport::Message(body),
-            _ => return Err("a probe needs exactly one of `path`, `resp`, `command` and `message`"),
+            (None, None, [], [_, ..], None) => Transport::Command(command),
+            (None, None, [], [], Some(body)) => Transport::Message(body),
+            _ => return Err("a probe needs exactly one of `path`, `call`, `resp`, `command` and `message`"),
         };
         let Keys { ok, at, timeout, keep, condition, .. } = keys;
         let mut probe =
@@ -114,6 +121,7 @@ impl fmt::Display for Probe {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(&excerpt(&match &self.transport {
             Transport::Http { method, path, .. } => format!("{method} {path}"),
+            Transport::Grpc { call, .. } => call.clone(),
             Transport::Resp { words, .. } | Transport::Command(words) => words.join(" "),
             Transport::Message(body) => body.to_string(),
         }))
@@ -126,10 +134,17 @@ impl Probe {
         if let Transport::Command(words) = &self.transport { words.first() } else { None }
     }
 
+    /// The methods of gRPC that it calls.
+    pub(crate) fn calls(&self) -> Vec<&String> {
+        let own = if let Transport::Grpc { call, .. } = &self.transport { Some(call) } else { None };
+        self.look_up.iter().flat_map(|(earlier, _)| earlier.calls()).chain(own).collect()
+    }
+
     /// The strings that can have placeholders.
     pub(crate) fn texts(&self) -> Vec<String> {
         let mut texts = match &self.transport {
-            Transport::Http { path, body, headers, .. } => {
+            Transport::Http { path, body, headers, .. }
+            | Transport::Grpc { call: path, body, headers, .. } => {
                 [path, body].into_iter().chain(headers.values()).cloned().collect()
             }
             Transport::Resp { words, .. } | Transport::Command(words) => words.clone(),

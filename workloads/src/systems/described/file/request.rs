@@ -1,4 +1,4 @@
-//! `[http.NAME]`: the request for one kind of operation, and what its responses mean.
+//! `[http.NAME]` and `[grpc.NAME]`: the request for one kind of operation, and what its responses mean.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,6 +19,8 @@ pub(crate) type Requests = BTreeMap<String, Request>;
 pub(crate) struct Request {
     #[serde(default = "get")]
     pub(crate) method: String,
+    /// For gRPC, the name of the method.
+    #[serde(alias = "call")]
     pub(crate) path: String,
     #[serde(default)]
     pub(crate) body: String,
@@ -33,7 +35,10 @@ pub(crate) struct Request {
     /// The name or an address of the node that a refusal names as the leader.
     pub(crate) leader: Option<OfResponse>,
     /// The path of the same read from the copy of one node.
+    #[serde(alias = "local-call")]
     pub(crate) local_path: Option<String>,
+    /// The body of that read.
+    pub(crate) local_body: Option<String>,
     /// What the node is asked first. It must not change the keys of the workload.
     pub(crate) before: Option<Probe>,
     /// How a text in the result holds a value.
@@ -109,6 +114,11 @@ pub(crate) enum Decode {
 }
 
 impl Request {
+    /// Whether it can also read the copy of one node.
+    pub(crate) fn has_local_form(&self) -> bool {
+        self.local_path.is_some() || self.local_body.is_some()
+    }
+
     /// Whether the request has this placeholder.
     pub(crate) fn mentions(&self, placeholder: &str) -> bool {
         [&self.path, &self.body]

@@ -96,6 +96,11 @@ impl Plan {
             path if program.contains('/') => !path.is_file(),
             name => find_program(name).is_none(),
         };
+        if let super::Clients::Sql(dialect) = self.clients
+            && let Some(missing) = dialect.missing_client()
+        {
+            return Some(missing);
+        }
         let of_probes = self.file.probes().map(|(_, probe)| probe.program());
         let programs = [self.file.program(), self.client_command().first()].into_iter().chain(of_probes);
         let Some(program) = programs.flatten().find(is_missing) else { return self.missing_jars() };

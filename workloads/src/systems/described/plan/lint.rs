@@ -26,7 +26,7 @@ use crate::workload;
 /// take them as a sign of what the system can do.
 pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Result<Vec<String>, String> {
     let document = DeTable::parse(text).expect("it was parsed before").into_inner();
-    let mut lint = Lint { document, found: Vec::new() };
+    let mut lint = Lint { document, requests: file.table(), found: Vec::new() };
     lint.conflicts(file, leader);
     lint.names(file);
     lint.value_names(file);
@@ -53,6 +53,8 @@ pub(super) fn located(text: &str, at: usize, message: &str) -> String {
 
 struct Lint<'text> {
     document: DeTable<'text>,
+    /// The table that has the requests for operations.
+    requests: &'static str,
     /// Sentences about keys, each with the position of its key in bytes.
     found: Vec<(usize, String)>,
 }
@@ -111,14 +113,33 @@ impl Lint<'_> {
             self.note(&["flags"], "cannot name another system (hint: remove `--system`)");
         }
         if !http.get("cas").is_some_and(|cas| cas.mentions("{version}")) {
-            self.note(&["http", "read", "version"], "needs `{version}` in `[http.cas]`");
+            self.note(
+                &[self.requests, "read", "version"],
+                &format!("needs `{{version}}` in `[{}.cas]`", self.requests),
+            );
         } else if http.get("read").is_none_or(|read| read.version.is_none()) {
-            self.note(&["http", "cas"], "has `{version}` (hint: add `version` to `[http.read]`)");
+            self.note(
+                &[self.requests, "cas"],
+                &format!("has `{{version}}` (hint: add `version` to `[{}.read]`)", self.requests),
+            );
         }
         for (f, before) in http.iter().filter_map(|(f, request)| Some((f, request.before.as_ref()?))) {
-            let is_http = matches!(before.transport, Transport::Http { port: None, .. });
+            let is_http = matches!(
+                before.transport,
+                Transport::Http { port: None, .. } | Transport::Grpc { port: None, .. }
+            );
             if !is_http || before.at.is_some() || before.look_up.is_some() || !before.keep.is_empty() {
-                self.note(&["http", f, "before"], "must be a plain request with `path`");
+                self.note(&[self.requests, f, "before"], "must be a plain request with `path` or `call`");
+            }
+        }
+        let is_of_node = |word: &String| {
+            ["{client}", "{client-host}", "{peer}", "{peer-host}", "{name}", "{number}"]
+                .iter()
+                .any(|name| word.contains(name))
+        };
+        for (key, command) in [("exec", &file.exec), ("local-exec", &file.local_exec)] {
+            if file.one_process && command.iter().any(is_of_node) {
+                self.note(&[key], "names one node, but its process serves all (hint: each `connect` has the node; `{members}` has all)");
             }
         }
         for (name, fault) in &file.faults {
@@ -260,10 +281,13 @@ impl Lint<'_> {
                     &["tls", "ports"],
                     &format!("has no port `{port}` (hint: `client`, `peer`, or one of `node.ports`)"),
                 );
-            } else if port == "client" && file.client == Some(Speaks::Etcd) {
+            } else if port == "client"
+                && let Some(client @ (Speaks::Etcd | Speaks::Zookeeper | Speaks::Nats)) = file.client
+            {
+                let client = format!("{client:?}").to_lowercase();
                 self.note(
                     &["tls"],
-                    "does not work with `client = \"etcd\"` (hint: `ports = []` for TLS only between nodes)",
+                    &format!("does not work with `client = \"{client}\"` (hint: `ports = []` for TLS only between nodes)"),
                 );
             }
         }
@@ -280,10 +304,19 @@ impl Lint<'_> {
         let before = file.http.values().flat_map(|request| &request.before);
         let of_probes = file.probes().map(|(_, probe)| probe).chain(before).flat_map(Probe::texts);
         let of_operations = file.http.values().flat_map(|one| {
-            [&one.path, &one.body].into_iter().chain(&one.local_path).chain(one.headers.values())
+            [&one.path, &one.body]
+                .into_iter()
+                .chain(&one.local_path)
+                .chain(&one.local_body)
+                .chain(one.headers.values())
         });
-        let of_clients =
-            file.exec.iter().chain(&file.local_exec).chain(file.headers.values()).chain(&file.resp.auth);
+        let of_clients = file
+            .exec
+            .iter()
+            .chain(&file.local_exec)
+            .chain(file.headers.values())
+            .chain(&file.resp.auth)
+            .chain(&file.sql_arguments);
         let texts =
             file.texts().chain(&file.node.member).chain(&file.ready).chain(of_operations).chain(of_clients);
         let texts: Vec<String> = texts.cloned().chain(of_probes).collect();
@@ -314,7 +347,9 @@ impl Lint<'_> {
                 "gets no certificates: `{tls-key}` has no effect without `[tls]` (hint: add that line)",
             );
         }
-        let has_http = file.probes().any(|(_, probe)| matches!(probe.transport, Transport::Http { .. }));
+        let has_http = file
+            .probes()
+            .any(|(_, probe)| matches!(probe.transport, Transport::Http { .. } | Transport::Grpc { .. }));
         if !has_http && file.http.is_empty() && file.ready.is_none() && !matches!(leader, Leader::Page(_)) {
             self.needless(&["headers"], ": no request uses HTTP");
         }
@@ -345,15 +380,25 @@ impl Lint<'_> {
 
     /// Keys that no request and no response depends on.
     fn unused_by_clients(&mut self, file: &mut Description, leader: &Leader) {
-        let of_exec = &["exec", "local-exec", "operations"][..];
-        for (client, keys) in [(Speaks::Exec, of_exec), (Speaks::Http, &["http"]), (Speaks::Resp, &["resp"])]
-        {
+        let of_exec = &["exec", "local-exec", "operations", "one-process"][..];
+        for (client, keys) in [
+            (Speaks::Exec, of_exec),
+            (Speaks::Http, &["http"]),
+            (Speaks::Grpc, &["grpc"]),
+            (Speaks::Resp, &["resp"]),
+        ] {
             let serves_probes = client == Speaks::Resp
                 && !file.resp.auth.is_empty()
                 && file.probes().any(|(_, probe)| matches!(probe.transport, Transport::Resp { .. }));
             for key in keys.iter().filter(|_| file.client != Some(client) && !serves_probes) {
                 self.needless(&[key], &format!(" unless `client = \"{}\"`", keys[0]));
             }
+        }
+        if file.client != Some(Speaks::Grpc) && file.probes().all(|(_, probe)| probe.calls().is_empty()) {
+            self.needless(&["proto"], ": no request uses gRPC");
+        }
+        if !matches!(file.client, Some(Speaks::Postgres | Speaks::Mysql)) {
+            self.needless(&["sql-arguments"], ": the clients do not speak SQL");
         }
         if let Leader::Page(page) = leader {
             self.pointer(&["leader", "value"], &page.value);
@@ -388,7 +433,7 @@ impl Lint<'_> {
         for (f, request) in &mut file.http {
             if !known.contains(f.as_str()) {
                 let hint = format!("one of {}", Vec::from_iter(known.clone()).join(", "));
-                self.unused(&["http", f], ": no workload has this operation", &hint);
+                self.unused(&[self.requests, f], ": no workload has this operation", &hint);
             }
             self.unused_in_request(f, request, &sample);
             self.unused_signs(f, request);
@@ -398,22 +443,25 @@ impl Lint<'_> {
 
     fn unused_in_request(&mut self, f: &str, request: &mut Request, sample: &[Operation]) {
         let operations = || sample.iter().filter(|operation| operation.f == f);
+        self.unused(&["grpc", f, "method"], "", "`call` names the method");
         if f != "read" {
-            self.needless(&["http", f, "version"], ": only `read` has it");
+            self.needless(&[self.requests, f, "version"], ": only `read` has it");
         }
         if !operations().all(Operation::is_read) {
-            self.needless(&["http", f, "local-path"], &format!(": `{f}` is no read"));
-            request.local_path = None;
+            for key in ["local-path", "local-call", "local-body"] {
+                self.needless(&[self.requests, f, key], &format!(": `{f}` is no read"));
+            }
+            (request.local_path, request.local_body) = (None, None);
         }
         if !operations().all(has_result) && request.result.is_none() {
-            self.needless(&["http", f, "decode"], &format!(": `{f}` returns no value"));
+            self.needless(&[self.requests, f, "decode"], &format!(": `{f}` returns no value"));
         }
         if request.value.is_some() {
-            self.unused(&["http", f, "result"], " beside `value`", "remove one");
+            self.unused(&[self.requests, f, "result"], " beside `value`", "remove one");
         }
         match &request.result {
-            Some(pointer) => self.pointer(&["http", f, "result"], pointer),
-            None => self.needless(&["http", f, "missing-without-result"], " without `result`"),
+            Some(pointer) => self.pointer(&[self.requests, f, "result"], pointer),
+            None => self.needless(&[self.requests, f, "missing-without-result"], " without `result`"),
         }
     }
 
@@ -427,11 +475,12 @@ impl Lint<'_> {
             ("success", &request.success),
         ];
         for (number, (key, signs)) in lists.into_iter().enumerate() {
-            let path = ["http", f, key];
+            let path = [self.requests, f, key];
             for sign in signs {
                 if let Some((other, _)) = lists[..number].iter().find(|(_, signs)| signs.contains(sign)) {
                     self.unused(&path, &format!(" for `{sign}`, which `{other}` has, too"), "remove one");
-                } else if matches!(sign, Sign::Status(..200 | 600..)) {
+                } else if matches!((self.requests, sign), ("http", Sign::Status(..200 | 600..)) | ("grpc", Sign::Status(17..)))
+                {
                     let why = format!(" for `{sign}`: no response has this status code");
                     self.unused(&path, &why, "a string needs quotes");
                 } else if matches!(sign, Sign::Text(text) if text.trim().is_empty()) {
@@ -471,8 +520,10 @@ fn is_port(name: &str, file: &Description) -> bool {
 fn transport_problem(probe: &Probe, file: &Description) -> Option<&'static str> {
     let is_port = |name: &String| is_port(name, file);
     match &probe.transport {
-        Transport::Http { port, .. } | Transport::Resp { port, .. } if !port.iter().all(is_port) => {
-            Some("cannot have this `port` (hint: `path` and `resp` can have a name of `node.ports`)")
+        Transport::Http { port, .. } | Transport::Grpc { port, .. } | Transport::Resp { port, .. }
+            if !port.iter().all(is_port) =>
+        {
+            Some("cannot have this `port` (hint: `path`, `call` and `resp` can have a name of `node.ports`)")
         }
         Transport::Message(body) if file.client != Some(Speaks::Exec) || !body.is_object() => {
             Some("cannot have this `message` (hint: with `client = \"exec\"`, it is a table with `type`)")
@@ -495,6 +546,19 @@ mod tests {
         );
         for (begin, rest, expected) in [
             (resp, "[http.read]\npath = '/'", "3:2: `http` has no effect unless `client = \"http\"`"),
+            (resp, "proto = ['a']", "3:1: `proto` has no effect"),
+            (resp, "sql-arguments = ['a']", "3:1: `sql-arguments` has no effect"),
+            (resp, "one-process = true", "3:1: `one-process` has no effect"),
+            (
+                "client = 'exec'\nnode.command = ['a']",
+                "one-process = true\nexec = ['b', '{client}']",
+                "4:1: `exec` names one node",
+            ),
+            (
+                "client = 'grpc'\nnode.command = ['a']",
+                "[grpc.read]\ncall = 'Get'\nmissing = [5, 404]",
+                "5:1: `grpc.read.missing` has no effect for `404`",
+            ),
             (resp, "exec = ['b']", "3:1: `exec` has no effect"),
             (resp, "ready = '/health'", "3:1: `ready` has no effect"),
             (resp, "node.separator = ' '", "3:6: `node.separator` has no effect"),

@@ -69,7 +69,13 @@ impl LogReader {
         let found = pattern.captures(line).expect("it has matched");
         let field =
             |name| (name, found.name(name).map_or(Value::Null, |group| number_or_text(group.as_str())));
-        Ok(Variables::of_response(&pattern.capture_names().flatten().map(field).collect(), line, 0, node))
+        Ok(Variables::of_response(
+            &pattern.capture_names().flatten().map(field).collect(),
+            line,
+            0,
+            node,
+            Default::default(),
+        ))
     }
 }
 

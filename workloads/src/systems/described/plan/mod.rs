@@ -10,6 +10,7 @@ mod lint;
 pub(super) mod logs;
 mod package;
 mod placeholders;
+mod schemas;
 
 use std::mem::take;
 use std::path::Path;
@@ -19,8 +20,10 @@ use super::file::expression::Pattern;
 use super::file::probe::{At, Probe};
 use super::file::request::Requests;
 use super::file::{Commands, Description, LeaderPage, Speaks};
+use crate::systems::client_process::Processes;
 use crate::systems::package::Package;
 use crate::systems::rafture::Dialect;
+use crate::systems::{System, etcd, galera, nats, postgres, sql, zookeeper};
 use lint::located;
 
 #[derive(Debug)]
@@ -36,6 +39,10 @@ pub(crate) struct Plan {
     pub(crate) warnings: Vec<String>,
     /// A script that comes with rafture, and is a word in the commands of client processes. Its braces are no placeholders.
     pub(crate) script: Option<&'static str>,
+    /// Other files that come with rafture, each with its name. A run writes them into `{cluster-folder}`.
+    pub(crate) sources: &'static [(&'static str, &'static str)],
+    pub(crate) processes: Arc<Processes>,
+    schemas: schemas::Schemas,
     /// The placeholders for the timing with which the nodes were launched. Steps after the start need them too.
     launched: Mutex<Vec<(String, String)>>,
     access: Mutex<access::Access>,
@@ -44,10 +51,48 @@ pub(crate) struct Plan {
 /// What clients speak, with all that they need for it.
 #[derive(Debug)]
 pub(crate) enum Clients {
+    /// Also gRPC.
     Http(Arc<Requests>),
     Resp(Arc<Dialect>),
-    Exec { command: Vec<String>, local_command: Vec<String>, operations: Option<Vec<String>> },
+    Exec {
+        command: Vec<String>,
+        local_command: Vec<String>,
+        operations: Option<Vec<String>>,
+    },
+    BuiltIn(BuiltIn),
+    Sql(&'static sql::Dialect),
+}
+
+/// A system that is written in Rust, and lends its clients and its status to the description.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BuiltIn {
     Etcd,
+    Zookeeper,
+    Nats,
+}
+
+impl BuiltIn {
+    fn of(speaks: Speaks) -> Option<BuiltIn> {
+        match speaks {
+            Speaks::Etcd => Some(BuiltIn::Etcd),
+            Speaks::Zookeeper => Some(BuiltIn::Zookeeper),
+            Speaks::Nats => Some(BuiltIn::Nats),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn system(self) -> Box<dyn System> {
+        match self {
+            BuiltIn::Etcd => Box::new(etcd::new()),
+            BuiltIn::Nats => Box::new(nats::new()),
+            BuiltIn::Zookeeper => {
+                let mut system = zookeeper::new();
+                // The protocol promises linearizability for no other read.
+                system.set_option("read", "write");
+                Box::new(system)
+            }
+        }
+    }
 }
 
 /// Where the status of a node comes from.
@@ -64,8 +109,8 @@ pub(crate) enum Readiness {
     Status,
     /// It responds with success to the path `ready`. Without that key, any response in HTTP is enough.
     Http,
-    /// It responds to the request `Status` of etcd.
-    Etcd,
+    /// It responds to the request for the status that its protocol has.
+    BuiltIn(BuiltIn),
     /// It accepts a connection.
     Tcp,
 }
@@ -76,8 +121,8 @@ pub(crate) enum Leader {
     /// From `status.role`.
     Role,
     Page(LeaderPage),
-    /// From the response to [`Readiness::Etcd`].
-    Etcd,
+    /// From the response to [`Readiness::BuiltIn`].
+    BuiltIn,
     /// It is the node that accepts the writes of clients.
     Inferred,
 }
@@ -94,6 +139,10 @@ impl Plan {
             let message = Vec::from_iter(error.message().lines()).join(", ");
             located(text, error.span().map_or(0, |span| span.start), &message)
         })?;
+        if file.client == Some(Speaks::Grpc) {
+            file.http = take(&mut file.grpc);
+        }
+        file.proto.iter_mut().for_each(|path| *path = folder.join(&*path));
         let speaks = required(&file).map_err(|problem| located(text, 0, problem))?;
         // A node makes its own snapshots. Everything else is up to the leader.
         let Commands { remove, add, transfer, .. } = &mut file.commands;
@@ -106,7 +155,7 @@ impl Plan {
         let leader = match file.leader.take() {
             _ if file.status.as_ref().is_some_and(|status| status.role.is_some()) => Leader::Role,
             Some(page) => Leader::Page(page),
-            None if speaks == Speaks::Etcd => Leader::Etcd,
+            None if BuiltIn::of(speaks).is_some() => Leader::BuiltIn,
             None => Leader::Inferred,
         };
         let warnings = lint::check(&mut file, &leader, text)?;
@@ -119,7 +168,7 @@ impl Plan {
         }
         package::use_programs(&mut file, package.as_ref());
         let clients = match speaks {
-            Speaks::Http => Clients::Http(take(&mut file.http).into()),
+            Speaks::Http | Speaks::Grpc => Clients::Http(take(&mut file.http).into()),
             Speaks::Resp => {
                 let mut dialect = take(&mut file.resp);
                 // Probes need it too.
@@ -131,7 +180,11 @@ impl Plan {
                 local_command: take(&mut file.local_exec),
                 operations: file.operations.take(),
             },
-            Speaks::Etcd => Clients::Etcd,
+            Speaks::Postgres => Clients::Sql(&postgres::DIALECT),
+            Speaks::Mysql => Clients::Sql(&galera::SERIALIZABLE),
+            Speaks::Etcd | Speaks::Zookeeper | Speaks::Nats => {
+                Clients::BuiltIn(BuiltIn::of(speaks).expect("it is one"))
+            }
         };
         let log = file.status.as_ref().and_then(|status| status.log.clone()).map(StatusSource::Log);
         let status = file.status_probe().map(|probe| StatusSource::Probe(probe.clone().into())).or(log);
@@ -144,6 +197,9 @@ impl Plan {
             leader,
             warnings,
             script: None,
+            sources: &[],
+            processes: Arc::default(),
+            schemas: schemas::Schemas::default(),
             launched: Mutex::default(),
             access: Mutex::default(),
         })
@@ -171,6 +227,7 @@ fn required(file: &Description) -> Result<Speaks, &'static str> {
             "`node.command` is empty, or does not begin with a program (hint: [\"my-server\", \"--listen\", \"{client}\"])",
         ),
         Speaks::Http if file.http.is_empty() => Err("no request is described (hint: [http.read])"),
+        Speaks::Grpc if file.http.is_empty() => Err("no request is described (hint: [grpc.read])"),
         Speaks::Exec if file.exec.is_empty() => {
             Err("the client process is missing (hint: exec = [\"python3\", \"client.py\"])")
         }
@@ -185,7 +242,8 @@ fn readiness(file: &Description, speaks: Speaks, leader: &Leader) -> Vec<Readine
     let mut probes = Vec::from_iter(has_status.then_some(Readiness::Status));
     // A status probe replaces `ready`. But the page of `[leader]` has always been read after `ready`, and replaces the request of etcd.
     probes.extend((has_page || speaks_http && !has_status).then_some(Readiness::Http));
-    probes.extend((speaks == Speaks::Etcd && !has_page).then_some(Readiness::Etcd));
+    let needs_own_status = matches!(leader, Leader::BuiltIn) || speaks == Speaks::Etcd && !has_page;
+    probes.extend(BuiltIn::of(speaks).filter(|_| needs_own_status).map(Readiness::BuiltIn));
     if probes.is_empty() { vec![Readiness::Tcp] } else { probes }
 }
 
@@ -208,7 +266,8 @@ mod tests {
 
     #[test]
     fn the_keys_of_all_releases_become_readiness_probes_and_one_leader() {
-        use Readiness::{Etcd, Http, Status, Tcp};
+        use Readiness::{Http, Status, Tcp};
+        const ETCD: Readiness = Readiness::BuiltIn(BuiltIn::Etcd);
         let (ready, start, page) =
             ("ready = '/'", "start.ready.path = '/'", "leader = { path = '/', is = 'x' }");
         let role = "status = { ask.path = '/', role = 'answer' }";
@@ -220,9 +279,10 @@ mod tests {
             ("resp", &[ready], &[Tcp], "Inferred"),
             ("resp", &[start, log], &[Tcp], "Inferred"),
             ("exec", &[ready], &[Http], "Inferred"),
-            ("etcd", &[ready], &[Http, Etcd], "Etcd"),
+            ("etcd", &[ready], &[Http, ETCD], "BuiltIn"),
             ("etcd", &[page], &[Http], "Page"),
-            ("etcd", &[ready, role], &[Status, Etcd], "Role"),
+            ("etcd", &[ready, role], &[Status, ETCD], "Role"),
+            ("zookeeper", &[role], &[Status], "Role"),
         ] {
             let common = "node.command = ['a']\nexec = ['b']\nhttp.read.path = '/'";
             let plan = described(&format!("client = '{client}'\n{common}\n{}", keys.join("\n")));

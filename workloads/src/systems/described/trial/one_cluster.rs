@@ -20,11 +20,7 @@ impl Trial {
             Some((write, sample.iter().find(|read| read.f == "read" && read.key == write.key)?))
         });
         let send = async |node, operation| {
-            self.0
-                .client(Arc::clone(layout), Route::Leader(node))
-                .invoke(operation, Instant::now() + ATTEMPT)
-                .await
-                .0
+            self.0.client(Arc::clone(layout), Route::Leader(node)).invoke(operation, self.deadline()).await.0
         };
         let first = crate::systems::leader(&*self.0, layout, ATTEMPT).await.map_or(0, |(node, _)| node);
         if let Some((write, _)) = pair {
@@ -48,7 +44,7 @@ impl Trial {
                 }
             };
             if agreement.understood.is_ok() {
-                agreement = Finding::of("one cluster", compare).await;
+                agreement = Finding::within(self.deadline() - Instant::now(), "one cluster", compare).await;
             }
         }
         let hint = |why| {

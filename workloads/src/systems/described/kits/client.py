@@ -1,0 +1,144 @@
+"""A client process for rafture. Change `Connection`; the rest is the protocol.
+
+Each connection has its own thread. An exception leaves the outcome of a request
+unknown, and ends the connection. Only `Refused` and `Failed` are definite errors.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import sys
+import threading
+from queue import SimpleQueue
+from typing import Any
+
+# Seconds. Give it to each call of your driver, unless that uses Python's sockets.
+TIMEOUT = 10.0
+
+
+class Connection:
+    """One client at one node. It must never send a write twice."""
+
+    def connect(self, node: str, host: str, port: int) -> None:
+        """Connects to a node, such as `n1`. It must change no data."""
+        self.stream = socket.create_connection((host, port)).makefile("rwb")
+
+    def read(self, key: str) -> int | None:
+        """Returns `None` if the key has no value."""
+        return None if self.call(f"GET {key}") == "$-1" else int(self.line())
+
+    def write(self, key: str, value: int) -> None:
+        self.call(f"SET {key} {value}")
+
+    def cas(self, key: str, old: int, new: int) -> bool:
+        """Writes `new` if the key has `old`. Returns whether it did."""
+        return self.call(f"SET {key} {new} IFEQ {old}") == "+OK"
+
+    def request(self, kind: str, argument: str) -> dict[str, Any]:
+        """Optional: answers a `message` of the description, such as `status`."""
+        raise Failed(f"the client does not know `{kind}`")
+
+    def close(self) -> None:
+        self.stream.close()
+
+    def call(self, command: str) -> str:
+        self.stream.write(f"{command}\r\n".encode())
+        self.stream.flush()
+        reply = self.line()
+        if reply.startswith(("-MOVED", "-NOLEADER")):
+            raise Refused(reply)
+        if reply.startswith("-"):
+            raise OSError(reply)
+        return reply
+
+    def line(self) -> str:
+        line = self.stream.readline().decode()
+        if not line.endswith("\n"):
+            raise EOFError("the node has closed the connection")
+        return line.strip()
+
+
+# ---- The kit. Nothing below needs a change. ----
+
+
+class Refused(Exception):
+    """The request certainly had no effect, and another node may carry it out."""
+
+
+class Failed(Exception):
+    """The request certainly had no effect."""
+
+
+Message = dict[str, Any]
+output_lock = threading.Lock()
+# What the driver prints goes to the log, and not between the responses.
+output = os.fdopen(os.dup(1), "w")
+os.dup2(2, 1)
+
+
+def reply(message: Message, fields: Message) -> None:
+    asked = message["body"]
+    body = {"type": asked["type"] + "_ok", **fields, "in_reply_to": asked["msg_id"]}
+    line = json.dumps({"body": body}, default=str) + "\n"
+    with output_lock:
+        output.write(line)
+        output.flush()
+
+
+def carry_out(connection: Connection, node: str, body: Message) -> Message:
+    kind, key = body["type"], f"k{body.get('key')}"
+    if kind == "connect":
+        host, port = body["address"].rsplit(":", 1)
+        connection.connect(node, host, int(port))
+    elif kind == "read":
+        return {"value": connection.read(key)}
+    elif kind == "write":
+        connection.write(key, body["value"])
+    elif kind == "cas":
+        is_written = connection.cas(key, body["from"], body["to"])
+        # A forgotten `return` must not pass for a definite failure.
+        if is_written not in (True, False):
+            raise TypeError(f"`cas` has returned {is_written!r}, not True or False")
+        if not is_written:
+            return {"type": "error", "code": 22, "text": "the key has another value"}
+    else:
+        return connection.request(kind, body.get("argument", ""))
+    return {}
+
+
+def serve(connection: Connection, inbox: SimpleQueue[Message]) -> None:
+    is_open = False
+    while (message := inbox.get())["body"]["type"] != "close":
+        try:
+            reply(message, carry_out(connection, message["dest"], message["body"]))
+            is_open = True
+        except BaseException as error:  # noqa: BLE001
+            code = 14 if isinstance(error, Failed) else 13
+            code = 11 if isinstance(error, Refused) else code
+            text = f"{type(error).__name__}: {error}"
+            reply(message, {"type": "error", "code": code, "text": text})
+    if is_open:
+        connection.close()
+
+
+def main() -> None:
+    socket.setdefaulttimeout(TIMEOUT)
+    inboxes: dict[str, SimpleQueue[Message]] = {}
+    for message in map(json.loads, sys.stdin):
+        kind, name = message["body"]["type"], message["src"]
+        if kind == "init":
+            reply(message, {})
+            continue
+        if kind == "connect":
+            inboxes[name] = SimpleQueue()
+            arguments = (Connection(), inboxes[name])
+            threading.Thread(target=serve, args=arguments, daemon=True).start()
+        (inboxes.pop(name) if kind == "close" else inboxes[name]).put(message)
+    # The threads of a driver must not outlive the run.
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    main()

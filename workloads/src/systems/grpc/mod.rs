@@ -1,0 +1,178 @@
+//! gRPC with any server, without generated code. Requests and responses are JSON, so all that reads a response of HTTP reads these too.
+//!
+//! The types of the messages come from `.proto` files (`proto_files`) or from the server (`reflection`), and end as a [`Schema`].
+
+mod proto_files;
+pub(super) mod raw;
+mod reflection;
+mod schema;
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use hyper_util::rt::TokioIo;
+use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
+use tonic::{Code, ConnectError, Status};
+
+use super::http_client::{CallError, Response};
+use super::transcript;
+use crate::endpoint::Endpoint;
+use raw::{causes, innermost};
+pub(super) use schema::Schema;
+
+/// The names of the status codes, by their numbers.
+pub(super) const CODES: [&str; 17] = [
+    "OK",
+    "CANCELLED",
+    "UNKNOWN",
+    "INVALID_ARGUMENT",
+    "DEADLINE_EXCEEDED",
+    "NOT_FOUND",
+    "ALREADY_EXISTS",
+    "PERMISSION_DENIED",
+    "RESOURCE_EXHAUSTED",
+    "FAILED_PRECONDITION",
+    "ABORTED",
+    "OUT_OF_RANGE",
+    "UNIMPLEMENTED",
+    "INTERNAL",
+    "UNAVAILABLE",
+    "DATA_LOSS",
+    "UNAUTHENTICATED",
+];
+
+/// It changes nothing. A server without it answers `UNIMPLEMENTED`, which is a sign of life too.
+const HEALTH: &str = "/grpc.health.v1.Health/Check";
+/// A response is refused beyond this size, because a stream may never end.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+type Headers = BTreeMap<String, String>;
+
+/// Calls one server. It never repeats a call.
+pub(super) struct GrpcClient {
+    endpoint: Arc<Endpoint>,
+    /// All clients of a port share it. If it is empty, the first one asks the server.
+    schema: Arc<OnceLock<Schema>>,
+    /// The metadata of each call that has no other value for it.
+    headers: Box<dyn Fn() -> Headers + Send + Sync>,
+    /// After a call without a response, the connection does not come back here: a partition may have left it in a long backoff.
+    idle: Option<Channel>,
+}
+
+/// What the server itself has answered.
+struct Answer {
+    status: Status,
+    headers: HeaderMap,
+    messages: Vec<Bytes>,
+}
+
+impl GrpcClient {
+    /// It connects with its first call.
+    pub(super) fn new(
+        mut endpoint: Endpoint,
+        schema: Arc<OnceLock<Schema>>,
+        headers: Box<dyn Fn() -> Headers + Send + Sync>,
+    ) -> GrpcClient {
+        if let Some(tls) = &mut endpoint.tls {
+            Arc::make_mut(tls).alpn_protocols = vec![b"h2".to_vec()];
+        }
+        GrpcClient { endpoint: Arc::new(endpoint), schema, headers, idle: None }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.idle.is_some()
+    }
+
+    /// Waits until the server has answered a call that changes nothing.
+    pub(super) async fn greet(&mut self) -> Result<(), String> {
+        self.schema().await?;
+        self.exchange(HEALTH, Vec::new(), Headers::new()).await.map(drop).map_err(String::from)
+    }
+
+    /// Calls a method, such as `package.Service/Method`. The request and the response go into the transcript.
+    pub(super) async fn call(
+        &mut self,
+        method: &str,
+        headers: &Headers,
+        body: &str,
+        fill: &(dyn Fn(&str) -> String + Sync),
+    ) -> Result<Response, CallError> {
+        let (method, body) = (fill(method), fill(body));
+        transcript::sent(|| format!("{method} {body}"));
+        let method =
+            self.schema().await.map_err(CallError::NotSent)?.method(&method).map_err(CallError::Invalid)?;
+        let request = method.encode(&body).map_err(CallError::Invalid)?;
+        let headers = headers.iter().map(|(name, value)| (name.clone(), fill(value))).collect();
+        let Answer { status, headers, messages } = self.exchange(&method.path(), request, headers).await?;
+        let body = match status.code() {
+            Code::Ok => method.decode(&messages).map_err(CallError::NoResponse)?,
+            _ => status.message().to_owned(),
+        };
+        let response = Response { status: StatusCode::OK, grpc: Some(status.code() as u16), headers, body };
+        transcript::received(|| format!("{} {}", response.label(), response.body));
+        Ok(response)
+    }
+
+    async fn schema(&mut self) -> Result<&Schema, String> {
+        if self.schema.get().is_none() {
+            let schema = Box::pin(self.reflect()).await?;
+            self.schema.get_or_init(|| schema);
+        }
+        Ok(self.schema.get().expect("it was just set"))
+    }
+
+    async fn exchange(&mut self, path: &str, message: Vec<u8>, own: Headers) -> Result<Answer, CallError> {
+        let (mut request, mut metadata) =
+            (tonic::Request::new(stream::iter([message]).boxed()), HeaderMap::new());
+        for (name, value) in (self.headers)().into_iter().chain(own) {
+            let parsed = HeaderName::try_from(&name).ok().zip(HeaderValue::try_from(&value).ok());
+            let (name, value) = parsed
+                .ok_or_else(|| CallError::Invalid(format!("the header `{name}` cannot be {value:?}")))?;
+            metadata.insert(name, value);
+        }
+        *request.metadata_mut() = MetadataMap::from_headers(metadata);
+        let path = path.parse().map_err(|_| CallError::Invalid(format!("`{path}` is no method")))?;
+        let (channel, mut headers, mut messages) = (self.channel(), HeaderMap::new(), Vec::new());
+        let receiving = async {
+            let (head, mut stream, _) = raw::open(&channel, path, request).await?.into_parts();
+            headers = head.into_headers();
+            let mut bytes = 0;
+            while let Some(message) = stream.message().await? {
+                bytes += message.len() + size_of::<Bytes>();
+                if bytes > RESPONSE_BYTES_MAX {
+                    return Err(Status::from_error("the response has more than 64 MiB".into()));
+                }
+                messages.push(message);
+            }
+            Ok(Status::with_metadata(Code::Ok, "", stream.trailers().await?.unwrap_or_default()))
+        };
+        let status = receiving.await.unwrap_or_else(|status| status);
+        // tonic gives a broken connection a status code too. The lists of a description must see only the codes of the server.
+        if status.source().is_some() {
+            let reason = format!("{}: {}", self.endpoint.address, innermost(&status));
+            let is_unsent = causes(&status).any(<dyn std::error::Error>::is::<ConnectError>);
+            return Err(if is_unsent { CallError::NotSent(reason) } else { CallError::NoResponse(reason) });
+        }
+        self.idle = Some(channel);
+        headers.extend(status.metadata().clone().into_headers());
+        Ok(Answer { status, headers, messages })
+    }
+
+    fn channel(&mut self) -> Channel {
+        self.idle.take().unwrap_or_else(|| {
+            let (url, endpoint) = (format!("http://{}", self.endpoint.address), Arc::clone(&self.endpoint));
+            let connector = tower::service_fn(move |_| {
+                let endpoint = Arc::clone(&endpoint);
+                async move { endpoint.connect().await.map(TokioIo::new) }
+            });
+            Channel::from_shared(url)
+                .expect("an address makes a valid URL")
+                .connect_with_connector_lazy(connector)
+        })
+    }
+}
