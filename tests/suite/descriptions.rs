@@ -37,6 +37,7 @@ fn a_shipped_description_is_copied_with_its_script() {
     fs::write(folder.path().join("ovsdb_client.py"), "mine").expect("a file");
     assert_eq!((init("--like ovsdb third").code, read("ovsdb_client.py")), (254, "mine".into()));
     assert!(!folder.path().join("third.toml").exists());
+    assert!(init("--like ratis").code == 0 && read("RatisClient.java").contains("class Kit"));
     assert!(init("--like chess").err.contains("(hint: one of consul, "));
     assert!(end(&mut rafture("systems")).out.contains("install: apt-get install go-dqlite"));
 }

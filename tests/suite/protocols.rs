@@ -95,7 +95,7 @@ fn a_description_can_choose_the_clients_of_sql() {
 sql-arguments = ["-U", "tester", "-d", "template1"]
 node.command = ["unshare", "--map-user=1000", "sh", "-c", """PATH=$PATH:$(ls -d /usr/lib/postgresql/*/bin | tail -1)
 [ -e db ] || (initdb -D db -U tester --no-sync && echo host all all all trust >db/pg_hba.conf)
-rm -f db/postmaster.pid; exec postgres -D db -h {name} -p {client-port} -k ''"""]"#;
+rm -f db/postmaster.pid; exec postgres -D db -c dynamic_shared_memory_type=mmap -h {name} -p {client-port} -k ''"""]"#;
     let mysql = r#"client = "mysql"
 start.before-node = [{ command = ["mkdir", "test"] }]
 node.command = ["mariadbd", "--no-defaults", "--user=root", "--datadir={folder}", "--port={client-port}", "--socket={node-folder}/s", "--skip-grant-tables", "--skip-name-resolve"]"#;

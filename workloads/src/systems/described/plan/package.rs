@@ -22,8 +22,9 @@ impl Plan {
     /// A line with a hint if nodes would start a Java that has no server to run.
     pub(super) fn missing_jars(&self) -> Option<String> {
         let is_plain_java = self.file.package.as_ref()?.is_java() && self.file.program()? == "java";
-        let has_jars =
-            std::env::var_os("CLASSPATH").is_some() || self.file.node.environment.contains_key("CLASSPATH");
+        // That folder has only the classes that a step compiles.
+        let has_jars = std::env::var_os("CLASSPATH").is_some()
+            || self.file.node.environment.get("CLASSPATH").is_some_and(|path| path != "{cluster-folder}");
         let missing =
             "Java has none of its jars (hint: add @VERSION to the name of the system, or set CLASSPATH)";
         (is_plain_java && !has_jars).then(|| missing.into())
