@@ -8,6 +8,10 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::family::living;
 
 /// The name of a kept dump, in the folder of its node.
 pub const CORE: &str = "core";
@@ -41,16 +45,18 @@ pub(crate) fn is_written(thread: u32, file: &Path) -> bool {
     has_name(file) && is_dumping(thread)
 }
 
-/// Waits while one of these processes writes a dump. A kill meanwhile would hide the crash. Returns whether one still does.
-pub(crate) fn await_written(processes: &[u32]) -> bool {
-    let deadline = Instant::now() + WRITE_TIME;
-    while processes.iter().copied().any(is_dumping) {
-        if Instant::now() > deadline {
-            return true;
+/// Waits for the end of those of these processes that write a dump. A fault that killed the node meanwhile would hide the crash.
+pub(crate) fn await_written(mut processes: Vec<u32>) {
+    let began = Instant::now();
+    processes.retain(|&process| is_dumping(process));
+    while !processes.is_empty() && began.elapsed() < 2 * WRITE_TIME {
+        for process in processes.iter().filter(|_| began.elapsed() > WRITE_TIME) {
+            // That cuts the dump off. The exit status stays that of the crash.
+            let _ = kill(Pid::from_raw(process.cast_signed()), Signal::SIGKILL);
         }
         std::thread::sleep(Duration::from_millis(2));
+        processes.retain(|&process| living(process).is_some());
     }
-    false
 }
 
 /// The dumps in a folder. A program's own file may have such a name too, so the header decides.

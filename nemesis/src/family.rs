@@ -182,7 +182,7 @@ fn list() -> BTreeSet<Listed> {
 }
 
 /// The state of a process; `None` if all of its threads have ended.
-fn living(id: u32) -> Option<Stat> {
+pub(crate) fn living(id: u32) -> Option<Stat> {
     let stat = Process::new(id.cast_signed()).ok()?.stat().ok()?;
     (!matches!(stat.state, 'Z' | 'X') || stat.num_threads > 1).then_some(stat)
 }

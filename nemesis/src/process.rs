@@ -382,15 +382,12 @@ impl Process {
         &mut self,
         has_detached: impl FnOnce(&mut Process) -> bool,
     ) -> Option<ExitStatus> {
-        let is_stuck = self.dump_folder.is_some() && core_dumps::await_written(&self.family.members());
+        if self.dump_folder.is_some() {
+            core_dumps::await_written(self.family.members());
+        }
         // Only look at first: once it is reaped, another process may get the id of its group.
         let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
         let is_success = match waitid(Id::Pid(Pid::from_raw(self.id().cast_signed())), look) {
-            Ok(WaitStatus::StillAlive) if is_stuck => {
-                // That ends the dump. The exit status stays that of the crash.
-                self.dump_folder = None;
-                return self.signal(Signal::SIGKILL).ok().and(None);
-            }
             Ok(WaitStatus::StillAlive) | Err(_) => return None,
             Ok(status) => matches!(status, WaitStatus::Exited(_, 0)),
         };

@@ -215,7 +215,10 @@ impl Cluster {
                 }
                 let has_crashed = self.ends.times.len() > crashes_before;
                 // A shell reports the signal of its program as an exit code above 128.
-                if status.core_dumped() || status.code() > Some(128) || process.is_daemon {
+                if status.signal().is_some_and(|signal| signal != libc::SIGKILL)
+                    || status.code() > Some(128)
+                    || process.is_daemon
+                {
                     process.take_dumps(
                         has_crashed.then(|| self.nodes[node].launch.spec.folder.join(process::CORE)),
                     );
