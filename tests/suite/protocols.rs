@@ -38,7 +38,7 @@ fn grpc_works_by_reflection_and_with_a_file_over_tls() {
     let secure = GRPC.replace(r#""{client}""#, r#""{client}", "{tls-key}""#)
         + "tls = {}\nproto = ['PROGRAMS/grpc_store.proto']";
     for text in [GRPC, &secure].into_iter().filter(|_| has_grpc()) {
-        check(text, 0, &[r#""term":7"#, r#""role":"follower""#, "< NOT_FOUND", "refused: OK"]);
+        check(text, 0, &[r#""term":7"#, r#""role":"follower""#, "< NOT_FOUND", "refused with `OK"]);
     }
 }
 
@@ -106,4 +106,11 @@ node.command = ["mariadbd", "--no-defaults", "--user=root", "--datadir={folder}"
             &["> commit", "ok: 2007"],
         );
     }
+}
+
+#[test]
+fn a_description_can_make_an_error_of_resp_unknown() {
+    let bare = include_str!("../../examples/rafture-bare.toml");
+    check(bare, 0, &["refused with `MOVED"]);
+    check(&format!("resp.unknown = ['MOVED']\n{bare}"), 0, &["write at", " info: ", "MOVED"]);
 }

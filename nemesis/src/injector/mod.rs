@@ -301,7 +301,7 @@ impl<'a> Injector<'a> {
 
         let is_member_missing = self.context.active.values().any(|active| active.effect.removes_members());
         let refusal = if !effect.has_target(&injection) {
-            Some((State::Failed, "no node is left: all are down or paused already"))
+            Some((State::Failed, "each node that it could affect is down or paused already"))
         } else if let Some(reason) = missing_role {
             Some((State::Declined, reason))
         } else if effect.removes_members() && is_member_missing {

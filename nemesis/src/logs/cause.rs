@@ -265,6 +265,7 @@ mod tests {
             "2027-01-01T20:00:10.123Z [raft-worker] ERROR [node alpha] -",
             "[2027-01-01 20:00:10.123] [kv] [critical]",
             "2027/01/01 20:00:10",
+            "17889:S 02 Jan 2027 08:06:55.202 #",
         ] {
             let line = format!("{prefix} entry 17 of deadbeef-aaaa-4bbb is gone after 3 ms from /ci/abc/wal");
             assert_eq!(Cause::of(&[&line]).name, "entry of is gone after from wal", "{line}");

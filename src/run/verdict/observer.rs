@@ -116,7 +116,7 @@ fn gap(outcome: &Outcome) -> Option<String> {
             "the observer has not checked {blind}: the status was missing for more than half of the run"
         ));
     }
-    let nothing = "the observer has checked nothing: the status has too few parts, or the system makes no promise about it";
+    let nothing = "the observer has checked no rule (hint: `rafture doctor` lists what each further part of the status and each promise would check)";
     outcome.checked.is_empty().then(|| nothing.into())
 }
 

@@ -104,9 +104,14 @@ fn missing_shape(access: Access, result: &Value) -> Option<&'static str> {
 
 /// The beginning of a text from a system, as one line.
 pub(crate) fn excerpt(text: &str) -> String {
+    shortened(text, ANSWER_MAX)
+}
+
+/// One line of at most `letters_max` characters, and an ellipsis if that is not all.
+pub(super) fn shortened(text: &str, letters_max: usize) -> String {
     let words = text.split_whitespace().flat_map(|word| [" ", word]).skip(1);
     let mut letters = words.flat_map(str::chars);
-    let mut line: String = letters.by_ref().take(ANSWER_MAX).collect();
+    let mut line: String = letters.by_ref().take(letters_max).collect();
     line.extend(letters.next().map(|_| '…'));
     line
 }

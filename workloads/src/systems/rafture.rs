@@ -348,6 +348,8 @@ pub(super) struct Dialect {
     /// How further errors without effect begin. After these, another node may carry the operation out.
     pub(super) refused: Vec<String>,
     pub(super) fail: Vec<String>,
+    /// How errors begin that have no effect in Redis, but may have one in this server.
+    unknown: Vec<String>,
     /// After this command, a node gives current answers to reads also if it does not lead.
     pub(super) follower_reads: Vec<String>,
     /// After this one, it answers them from its own copy.
@@ -368,6 +370,12 @@ pub(super) struct Session {
     close: Vec<String>,
     /// How the error for a session that does not exist begins.
     expired: String,
+}
+
+impl Dialect {
+    fn is_unknown(&self, error: &str) -> bool {
+        !error.is_empty() && self.unknown.iter().any(|start| error.starts_with(start))
+    }
 }
 
 impl Session {
@@ -498,6 +506,9 @@ impl Protocol for RespProtocol {
             |address: &str| self.layout.nodes.iter().position(|node| node.client.to_string() == address);
         let listed = NoEffect { refusals: &self.dialect.refused, failures: &self.dialect.fail };
         match node_commands::interpret_all(operation, replies, &listed, node_at) {
+            _ if !operation.is_read() && self.dialect.is_unknown(&error) => {
+                super::outcome::unknown_error(operation, &error)
+            }
             // Other servers have other words than `MOVED` for a redirect.
             Attempt::Refused(refusal) if listed.refusals.iter().any(|start| error.starts_with(start)) => {
                 let mut words =

@@ -2,7 +2,10 @@
 
 use std::cell::RefCell;
 
-use super::outcome::excerpt;
+use super::outcome::shortened;
+
+/// A user takes the names of the fields from this line, and a status often has dozens of them.
+const LETTERS_MAX: usize = 1000;
 
 tokio::task_local! {
     static LINES: RefCell<Vec<String>>;
@@ -20,7 +23,7 @@ pub(super) fn received(text: impl FnOnce() -> String) {
 
 fn note(mark: char, text: impl FnOnce() -> String) {
     // An error says that nobody listens.
-    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("{mark} {}", excerpt(&text()))));
+    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("{mark} {}", shortened(&text(), LETTERS_MAX))));
 }
 
 /// The result of `task`, and what it has sent and received.

@@ -54,7 +54,7 @@ impl Process {
     pub(super) fn why_not_started(&self, waited: Duration) -> String {
         match self.output.unfinished().and_then(Unfinished::complaint) {
             Some(complaint) => format!("the client process has not answered `init`: {complaint}"),
-            None if self.has_unread_input() => format!("the client process is slow: after {} s, it has not read `init` yet (hint: build it before the run, or set a higher `start.timeout`)", waited.as_secs()),
+            None if self.has_unread_input() => format!("the client process is slow: after {} s, it has not read `init` yet (hint: if the start fails, set a higher `start.timeout`)", waited.as_secs()),
             None => "the client process has read `init`, and has not answered: it is slow, or it does not flush its output after each message".into(),
         }
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use http::HeaderName;
-use toml::de::DeTable;
+use toml::de::{DeTable, DeValue};
 
 use super::access::has_value;
 use super::launch::{FACTS, check_conditions, variable};
@@ -14,7 +14,7 @@ use super::placeholders::names_others;
 use super::{Leader, certificates};
 use crate::etcd_method::Method;
 use crate::operation::Operation;
-use crate::systems::described::file::expression::shown;
+use crate::systems::described::file::expression::{Expression, shown};
 use crate::systems::described::file::probe::{At, Probe, Transport};
 use crate::systems::described::file::request::{Request, Sign, has_result};
 use crate::systems::described::file::timing::{PLACEHOLDERS, TimingDescription};
@@ -42,6 +42,18 @@ pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Resu
     lint.unused_by_clients(file, leader);
     lint.found.sort();
     Ok(lint.found.iter().map(|(at, warning)| located(text, *at, warning)).collect())
+}
+
+/// All texts below `value` that are expressions with braces. Many keys take an expression, and each of its strings can have placeholders.
+fn expressions(value: &DeValue<'_>) -> Vec<String> {
+    match value {
+        DeValue::String(text) if text.contains('{') && Expression::try_from(text.to_string()).is_ok() => {
+            vec![text.to_string()]
+        }
+        DeValue::Array(items) => items.iter().flat_map(|item| expressions(item.get_ref())).collect(),
+        DeValue::Table(table) => table.values().flat_map(|item| expressions(item.get_ref())).collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// `line:column: message` for the byte `at` of `text`.
@@ -319,7 +331,11 @@ impl Lint<'_> {
             .chain(&file.sql_arguments);
         let texts =
             file.texts().chain(&file.node.member).chain(&file.ready).chain(of_operations).chain(of_clients);
-        let texts: Vec<String> = texts.cloned().chain(of_probes).collect();
+        let texts: Vec<String> = texts
+            .cloned()
+            .chain(of_probes)
+            .chain(self.document.values().flat_map(|value| expressions(value.get_ref())))
+            .collect();
         let is_used = |name: &str| texts.iter().any(|text| has_value(text, name));
         for name in file.options.keys().filter(|name| !is_used(name)) {
             if !file
@@ -537,6 +553,19 @@ mod tests {
     use std::path::Path;
 
     use super::super::Plan;
+
+    #[test]
+    fn an_option_that_only_an_expression_has_is_used() {
+        let begin = "client = 'http'\nnode.command = ['a']\noptions.field.values = ['x']\n[http.read]\npath = '/{key}'";
+        for (rest, count) in [
+            ("", 1),
+            (r#"fail = [{ if = "text == '{field}'" }]"#, 0),
+            (r#"refused = [{ if = "answer['{field}']" }]"#, 0),
+        ] {
+            let warnings = Plan::parse(&format!("{begin}\n{rest}"), Path::new("")).expect(rest).warnings;
+            assert_eq!(warnings.len(), count, "{warnings:?}");
+        }
+    }
 
     #[test]
     fn a_key_without_effect_is_a_warning_and_one_that_cannot_work_is_an_error() {

@@ -148,7 +148,7 @@ impl Trial {
             Attempt::Unknown(reason) => Ok(format!("info: {reason} (hint: if a node gives this answer only before it has stored anything, {list})")),
             _ if is_stored().await => Err("the answer counts as a definite error, but the write took effect (hint: leave its outcome unknown)".into()),
             Attempt::Completed(Completion::Fail(reason)) => Ok(format!("fail: {reason}")),
-            Attempt::Refused(refusal) => Ok(format!("refused: {}", refusal.reason)),
+            Attempt::Refused(refusal) => Ok(format!("refused with `{}`", refusal.reason)),
         };
         Finding::with(format!("write at {}", layout.nodes[node].name), understood, transcript)
     }
