@@ -99,6 +99,60 @@ fn versions_of_a_server_are_installed_into_the_cache_and_a_missing_one_is_skippe
     assert_eq!(crate::packages::cached(folder), 1);
 }
 
+/// Makes a module proxy for Go in `folder`. Its one module starts the built-in node, and always reports a dead thread before that.
+fn write_go_module(folder: &std::path::Path) {
+    let main = r#"package main
+import ("os"; "syscall")
+func main() {
+    println("Exception in thread \"a\" OldError")
+    syscall.Exec(os.Getenv("NODE"), os.Args, os.Environ())
+}"#;
+    let versions = folder.join("example.org/store/@v");
+    fs::create_dir_all(&versions).expect("a folder");
+    fs::write(versions.join("v1.0.0.mod"), "module example.org/store\n").expect("a file");
+    fs::write(versions.join("v1.0.0.info"), r#"{"Version":"v1.0.0"}"#).expect("a file");
+    let zip = "import sys, zipfile\nwith zipfile.ZipFile('v1.0.0.zip', 'w') as z: z.writestr('example.org/store@v1.0.0/main.go', sys.argv[1])";
+    assert_ends(&end(std::process::Command::new("python3").args(["-c", zip, main]).current_dir(versions)), 0, "");
+}
+
+#[test]
+#[ignore = "second tier: a build with Go, and nights"]
+fn a_night_finds_a_regression_only_by_a_failure_that_the_unchanged_server_lacks() {
+    if !has("go", "version") || !has("python3", "--version") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    write_go_module(&folder.join("proxy"));
+    fs::write(folder.join("own.toml"), include_str!("../../examples/rafture-bare.toml")).expect("a file");
+    let regression = |id: &str, line: &str| {
+        format!(
+            "[[bug]]\nid = '{id}'\nbad = '1.0.0'\nwhat = 'a | b'\nsignature = 'NewError'\n\
+             schedule = '--system own.toml --nodes 1 --faults none --time-limit 1s --rate 100'\n\
+             edit = [{{ file = 'example.org/store/main.go', old = 'syscall.Exec', new = 'if {{on}} {{ println(`{line}`) }}; {{old}}' }}]\n"
+        )
+    };
+    let system = "system = 'Store'\ninstall = { tool = 'go', name = 'example.org/store', program = 'store' }\n";
+    let text = [system, &regression("harmless", "hello"), &regression("harmful", r#"Exception in thread "b" NewError"#), "held-out = true"].concat();
+    let record = |text: &str, flags: &str| {
+        fs::write(folder.join("store.toml"), text).expect("a file");
+        end(rafture(&format!("record --bugs store.toml --searches 1 --real-budget 2s {flags}"))
+            .current_dir(folder)
+            .env("NODE", env!("CARGO_BIN_EXE_rafture"))
+            .env("XDG_CACHE_HOME", folder)
+            .env("GOPROXY", format!("file://{}/proxy", folder.display()))
+            .env("GOMODCACHE", folder.join("modules"))
+            .envs([("GONOSUMDB", "example.org"), ("GOFLAGS", "-modcacherw")]))
+    };
+    assert_ends(&record(&text, "harmful"), 0, "| a \\| b | shows it | – |");
+    let nights = record(&text, "--nights");
+    assert_ends(&nights, 2, "find **1 of 2**, and **1 of 1** of those that are held out");
+    assert!(row(&nights, "harmful").contains("`crash/newerror`") && row(&nights, "harmless").contains("**missed**"));
+    assert_eq!(record(&text, "--nights").err, "", "nothing runs again");
+    assert_ends(&record(&text.replace("syscall.Exec", "os."), "harmful"), 3, "must occur once, but occurs 3 times");
+    assert_eq!(crate::packages::cached(folder), 1);
+}
+
 #[test]
 fn results_of_another_build_count_with_one_warning() {
     let store = tempfile::tempdir().expect("a folder");

@@ -25,6 +25,7 @@ use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use nix::sys::signal::Signal;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
 use rafture_reports::campaign::verdict::Meaning;
@@ -39,12 +40,14 @@ use super::runner::{Done, Runner, Shard, child};
 use crate::command_line::as_started;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
+use crate::run::process::end_with_parent;
 use crate::run::{KEEP_GOING, hand_over, pairs};
 use crate::workers::{self, NO_PANIC};
 use campaign_file::{Campaign, Cell, Kind};
 use night_folder::{CANARY, NightFolder};
 
 pub use merge::MergeArguments;
+pub(super) use night_folder::runs_of_nights;
 
 /// CPU cores that one cluster under faults uses.
 const CORES_PER_JOB: usize = 2;
@@ -126,6 +129,7 @@ pub fn campaign(
     arguments: &CampaignArguments,
     stop: impl FnOnce() -> Result<watch::Receiver<bool>, Error>,
 ) -> Result<Verdict, Error> {
+    end_with_parent(Signal::SIGTERM);
     let campaign = match (&arguments.other, &arguments.system) {
         (Some(Other::Merge(arguments)), _) => return merge::merge(arguments),
         (Some(Other::Accept(arguments)), _) => return known::accept(arguments),

@@ -277,6 +277,17 @@ pub(super) fn journal(path: &Path) -> Result<Journal<StoredEntry>, Error> {
     Journal::open(path.join("cells"), Layout::Cells)
 }
 
+/// The finished runs of all nights in a store.
+pub(crate) fn runs_of_nights(store: &Path) -> Result<Vec<StoredEntry>, Error> {
+    let mut runs = Vec::new();
+    for nights in names(store).iter().map(|campaign| store.join(campaign).join("nights")) {
+        for night in names(&nights) {
+            runs.extend(journal(&nights.join(night))?.all()?);
+        }
+    }
+    Ok(runs)
+}
+
 pub(super) fn record(path: &Path) -> Result<Record, Error> {
     read_json(&path.join("night.json"))
 }

@@ -1,5 +1,6 @@
 //! One attempt to find a bug in one version. Each has a folder in the store, so the benchmark goes on where it stopped.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -24,6 +25,10 @@ pub(super) enum Kind {
     Written,
     /// The case that was found or written, on the good version.
     GoodCase,
+    /// A night on the bad version, with its number.
+    Night(u64),
+    /// A night on a server whose regressions are all off.
+    GoodNight,
 }
 
 /// An attempt that may still be to make.
@@ -46,7 +51,7 @@ pub(super) struct Attempts<'a> {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Attempt {
     /// All that decides it. One with another setup is out of date.
-    setup: String,
+    pub(super) setup: String,
     /// What it has used of its budget: CPU time in the simulator, and the time on the clock with real processes.
     pub(super) seconds: f64,
     pub(super) processor_seconds: f64,
@@ -55,6 +60,9 @@ pub(super) struct Attempt {
     pub(super) verdicts: u64,
     /// It ends when it has this.
     pub(super) find: Option<Find>,
+    /// Of all failures of a night.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) signatures: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -76,16 +84,19 @@ impl<'a> Attempts<'a> {
         let bug = row.bug;
         let version = match kind {
             Kind::Written if bug.case.is_none() && bug.schedule.is_none() => return None,
-            Kind::Search(_) | Kind::Written => &bug.bad,
+            Kind::Search(_) if bug.is_regression() => return None,
+            Kind::Search(_) | Kind::Written | Kind::Night(_) => &bug.bad,
+            Kind::GoodCase | Kind::GoodNight if bug.is_regression() => &bug.bad,
+            Kind::GoodNight => return None,
             Kind::GoodSearch | Kind::GoodCase => bug.good.as_ref()?,
         };
         let signature = &bug.signature.as_ref()?.0;
         Some(Task { row, kind, signature, version, store: self.store, attempts: self })
     }
 
-    /// The searches of the bad version.
-    pub(super) fn searches(&'a self, row: Row<'a>) -> Vec<Attempt> {
-        (1..).map_while(|seed| self.task(row, Kind::Search(seed))?.stored()).collect()
+    /// The searches or the nights of the bad version.
+    pub(super) fn series(&'a self, row: Row<'a>, kind: fn(u64) -> Kind) -> Vec<Attempt> {
+        (1..).map_while(|number| self.task(row, kind(number))?.stored()).collect()
     }
 }
 
@@ -96,18 +107,31 @@ impl Task<'_> {
 
     pub(super) fn seed(&self) -> Option<u64> {
         match self.kind {
-            Kind::Search(seed) => Some(seed),
-            Kind::GoodSearch => Some(1),
+            Kind::Search(seed) | Kind::Night(seed) => Some(seed),
+            Kind::GoodSearch | Kind::GoodNight => Some(1),
             Kind::Written | Kind::GoodCase => None,
         }
     }
 
-    fn key(&self) -> String {
+    pub(super) fn is_night(&self) -> bool {
+        matches!(self.kind, Kind::Night(_) | Kind::GoodNight)
+    }
+
+    /// The regression that is on.
+    pub(super) fn switch(&self) -> Option<&str> {
+        (self.row.bug.is_regression() && matches!(self.kind, Kind::Written | Kind::Night(_)))
+            .then_some(&self.row.bug.id)
+    }
+
+    pub(super) fn key(&self) -> String {
         let kind = match self.kind {
             Kind::Search(seed) => seed.to_string(),
             Kind::GoodSearch => "good".into(),
             Kind::Written => "written".into(),
             Kind::GoodCase => "good-case".into(),
+            Kind::Night(number) => format!("night-{number}"),
+            // All regressions of a version share it.
+            Kind::GoodNight => return format!("{}-{}.good-night", self.row.system.id, self.version),
         };
         format!("{}.{kind}", self.row.bug.id)
     }
@@ -130,9 +154,14 @@ impl Task<'_> {
 
     fn setup(&self) -> String {
         let Task { row: Row { system, bug }, signature, version, .. } = self;
+        if self.kind == Kind::GoodNight {
+            return (*version).to_owned();
+        }
+        let edits = bug.is_regression().then(|| format!("{:?}", bug.edits));
+        let night = self.is_night().then(|| format!("{:?}", bug.night));
         let flags = self.runs().iter().chain([&system.flags]).map(ToString::to_string);
         let parts = [(*version).to_owned(), signature.to_string()].into_iter().chain(flags);
-        parts.chain(bug.without.clone()).collect::<Vec<_>>().join(" | ")
+        parts.chain(bug.without.clone()).chain(edits).chain(night).collect::<Vec<_>>().join(" | ")
     }
 
     /// What the store has of it.

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 
 use super::attempts::{Attempts, Kind, Task};
 use super::bugs::Row;
-use super::{Part, RecordArguments, real, simulated, table};
+use super::{Part, RecordArguments, night_table, nights, real, simulated, table};
 use crate::batch::runner::{Done, Runner};
 use crate::error::Error;
 use crate::workers::NO_PANIC;
@@ -20,30 +20,40 @@ const SCHEDULE_SECONDS: f64 = 180.0;
 /// For each bug that this machine cannot try, the reason.
 pub(super) type Skipped = BTreeMap<String, String>;
 
-/// Returns the part of the page, and the verdict.
+/// Returns the part of the page, and the verdict. The rows are all regressions, or all published bugs.
 pub(super) fn record(rows: &[Row<'_>], arguments: &RecordArguments, store: &Path) -> Result<Part, Error> {
     let (attempts, skipped) = (&Attempts::open(store)?, Mutex::new(Skipped::new()));
     let is_skipped = |task: &Task<'_>| skipped.lock().expect(NO_PANIC).contains_key(&task.row.bug.id);
     // Bugs of one version stay in one shard, because one search looks for all of them.
-    let version = |row: &Row<'_>| (row.system.id.clone(), row.bug.bad.clone());
+    let version = |Row { system, bug }: &Row<'_>| {
+        (system.id.clone(), bug.bad.clone(), bug.is_regression().then(|| bug.id.clone()))
+    };
     let own_versions = arguments.shard.select(rows.iter().map(version).collect::<BTreeSet<_>>());
     let own = || rows.iter().filter(|row| arguments.searches > 0 && own_versions.contains(&version(row)));
-    let searches = (1..=arguments.searches).map(Kind::Search).collect();
+    let series = |kind: fn(u64) -> Kind| Vec::from_iter((1..=arguments.searches).map(kind));
     // The results of each phase decide which attempts the next one needs.
-    for kinds in [searches, vec![Kind::Written], vec![Kind::GoodCase], vec![Kind::GoodSearch]] {
+    let phases = match arguments.nights {
+        true => vec![vec![Kind::GoodNight], series(Kind::Night)],
+        false => {
+            vec![series(Kind::Search), vec![Kind::Written], vec![Kind::GoodCase], vec![Kind::GoodSearch]]
+        }
+    };
+    for kinds in phases {
         let tasks = kinds.into_iter().flat_map(|kind| own().filter_map(move |&row| attempts.task(row, kind)));
         let missing = tasks.filter(|task| is_needed(task) && !task.is_done(budget(task, arguments)));
         let groups = groups(missing.collect()).filter(|group| !group.iter().all(is_skipped));
         Runner::new(arguments.jobs).run(groups, |group| make(&group, arguments, &skipped))?;
     }
+    let table =
+        if arguments.nights || rows[0].bug.is_regression() { night_table::table } else { table::table };
     // Read again, because other shards may share the store.
-    Ok(table::table(rows, &Attempts::open(store)?, &skipped.lock().expect(NO_PANIC)))
+    Ok(table(rows, &Attempts::open(store)?, &skipped.lock().expect(NO_PANIC)))
 }
 
 fn is_needed(&Task { row, kind, attempts, .. }: &Task<'_>) -> bool {
-    let is_found = || attempts.searches(row).iter().any(|search| search.find.is_some());
+    let is_found = || attempts.series(row, Kind::Search).iter().any(|search| search.find.is_some());
     match kind {
-        Kind::Search(_) => true,
+        Kind::Search(_) | Kind::Night(_) | Kind::GoodNight => true,
         Kind::Written => !is_found(),
         Kind::GoodSearch => is_found(),
         // A find with real processes has no case that repeats.
@@ -67,7 +77,9 @@ fn groups(tasks: Vec<Task<'_>>) -> impl Iterator<Item = Vec<Task<'_>>> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for task in tasks {
         let Row { system, bug } = task.row;
-        let own = (!task.is_search() || !bug.runs.is_empty()).then_some(&bug.id);
+        let is_own =
+            if task.is_night() { task.switch().is_some() } else { !task.is_search() || !bug.runs.is_empty() };
+        let own = is_own.then_some(&bug.id);
         groups.entry((task.kind, &system.id, task.version, &bug.without, own)).or_default().push(task);
     }
     groups.into_values()
@@ -75,14 +87,23 @@ fn groups(tasks: Vec<Task<'_>>) -> impl Iterator<Item = Vec<Task<'_>>> {
 
 fn make(group: &[Task<'_>], arguments: &RecordArguments, skipped: &Mutex<Skipped>) -> Done<()> {
     let (first, budget) = (&group[0], budget(&group[0], arguments));
-    let what = first.seed().map_or("one case".into(), |seed| format!("search {seed}"));
+    let what = match first.kind {
+        Kind::Night(number) => format!("night {number}"),
+        Kind::GoodNight => "night without regressions".into(),
+        _ => first.seed().map_or("one case".into(), |seed| format!("search {seed}")),
+    };
     let title = format!("{} {}, {what}", first.row.system.name, first.version);
     // A search can take many minutes.
     tracing::info!("{title}: started");
     let made = match first.row.system.adaptor() {
         Some(adaptor) => simulated::make(&adaptor, group, budget)?,
+        None if first.is_night() => nights::make(group, budget)?,
         None => real::make(group, budget)?,
     };
+    if let Some(control) = first.stored().filter(|_| first.kind == Kind::GoodNight && made.is_ok()) {
+        let failures = control.signatures.into_iter().reduce(|all, next| format!("{all}, {next}"));
+        return Ok(((), format!("{title}: {}", failures.as_deref().unwrap_or("no failure"))));
+    }
     let mut outcomes = Vec::new();
     for task in group {
         let id = &task.row.bug.id;

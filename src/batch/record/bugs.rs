@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use rafture_nemesis::schedule::file::Position;
 use rafture_reports::store::check_name;
 use rafture_reports::text_drawing::plain;
-use rafture_workloads::systems::package::{Recipe, check_word};
+use rafture_workloads::systems::package::{Edit, Recipe, check_word};
 use regex::Regex;
 use serde::{Deserialize, Deserializer};
 
@@ -18,6 +18,11 @@ use crate::run::read_text;
 macro_rules! shipped {
     ($($name:literal),*) => { [$(($name, include_str!(concat!("bugs/", $name, ".toml")))),*] };
 }
+
+const REGRESSIONS: [(&str, &str); 2] = [
+    ("etcd-regressions", include_str!("regressions/etcd.toml")),
+    ("nats-regressions", include_str!("regressions/nats.toml")),
+];
 
 const SHIPPED: &[(&str, &str)] = &shipped!(
     "pysyncobj",
@@ -53,6 +58,9 @@ pub(super) struct System {
     /// The flags of runs with real processes, which take turns.
     #[serde(default)]
     pub(super) runs: Vec<Words>,
+    /// Signatures of failures that the unchanged server has. They count for no regression.
+    #[serde(default)]
+    pub(super) known: Vec<String>,
     bug: Vec<Bug>,
 }
 
@@ -64,6 +72,7 @@ pub(super) struct Bug {
     /// The first version with the fix. `None` if no release has one.
     pub(super) good: Option<String>,
     /// The address of its report or its fix.
+    #[serde(default)]
     pub(super) source: String,
     pub(super) what: String,
     /// What a finding must match. A bug without it is not searched.
@@ -81,6 +90,25 @@ pub(super) struct Bug {
     /// A written case, or the flags of a run, that shows it.
     pub(super) case: Option<PathBuf>,
     pub(super) schedule: Option<Words>,
+    #[serde(default)]
+    pub(super) night: InNight,
+    /// They put a regression into the version `bad`. The good version is the same build without them.
+    #[serde(default, rename = "edit")]
+    pub(super) edits: Vec<Edit>,
+    /// Whether it is part of the test set, on which nobody may tune the search.
+    #[serde(default, rename = "held-out")]
+    pub(super) held_out: bool,
+}
+
+/// How a published bug is told from the other bugs of its version, in runs that were not aimed at it.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct InNight {
+    /// It replaces the signature of the bug.
+    pub(super) signature: Option<Pattern>,
+    /// Features that the run must have, such as `kill` or `nodes=1`, and features that it must not have.
+    pub(super) needs: BTreeSet<String>,
+    pub(super) lacks: BTreeSet<String>,
 }
 
 /// Flags, written as in a shell.
@@ -109,6 +137,18 @@ pub(super) enum Aim {
 }
 
 impl Row<'_> {
+    /// The value of `--system` in its runs with real processes.
+    pub(super) fn server(&self) -> Option<&str> {
+        let mut runs = self.bug.runs.iter().chain(&self.system.runs).chain(&self.bug.schedule);
+        runs.find_map(|flags| Some(flags.system()?.1))
+    }
+
+    /// The edits of all regressions that are built with this one, each with the id of its regression.
+    pub(super) fn all_edits(&self) -> Vec<(String, Edit)> {
+        let together = self.system.bug.iter().filter(|bug| bug.bad == self.bug.bad);
+        together.flat_map(|bug| bug.edits.iter().map(|edit| (bug.id.clone(), edit.clone()))).collect()
+    }
+
     pub(super) fn aim(&self) -> Aim {
         let flags = &self.system.flags.0;
         let is_mask = |flag: &String| flag.split('=').next() == Some("--without");
@@ -169,7 +209,7 @@ impl System {
         let is_real = system.install.is_some()
             || !system.runs.is_empty()
             || system.bug.iter().any(|bug| !bug.runs.is_empty());
-        let is_searched = system.bug.iter().any(|bug| bug.signature.is_some());
+        let is_searched = system.bug.iter().any(|bug| bug.signature.is_some() && !bug.is_regression());
         let mut runs =
             system.runs.iter().chain(system.bug.iter().flat_map(|bug| bug.runs.iter().chain(&bug.schedule)));
         let has_server = system.install.is_some() || runs.all(|flags| flags.system().is_some());
@@ -193,6 +233,10 @@ impl System {
 }
 
 impl Bug {
+    pub(super) fn is_regression(&self) -> bool {
+        !self.edits.is_empty()
+    }
+
     fn check(&self, is_simulated: bool) -> Result<(), String> {
         check_name(&self.id).map_err(|error| error.to_string())?;
         self.good.iter().chain([&self.bad]).try_for_each(|version| check_word(version))?;
@@ -208,6 +252,14 @@ impl Bug {
             (
                 !is_simulated && (self.case.is_some() || self.without.is_some()),
                 "`case` and `without` are for an adaptor",
+            ),
+            (
+                self.is_regression() && self.schedule.as_ref().and_then(Words::system).is_none(),
+                "a regression needs a `schedule` that names a `--system`",
+            ),
+            (
+                self.is_regression() && (self.good.is_some() || !self.runs.is_empty()),
+                "a regression has no `good` and no `runs`",
             ),
             (!is_simulated && self.warning, "`warning` is for an adaptor"),
         ];
@@ -227,7 +279,8 @@ pub(super) fn systems(files: &[PathBuf]) -> Result<Vec<System>, Error> {
     };
     let mut systems = files.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     if files.is_empty() {
-        systems.extend(SHIPPED.iter().map(|(id, text)| System::parse(id, text).expect(id)));
+        systems
+            .extend(SHIPPED.iter().chain(&REGRESSIONS).map(|(id, text)| System::parse(id, text).expect(id)));
     }
     let mut ids = BTreeSet::new();
     match rows(&systems).into_iter().find(|row| !ids.insert(&row.bug.id)) {
@@ -250,7 +303,7 @@ mod tests {
     fn all_files_are_shipped_and_name_what_exists() {
         let (systems, root) = (systems(&[]).expect("all are right"), Path::new(env!("CARGO_MANIFEST_DIR")));
         let files = std::fs::read_dir(root.join("src/batch/record/bugs")).expect("a folder");
-        assert_eq!(files.count(), systems.len());
+        assert_eq!(files.count() + REGRESSIONS.len(), systems.len());
         for Row { system, bug } in rows(&systems) {
             for file in system.adaptor().iter().chain(&bug.case) {
                 assert!(root.join(file).is_file(), "{}", file.display());

@@ -2,18 +2,20 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `bugs` | the benchmark as data: bugs with a bad and a good version |
+//! | `bugs` | the benchmark as data: bugs with a bad and a good version, and regressions that we put into a good one |
 //! | `benchmark` | which attempts are missing, and in which order they are made |
 //! | `attempts` | one attempt to find a bug, and its file |
-//! | `simulated`, `real` | make attempts, in the simulator and with real processes |
+//! | `simulated`, `real`, `nights` | make attempts: in the simulator, with aimed runs, and with nights |
 //! | `packages` | installs a version of a server |
-//! | `table` | judges the attempts, and writes their part of the page |
+//! | `table`, `night_table` | judge the attempts, and write their parts of the page |
 //! | `controlled` | findings that one aimed command shows, each with a control |
 
 mod attempts;
 mod benchmark;
 mod bugs;
 mod controlled;
+mod night_table;
+mod nights;
 mod packages;
 mod real;
 mod simulated;
@@ -29,17 +31,25 @@ use rafture_reports::Store;
 use super::journal::write;
 use super::runner::Shard;
 use crate::duration::{Span, time_limit};
-use crate::error::Error;
+use crate::error::{Error, require};
+use bugs::Row;
 
 /// The folder with the attempts to find each bug, below that of the benchmark in the store.
 pub(super) const ATTEMPTS: &str = "attempts";
 const TITLE: &str = "# Track record\n";
 /// The parts of the page that are measured.
-const HEADINGS: [&str; 2] = ["## Published bugs", "## Findings with a control"];
+const HEADINGS: [&str; 4] = [
+    "## Published bugs",
+    "## Findings with a control",
+    "## Published bugs in nights",
+    "## Regressions in nights",
+];
 /// The heading of the first part in a page that release 0.2.0 wrote.
 const OLD_HEADING: &str = "## Bugs that a general search finds";
 /// The name that chooses all bugs of the benchmark.
 const ALL_BUGS: &str = "bugs";
+/// The name that chooses all regressions.
+const ALL_REGRESSIONS: &str = "regressions";
 
 /// The text of a part of the page, and its verdict.
 type Part = (String, Verdict);
@@ -47,7 +57,7 @@ type Part = (String, Verdict);
 /// Find known bugs of real systems again, and write the page about them
 #[derive(Debug, Args)]
 pub(crate) struct RecordArguments {
-    /// Findings or bugs to look for; a system such as `pysyncobj`; or `bugs` for the whole benchmark [default: all]
+    /// Findings or bugs to look for; a system such as `pysyncobj`; `bugs`; or `regressions` [default: all but the regressions]
     #[arg(value_name = "ID")]
     only: Vec<String>,
     /// Runs that look for each finding with a control
@@ -65,6 +75,9 @@ pub(crate) struct RecordArguments {
     /// Time of one search with real processes
     #[arg(long, default_value = "15m", value_name = "DURATION", value_parser = time_limit)]
     real_budget: Span,
+    /// Search the servers with nights that choose their own runs, instead of aimed runs
+    #[arg(long, conflicts_with_all = ["runs", "controls", "budget"])]
+    nights: bool,
     /// Take the bugs from this file, and no others; repeatable
     #[arg(long, value_name = "FILE.toml")]
     bugs: Vec<PathBuf>,
@@ -87,13 +100,24 @@ impl RecordArguments {
     fn has(&self, names: &[&str]) -> bool {
         self.only.is_empty() || self.only.iter().any(|name| names.contains(&name.as_str()))
     }
+
+    fn has_row(&self, row: &Row<'_>) -> bool {
+        let Row { system, bug } = row;
+        if bug.is_regression() {
+            let is_default = self.only.is_empty() && self.bugs.is_empty();
+            return !is_default && self.has(&[ALL_REGRESSIONS, &system.id, &bug.id]);
+        }
+        let suits_nights = row.server().is_some() && bug.missed.is_none();
+        self.has(&[ALL_BUGS, &system.id, &bug.id]) && (suits_nights || !self.nights)
+    }
 }
 
 /// Makes the missing runs, and writes the page. Returns `invalid` if a control or a good version failed, and `unknown` if a bug was not found.
 pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
     let systems = bugs::systems(&arguments.bugs)?;
     let findings = if arguments.bugs.is_empty() { controlled::ids() } else { Vec::new() };
-    let mut names: Vec<&str> = findings.iter().map(String::as_str).chain([ALL_BUGS]).collect();
+    let mut names: Vec<&str> =
+        findings.iter().map(String::as_str).chain([ALL_BUGS, ALL_REGRESSIONS]).collect();
     names.extend(systems.iter().map(|system| system.id.as_str()));
     let mut rows = bugs::rows(&systems);
     let unknown =
@@ -102,14 +126,24 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
         let hint = format!("one of {}, or a bug of docs/track-record.md", names.join(", "));
         return Err(Error::Argument(format!("there is no finding `{name}` (hint: {hint})")));
     }
-    rows.retain(|row| arguments.has(&[ALL_BUGS, &row.system.id, &row.bug.id]));
+    rows.retain(|row| arguments.has_row(row));
+    require(
+        !arguments.nights || !rows.is_empty(),
+        "nights search only for bugs of servers that aimed runs find (hint: leave out --nights)",
+    )?;
 
     let store = Store::open(&arguments.store)?;
-    let has_findings = findings.iter().any(|id| arguments.has(&[id]));
+    let has_findings = !arguments.nights && findings.iter().any(|id| arguments.has(&[id]));
     let controlled = has_findings.then(|| controlled::record(arguments, &store)).transpose()?;
-    let benchmark =
-        (!rows.is_empty()).then(|| benchmark::record(&rows, arguments, store.path())).transpose()?;
-    let parts = [benchmark, controlled];
+    let (regressions, published): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row.bug.is_regression());
+    let measure = |rows: &[Row<'_>]| {
+        (!rows.is_empty()).then(|| benchmark::record(rows, arguments, store.path())).transpose()
+    };
+    let (published, regressions) = (measure(&published)?, measure(&regressions)?);
+    let parts = match arguments.nights {
+        true => [None, controlled, published, regressions],
+        false => [published, controlled, None, regressions],
+    };
     let verdict = Verdict::worst(parts.iter().flatten().map(|(_, verdict)| *verdict));
     let parts = parts.map(|part| part.map(|(text, _)| text));
     match &arguments.output {
@@ -120,7 +154,7 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
 }
 
 /// The `earlier` page with these parts. Its other sections stay, because people write the method there.
-fn page(parts: &[Option<String>; 2], earlier: &str) -> String {
+fn page(parts: &[Option<String>], earlier: &str) -> String {
     let mut page = if earlier.is_empty() { TITLE.into() } else { earlier.replace(OLD_HEADING, HEADINGS[0]) };
     for (heading, part) in HEADINGS.iter().zip(parts) {
         let Some(text) = part else { continue };

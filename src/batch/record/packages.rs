@@ -1,5 +1,6 @@
 //! Gives a run one version of its server: from `PATH`, by `install` in the file of bugs, or by the recipe of its system.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -17,7 +18,16 @@ const OLD_FOLDER: &str = ".packages";
 pub(super) struct Prepared {
     pub(super) arguments: Vec<String>,
     /// The folder that must come first in `PATH`, so that the commands of a description are of the same version.
-    pub(super) programs: Option<PathBuf>,
+    programs: Option<PathBuf>,
+}
+
+impl Prepared {
+    /// The value of `PATH` for the run.
+    pub(super) fn search_path(&self) -> OsString {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let folders = self.programs.clone().into_iter().chain(std::env::split_paths(&path));
+        std::env::join_paths(folders).unwrap_or(path)
+    }
 }
 
 /// The run with these flags and the version of `task`, or why this machine cannot have that version.
@@ -30,8 +40,15 @@ pub(super) fn prepare(flags: &Words, task: &Task<'_>) -> Result<Prepared, String
             .ok_or_else(|| format!("`{system}` has no package (hint: add `install` to the file of bugs)"))?,
     };
     let name = if recipe.is_java() { &task.row.system.id } else { &recipe.program };
-    arguments.push(format!("--name={name}-{}", version.replace('+', "-")));
+    let name = task.switch().map_or_else(|| format!("{name}-{}", version.replace('+', "-")), str::to_owned);
+    // A night has a store of its own.
+    arguments.extend((!task.is_night()).then(|| format!("--name={name}")));
     let program = match present(&recipe, version, task.store) {
+        _ if task.row.bug.is_regression() => {
+            let package = Package::new(recipe.clone(), version)?.edited(task.row.all_edits())?;
+            install(&package).map_err(|error| error.to_string())?;
+            task.switch().map_or_else(|| package.program(), |switch| package.switched(switch))
+        }
         Some(program) => program,
         None => {
             let package = Package::new(recipe.clone(), version)?;

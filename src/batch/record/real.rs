@@ -1,7 +1,6 @@
 //! Attempts with real processes: one run after the other, until each bug has shown itself or the time is over.
 
 use std::io::{self, Read};
-use std::path::Path;
 use std::time::Instant;
 
 use nix::sys::wait::{Id, WaitPidFlag, waitid};
@@ -41,7 +40,7 @@ pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
         ]);
         let process = child("run", arguments, first.log()?)?;
         let began = Instant::now();
-        let (results, processor_seconds) = run(&process, prepared.programs.as_deref())?;
+        let (results, processor_seconds) = run(&process, prepared)?;
         let has_worked = results.as_ref().is_some_and(|results| results.verdict != Verdict::Harness);
         failures = if has_worked { 0 } else { failures + 1 };
         if failures == FAILURES_MAX {
@@ -62,10 +61,8 @@ pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
 }
 
 /// Makes a run. Returns its results, and the CPU time of the run and its nodes in seconds.
-fn run(process: &RunProcess, programs: Option<&Path>) -> io::Result<(Option<Results>, f64)> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = programs.map(Path::to_owned).into_iter().chain(std::env::split_paths(&path));
-    let mut child = process.process()?.env("PATH", std::env::join_paths(folders).unwrap_or(path)).spawn()?;
+fn run(process: &RunProcess, prepared: &Prepared) -> io::Result<(Option<Results>, f64)> {
+    let mut child = process.process()?.env("PATH", prepared.search_path()).spawn()?;
     let mut output = Vec::new();
     child.stdout.take().expect("it is a pipe").read_to_end(&mut output)?;
     // The times of a process and its children can be read until its exit status is taken.

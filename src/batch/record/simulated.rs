@@ -58,9 +58,10 @@ pub(super) fn make(adaptor: &Path, group: &[Task<'_>], budget: f64) -> Result<Ma
 
 /// The case of an attempt that is no search.
 fn case(task: &Task<'_>) -> Option<PathBuf> {
-    let found = || task.attempts.searches(task.row).into_iter().find_map(|search| search.find?.case);
+    let found =
+        || task.attempts.series(task.row, Kind::Search).into_iter().find_map(|search| search.find?.case);
     match task.kind {
-        Kind::Search(_) | Kind::GoodSearch => None,
+        Kind::Search(_) | Kind::GoodSearch | Kind::Night(_) | Kind::GoodNight => None,
         Kind::Written => task.row.bug.case.clone(),
         Kind::GoodCase => found().map(|case| task.store.join(case)).or_else(|| task.row.bug.case.clone()),
     }

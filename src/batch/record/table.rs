@@ -40,7 +40,7 @@ impl Evidence {
     fn of(row: Row<'_>, attempts: &Attempts<'_>) -> Evidence {
         let stored = |kind| attempts.task(row, kind)?.stored().filter(Attempt::counts);
         Evidence {
-            searches: attempts.searches(row),
+            searches: attempts.series(row, Kind::Search),
             good_search: stored(Kind::GoodSearch),
             written: stored(Kind::Written),
             good_case: stored(Kind::GoodCase),
@@ -115,7 +115,7 @@ fn time(seconds: f64) -> String {
     }
 }
 
-fn length(attempt: &Attempt) -> String {
+pub(super) fn length(attempt: &Attempt) -> String {
     let Attempt { seconds, runs, verdicts, .. } = *attempt;
     match runs {
         0 => time(seconds),
@@ -125,7 +125,7 @@ fn length(attempt: &Attempt) -> String {
 }
 
 /// Text that stays text in a table.
-fn cell(text: &str) -> String {
+pub(super) fn cell(text: &str) -> String {
     plain(text).replace('|', "\\|").replace('<', "&lt;").replace('[', "\\[")
 }
 
@@ -255,6 +255,7 @@ mod tests {
         };
         let (fixed, open): (Vec<_>, Vec<_>) = bugs::rows(&systems)
             .into_iter()
+            .filter(|row| !row.bug.is_regression())
             .map(|row| (row, outcome(row)))
             .partition(|(row, _)| row.bug.good.is_some());
         for text in [head(true, &fixed), head(false, &open)] {

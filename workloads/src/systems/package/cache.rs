@@ -111,12 +111,15 @@ impl Package {
 
     fn run(&self, tool: Tool, work: &Path, group: i32) -> io::Result<()> {
         let log = work.join("output.log");
-        let (output, mut command) = (File::create(&log)?, self.command(tool, work)?);
-        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).process_group(group);
-        if !command.status()?.success() {
-            let reason = tool.reason(&String::from_utf8_lossy(&fs::read(log)?));
-            return Err(io::Error::other(format!("{reason} (hint: check the version and the network)")));
-        }
+        self.fill(tool, work, &|command| {
+            let output = File::create(&log)?;
+            command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).process_group(group);
+            if !command.status()?.success() {
+                let reason = tool.reason(&String::from_utf8_lossy(&fs::read(&log)?));
+                return Err(io::Error::other(format!("{reason} (hint: check the version and the network)")));
+            }
+            Ok(())
+        })?;
         self.finish(tool, work)
     }
 }

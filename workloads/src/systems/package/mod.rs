@@ -8,9 +8,11 @@
 //! | `recipe` | what to install, as data |
 //! | `tools` | the commands of Go, Maven, conda and pip |
 //! | `cache` | one installation at a time, complete or not at all |
+//! | `edits` | a Go module with changes that a switch turns on |
 //! | `versioned` | a built-in system with the program of a package |
 
 mod cache;
+mod edits;
 mod recipe;
 mod tools;
 mod versioned;
@@ -19,6 +21,8 @@ use std::path::{Path, PathBuf};
 
 use super::{described, is_program, maelstrom, zookeeper};
 pub use cache::{CACHE_VARIABLE, COMPLETE, user_cache};
+#[doc(hidden)]
+pub use edits::Edit;
 pub use recipe::{Recipe, check_word};
 pub(super) use versioned::Versioned;
 
@@ -28,6 +32,7 @@ pub struct Package {
     recipe: Recipe,
     version: String,
     folder: PathBuf,
+    edits: Vec<(String, Edit)>,
 }
 
 /// The name of a system, and the version after its `@`. The name of a file or of a program for Maelstrom can have an `@` of its own.
@@ -92,7 +97,12 @@ impl Package {
     pub fn new(recipe: Recipe, version: &str) -> Result<Package, String> {
         recipe.check_version(version)?;
         let name = format!("{}-{version}-{:08x}", recipe.short_name(), recipe.fingerprint());
-        Ok(Package { folder: cache::packages()?.join(name), recipe, version: version.to_owned() })
+        Ok(Package {
+            folder: cache::packages()?.join(name),
+            recipe,
+            version: version.to_owned(),
+            edits: Vec::new(),
+        })
     }
 
     /// Where its program is after the installation.

@@ -78,12 +78,11 @@ impl Recipe {
         self.name.split_once(':').map_or(&self.program, |(_, artifact)| artifact)
     }
 
-    /// A changed recipe gets another folder. This is FNV-1a, because the hash of the standard library may change with the compiler.
+    /// A changed recipe gets another folder.
     pub(super) fn fingerprint(&self) -> u32 {
         let Recipe { tool, name, program, main, with, python } = self;
         let others = [with.join(" "), python.join(" ")].join(";");
-        let text = format!("{tool:?} {name} {program} {} {others}", main.as_deref().unwrap_or(""));
-        text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+        fingerprint(&format!("{tool:?} {name} {program} {} {others}", main.as_deref().unwrap_or("")))
     }
 
     pub(super) fn check_version(&self, version: &str) -> Result<(), String> {
@@ -117,6 +116,11 @@ impl Recipe {
             }
         }
     }
+}
+
+/// This is FNV-1a, because the hash of the standard library may change with the compiler.
+pub(super) fn fingerprint(text: &str) -> u32 {
+    text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
 /// Each is `NAME` or `NAME==VERSION`.

@@ -1,5 +1,6 @@
 //! How Go, Maven, conda and pip install a package. Each keeps its own settings, such as a mirror, and its own cache of downloads.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -14,6 +15,9 @@ use crate::systems::{find_program, quoted};
 const COPY_JARS: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
 /// This many characters of a tool's error are shown.
 const ERROR_LETTERS: usize = 300;
+
+/// Runs a command of a tool to its end.
+type Run<'a> = dyn Fn(&mut Command) -> io::Result<()> + 'a;
 
 impl Tool {
     /// Its program on this machine.
@@ -51,25 +55,14 @@ impl Tool {
 }
 
 impl Package {
-    /// The command that fills its folder. It runs in the empty folder `work`, which gets the build files.
-    pub(super) fn command(&self, tool: Tool, work: &Path) -> io::Result<Command> {
-        let Package { recipe: recipe @ Recipe { name, main, .. }, version, folder } = self;
+    /// Fills its folder. The commands are `run` in the empty folder `work`, which gets the build files.
+    pub(super) fn fill(&self, tool: Tool, work: &Path, run: &Run<'_>) -> io::Result<()> {
+        let Package { recipe: recipe @ Recipe { name, .. }, version, folder, .. } = self;
         let mut command = Command::new(tool.find().map_err(io::Error::other)?);
         command.current_dir(work).env("TMPDIR", work);
         let all = |separator| [vec![format!("{name}{separator}{version}")], recipe.others(version)].concat();
         match tool {
-            // `go install` refuses a module with `replace` lines. In a dependency of our own module they are ignored.
-            Tool::Go => {
-                fs::write(work.join("go.mod"), format!("module server\n\nrequire {name} v{version}\n"))?;
-                // Go ignores a `go.mod` that is directly in the temporary folder.
-                fs::create_dir(work.join("tmp"))?;
-                command.env("TMPDIR", work.join("tmp")).env("CGO_ENABLED", "0").env("GOWORK", "off");
-                command.env_remove("GOOS").env_remove("GOARCH");
-                command
-                    .args(["build", "-mod=mod", "-buildvcs=false", "-ldflags=-s -w", "-o"])
-                    .arg(self.program());
-                command.arg(main.as_ref().map_or_else(|| name.clone(), |main| format!("{name}/{main}")));
-            }
+            Tool::Go => return self.build_go(command.get_program(), work, run),
             Tool::Maven => {
                 fs::write(work.join("pom.xml"), project(&all(":")))?;
                 // Without `--update-snapshots`, Maven remembers a failed download for a day.
@@ -99,7 +92,40 @@ impl Package {
                 }
             }
         }
-        Ok(command)
+        run(&mut command)
+    }
+
+    /// `go install` refuses a module with `replace` lines. In a dependency of our own module they are ignored.
+    fn build_go(&self, program: &OsStr, work: &Path, run: &Run<'_>) -> io::Result<()> {
+        let Package { recipe: Recipe { name, main, .. }, version, .. } = self;
+        let main = main.as_ref().map_or_else(|| name.clone(), |main| format!("{name}/{main}"));
+        fs::write(work.join("go.mod"), format!("module server\n\nrequire {name} v{version}\n"))?;
+        // Go ignores a `go.mod` that is directly in the temporary folder.
+        fs::create_dir(work.join("tmp"))?;
+        let go = |words: &str| {
+            let mut command = Command::new(program);
+            command
+                .current_dir(work)
+                .env("TMPDIR", work.join("tmp"))
+                .env("CGO_ENABLED", "0")
+                .env("GOWORK", "off");
+            command.env_remove("GOOS").env_remove("GOARCH").args(words.split(' '));
+            command
+        };
+        let mut build = go("build -mod=mod");
+        if !self.edits.is_empty() {
+            // `go mod vendor` copies only what our module imports. `-e` skips what only other platforms need.
+            fs::write(
+                work.join("tools.go"),
+                format!("//go:build tools\n\npackage server\n\nimport _ {main:?}\n"),
+            )?;
+            run(go("list -mod=mod -deps").arg(&main))?;
+            run(&mut go("mod vendor -e"))?;
+            self.apply_edits(&work.join("vendor"))?;
+            build = go("build -mod=vendor -trimpath");
+        }
+        run(build.args(["-buildvcs=false", "-ldflags=-s -w", "-o"]).arg(self.program()).arg(main))?;
+        self.link_switches()
     }
 
     /// Does what the tool has left to do, so that each program in `bin` runs by itself.
