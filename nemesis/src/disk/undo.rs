@@ -14,6 +14,8 @@ use nix::unistd::{Whence, lseek};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use super::pick::written_ranges;
+
 /// Old data is kept in units of this size.
 pub(super) const BLOCK: u64 = 4096;
 /// A disk writes a sector completely or not at all.
@@ -286,7 +288,15 @@ impl Undo {
         }
         self.is_rewritten |= resize.length == Some(0);
         self.resizes.push((Instant::now(), resize.clone()));
-        self.keep(file, resize.hole.start, resize.hole.end.min(self.length).saturating_sub(resize.hole.start))
+        // A preallocated log has megabytes that were never written, and those come back as zeros by themselves.
+        // The first block is kept in any case, so that the file counts as changed.
+        let (start, end) = (resize.hole.start, resize.hole.end.min(self.length));
+        self.keep(file, start, u64::from(start < end))?;
+        for written in if start < end { written_ranges(file)? } else { Vec::new() } {
+            let from = written.start.max(start);
+            self.keep(file, from, written.end.min(end).saturating_sub(from))?;
+        }
+        Ok(())
     }
 
     /// Whether nothing has changed.
@@ -429,6 +439,22 @@ mod tests {
         undo.before_write(&file, 0, 6).expect("a file");
         file.write_all_at(b"recent", 0).expect("a file");
         (file, undo)
+    }
+
+    #[test]
+    fn a_truncation_keeps_no_copy_of_what_was_never_written() {
+        let (file, far, mut left) = (tempfile::tempfile().expect("a file"), 60 << 20, [1; 4]);
+        file.write_all_at(b"end", far).expect("a write");
+        let mut undo = Undo::begin(&file, None).expect("a file");
+        undo.before_resize(&file, &Resize { hole: 10..u64::MAX, length: Some(10) })
+            .and_then(|()| file.set_len(10))
+            .expect("a cut");
+        assert!(undo.blocks.len() < 1000, "{}", undo.blocks.len());
+        undo.before_write(&file, far - 1, 2)
+            .and_then(|()| file.write_all_at(b"xx", far - 1))
+            .expect("a write");
+        undo.lose(&file).and_then(|_| file.read_exact_at(&mut left, far - 1)).expect("a file");
+        assert_eq!(&left, b"\0end");
     }
 
     #[test]
