@@ -20,7 +20,7 @@ use super::cluster_admin::{control_runtime, start_operator};
 use super::deaths::Deaths;
 use super::flags::{self, Flag};
 use super::{Plan, check_requirements, process, traces};
-use crate::command_line::quoted;
+use crate::command_line::{as_started, quoted};
 use crate::error::Error;
 use crate::interrupt;
 
@@ -72,12 +72,22 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
             "\nsome parts do not work; the logs of the nodes are in {}",
             folder.keep().join("nodes").display()
         );
-        println!("next: correct the first of them, `{part}`, and repeat: rafture doctor {}", quoted(name));
+        println!(
+            "next: correct the first of them, `{part}`, and repeat: {}",
+            as_started(&format!("rafture doctor {}", quoted(name)))
+        );
         return Ok(Verdict::Harness);
     }
     let has_size = trial.system().usual_run().contains("--nodes");
     let nodes = if has_size { String::new() } else { format!(" --nodes {}", plan.arguments.nodes) };
-    println!("\nall parts work; next: rafture run --system {}{nodes}", quoted(name));
+    println!(
+        "\nall parts work; next: {}",
+        as_started(&format!("rafture run --system {}{nodes}", quoted(name)))
+    );
+    let night = as_started(&format!("rafture campaign --system {} --time-budget 10m", quoted(name)));
+    println!(
+        "that run has one workload and the usual faults; a night tries all that you have described: {night}"
+    );
     Ok(Verdict::Valid)
 }
 
@@ -188,6 +198,7 @@ impl Examination<'_> {
                 sleep(PROGRESS_INTERVAL).await;
                 let waiting = match self.unfinished_steps(node) {
                     Some(steps) => steps,
+                    None if self.operator.is_some() => format!("{} has no status yet", place.name),
                     None => self.trial.waiting(layout).await,
                 };
                 tracing::info!("starting, {} s of {limit:?}: {}", began.elapsed().as_secs(), plain(&waiting));
@@ -313,20 +324,27 @@ async fn answers_again(
     let (system, place, began) = (&cluster.system, &cluster.layout.nodes[node], Instant::now());
     let understood = loop {
         // A new sampler has no answer of the old process.
-        let is_ready = match system.sampler(Arc::clone(&cluster.layout), node) {
-            Some(mut sampler) => {
-                matches!(tokio::time::timeout(STATUS_TIMEOUT, sampler.sample()).await, Ok(Ok(_)))
-            }
-            None => system.status(place, STATUS_TIMEOUT).await.is_some(),
+        let silent = || "it does not answer".to_owned();
+        let answer = match system.sampler(Arc::clone(&cluster.layout), node) {
+            Some(mut sampler) => tokio::time::timeout(STATUS_TIMEOUT, sampler.sample())
+                .await
+                .map_or_else(|_| Err(silent()), |sample| sample.map(drop)),
+            None => system.status(place, STATUS_TIMEOUT).await.map(drop).ok_or_else(silent),
         };
         cluster.cluster.notice_crashes();
         if let Some(end) = cluster.cluster.unexpected_end() {
             break Err(end.to_owned());
-        } else if is_ready && unfinished_steps().is_none() {
+        } else if answer.is_ok() && unfinished_steps().is_none() {
             break Ok(format!("it answers after {:.1?}", began.elapsed()));
         } else if began.elapsed() > system.start_timeout() {
-            let silent = || format!("it does not answer within {:?}", system.start_timeout());
-            break Err(unfinished_steps().unwrap_or_else(silent));
+            let late = || {
+                format!(
+                    "it has no status within {:?}: {}",
+                    system.start_timeout(),
+                    answer.err().unwrap_or_default()
+                )
+            };
+            break Err(unfinished_steps().unwrap_or_else(late));
         }
         sleep(START_INTERVAL).await;
     };

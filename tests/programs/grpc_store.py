@@ -17,7 +17,7 @@ leads, address, values = sys.argv[1] == "n1", sys.argv[2], {}
 class Store:
     def Get(self, pair, call):
         if not leads:
-            call.abort(grpc.StatusCode.UNAVAILABLE, "not the leader")
+            return types.Pair(wrong_leader=True)
         if pair.key not in values:
             call.abort(grpc.StatusCode.NOT_FOUND, "")
         return types.Pair(value=values[pair.key])

@@ -10,7 +10,7 @@ const GRPC: &str = r#"
 client = "grpc"
 flags = "--nodes 2"
 node = { command = ["python3", "PROGRAMS/grpc_store.py", "{name}", "{client}"], environment.OTHERS = "{others}" }
-grpc.read = { call = "Get", body = '{"key": "{key}"}', missing = ["NOT_FOUND"], result = "/value" }
+grpc.read = { call = "Get", body = '{"key": "{key}"}', missing = ["NOT_FOUND", { if = "answer.value == 0" }], result = "/value", refused = [{ if = "answer['wrong_leader']" }] }
 grpc.write = { call = "Store/Put", body = '{"key": "{key}", "value": {value}}', refused = [{ if = "answer.wrong_leader" }] }
 status = { ask.call = "test.store.Store/Status", role = "answer.role", term = "headers.term" }
 "#;

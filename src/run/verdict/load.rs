@@ -139,10 +139,14 @@ fn shortfall(evidence: &Evidence<'_>) -> Option<(f64, String)> {
     // A rate may leave seconds without any operation.
     let busy_seconds = if evidence.rate.is_some() { 0 } else { end_ns / SECOND_NS };
     let proven = evidence.faults.iter().filter(|fault| fault.proven()).count();
+    let refusal = evidence.faults.iter().find_map(|fault| {
+        Some(format!(" (the cluster refused `{}`: {})", fault.kind, super::outages::declined(fault)?))
+    });
+    let of_faults = format!("planned faults took effect{}", refusal.unwrap_or_default());
     let parts = [
         (answered, operations, "planned operations were carried out"),
         (seconds.len(), busy_seconds, "seconds had a successful operation"),
-        (proven, evidence.faults.len() as u64, "planned faults took effect"),
+        (proven, evidence.faults.len() as u64, &of_faults),
     ];
     let mut short =
         parts.into_iter().filter(|&(done, planned, _)| planned >= PLANNED_MIN && 3 * (done as u64) < planned);

@@ -55,7 +55,10 @@ pub(super) fn figures(evidence: &Evidence<'_>) -> Option<CheckerResult> {
     machine.readings.first()?;
     let mean = |figure: fn(&Reading) -> f64| rounded(machine.mean(&run, figure));
     let starved = machine.starved(&run);
-    let seen = format!("the machine starved the cluster for {:.0} % of the run", 100.0 * starved);
+    let seen = format!(
+        "the machine slowed the cluster down for {:.0} % of the run, which is no violation",
+        100.0 * starved
+    );
     let mut details = json!({
         SEEN: seen,
         "overloaded": machine.is_overloaded(),

@@ -31,7 +31,7 @@ fn words(name: &str, checker: &CheckerResult, evidence: &Evidence<'_>) -> Option
         "faults" => {
             let proven = faults.iter().filter(|fault| fault.proven()).count();
             let rest = if proven < faults.len() { "; `faults.jsonl` says why the rest did not" } else { "" };
-format!("{proven} of {} took effect{rest}", counted(faults.len() as u64, "fault"))
+            format!("{proven} of {} took effect{rest}", counted(faults.len() as u64, "fault"))
         }
         "crashes" => format!("{} for {}", counted(evidence.nodes.len() as u64, "node"), seconds(end_ns)),
         "recovery" => {

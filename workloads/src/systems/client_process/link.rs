@@ -121,7 +121,7 @@ impl Link {
 
     /// Why it has not answered, and whether it is time to replace it.
     pub(crate) fn lateness(&self, waited: Duration) -> (String, bool) {
-        let late = "the client process has not answered its last request";
+        let late = "an earlier request on this connection still has no answer";
         let usual = ANSWER_TIME.max(3 * self.all.slowest_start());
         let (why, limit) = match (&self.way, self.is_starting) {
             (Way::Own(process), true) => (process.why_not_started(waited), INIT_TIME),

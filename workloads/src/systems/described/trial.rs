@@ -285,10 +285,14 @@ impl Trial {
                 "the workload cas-register, which finds lost updates",
             ),
             (
-                description.operations.as_ref().is_some_and(|all| all.contains(&"write".into()) && !all.contains(&"cas".into())),
+                description
+                    .operations
+                    .as_ref()
+                    .is_some_and(|all| all.contains(&"write".into()) && !all.contains(&"cas".into())),
                 "`cas` in operations",
                 "the workload cas-register, which finds lost updates",
             ),
+            (!parts.contains(&"snapshot"), "status.snapshot", "faults at the moment of a snapshot"),
             (!has_local, local, "a comparison of the copies of all nodes"),
             (!has_timeout, "election-timeout", "time limits that fit the system"),
             (!has_settings, "settings", "snapshots and other rare paths in short runs"),

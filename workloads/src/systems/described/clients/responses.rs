@@ -82,7 +82,11 @@ pub(super) fn interpret(exchange: &Exchange<'_>) -> Attempt {
         Sign::Text(text) => has_words(body, text),
         Sign::If(condition) => condition.holds(&variables),
     };
-    if described.missing.iter().any(has) {
+    // A field of protobuf that is not set has its default. So a refusal in an `OK` response also says `found: false`.
+    let mut errors = described.refused.iter().chain(&described.fail).chain(&described.unknown);
+    if described.missing.iter().any(has)
+        && !(response.grpc.is_some() && response.is_success() && errors.any(has))
+    {
         return missing(operation, &shown);
     }
     let listed = NoEffect { refusals: &described.refused, failures: &described.fail };

@@ -49,10 +49,11 @@ impl Trial {
         }
         let hint = |why| {
             format!(
-                "{why} (hint: check how the nodes join: `{{members}}`, `start.founders` or `start.after-node`)"
+                "{why} (hint: check how the nodes join: `{{members}}`, `start.founders` or `start.after-node`. If a node has only refused, list its answer under `refused`)"
             )
         };
-        Finding::new(agreement.part, agreement.understood.map_err(hint))
+        let transcript = if agreement.understood.is_ok() { Vec::new() } else { agreement.transcript };
+        Finding::with(agreement.part, agreement.understood.map_err(hint), transcript)
     }
 
     async fn one_leader(&self, layout: &Arc<Layout>) -> Result<String, String> {
