@@ -100,6 +100,18 @@ pub trait ClusterAdmin {
     /// Has the cluster execute a command; returns what it did, or why it refused.
     fn execute(&self, command: AdminCommand, node: usize) -> Boxed<'_, Result<String, String>>;
 
+    /// The latest leader, and its term or 0. It is asked often while a schedule waits for an election.
+    #[doc(hidden)]
+    fn latest_leader(&self) -> Boxed<'_, Option<(usize, u64)>> {
+        Box::pin(async move { Some((self.roles().await.leader?, 0)) })
+    }
+
+    /// How many writes of the clients have succeeded so far.
+    #[doc(hidden)]
+    fn acknowledged_writes(&self) -> u64 {
+        0
+    }
+
     /// The fault with this name, if the system defines it.
     #[doc(hidden)]
     fn own_fault(&self, _name: &str) -> Option<OwnFault> {

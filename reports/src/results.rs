@@ -105,6 +105,9 @@ impl Lateness {
 pub const INTERRUPTION: &str = "interruption";
 /// The detail of the checker `faults` that lists the crash points of a run.
 pub const CRASH_POINTS: &str = "crash_points";
+/// The one that lists its attempts to reach a situation.
+#[doc(hidden)]
+pub const SITUATIONS: &str = "situations";
 /// The detail of a checker with sentences that every report shows, whatever the verdict is.
 pub const REMARKS: &str = "remarks";
 

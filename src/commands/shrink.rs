@@ -157,7 +157,17 @@ fn read_failed_run(folder: &RunFolder) -> Result<(Plan, Schedule, Vec<Failure>),
     require(verdict == Verdict::Invalid, &message)?;
     let injected: Vec<u64> =
         folder.faults()?.iter().filter(|fault| fault.planned_ns > 0).map(|fault| fault.id).collect();
-    let mut start = plan.postponed_schedule(folder)?.without(|planned| !injected.contains(&planned.id));
+    // Situations and waits are not in the ledger. They stay up to the end of the last fault that is.
+    let schedule = plan.postponed_schedule(folder)?;
+    let ends = schedule
+        .faults
+        .iter()
+        .filter(|planned| injected.contains(&planned.id))
+        .map(|planned| planned.at_ms + planned.lasts_ms);
+    let end_ms = ends.max().unwrap_or(0);
+    let mut start = schedule.without(|planned| {
+        if planned.fault.steers() { planned.at_ms > end_ms } else { !injected.contains(&planned.id) }
+    });
     // The time after the violation is not needed either. If its time is not known, it was found at the end of the run.
     let mut found =
         results.checkers.values().filter_map(|checker| checker.details.get("found_at_s")?.as_f64());

@@ -183,6 +183,19 @@ impl ClusterAdmin for SystemAdmin {
         Box::pin(self.find_roles())
     }
 
+    fn latest_leader(&self) -> Boxed<'_, Option<(usize, u64)>> {
+        Box::pin(async move {
+            match self.observer.as_ref().and_then(Observer::latest_leader) {
+                None => Some((self.find_roles().await.leader?, 0)),
+                observed => observed,
+            }
+        })
+    }
+
+    fn acknowledged_writes(&self) -> u64 {
+        self.recorder.changes()
+    }
+
     fn progress(&self) -> Boxed<'_, Option<u64>> {
         Box::pin(async move {
             if let Some(observer) = self.counting_observer() {

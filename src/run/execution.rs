@@ -14,7 +14,7 @@ use rafture_launcher::LatenessMonitor;
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{Cluster, NodeState};
 use rafture_nemesis::disk::{CrashPoint, Disks};
-use rafture_nemesis::injector::{Injector, InjectorError};
+use rafture_nemesis::injector::{Injector, InjectorError, Visit};
 use rafture_nemesis::ledger::{Ledger, LedgerLine, State};
 use rafture_nemesis::machine::Reserve;
 use rafture_nemesis::trigger::{RaftEvent, TriggerWatch};
@@ -89,6 +89,11 @@ pub(crate) struct Record {
     pub(super) availability: Availability,
     /// `None` if no fault waited for one.
     pub(super) crash_points: Option<Vec<CrashPoint>>,
+    #[serde(default)]
+    pub(super) visits: Vec<Visit>,
+    /// A sentence for each node that had not caught up in the end.
+    #[serde(default)]
+    pub(super) behind: Vec<String>,
     /// What the power losses assumed beyond ext4.
     #[serde(default)]
     pub(super) assumptions: Vec<String>,
@@ -138,6 +143,8 @@ impl Record {
             downtime: Downtime::default(),
             availability: Availability::default(),
             crash_points: None,
+            visits: Vec::new(),
+            behind: Vec::new(),
             assumptions: Vec::new(),
             losses: Vec::new(),
             clock: RunClock::start(),
@@ -251,6 +258,7 @@ async fn execute_load(
             let late = format!("some faults were still active {HEAL_TIMEOUT:?} after the time limit");
             Err(InjectorError::Heal(late))
         });
+        record.visits = injector.visits().to_vec();
         drop(injector);
         if injected.is_ok() {
             let now = clock.now();
@@ -337,7 +345,7 @@ async fn execute_load(
                     };
                     let present: Vec<usize> =
                         (0..layout.nodes.len()).filter(|&node| !is_absent(node)).collect();
-                    observation::await_catching_up(observer, &present, plan, system).await;
+                    record.behind = observation::await_catching_up(observer, &present, plan, system).await;
                 }
                 if has_served && plan.arguments.has_observer() && system.promises().has(Promise::State) {
                     let limit = 2 * plan.arguments.longest_outage();

@@ -23,7 +23,7 @@
 //! | `seen_leaders` | the leaders of a system without traces, for its reports |
 //! | `trial` | a cluster without load and faults, for `rafture doctor FILE.toml` |
 //! | `process` | a run as a process of its own |
-//! | `crash_points` | the crash points of a run in its results |
+//! | `reached` | the crash points and situations of a run in its results |
 //! | `deaths` | crashes, dead threads and fatal lines as violations |
 //! | `retention` | which files of a valid run are kept |
 //! | `verdict`, `traces` | the checkers, and the node traces that they need |
@@ -31,7 +31,6 @@
 mod arguments;
 pub(crate) mod cluster;
 mod cluster_admin;
-mod crash_points;
 mod deaths;
 pub(crate) mod exact;
 mod execution;
@@ -49,6 +48,7 @@ mod plan;
 mod plan_file;
 pub(crate) mod process;
 mod progress;
+mod reached;
 mod recovery;
 pub(crate) mod retention;
 mod roll_call;
@@ -410,7 +410,7 @@ fn conclude(
     let traces = traces::of_run(folder.path(), plan.arguments.nodes);
     let leaders = traces::leader_changes(&traces, record.clock.start_ns());
     let faults = folder.faults()?;
-    let kinds = plan.schedule.faults.iter().map(|planned| planned.fault.kind.to_string());
+    let kinds = plan.schedule.injected().map(|fault| fault.kind.to_string());
     let fault_kinds = Vec::from_iter(BTreeSet::from_iter(kinds));
     let history_file = folder.path().join("history.jsonl");
     let shown_leaders = seen_leaders::shown(folder.path(), leaders.clone());
@@ -418,6 +418,7 @@ fn conclude(
     let is_calm = system.promises().has(Promise::Calm) && shown_leaders.iter().all(|leader| leader.term > 0);
     let observed = Observed {
         run: folder.path(),
+        behind: &record.behind,
         promises: system.promises(),
         command_time: cluster_admin::command_time(&plan.arguments, &*system),
         catch_up: observation::catch_up_limit(&plan.arguments, &*system)
@@ -466,8 +467,9 @@ fn conclude(
     if let Some(invariants) = checkers.get_mut(verdict::INVARIANTS) {
         invariants.details.insert("self_checks".into(), plan.has_self_checks().into());
     }
-    if let Some((points, faults)) = record.crash_points.as_ref().zip(checkers.get_mut("faults")) {
-        crash_points::add(points, faults);
+    if let Some(faults) = checkers.get_mut("faults") {
+        record.crash_points.iter().for_each(|points| reached::add_crash_points(points, faults));
+        reached::add_situations(&record.visits, faults);
     }
     // A fault of the clocks also changes the times in traces.
     let has_true_times = !fault_kinds.iter().any(|kind| kind == verdict::CLOCK);

@@ -78,19 +78,27 @@ pub(super) fn catch_up_limit(arguments: &RunArguments, system: &dyn System) -> D
 }
 
 /// Waits until each of these nodes has all entries, or until the checker has seen for long enough that one has not. Nobody writes meanwhile.
+/// Returns a sentence for each node that is still behind.
 pub(super) async fn await_catching_up(
     observer: &Observer,
     nodes: &[usize],
     plan: &Plan,
     system: &dyn System,
-) {
-    let Some(goal) = observer.progress().filter(|_| system.promises().has(Promise::CatchUp)) else { return };
+) -> Vec<String> {
+    let Some(goal) = observer.progress().filter(|_| system.promises().has(Promise::CatchUp)) else {
+        return Vec::new();
+    };
     let waiting = async {
         while !nodes.is_empty() && observer.common_progress(nodes) < Some(goal) {
             sleep(Duration::from_millis(20)).await;
         }
     };
     let _ = timeout(catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
+    let behind = |&node: &usize| {
+        let own = observer.common_progress(&[node]).filter(|&own| own < goal)?;
+        Some(format!("n{} was still at entry {own} of {goal} when the run ended", node + 1))
+    };
+    nodes.iter().filter_map(behind).collect()
 }
 
 /// The answers in the folder of a run, until the first line that cannot be read. `None` if the run had no observer.

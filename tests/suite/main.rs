@@ -41,6 +41,7 @@ mod reproducers;
 mod runs;
 mod samplers;
 mod schedules;
+mod situations;
 mod slurm;
 mod store;
 mod systems;

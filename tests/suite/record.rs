@@ -112,7 +112,11 @@ func main() {
     fs::write(versions.join("v1.0.0.mod"), "module example.org/store\n").expect("a file");
     fs::write(versions.join("v1.0.0.info"), r#"{"Version":"v1.0.0"}"#).expect("a file");
     let zip = "import sys, zipfile\nwith zipfile.ZipFile('v1.0.0.zip', 'w') as z: z.writestr('example.org/store@v1.0.0/main.go', sys.argv[1])";
-    assert_ends(&end(std::process::Command::new("python3").args(["-c", zip, main]).current_dir(versions)), 0, "");
+    assert_ends(
+        &end(std::process::Command::new("python3").args(["-c", zip, main]).current_dir(versions)),
+        0,
+        "",
+    );
 }
 
 #[test]
@@ -132,8 +136,15 @@ fn a_night_finds_a_regression_only_by_a_failure_that_the_unchanged_server_lacks(
              edit = [{{ file = 'example.org/store/main.go', old = 'syscall.Exec', new = 'if {{on}} {{ println(`{line}`) }}; {{old}}' }}]\n"
         )
     };
-    let system = "system = 'Store'\ninstall = { tool = 'go', name = 'example.org/store', program = 'store' }\n";
-    let text = [system, &regression("harmless", "hello"), &regression("harmful", r#"Exception in thread "b" NewError"#), "held-out = true"].concat();
+    let system =
+        "system = 'Store'\ninstall = { tool = 'go', name = 'example.org/store', program = 'store' }\n";
+    let text = [
+        system,
+        &regression("harmless", "hello"),
+        &regression("harmful", r#"Exception in thread "b" NewError"#),
+        "held-out = true",
+    ]
+    .concat();
     let record = |text: &str, flags: &str| {
         fs::write(folder.join("store.toml"), text).expect("a file");
         end(rafture(&format!("record --bugs store.toml --searches 1 --real-budget 2s {flags}"))
@@ -147,9 +158,16 @@ fn a_night_finds_a_regression_only_by_a_failure_that_the_unchanged_server_lacks(
     assert_ends(&record(&text, "harmful"), 0, "| a \\| b | shows it | – |");
     let nights = record(&text, "--nights");
     assert_ends(&nights, 2, "find **1 of 2**, and **1 of 1** of those that are held out");
-    assert!(row(&nights, "harmful").contains("`crash/newerror`") && row(&nights, "harmless").contains("**missed**"));
+    assert!(
+        row(&nights, "harmful").contains("`crash/newerror`")
+            && row(&nights, "harmless").contains("**missed**")
+    );
     assert_eq!(record(&text, "--nights").err, "", "nothing runs again");
-    assert_ends(&record(&text.replace("syscall.Exec", "os."), "harmful"), 3, "must occur once, but occurs 3 times");
+    assert_ends(
+        &record(&text.replace("syscall.Exec", "os."), "harmful"),
+        3,
+        "must occur once, but occurs 3 times",
+    );
     assert_eq!(crate::packages::cached(folder), 1);
 }
 

@@ -28,6 +28,10 @@ const TIME_SHARE: u32 = 20;
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// An answer says who leads for this long.
 const FRESH_NS: u64 = 200_000_000;
+/// While somebody waits for an election, the nodes are asked this many times as often.
+const HURRY_FACTOR: u32 = 5;
+/// That ends this long after the last question for the latest leader.
+const HURRY_NS: u64 = 20_000_000;
 /// The cost of a question is the time of the quickest one among so many.
 const COST_QUESTIONS: usize = 16;
 
@@ -70,6 +74,7 @@ struct State {
     highest: Option<u64>,
     /// The time, the node and the term of the first answer of each leader.
     leaders: Vec<(u64, usize, u64)>,
+    hurry_until_ns: u64,
 }
 
 impl Observer {
@@ -94,6 +99,7 @@ impl Observer {
             latest: vec![None; size],
             highest: None,
             leaders: Vec::new(),
+            hurry_until_ns: 0,
         });
         let observer = Observer(Arc::new(Shared { surroundings, layout: Arc::clone(layout), state }));
         let tasks =
@@ -142,6 +148,14 @@ impl Observer {
         self.state().leaders.clone()
     }
 
+    /// The node and the term of the last of [`Observer::leaders`]. While this is called again and again, the nodes are asked more often.
+    #[doc(hidden)]
+    pub fn latest_leader(&self) -> Option<(usize, u64)> {
+        let mut state = self.state();
+        state.hurry_until_ns = (self.0.surroundings.clock)() + HURRY_NS;
+        state.leaders.last().map(|&(_, node, term)| (node, term))
+    }
+
     /// Completes the file. Later answers are not recorded.
     ///
     /// # Errors
@@ -170,12 +184,13 @@ impl Observer {
             }
             let cost = costs.into_iter().min().filter(|_| count >= COST_QUESTIONS / 4).unwrap_or_default();
             let affordable = (cost * TIME_SHARE * layout.nodes.len() as u32).min(INTERVAL_MAX);
-            sleep((sampler.interval() * *slowness).max(affordable)).await;
+            let hurry = if clock() < self.state().hurry_until_ns { HURRY_FACTOR } else { 1 };
+            sleep((sampler.interval() * *slowness).max(affordable) / hurry).await;
         }
     }
 
     fn record(&self, node: usize, answer: Answer) {
-        let State { file, monitor, latest, highest, leaders } = &mut *self.state();
+        let State { file, monitor, latest, highest, leaders, .. } = &mut *self.state();
         let Ok(open) = file else { return };
         let line = serde_json::to_vec(&answer).expect("an answer is plain data");
         if let Err(error) = open.write_all(&line).and_then(|()| open.write_all(b"\n")) {
@@ -191,7 +206,7 @@ impl Observer {
         let has_led = before.as_ref().is_some_and(|before| before.sample.role == Some(Role::Leader));
         // Without terms, two nodes that both believe that they lead would take turns here.
         let is_new =
-            |&(_, last, latest): &(u64, usize, u64)| term > latest || term == 0 && last != node && !has_led;
+            |&(_, last, latest): &(u64, usize, u64)| term > latest || latest == 0 && last != node && !has_led;
         if answer.sample.role == Some(Role::Leader) && leaders.last().is_none_or(is_new) {
             leaders.push((answer.time, node, term));
         }

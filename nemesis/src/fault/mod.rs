@@ -13,6 +13,7 @@
 //! | `clocks` | jumps and wrong speeds |
 //! | `members` | changes that the cluster makes to itself |
 //! | `own` | those that the system under test defines |
+//! | `steering` | situations and waits, which are written like faults |
 //!
 //! The rest is the same for all: this file has the data types, `info` says what a table entry contains, `text` reads and writes
 //! `kill:gentle@leader`, [`grudge`] chooses nodes and links, `effect` is the result of all choices, and `requirement` what it needs.
@@ -28,6 +29,8 @@ mod members;
 mod own;
 mod processes;
 mod requirement;
+#[doc(hidden)]
+pub mod steering;
 mod text;
 
 use std::ops::Deref;
@@ -164,6 +167,7 @@ impl FaultSpec {
     /// How long it lasts at most, if its strength says so.
     pub(crate) fn length_ms(&self) -> Option<u64> {
         match self.strength {
+            _ if self.steers() => None,
             Some(Strength::Operations(_)) => Some(OPERATIONS_MAX_MS),
             Some(Strength::Micros(micros)) if (self.kind.strengths)(self.shape).are_lengths => {
                 Some((micros / 1000).max(1))
@@ -176,6 +180,9 @@ impl FaultSpec {
     /// bugs. Leaders are targets most often, because that is where most bugs are. A leader that is cut off with a minority shows
     /// more than anything else. Whole clusters are targets less often, because a run must also make progress.
     pub fn deck(&self, nodes: usize, random: &mut ChaCha8Rng) -> Vec<Fault> {
+        if self.steers() {
+            return vec![self.as_steering()];
+        }
         let cards = (self.kind.deck)(self, nodes, random).into_iter();
         let fault = |(shape, target)| Fault {
             kind: self.kind,

@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use super::grudge::RING;
 use super::info::Strengths;
-use super::{FAMILIES, Fault, FaultKind, FaultSpec, Shape, Strength, Target, kinds, links, own};
+use super::{FAMILIES, Fault, FaultKind, FaultSpec, Shape, Strength, Target, kinds, links, own, steering};
 use crate::duration::as_text;
 
 /// Why a text is not a fault, or not one that is possible.
@@ -112,6 +112,19 @@ impl FromStr for FaultSpec {
         let (fault, target) = split(text, '@');
         let (fault, strength) = split(fault, '=');
         let (kind, shape) = split(fault, ':');
+        if let Some((shape, (kind, shapes))) = shape.and_then(|shape| Some((shape, steering::named(kind)?))) {
+            let shape = find(kind.0, shapes.iter().map(|shape| (*shape, shape.0)), shape)?;
+            target.map(|name| find("target", [((), "all")].into_iter(), name)).transpose()?;
+            let strength = strength.map(|text| match text.parse() {
+                Ok(count @ Strength::Operations(1..=0xffff_ffff)) if shape == steering::WRITES => Ok(count),
+                _ => Err(FaultError::Strength {
+                    fault: fault.into(),
+                    strength: text.into(),
+                    hint: "only `wait:writes` has one, as in `wait:writes=50ops`",
+                }),
+            });
+            return Ok(FaultSpec { kind, shape: Some(shape), strength: strength.transpose()?, target: None });
+        }
         let kind: FaultKind = kind.parse()?;
         let shape = match shape {
             Some(_) if kind.shapes.is_empty() => return Err(FaultError::Shape(kind)),
@@ -149,8 +162,9 @@ impl FromStr for FaultKind {
 impl FromStr for Shape {
     type Err = FaultError;
     fn from_str(text: &str) -> Result<Shape, FaultError> {
-        let shapes = FAMILIES.into_iter().flatten().flat_map(|info| info.shapes);
-        find("shape", shapes.map(|shape| (*shape, shape.0)), text)
+        let shapes = FAMILIES.into_iter().flatten().flat_map(|info| info.shapes).copied();
+        let shapes = shapes.chain(steering::kinds().into_iter().flat_map(|(_, shapes)| shapes));
+        find("shape", shapes.map(|shape| (shape, shape.0)), text)
     }
 }
 

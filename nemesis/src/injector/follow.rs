@@ -9,6 +9,7 @@ use tokio::time::sleep;
 use super::{Injector, InjectorError, POLL_INTERVAL};
 use crate::fault::effect::Effect;
 use crate::fault::grudge::CLIENTS;
+use crate::fault::steering::Steering;
 use crate::ledger::{LedgerLine, State};
 use crate::schedule::agenda::{Agenda, Due};
 use crate::schedule::{PlannedFault, Schedule};
@@ -42,7 +43,7 @@ impl Injector<'_> {
             }
             if let Some((id, found)) = poll(&mut watches) {
                 watches.remove(&id);
-                self.begin(&mut agenda, &schedule.faults[id as usize], Some(&found)).await?;
+                self.begin(&mut agenda, &schedule.faults[id as usize], Some(&found), stop).await?;
                 continue;
             }
             let overtime = if self.postponed_ms == 0 { OVERTIME_MAX } else { Duration::ZERO };
@@ -58,17 +59,29 @@ impl Injector<'_> {
                     self.postponed_ms += self.now_ms() - due_ms;
                     continue;
                 }
-                self.handle(due, &mut agenda, &mut watches).await?;
+                let due_ms = agenda.next_ms().expect("a fault is due");
+                let (Due::Inject(planned)
+                | Due::Undo(planned)
+                | Due::Await(planned, _)
+                | Due::Skip(planned, _)) = due;
+                let is_wait = matches!(planned.fault.steering(), Some(Steering::Wait(_)));
+                self.handle(due, &mut agenda, &mut watches, stop).await?;
+                // The steps of a situation keep their distances, however long an injection takes.
+                if self.stage.is_in_situation() && !is_wait {
+                    self.postponed_ms += self.now_ms() - due_ms;
+                }
                 continue;
             }
             let end = match schedule.end {
-                Some(_) => agenda.end_ms().map(Duration::from_millis),
+                Some(_) => {
+                    agenda.end_ms().map(|end_ms| Duration::from_millis(end_ms.saturating_sub(self.saved_ms)))
+                }
                 None => Some(limit),
             };
             let now = Duration::from_nanos(self.clock.now());
             if is_too_late || end.is_some_and(|end| end <= now) {
                 for planned in agenda.not_begun() {
-                    if is_too_late && planned.when.is_none() {
+                    if is_too_late && planned.when.is_none() && !planned.fault.steers() {
                         self.note_missing(planned);
                     }
                     self.skip(planned, "the time of the run was over".into())?;
@@ -78,7 +91,9 @@ impl Injector<'_> {
             let interval = if watches.is_empty() { POLL_INTERVAL } else { TRIGGER_INTERVAL };
             let next = agenda
                 .next_ms()
-                .map(|next_ms| Duration::from_millis(next_ms + self.postponed_ms))
+                .map(|next_ms| {
+                    Duration::from_millis((next_ms + self.postponed_ms).saturating_sub(self.saved_ms))
+                })
                 .into_iter()
                 .chain(end);
             let left = next.map(|next| next.saturating_sub(now)).chain([interval]).min().unwrap_or(interval);
@@ -109,11 +124,12 @@ impl Injector<'_> {
 
     /// Waits until all nodes that no fault affects follow one leader, and have a new entry of it. While no client reaches a node, they
     /// need only the entries that exist. It does not wait beyond the time `until` of the run, or without a healthy majority.
-    async fn await_recovery(
+    /// Returns false if the time was over first.
+    pub(super) async fn await_recovery(
         &mut self,
         until: Duration,
         stop: &watch::Receiver<bool>,
-    ) -> Result<(), InjectorError> {
+    ) -> Result<bool, InjectorError> {
         let mut goal = None;
         while Duration::from_nanos(self.clock.now()) < until && !*stop.borrow() {
             self.watch_nodes().await?;
@@ -129,17 +145,17 @@ impl Injector<'_> {
                 let count = self.context.cluster.len();
                 let healthy: Vec<usize> = (0..count).filter(|node| !affected.contains(node)).collect();
                 if healthy.len() <= count / 2 {
-                    break;
+                    return Ok(true);
                 }
                 match (self.context.admin.common_progress(&healthy).await, goal) {
-                    (Some(reached), Some(goal)) if reached >= goal + new_entries => break,
+                    (Some(reached), Some(goal)) if reached >= goal + new_entries => return Ok(true),
                     (Some(_), None) => goal = self.context.admin.progress().await,
                     _ => {}
                 }
             }
             sleep(POLL_INTERVAL).await;
         }
-        Ok(())
+        Ok(false)
     }
 
     async fn handle(
@@ -147,6 +163,7 @@ impl Injector<'_> {
         due: Due<'_>,
         agenda: &mut Agenda<'_>,
         watches: &mut BTreeMap<u64, TriggerWatch>,
+        stop: &watch::Receiver<bool>,
     ) -> Result<(), InjectorError> {
         let (planned, skipped) = match due {
             Due::Inject(planned)
@@ -155,7 +172,7 @@ impl Injector<'_> {
                 self.note_missing(planned);
                 (planned, Some("a node needed the time for its restart".into()))
             }
-            Due::Inject(planned) => return self.begin(agenda, planned, None).await,
+            Due::Inject(planned) => return self.begin(agenda, planned, None, stop).await,
             Due::Await(planned, trigger) => {
                 match TriggerWatch::begin(trigger, &self.context.cluster.folders()) {
                     Ok(watch) => {
@@ -167,6 +184,9 @@ impl Injector<'_> {
                 }
             }
             Due::Undo(planned) => {
+                if let Some(Steering::Situation(_)) = planned.fault.steering() {
+                    self.stage.leave(true);
+                }
                 self.undo(planned.id).await?;
                 (planned, None)
             }
@@ -187,23 +207,34 @@ impl Injector<'_> {
         agenda: &mut Agenda<'_>,
         planned: &PlannedFault,
         found: Option<&TriggerMatch>,
+        stop: &watch::Receiver<bool>,
     ) -> Result<(), InjectorError> {
         // The time that the proof takes is part of the fault's duration.
         let begun_ms = self.now_ms();
-        self.inject(planned, found).await?;
+        match planned.fault.steering() {
+            None => self.inject(planned, found).await?,
+            Some(Steering::Situation(situation)) => self.enter(situation, planned.seed).await,
+            Some(Steering::Wait(fact)) => {
+                self.await_fact(fact, planned, stop).await?;
+                self.saved_ms += (begun_ms + planned.lasts_ms).saturating_sub(self.now_ms());
+            }
+        }
         agenda.set_active(planned, begun_ms);
         Ok(())
     }
 
     /// Records that a fault is not injected, and why.
     fn skip(&mut self, planned: &PlannedFault, reason: String) -> Result<(), InjectorError> {
+        if planned.fault.steers() {
+            return Ok(());
+        }
         let line = LedgerLine::of(self.clock.now(), planned.id, State::Skipped, planned.fault);
         self.write(&LedgerLine { error: Some(reason), ..line })
     }
 
     /// The time in the schedule. It stands still during a wait for the recovery.
     fn now_ms(&self) -> u64 {
-        self.clock.now() / 1_000_000 - self.postponed_ms
+        self.clock.now() / 1_000_000 + self.saved_ms - self.postponed_ms
     }
 }
 

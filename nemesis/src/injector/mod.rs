@@ -1,12 +1,13 @@
 //! Carries out a schedule on a cluster.
 //!
 //! Each fault goes through the same steps: choose its targets, write it into the ledger, apply it, prove that it took effect, and
-//! undo it when its time is over. This file has these steps. `follow` decides when they are due. The module `action` does
+//! undo it when its time is over. This file has these steps. `follow` decides when they are due, and `steer` leads into situations. The module `action` does
 //! what is particular to each fault.
 //!
 //! All active faults are in one map, so that whatever ends the run, everything can be healed.
 
 mod follow;
+mod steer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,6 +31,8 @@ use crate::fault::{FaultKind, NodeNumber, Strength, Target};
 use crate::ledger::{Ledger, LedgerLine, LedgerTrigger, State};
 use crate::schedule::{PlannedFault, Schedule};
 use crate::trigger::{RaftEvent, TriggerEvent, TriggerMatch};
+#[doc(hidden)]
+pub use steer::Visit;
 
 /// How long a fault that is aimed at the leader waits for one.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -67,6 +70,9 @@ pub struct Injector<'a> {
     clock: RunClock,
     /// How much later than planned the faults are, because the run has waited for the recovery of the cluster.
     postponed_ms: u64,
+    /// How much earlier they are, because waits have ended before their time limits.
+    saved_ms: u64,
+    stage: steer::Stage,
     /// For each kind that was due: a fault that did not take effect, or `None` if one did.
     missing: BTreeMap<FaultKind, Option<PlannedFault>>,
     /// Receives each line of the ledger.
@@ -102,6 +108,8 @@ impl<'a> Injector<'a> {
             ledger,
             clock,
             postponed_ms: 0,
+            saved_ms: 0,
+            stage: steer::Stage::default(),
             missing: BTreeMap::new(),
             on_line: Box::new(on_line),
             on_crash: None,
@@ -128,6 +136,7 @@ impl<'a> Injector<'a> {
             disks.watch_operations();
         }
         let done = self.follow(schedule, limit, &mut stop).await;
+        self.stage.leave(false);
         // Heal after an error, too.
         let healed = self.heal().await;
         done.and(healed)?;
@@ -276,6 +285,7 @@ impl<'a> Injector<'a> {
     ) -> Result<(), InjectorError> {
         let id = planned.id;
         let mut fault = planned.fault;
+        fault.target = self.stage.resolve(fault.target);
         if let Some(found) = found.filter(|_| planned.there) {
             fault.target = Target::Node(NodeNumber(found.node + 1));
         }
@@ -291,8 +301,7 @@ impl<'a> Injector<'a> {
             (0..cluster_size).filter(|&node| fault.kind.candidates.contains(&cluster.state(node))).collect();
         let nodes = choose(fault.target, cluster_size, &available, roles, &mut random);
         let missing_role = missing_role(fault.target, &nodes, roles);
-        let (seed, lasts, progress) =
-            (planned.seed, Duration::from_millis(planned.lasts_ms), Progress::default());
+        let (seed, lasts, progress) = (planned.seed, self.stage.usual_length(planned), Progress::default());
         let injection = Injection { id, fault, nodes, cluster_size, seed, steps: 0, lasts, progress };
         let own = self.context.admin.own_fault(&fault.kind.to_string());
         let undo = own.as_ref().and_then(|own| own.undo.clone()).unwrap_or_else(|| fault.kind.undo.into());
@@ -305,7 +314,7 @@ impl<'a> Injector<'a> {
         } else if let Some(reason) = missing_role {
             Some((State::Declined, reason))
         } else if effect.removes_members() && is_member_missing {
-            Some((State::Declined, "another member is still missing"))
+            Some((State::Declined, "an earlier membership change is not finished"))
         } else {
             None
         };
@@ -502,6 +511,7 @@ impl<'a> Injector<'a> {
 
     fn write(&mut self, line: &LedgerLine) -> Result<(), InjectorError> {
         self.ledger.write(line)?;
+        self.stage.note(line);
         (self.on_line)(line);
         Ok(())
     }

@@ -4,7 +4,9 @@
 //! |---|---|
 //! | [`default_faults`] | which faults a run gets if its user names none |
 //! | [`random`] | makes a schedule from a seed |
-//! | `sequences` | adds short sequences of faults that lead to rare situations |
+//! | `catalogue` | the sequences of faults that lead to rare situations |
+//! | `sequences` | adds them to a long run |
+//! | `steered` | visits the situations that a list of faults names |
 //! | `timed` | repeats a sequence that a list of faults gives |
 //! | [`mod@file`] | reads one from a file: `syntax` has its keys, `phases` what they mean |
 //! | [`record`] | writes any schedule as such a file |
@@ -14,6 +16,7 @@
 //! | [`reduce`] | looks for a smaller schedule that still makes a run fail |
 
 pub mod agenda;
+mod catalogue;
 pub mod default_faults;
 pub mod file;
 pub mod guide;
@@ -22,6 +25,8 @@ pub mod random;
 pub mod record;
 pub mod reduce;
 mod sequences;
+#[doc(hidden)]
+pub mod steered;
 mod syntax;
 #[doc(hidden)]
 pub mod timed;
@@ -118,6 +123,12 @@ impl PlannedFault {
 }
 
 impl Schedule {
+    /// Its faults, without the situations and waits that steer them.
+    #[doc(hidden)]
+    pub fn injected(&self) -> impl Iterator<Item = Fault> {
+        self.faults.iter().map(|planned| planned.fault).filter(|fault| !fault.steers())
+    }
+
     /// The schedule with the times that it had in a run, and without waits for the recovery. `began_ms` says when a fault was injected, if
     /// it was. Faults that were postponed beyond a fixed end are left out.
     #[must_use]

@@ -74,7 +74,7 @@ impl PlannedFault {
             _ if self.there => format!("{}@there", FaultSpec { target: None, ..spec }),
             // The partition of a single link has only one shape, and a ring only one target. Neither is written.
             Target::Link(_) if shape == Some(ONE_WAY) => FaultSpec { shape: None, ..spec }.to_string(),
-            _ if shape == Some(RING) => FaultSpec { target: None, ..spec }.to_string(),
+            _ if shape == Some(RING) || spec.steers() => FaultSpec { target: None, ..spec }.to_string(),
             _ => spec.to_string(),
         }
     }

@@ -1,4 +1,4 @@
-//! Short sequences of faults that lead to rare situations, such as a leader that inherits half of a membership change.
+//! Adds short sequences of faults to a long run. They lead to rare situations, such as a leader that inherits half of a membership change.
 //!
 //! Among random faults, such a sequence rarely works: a leader or a member is missing at the wrong moment. So each one waits until the
 //! cluster has recovered from the one before it. The wait is a test, too. Random faults hide a node that is stuck, because the next
@@ -10,15 +10,14 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::catalogue::{ELECTION_MS, SEQUENCES, Step, Wait, step};
 use super::random::{LEAD_MS, MANY_KINDS, are_open};
 use super::{PlannedFault, Schedule, ScheduleError};
 use crate::fault::{FaultSpec, NodeNumber, Requirement, Simulated, Target};
-use crate::trigger::{RaftEvent, Trigger, TriggerEvent};
+use crate::trigger::{Trigger, TriggerEvent};
 
 /// Shorter runs have no sequences of faults.
 pub const SEQUENCES_FROM: Duration = Duration::from_secs(45);
-/// The times below are for this longest election timeout, in milliseconds. They grow with a longer one.
-const ELECTION_MS: u64 = 300;
 /// A fault waits so long at most for the recovery. The checkers report a stuck node before that.
 const RECOVERY_MS: u64 = 7000;
 /// How long a correct cluster needs to recover, roughly.
@@ -29,135 +28,6 @@ const EVENT_MS: u64 = 200;
 const GAP_MS: u64 = 10;
 /// Random faults get all the time of a long run, except for so many rounds of all sequences.
 const ROUNDS_MAX: u64 = 3;
-
-/// A fault of a sequence: its start and its end in milliseconds, the fault, and what it waits for.
-#[derive(Clone, Copy)]
-struct Step(u64, u64, &'static str, Wait);
-
-#[derive(Clone, Copy, PartialEq)]
-enum Wait {
-    No,
-    Recovery,
-    /// The node that reports the event is the target.
-    Event(RaftEvent),
-}
-
-const fn step(from_ms: u64, to_ms: u64, fault: &'static str) -> Step {
-    Step(from_ms, to_ms, fault, Wait::No)
-}
-
-/// The faults of a sequence have the same seed. So `follower` is the same node each time, unless that node is down or leads.
-const SEQUENCES: &[&[Step]] = &[
-    // Each new leader is cut off. The logs in these elections conflict in many ways (paper, Figures 7 and 8).
-    &[step(0, 2000, "partition:moving@leader")],
-    // An old leader returns, with and without followers. Others hear only a part of the cluster.
-    &[step(0, 500, "pause@leader")],
-    &[step(0, 700, "partition:halves@leader")],
-    &[step(0, 700, "partition:one-way@leader")],
-    &[step(0, 1500, "partition:isolate@leader")],
-    // A follower is alone for several election timeouts, and returns to a healthy leader.
-    &[step(0, 1000, "partition:isolate@follower")],
-    // A follower hears nobody, and asks the others for votes again and again: while they have a leader, and when that one fails.
-    &[
-        step(0, 1300, "loss:to=100%@follower"),
-        step(1000, 1300, "kill@leader"),
-        Step(1100, 1110, "pause@follower", Wait::Recovery),
-    ],
-    // The smallest majority has an old leader with a longer log that conflicts, and nobody writes.
-    &[
-        step(0, 700, "partition:isolate@leader"),
-        step(80, 900, "partition:clients@all"),
-        step(650, 900, "kill@leader"),
-        step(651, 900, "kill@follower"),
-        Step(800, 810, "pause@follower", Wait::Recovery),
-    ],
-    // The leader fails while a follower lacks entries.
-    &[step(0, 400, "partition:isolate@follower"), step(380, 800, "kill@leader")],
-    &[step(0, 600, "partition:bridge@follower")],
-    // The same while nobody writes, so that the log of each node is good enough for an election.
-    &[step(0, 1300, "partition:clients@all"), step(50, 1300, "partition:bridge@follower")],
-    // All nodes start with what they have on disk.
-    &[step(0, 150, "power-loss@all")],
-    // The same after the smallest majority has committed entries, and the disk of its leader was slow.
-    &[
-        step(0, 500, "kill@follower"),
-        step(1, 500, "kill@follower"),
-        step(100, 480, "slow-disk=400ms@leader"),
-        step(450, 500, "power-loss@all"),
-    ],
-    // All nodes start again while nobody writes, so no later write has synced the last one. The last step only holds the clients back until the cluster has recovered.
-    &[
-        step(0, 400, "partition:clients@all"),
-        step(100, 200, "power-loss@all"),
-        Step(300, 310, "pause@follower", Wait::Recovery),
-    ],
-    // The smallest majority of five nodes must elect a leader and serve.
-    &[
-        step(0, 400, "pause@follower"),
-        step(0, 400, "kill@leader"),
-        Step(10, 20, "transfer@follower", Wait::Recovery),
-    ],
-    // A transfer of the leadership fails, or goes to a node that must catch up first.
-    &[step(0, 700, "partition:isolate@follower"), step(50, 60, "transfer@follower")],
-    &[step(0, 250, "partition:isolate@follower"), step(200, 210, "transfer@follower")],
-    // One follower fails again and again under the same leader. What the leader knows about it must not get worse each time.
-    &[
-        step(0, 300, "kill@follower"),
-        Step(310, 610, "kill@follower", Wait::Recovery),
-        Step(620, 920, "kill@follower", Wait::Recovery),
-        Step(930, 1230, "kill@follower", Wait::Recovery),
-    ],
-    // A follower needs a snapshot. It fails while it receives it, or just after that.
-    &[step(0, 600, "kill@follower"), Step(599, 650, "kill@one", Wait::Event(RaftEvent::SnapshotArriving))],
-    &[
-        step(0, 600, "kill@follower"),
-        Step(599, 700, "power-loss@one", Wait::Event(RaftEvent::SnapshotInstalled)),
-    ],
-    // The transfer stops for so long that the leader makes the next snapshot.
-    &[step(0, 600, "kill@follower"), Step(599, 1100, "pause@one", Wait::Event(RaftEvent::SnapshotArriving))],
-    // The power fails in the middle of writes.
-    &[step(0, 1000, "crash-point:torn-write@minority")],
-    // A new leader needs long to commit its first entry.
-    &[step(0, 900, "slow-disk=40ms@all"), step(150, 900, "kill@leader")],
-    // A follower fails at the rare operations of its start and of catching up.
-    &[step(0, 400, "kill@follower"), step(410, 1200, "crash-point:start@follower")],
-    // Old messages of a leader arrive after its newer ones, or after those of the next leader.
-    &[step(0, 600, "hold:overtaken@leader")],
-    &[step(0, 700, "hold:election@leader"), step(50, 600, "pause@leader")],
-    // A follower catches up on a slow disk.
-    &[step(0, 500, "partition:isolate@follower"), step(450, 1000, "slow-disk=80ms@follower")],
-    // It catches up while nobody writes, from the log or from a snapshot that has all entries.
-    &[
-        step(0, 500, "partition:isolate@follower"),
-        step(300, 700, "partition:clients@all"),
-        Step(600, 610, "pause@follower", Wait::Recovery),
-    ],
-    &[
-        step(0, 600, "kill@follower"),
-        step(300, 800, "partition:clients@all"),
-        step(400, 410, "snapshot@leader"),
-        Step(700, 710, "pause@follower", Wait::Recovery),
-    ],
-    // A leader that is cut off begins a membership change. The next leader replaces that entry.
-    &[step(0, 400, "partition:isolate@leader"), step(10, 600, "membership@follower")],
-    // The new members have no majority, so the next leader inherits the joint configuration.
-    &[step(0, 600, "kill@follower"), step(1, 600, "kill@follower"), step(30, 1000, "membership@follower")],
-    // A member is removed and does not know of that. The leader fails while the member joins again.
-    &[
-        step(0, 400, "partition:isolate@follower"),
-        step(50, 1000, "membership@follower"),
-        Step(999, 1300, "kill@one", Wait::Event(RaftEvent::ConfigurationChanged)),
-    ],
-    &[step(0, 500, "membership@leader")],
-    &[step(0, 300, "partition:isolate@follower"), step(50, 1200, "membership@follower")],
-    // A new member does not answer. The leader must give up after ten election timeouts (dissertation, 4.2.1).
-    &[step(0, 200, "membership@follower"), step(100, 4200, "partition:isolate@follower")],
-    // A disk fails for a moment.
-    &[step(0, 400, "io-error@follower")],
-    &[step(0, 400, "io-error@leader")],
-    &[step(0, 500, "disk-full@follower")],
-    &[step(0, 500, "disk-full@leader")],
-];
 
 /// A schedule while sequences are added to it.
 struct Draft<'s> {
@@ -226,10 +96,15 @@ impl Schedule {
     }
 }
 
+/// A long run fills its time limit, so it takes the sequences whose length is known beforehand.
+fn fixed_sequences() -> Vec<&'static [Step]> {
+    SEQUENCES.iter().filter(|sequence| !sequence.is_steered()).map(|sequence| sequence.1).collect()
+}
+
 impl Draft<'_> {
     /// Adds each sequence once, if it ends before `limit_ms`. The first one finds most bugs, and the others come in random order.
     fn add_round(&mut self, limit_ms: u64) {
-        let mut sequences = SEQUENCES.to_vec();
+        let mut sequences = fixed_sequences();
         sequences.retain(|steps| steps.iter().all(|&Step(_, to_ms, ..)| to_ms <= self.longest_ms));
         sequences[1..].shuffle(&mut self.random);
         for steps in sequences {
@@ -279,7 +154,7 @@ impl Draft<'_> {
             Wait::Event(event) => {
                 Some(Trigger { event: TriggerEvent::Event(event), node: None, within_ms: ms(EVENT_MS) })
             }
-            Wait::No | Wait::Recovery => None,
+            Wait::No | Wait::Recovery | Wait::Fact => None,
         };
         (is_asked && (has_namespaces || !needs_namespaces)).then(|| PlannedFault {
             there: when.is_some(),
@@ -324,7 +199,7 @@ mod tests {
             let schedule = schedule(seed, FAULTS, 120, 5, 300);
             let texts = texts(&schedule);
             assert_eq!(texts[0], "partition:moving@leader", "seed {seed}");
-            for steps in SEQUENCES {
+            for steps in fixed_sequences() {
                 let text = |Step(_, _, text, _): &Step| text.replace("@one", "@there");
                 let wanted: Vec<String> = steps.iter().map(text).collect();
                 let mut places = texts.windows(steps.len()).zip(&schedule.faults);

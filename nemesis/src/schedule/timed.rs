@@ -15,7 +15,7 @@ use crate::fault::{self, FaultSpec};
 
 /// The check of conflicts compares all pairs of faults.
 const STEPS_MAX: usize = 100;
-const FAULTS_MAX: usize = 100_000;
+pub(super) const FAULTS_MAX: usize = 100_000;
 
 /// The faults of one round, each with its time in milliseconds.
 pub struct Sequence(Vec<(FaultSpec, Range<u64>)>);

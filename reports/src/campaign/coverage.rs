@@ -1,4 +1,4 @@
-//! What the runs of a campaign have reached: crash points, faults by role and activity, and lines of the logs.
+//! What the runs of a campaign have reached: situations, crash points, faults by role and activity, and lines of the logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::signature::stable_words;
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
-use crate::results::{CRASH_POINTS, Results};
+use crate::results::{CRASH_POINTS, Results, SITUATIONS};
 use crate::terminal::Row;
 
 /// The role of a fault's target, and what the cluster was doing.
-const SITUATIONS: [&str; 7] =
+const MOMENTS: [&str; 7] =
     ["in all", "leader", "follower", "election", "membership change", "snapshot", "compaction"];
 /// A node counts as busy with a snapshot or a compaction for so long after its log has named one.
 const ACTIVITY_NS: i64 = 100_000_000;
@@ -32,15 +32,48 @@ pub struct Coverage {
     /// The conclusive runs with each workload, size and value of an option.
     pub settings: BTreeMap<String, u64>,
     log_lines: BTreeMap<String, u64>,
+    /// By name.
+    #[serde(default)]
+    pub situations: BTreeMap<String, Visits>,
+}
+
+/// The attempts to steer a cluster into one situation.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Visits {
+    /// The situation in words. The file of a single run leaves it out.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    what: String,
+    tried: u64,
+    /// The attempts in which the run has confirmed each step.
+    pub reached: u64,
+}
+
+impl Visits {
+    /// A situation that is possible.
+    pub fn none(what: &str) -> Visits {
+        Visits { what: what.into(), ..Visits::default() }
+    }
 }
 
 impl Coverage {
     /// What the run in `folder` has reached.
     pub fn of(folder: &Path, results: &Results, faults: &[FaultSpan], leaders: &[LeaderChange]) -> Coverage {
         let mut reached = Coverage::default();
-        let points =
-            results.checkers.get("faults").and_then(|faults| faults.details.get(CRASH_POINTS)?.as_array());
-        for point in points.into_iter().flatten() {
+        let list = |name| {
+            results
+                .checkers
+                .get("faults")
+                .and_then(|faults| faults.details.get(name)?.as_array())
+                .into_iter()
+                .flatten()
+        };
+        for visit in list(SITUATIONS) {
+            let visits =
+                reached.situations.entry(visit["name"].as_str().unwrap_or_default().into()).or_default();
+            (visits.tried, visits.reached) =
+                (visits.tried + 1, visits.reached + u64::from(visit["reached"] == true));
+        }
+        for point in list(CRASH_POINTS) {
             let operation = point["operation"].as_str().unwrap_or_default();
             let follows =
                 point["follows"].as_str().map(|other| format!(" after {other}")).unwrap_or_default();
@@ -94,7 +127,7 @@ impl Coverage {
                 is_busy("snapshot"),
                 is_busy("compaction"),
             ];
-            for (situation, _) in SITUATIONS.iter().zip(met).filter(|(_, is_met)| *is_met) {
+            for (situation, _) in MOMENTS.iter().zip(met).filter(|(_, is_met)| *is_met) {
                 *reached
                     .faults
                     .entry(fault.kind.clone())
@@ -150,6 +183,13 @@ impl Coverage {
         {
             more.iter().for_each(|(name, more)| add(sums.entry(name.clone()).or_default(), more));
         }
+        for (name, more) in &other.situations {
+            let sum = self.situations.entry(name.clone()).or_default();
+            (sum.tried, sum.reached) = (sum.tried + more.tried, sum.reached + more.reached);
+            if sum.what.is_empty() {
+                sum.what.clone_from(&more.what);
+            }
+        }
         add(&mut self.settings, &other.settings);
         add(&mut self.log_lines, &other.log_lines);
     }
@@ -158,19 +198,32 @@ impl Coverage {
         let share = |counts: Vec<u64>| {
             format!("{} of {}", counts.iter().filter(|count| **count > 0).count(), counts.len())
         };
+        let situations = Vec::from_iter(self.situations.values().map(|visits| visits.reached));
+        let situations =
+            if situations.is_empty() { String::new() } else { share(situations) + " situations, " };
         format!(
-            "All nights so far have reached {} kinds of faults, {} settings, and {} known crash points.",
+            "All nights so far have reached {situations}{} kinds of faults, {} settings, and {} known crash points.",
             share(self.faults.values().map(|met| met.values().sum()).collect()),
             share(self.settings.values().copied().collect()),
             share(self.crash_points.values().flat_map(BTreeMap::values).copied().collect()),
         )
     }
 
-    /// How often each kind of fault has met each situation. The first row is the heading.
+    /// The situations that were reached least come first, after the heading.
+    pub(super) fn situations_table(&self) -> Vec<Row> {
+        let mut all = Vec::from_iter(&self.situations);
+        all.sort_by_key(|(_, visits)| visits.reached);
+        let rows = all.into_iter().map(|(name, Visits { what, tried, reached })| {
+            vec![format!("{what} ({name})"), tried.to_string(), reached.to_string()]
+        });
+        [["situation", "attempts", "reached"].map(str::to_owned).to_vec()].into_iter().chain(rows).collect()
+    }
+
+    /// How often each kind of fault has met each role and activity. The first row is the heading.
     pub(super) fn table(&self) -> Vec<Row> {
         // A system without roles or snapshots could never fill their columns.
         let situations =
-            SITUATIONS.into_iter().filter(|one| self.faults.values().any(|met| met.contains_key(*one)));
+            MOMENTS.into_iter().filter(|one| self.faults.values().any(|met| met.contains_key(*one)));
         let row = |(kind, met): (&String, &BTreeMap<String, u64>)| {
             let counts = situations
                 .clone()

@@ -45,8 +45,15 @@ impl StoredNight {
             } }
             @if self.coverage.table()[0].len() > 1 { section {
                 h2 { "What all nights have covered" }
-                (page::figures("Faults by the role of their target, and by what the cluster was doing", &self.coverage.table()))
-                p.note { "A situation that no fault has met has no column. Snapshots and compactions count only if the log of the target names them, with a time." }
+                @if !self.coverage.situations.is_empty() {
+                    (page::figures("Situations in which a mistake in Raft does harm", &self.coverage.situations_table()))
+                    p.note { "An attempt has reached its situation if each fault took effect, and the status or the clients confirmed each expected election, write and recovery." }
+                }
+                details {
+                    summary { "Faults" }
+                    (page::figures("Faults by the role of their target, and by what the cluster was doing", &self.coverage.table()))
+                    p.note { "An activity that no fault has met has no column. Snapshots and compactions count only if the log of the target names them, with a time." }
+                }
                 @for (title, items) in self.coverage.lists() {
                     details { summary { (title) } ul { @for item in items { li { code { (item) } } } } }
                 }

@@ -26,7 +26,7 @@ pub(super) fn effective(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator
 }
 
 pub(super) fn of_plan(plan: &Plan) -> Features {
-    of_run(&plan.arguments, plan.schedule.faults.iter().map(|planned| planned.fault.to_string()))
+    of_run(&plan.arguments, plan.schedule.injected().map(|fault| fault.to_string()))
 }
 
 /// Its kind, and the simpler kinds that it includes. A bug that needs a kill also shows in a power loss.

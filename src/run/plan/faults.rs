@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use rafture_checker::samples::Promise;
 use rafture_nemesis::disk;
-use rafture_nemesis::fault::{self, Available, Simulated};
+use rafture_nemesis::fault::{self, Available, FaultSpec, Simulated};
 use rafture_nemesis::hosts::{Hosts, NetworkChoice};
 use rafture_nemesis::schedule::file::{self, Settings};
+use rafture_nemesis::schedule::steered::Tour;
 use rafture_nemesis::schedule::window::{latest_ms, windows};
 use rafture_nemesis::schedule::{Anchor, PlannedFault, SEQUENCES_FROM, Schedule, default_faults, timed};
 use rafture_nemesis::trigger::{RaftEvent, Trigger, TriggerEvent};
@@ -124,13 +125,18 @@ fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) 
     let specs = timed::specs(&list).map_err(|error| Error::Argument(error.to_string()))?;
     let limit = arguments.time_limit.unwrap_or(TIME_LIMIT).0;
     let RunArguments { seed, interval: Span(interval), nodes, .. } = *arguments;
-    let election = pace(arguments, system, limit);
+    let is_steered = specs.iter().any(FaultSpec::steers);
+    let election =
+        if is_steered { Some(failover(arguments, system)) } else { pace(arguments, system, limit) };
     let drawn = || match election {
         Some(election) => Schedule::targeted(seed, &specs, interval, limit, nodes, election),
         None => Schedule::random(seed, &specs, interval, limit, nodes),
     };
     let mut schedule = match timed::Sequence::parse(&list).map_err(Error::Argument)? {
         Some(sequence) => sequence.repeat(seed, interval, limit, nodes).map_err(Error::Argument)?,
+        None if is_steered => Tour::new(&specs, nodes, failover(arguments, system), seed)
+            .and_then(|tour| tour.schedule(limit))
+            .map_err(Error::Argument)?,
         None => drawn().map_err(|error| Error::Argument(error.to_string()))?,
     };
     let aims_at_inferred = has_inferred_leader(arguments, system)
@@ -141,7 +147,7 @@ fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) 
     }
     match missing_requirement(&schedule, arguments, system) {
         Some((_, reason)) => Err(Error::Argument(reason)),
-        None => Ok(Schedule { end: Some(end_at(limit)), ..schedule }),
+        None => Ok(Schedule { end: schedule.end.filter(|_| is_steered).or(Some(end_at(limit))), ..schedule }),
     }
 }
 
@@ -175,6 +181,12 @@ pub(super) fn unknown_role(
     Some(format!(
         "`{fault}` needs the leader, and `{name}` reports none, so the fault cannot take effect (hint: {hint}, or use a target such as `@one`)"
     ))
+}
+
+/// The time of a failover, by which the steps of situations are timed: `--interval` if the user gives it, or else the election timeout.
+fn failover(arguments: &RunArguments, system: &dyn System) -> Duration {
+    let is_given = flags::of(arguments).iter().any(|flag| flag.name == "interval");
+    arguments.election_timeout_of(system).filter(|_| !is_given).unwrap_or(arguments.interval.0)
 }
 
 /// The election timeout by which faults are timed so that they meet each other. `None` if they come only at random.

@@ -135,7 +135,14 @@ impl Plan {
     /// Whether the user has left the pace of the faults to the suite. Then they follow the time that a restart takes.
     pub(super) fn has_open_pace(&self) -> bool {
         let is_random = |list: &str| rafture_nemesis::schedule::timed::split(list).1.is_none();
-        self.arguments.faults.as_deref().is_some_and(is_random) && self.arguments.has_default_interval()
+        !self.is_steered()
+            && self.arguments.faults.as_deref().is_some_and(is_random)
+            && self.arguments.has_default_interval()
+    }
+
+    /// Whether it has situations or waits. Then it usually ends long before its time limit.
+    pub(crate) fn is_steered(&self) -> bool {
+        self.schedule.injected().count() < self.schedule.faults.len()
     }
 
     /// Whether its faults are those of a run without `--faults`. They are chosen again, so that the command of a run, which names them,

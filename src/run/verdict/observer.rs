@@ -28,6 +28,8 @@ const DIFFERENCES_MAX: usize = 5;
 pub(in crate::run) struct Observed<'a> {
     /// The folder of the run.
     pub(in crate::run) run: &'a Path,
+    /// A busy machine extends the limit for catching up beyond the end of the run. These sentences show such a node anyway.
+    pub(in crate::run) behind: &'a [String],
     pub(in crate::run) promises: Promises,
     /// How long the cluster is asked to move its leadership.
     pub(in crate::run) command_time: Duration,
@@ -56,8 +58,10 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<CheckerResult> {
         (Some(excuse), _) => because(Verdict::Harness, excuse),
         // A run that a violation has ended early says nothing about the status.
         (None, Some(gap)) if is_blind && evidence.healed_ns.is_some() => because(Verdict::Vacuous, gap),
-        (None, Some(gap)) => result(Verdict::Valid, json!({ REMARKS: [gap] })),
-        (None, None) => valid(),
+        (None, None) if observed.behind.is_empty() => valid(),
+        (None, gap) => {
+            result(Verdict::Valid, json!({ REMARKS: Vec::from_iter(gap.iter().chain(observed.behind)) }))
+        }
     };
     judged.details.extend(result(judged.verdict, json!(outcome)).details);
     judged.add_found(found);
@@ -233,6 +237,7 @@ mod tests {
         std::fs::write(folder.path().join(SAMPLES), String::from_iter((0..10).chain(190..200).map(line)))
             .expect("a file");
         let observed: &Observed<'_> = Box::leak(Box::new(Observed {
+            behind: &[],
             run: Box::leak(folder.path().into()),
             promises: Promises::default(),
             command_time: Duration::ZERO,

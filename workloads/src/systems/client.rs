@@ -176,7 +176,7 @@ impl<P: Protocol> RetryingClient<P> {
             if leader.is_none() {
                 sleep_until(last_start.min(Instant::now() + pause)).await;
                 if self.backs_off {
-                    pause = BACKOFF_MAX.min(pause * 3 / 2);
+                    pause = BACKOFF_MAX.min(pause * 2);
                 }
             }
         }

@@ -23,7 +23,8 @@ pub(super) fn received(text: impl FnOnce() -> String) {
 
 fn note(mark: char, text: impl FnOnce() -> String) {
     // An error says that nobody listens.
-    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("{mark} {}", shortened(&text(), LETTERS_MAX))));
+    let _ = LINES
+        .try_with(|lines| lines.borrow_mut().push(format!("{mark} {}", shortened(&text(), LETTERS_MAX))));
 }
 
 /// The result of `task`, and what it has sent and received.

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use rafture_nemesis::fault::steering::Situation;
+use rafture_reports::campaign::coverage::Coverage;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -11,9 +13,11 @@ use super::gate::Gate;
 use super::measure::Measured;
 use super::space::Settings;
 use super::tally::Key;
-use super::{Explorer, State, aim, draw};
+use super::weights::{MISSED_VISIT, TOUR_SHARE, TOUR_USUAL_SHARE};
+use super::{Explorer, State, aim, draw, random_faults, tour};
 use crate::batch::campaign::features;
 use crate::error::Error;
+use crate::run::KEEP_GOING;
 
 /// The shares of the night for earlier failures, for second tries, for shrinking, and for crash points that were never hit.
 const EARLIER_SHARE: f64 = 0.3;
@@ -23,6 +27,8 @@ const CRASH_POINT_SHARE: f64 = 0.12;
 /// A run is chosen by its worth among so many.
 const CANDIDATES: usize = 4;
 const DRAWS_MAX: usize = 300;
+/// After this many draws, a run with random faults takes the place of a tour.
+const TOUR_DRAWS_MAX: usize = 20;
 /// A run that would end more than this after the budget is drawn only if no shorter one is found.
 const OVERTIME: Duration = Duration::from_secs(20);
 
@@ -39,8 +45,10 @@ pub(super) struct Agenda {
     pub(super) unshrunk: BTreeMap<Key, (u64, usize)>,
     pub(super) shrinking: usize,
     pub(super) needs_canary: bool,
-    /// The runs that were drawn so far.
-    turn: usize,
+    /// Those that are possible.
+    pub(super) situations: Vec<Situation>,
+    /// How often this night has reached each of them. An attempt counts in part from its start on.
+    visits: BTreeMap<String, f64>,
     /// The time that second tries have taken, and how many of them had each kind of fault.
     pub(super) alone_s: f64,
     retried: BTreeMap<String, usize>,
@@ -69,6 +77,25 @@ pub(super) enum Task {
 }
 
 impl Agenda {
+    pub(super) fn note_visits(&mut self, run: &Coverage) {
+        for (name, visits) in &run.situations {
+            *self.visits.entry(name.clone()).or_default() += (1.0 - MISSED_VISIT) * visits.reached as f64;
+        }
+    }
+
+    /// The situations that were reached least come first.
+    fn wanted(&self) -> Vec<Situation> {
+        let (mut all, visits) =
+            (self.situations.clone(), |one: &Situation| self.visits.get(one.name).copied().unwrap_or(0.0));
+        all.sort_by(|one, other| visits(one).total_cmp(&visits(other)));
+        all
+    }
+
+    /// A night begins with each situation once, because its budget may be short.
+    fn has_unvisited(&self) -> bool {
+        self.situations.iter().any(|one| !self.visits.contains_key(one.name))
+    }
+
     /// One frequent failure may fill the queue, so the run with the least tried faults comes first.
     fn next_retry(&mut self) -> Option<Retry> {
         let kinds = |run: &Retry| {
@@ -102,7 +129,8 @@ impl Task {
 
 impl Explorer<'_> {
     pub(super) fn next_task(&self, random: &mut ChaCha8Rng) -> Result<Task, Error> {
-        let State { agenda, tally, measured, .. } = &mut *self.state();
+        let state = &mut *self.state();
+        let State { agenda, tally, measured, .. } = state;
         if std::mem::take(&mut agenda.needs_canary) {
             return Ok(Task::Canary);
         }
@@ -136,7 +164,8 @@ impl Explorer<'_> {
             agenda.shrinking += 1;
             return Ok(Task::Shrink(signature, cell));
         }
-        if random.random_bool(CRASH_POINT_SHARE)
+        if !agenda.has_unvisited()
+            && random.random_bool(CRASH_POINT_SHARE)
             && let Some((file, example)) = tally.next_file()
         {
             let settings = aim::at_file(&self.space, measured, &self.space.settings_of(&example), &file);
@@ -144,28 +173,52 @@ impl Explorer<'_> {
                 return Ok(Task::Run(settings));
             }
         }
+        self.draw(state, left, random).map(Task::Run)
+    }
+
+    /// Draws a few runs, and takes one of them by its worth. `left` is the rest of the budget.
+    fn draw(&self, state: &mut State, left: Duration, random: &mut ChaCha8Rng) -> Result<Settings, Error> {
+        let State { agenda, tally, measured, .. } = state;
+        let wanted = if agenda.has_unvisited() || random.random_bool(TOUR_SHARE) {
+            agenda.wanted()
+        } else {
+            Vec::new()
+        };
         let (mut candidates, mut refusal) = (Vec::new(), String::from("no cluster starts"));
         for number in 0..DRAWS_MAX {
-            // No run of this turn may be possible.
-            let turn = agenda.turn + number / (5 * CANDIDATES);
-            let settings =
-                draw::run(&self.space, measured, self.seed(random.random_range(1..=999_999_999)), turn);
-            match self.space.plan(&settings).map(|(plan, _)| (features::of_plan(&plan), plan.time_limit())) {
+            let seed = self.seed(random.random_range(1..=999_999_999));
+            let tour =
+                (number < TOUR_DRAWS_MAX).then(|| tour::run(&self.space, measured, seed, &wanted)).flatten();
+            let share = if tour.is_some() { TOUR_USUAL_SHARE } else { 1.0 };
+            let run = tour.unwrap_or_else(|| (random_faults::run(&self.space, measured, seed), Vec::new()));
+            match self
+                .space
+                .plan(&run.0)
+                .map(|(plan, _)| (features::of_plan(&plan), plan.time_limit().mul_f64(share)))
+            {
                 Ok((features, _)) if features.iter().any(|one| measured.refused.contains_key(one)) => {}
                 // At the end of the budget, a long run would only delay the verdict.
-                Ok((_, length)) if length > left + OVERTIME && number < DRAWS_MAX / 10 => {}
-                Ok((features, _)) => candidates.push((settings, tally.worth(&features))),
+                Ok((_, length)) if length > left + OVERTIME && number < 2 * TOUR_DRAWS_MAX => {}
+                Ok((features, _)) => candidates.push((run, tally.worth(&features))),
                 Err(error) => refusal = error.to_string(),
             }
             if candidates.len() == CANDIDATES {
                 break;
             }
         }
-        agenda.turn += 1;
         let chosen = candidates.choose_weighted(random, |(_, worth)| *worth);
-        let (settings, _) =
+        let ((settings, situations), _) =
             chosen.map_err(|_| Error::Argument(format!("the campaign leaves no run to draw: {refusal}")))?;
-        Ok(Task::Run(settings.clone()))
+        // The first one counts also if no run with it was possible, or it would stay the first.
+        for one in situations.iter().chain(wanted.first().filter(|first| !situations.contains(first))) {
+            *agenda.visits.entry(one.name.into()).or_default() += MISSED_VISIT;
+        }
+        // A run that ends at a well-known wrong answer would not test what comes after it.
+        Ok(if tally.has_frequent_wrong_answer() {
+            settings.clone().with(KEEP_GOING, true)
+        } else {
+            settings.clone()
+        })
     }
 
     /// Each seed belongs to one shard. Two runs with the same seed in the same second have one name, and could not be merged.
@@ -178,5 +231,25 @@ impl Explorer<'_> {
         let mut random = ChaCha8Rng::seed_from_u64(self.night.folder.seed(self.night.campaign));
         random.set_stream(self.shard.index(self.state().started) as u64);
         random
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rafture_nemesis::fault::steering::SITUATIONS;
+    use rafture_reports::campaign::coverage::Visits;
+
+    use super::*;
+
+    #[test]
+    fn the_situation_that_was_reached_least_comes_first() {
+        let (mut agenda, mut run) =
+            (Agenda { situations: SITUATIONS[..3].to_vec(), ..Agenda::default() }, Coverage::default());
+        for (one, reached) in SITUATIONS.iter().zip([2, 1]) {
+            run.situations.entry(one.name.into()).or_insert(Visits::none("")).reached = reached;
+        }
+        agenda.note_visits(&run);
+        assert!(agenda.has_unvisited());
+        assert_eq!(agenda.wanted(), [2, 1, 0].map(|place| SITUATIONS[place]));
     }
 }

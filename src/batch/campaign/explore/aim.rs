@@ -12,12 +12,15 @@ const OUTAGES: [&str; 7] = ["crash-point", "kill", "power-loss", "pause", "parti
 
 /// `example` has used the file. The same seed brings the same requests, and so the same files. The other faults bring the snapshots.
 pub(super) fn at_file(space: &Space, measured: &Measured, example: &Settings, file: &str) -> Settings {
-    let (mut faults, settings) = (example.faults(), example.clone().with("files", file));
+    let ((situations, mut faults), settings) =
+        (example.situations_and_faults(), example.clone().with("files", file));
     let shape = if faults.iter().any(|fault| fault.starts_with("crash-point:kill")) { ":kill" } else { "" };
     let sequence = Sequence::parse(example.get("faults").unwrap_or_default()).ok().flatten();
     let nodes = example.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(space.usual.nodes);
     let length_s = (4.0 * measured.failover_s).max(3.0);
-    let needs_its_faults = nodes > 1 && faults.iter().any(|fault| !OUTAGES.contains(&features::kind(fault)));
+    let needs_its_faults = nodes > 1
+        && situations.is_empty()
+        && faults.iter().any(|fault| !OUTAGES.contains(&features::kind(fault)));
     if sequence.is_none() && !needs_its_faults && space.has_fault("kill") {
         return with_restarts(settings, measured, nodes, shape, length_s);
     }

@@ -6,7 +6,8 @@
 //! | `measure` | the first runs, which give the pace |
 //! | `canary` | whether the set-up can see a lost write |
 //! | `ending` | which runs count, and which of their files stay |
-//! | `draw`, `sequence` | one run from a seed |
+//! | `draw`, `tour`, `random_faults` | one run from a seed: it visits situations, or has random faults |
+//! | `weights` | the random choices, each with its reason |
 //! | `aim` | a run for the crash points of one file |
 //! | `refusals` | settings and faults that the program lacks |
 //! | `tally` | what the runs so far have shown |
@@ -22,12 +23,14 @@ mod draw;
 mod ending;
 mod gate;
 mod measure;
+mod random_faults;
 mod refusals;
 mod retry;
-mod sequence;
 mod shrink;
 mod space;
 mod tally;
+mod tour;
+mod weights;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -149,6 +152,7 @@ impl Explorer<'_> {
         self.try_options()?;
 
         self.state().agenda.needs_canary = !self.has_own_canary();
+        self.state().agenda.situations = self.space.situations();
         let mut random = self.random();
         let tasks = std::iter::from_fn(|| {
             let task = (!self.is_over()).then(|| self.next_task(&mut random))?;
@@ -273,6 +277,7 @@ impl Explorer<'_> {
     fn learn(&self, state: &mut State, run: &StoredEntry) {
         let keys = self.keys(run);
         state.tally.add(run, &keys);
+        state.agenda.note_visits(&run.facts.reached);
         run.entry
             .obstacle()
             .into_iter()

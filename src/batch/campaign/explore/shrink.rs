@@ -7,8 +7,10 @@ use std::collections::BTreeSet;
 use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::failures::{POWER_LOSS, Shrunk};
 
+use super::draw::time;
 use super::gate::Gate;
 use super::space::{Settings, Space};
+use super::weights::TOUR_S;
 use super::{Explorer, Purpose};
 use crate::batch::campaign::features;
 use crate::error::Error;
@@ -83,10 +85,17 @@ impl Explorer<'_> {
 /// Runs with less than `run`, the largest steps first. Each has the name of its step.
 fn smaller(space: &Space, run: &Settings) -> Vec<(String, Settings)> {
     let (faults, options) = (run.faults(), space.changed_options(run));
+    let (situations, kinds) = run.situations_and_faults();
     let mut all = Vec::new();
     let mut add =
         |step: &str, settings: Settings| all.extend((settings != *run).then(|| (step.to_owned(), settings)));
-    add("faults", run.clone().without("files").with_faults(&[]));
+    // A situation repeats until the time limit, so it also gets more attempts in a shorter list.
+    for half in situations.chunks(situations.len().div_ceil(2).max(1)) {
+        add(&half.join(","), run.clone().with_faults(&[half, &kinds].concat()));
+    }
+    // The time limit of a tour is several times its length.
+    let calm = if situations.is_empty() { run.clone() } else { run.clone().with("time-limit", time(TOUR_S)) };
+    add("faults", calm.without("files").with_faults(&[]));
     // Fewer nodes make each further trial cheaper.
     let nodes = run.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(1);
     for fewer in [3, 1].into_iter().filter(|fewer| *fewer < nodes && space.sizes.contains(fewer)) {
@@ -97,7 +106,7 @@ fn smaller(space: &Space, run: &Settings) -> Vec<(String, Settings)> {
         add(&half, run.clone().with("workload", &half));
     }
     add("options", space.with_plain_options(run.clone()));
-    for fault in faults.iter().filter(|_| faults.len() > 1) {
+    for fault in kinds.iter().filter(|_| faults.len() > 1) {
         add(
             fault,
             run.clone().with_faults(&Vec::from_iter(faults.iter().copied().filter(|other| other != fault))),

@@ -1,9 +1,12 @@
 //! All runs that a night may make: what the system supports and guarantees, within what the campaign file fixes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rafture_checker::consistency::Consistency;
-use rafture_reports::campaign::coverage::Coverage;
+use rafture_nemesis::fault::FaultSpec;
+use rafture_nemesis::fault::steering::{SITUATIONS, Situation};
+use rafture_nemesis::schedule::steered::Tour;
+use rafture_reports::campaign::coverage::{Coverage, Visits};
 use rafture_reports::campaign::failures::{Example, POWER_LOSS};
 use rafture_workloads::systems::guarantees::{self, GivesUp, Guarantees};
 use rafture_workloads::systems::{Leadership, System, maelstrom};
@@ -76,6 +79,11 @@ impl Settings {
             .flat_map(|list| list.split(','))
             .filter(|fault| *fault != "none")
             .collect()
+    }
+
+    /// The situations in its list of faults, and the rest of that list.
+    pub(super) fn situations_and_faults(&self) -> (Vec<&str>, Vec<&str>) {
+        self.faults().into_iter().partition(|fault| fault.parse().is_ok_and(|spec: FaultSpec| spec.steers()))
     }
 
     pub(super) fn with_faults(self, faults: &[&str]) -> Settings {
@@ -189,6 +197,35 @@ impl Space {
             if fault == "crash-point" && is_avoided(fault) { "crash-point:kill" } else { fault }
         });
         Ok(all.filter(|fault| *fault != "none" && !is_avoided(fault)).map(Into::into).collect())
+    }
+
+    /// A situation chooses targets and strengths by itself. So it cannot use a fault for which the user has limited those.
+    pub(super) fn faults_for_situations(&self) -> Vec<FaultSpec> {
+        let avoided = self.system.avoided_faults();
+        let has_any_target = |fault: &&str| {
+            avoided.iter().all(|one| {
+                one != fault && !(one.contains('@') && features::kind(one) == features::kind(fault))
+            })
+        };
+        // Lossy links need the same network namespaces.
+        let clients = (self.has_fault("loss") && self.faults.contains(&"partition".into()))
+            .then_some("partition:clients");
+        let all = self.faults.iter().map(String::as_str).chain(clients).filter(has_any_target);
+        BTreeSet::from_iter(all)
+            .into_iter()
+            .filter_map(|fault| fault.parse().ok())
+            .filter(|spec: &FaultSpec| spec.target.is_none() && spec.strength.is_none() && !spec.steers())
+            .collect()
+    }
+
+    /// Those for which the night has the nodes and the faults.
+    pub(super) fn situations(&self) -> Vec<Situation> {
+        let (allowed, nodes) = (self.faults_for_situations(), self.sizes.iter().copied().max().unwrap_or(1));
+        let is_possible = |one: &Situation| {
+            Tour::new(&[&[one.spec()], &allowed[..]].concat(), nodes, self.usual.interval.0, 0)
+                .is_ok_and(|tour| tour.needs().is_ok())
+        };
+        SITUATIONS.iter().copied().filter(|one| !self.is_given("faults") && is_possible(one)).collect()
     }
 
     pub(super) fn has_fault(&self, kind: &str) -> bool {
@@ -319,6 +356,9 @@ impl Space {
         possible
             .faults
             .extend(self.faults.iter().map(|fault| (features::kind(fault).to_owned(), BTreeMap::new())));
+        possible
+            .situations
+            .extend(self.situations().iter().map(|one| (one.name.into(), Visits::none(one.what))));
         possible
     }
 }

@@ -6,6 +6,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::coverage::Coverage;
 use rafture_reports::campaign::failures::{Example, Features};
+use rafture_reports::results::violations::Kind;
 
 /// A failure with so many runs needs no further example.
 pub(super) const EXAMPLES: usize = 3;
@@ -13,6 +14,10 @@ pub(super) const EXAMPLES: usize = 3;
 const FREQUENT_SHARE: f64 = 0.25;
 /// No kind of run is given up entirely, because another bug may be behind the frequent one.
 const WORTH_MIN: f64 = 0.02;
+/// A run is chosen among only a few candidates. So a feature that wastes half of its runs must lose much more than half of its worth.
+const WORTH_POWER: i32 = 3;
+/// The worth of a run that has all the features of a frequent failure. It does not always fail, so it keeps a part.
+const REPETITION_WORTH: f64 = 0.3;
 /// Each feature begins as if it had so many average runs.
 const PRIOR_RUNS: f64 = 2.5;
 
@@ -27,6 +32,8 @@ pub(super) struct Tally {
     /// The number of its runs, and the features that all of them have.
     failures: BTreeMap<Key, (usize, Features)>,
     features: BTreeMap<String, Feature>,
+    /// The runs in which a client got a wrong answer.
+    wrong_answers: usize,
     /// By [`workload`]: its runs, and those of them that did not only repeat failures.
     workloads: BTreeMap<String, (f64, f64)>,
     /// Also of earlier nights.
@@ -76,9 +83,14 @@ impl Tally {
         self.failures.get(key).map_or(0, |(runs, _)| *runs)
     }
 
+    pub(super) fn has_frequent_wrong_answer(&self) -> bool {
+        self.wrong_answers >= EXAMPLES
+    }
+
     /// `keys` are the failures of the run.
     pub(super) fn add(&mut self, run: &StoredEntry, keys: &[Key]) {
         let features = &run.facts.example.features;
+        self.wrong_answers += usize::from(run.facts.symptoms.iter().any(|symptom| symptom.is(Kind::History)));
         let is_repetition = !keys.is_empty() && keys.iter().all(|key| self.runs_with(key) >= EXAMPLES);
         for key in keys {
             let (runs, common) = self.failures.entry(key.clone()).or_insert_with(|| (0, features.clone()));
@@ -151,7 +163,8 @@ impl Tally {
         };
         let mut frequent = self.failures.values().filter(|(runs, needs)| self.is_frequent(*runs, needs));
         let repeats = frequent.any(|(_, needs)| needs.is_subset(features) && needs.iter().any(is_avoidable));
-        (shares.fold(1.0, f64::min).powi(3) * if repeats { 0.3 } else { 1.0 }).max(WORTH_MIN)
+        (shares.fold(1.0, f64::min).powi(WORTH_POWER) * if repeats { REPETITION_WORTH } else { 1.0 })
+            .max(WORTH_MIN)
     }
 
     /// A rare failure also gets its examples in time. But it hides little, and other bugs are often near it.

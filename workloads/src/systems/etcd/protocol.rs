@@ -60,6 +60,8 @@ pub(super) struct GrpcProtocol {
     pub(super) watches_future: bool,
     /// Node numbers by member ids; empty until a node has listed its members.
     members: BTreeMap<u64, usize>,
+    /// The channels of nodes that have named another leader. During an election, a client asks them again and again.
+    followers: BTreeMap<usize, Channel>,
     /// The latest term in any response.
     term: u64,
 }
@@ -93,7 +95,10 @@ impl Protocol for GrpcProtocol {
             Some(previous) if previous.status_term == Some(self.term) => return Ok(previous),
             Some(previous) => (previous.channel, previous.watches, previous.future_watches),
             None => {
-                let channel = connect(self.layout.nodes[node].client).await.map_err(failed)?;
+                let channel = match self.followers.remove(&node) {
+                    Some(channel) => channel,
+                    None => connect(self.layout.nodes[node].client).await.map_err(failed)?,
+                };
                 (channel, BTreeMap::new(), BTreeMap::new())
             }
         };
@@ -107,6 +112,7 @@ impl Protocol for GrpcProtocol {
         self.note_term(status.header.as_ref());
         let leader = self.members.get(&status.leader).copied();
         if self.seeks_leader && leader.is_some_and(|leader| leader != node) {
+            self.followers.insert(node, channel);
             return Err(Refusal { reason: "another node leads".into(), leader });
         }
         Ok(Connection { channel, status_term: Some(self.term), watches, future_watches })
@@ -143,6 +149,7 @@ impl GrpcProtocol {
             seeks_leader,
             watches_future: false,
             members: BTreeMap::new(),
+            followers: BTreeMap::new(),
             term: 0,
         }
     }

@@ -76,9 +76,15 @@ impl NatsSampler {
 impl Sampler for NatsSampler {
     fn sample(&mut self) -> Boxed<'_, Result<Sample, String>> {
         Box::pin(async move {
-            let streams = self.pages.json("/jsz?streams=true").await?.unwrap_or_default();
-            let groups = self.pages.json(&format!("/raftz?acc={ACCOUNT}")).await?.unwrap_or_default();
-            sample(&self.name, &streams, groups)
+            let streams: Value = self.pages.json("/jsz?streams=true").await?.unwrap_or_default();
+            let groups = self.pages.json(&format!("/raftz?acc={ACCOUNT}")).await?;
+            // A node that starts has the stream before its group, and names itself as the leader meanwhile.
+            let is_starting =
+                groups.as_ref().is_some_and(|groups: &Groups| groups.values().all(BTreeMap::is_empty));
+            if is_starting && streams["meta_cluster"].is_object() {
+                return Err("its stream has no Raft group yet".into());
+            }
+            sample(&self.name, &streams, groups.unwrap_or_default())
         })
     }
 

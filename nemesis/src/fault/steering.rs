@@ -1,0 +1,125 @@
+//! Entries of a schedule that steer the faults around them, and do nothing to the cluster: `situation:NAME` and `wait:FACT`.
+//!
+//! They are written like faults, so commands, schedule files and shrinking need nothing else for them. They always have a shape. That
+//! tells them from a fault of a description with the name `wait` or `situation`.
+
+use super::{Fault, FaultKind, FaultSpec, Shape, Strength, Target};
+
+const SITUATION: FaultKind = FaultKind("situation");
+const WAIT: FaultKind = FaultKind("wait");
+const NEW_LEADER: Shape = Shape("new-leader");
+pub(super) const WRITES: Shape = Shape("writes");
+const RECOVERY: Shape = Shape("recovery");
+
+/// A state of a cluster in which a mistake in one of Raft's rules does harm.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Situation {
+    pub name: &'static str,
+    /// In the words of a maintainer.
+    pub what: &'static str,
+    /// The names of the rules that it tests, as in `docs/raft-rules.md`.
+    pub rules: &'static [&'static str],
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Steering {
+    Situation(Situation),
+    Wait(Fact),
+}
+
+/// What a schedule can wait for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fact {
+    NewLeader,
+    /// This many writes are acknowledged from now on.
+    Writes(u64),
+    /// All nodes that no fault affects follow one leader, and have a new entry of it.
+    Recovery,
+}
+
+macro_rules! situations {
+    ($($constant:ident $name:literal $what:literal $rules:expr;)*) => {
+        $(pub(crate) const $constant: Situation = Situation { name: $name, what: $what, rules: &$rules };)*
+        /// All situations. A night begins with them in this order, so those that lose data come first.
+        pub const SITUATIONS: &[Situation] = &[$($constant),*];
+    };
+}
+
+situations! {
+    OLD_LOG "old-log" "A candidate has a long log of an old term" ["leader-completeness"];
+    UNSYNCED "unsynced" "A node of the smallest majority crashes just after a commit" ["quorum", "persistent-state"];
+    OLD_LEADER "old-leader" "A deposed leader still gets requests" ["fresh-read", "check-quorum", "answer"];
+    FAR_BEHIND "far-behind" "A follower is so far behind that it may need a snapshot" ["state-machine-safety", "catch-up"];
+    FRESH_VOTE "fresh-vote" "A node crashes just after its vote" ["persistent-state", "election-safety"];
+    NEW_LEADER_WAITS "new-leader" "A new leader has not committed an entry yet" ["fresh-read", "own-term"];
+    CONFLICT "conflict" "An old leader must replace the end of its log" ["log-matching", "committed-immutable", "once"];
+    RESTART "restart" "All nodes restart from their disks" ["persistent-state", "once", "commit"];
+    SHORT_LOG "short-log" "A candidate lacks committed entries" ["leader-completeness"];
+    FIGURE_8 "figure-8" "Several leaders in a row fail before they commit, as in Figure 8 of the paper" ["own-term", "log-matching"];
+    MEMBERS_RESTART "members-restart" "Nodes restart after a membership change" ["members", "persistent-state"];
+    BROKEN_CATCH_UP "broken-catch-up" "A follower or its leader fails during a catch-up" ["catch-up", "persistent-state"];
+    SECOND_TERM "second-term" "A former leader leads again" ["match-index", "quorum", "fresh-read"];
+    RIVALS "rivals" "Several candidates compete for the same votes" ["election-safety"];
+    MEMBERS_MISSED "members-missed" "A follower learns a new membership late, perhaps from a snapshot" ["members"];
+    LATE_MESSAGES "late-messages" "Old messages arrive after newer ones" ["match-index", "fresh-read", "commit"];
+    TRANSFER "transfer" "A leadership transfer goes to a node that is behind or absent" ["leadership-transfer", "serves"];
+    MEMBERS_CHANGE "members-change" "A node fails during a membership change" ["members", "election-safety", "quorum"];
+    PARTIAL "partial-network" "A follower does not hear its leader, while the others do" ["pre-vote", "leader-stability", "majority"];
+    DISK_FAILS "disk-fails" "A write to the disk fails or is cut short" ["persistent-state", "serves"];
+}
+
+/// The kind with this name and its shapes, if it steers.
+pub(super) fn named(name: &str) -> Option<(FaultKind, Vec<Shape>)> {
+    kinds().into_iter().find(|(kind, _)| kind.0 == name)
+}
+
+pub(super) fn kinds() -> [(FaultKind, Vec<Shape>); 2] {
+    let situations = SITUATIONS.iter().map(|situation| Shape(situation.name));
+    [(SITUATION, situations.collect()), (WAIT, vec![NEW_LEADER, WRITES, RECOVERY])]
+}
+
+impl Situation {
+    /// Its entry in `--faults`.
+    pub fn spec(self) -> FaultSpec {
+        FaultSpec { shape: Some(Shape(self.name)), ..FaultSpec::of(SITUATION) }
+    }
+}
+
+impl FaultSpec {
+    pub(crate) fn steering(&self) -> Option<Steering> {
+        Some(match (self.kind, self.shape?, self.strength) {
+            (SITUATION, Shape(name), _) => {
+                Steering::Situation(*SITUATIONS.iter().find(|one| one.name == name)?)
+            }
+            (WAIT, NEW_LEADER, _) => Steering::Wait(Fact::NewLeader),
+            (WAIT, RECOVERY, _) => Steering::Wait(Fact::Recovery),
+            (WAIT, WRITES, Some(Strength::Operations(count))) => Steering::Wait(Fact::Writes(count)),
+            (WAIT, WRITES, _) => Steering::Wait(Fact::Writes(1)),
+            _ => return None,
+        })
+    }
+
+    /// Whether it is a situation or a wait.
+    #[doc(hidden)]
+    pub fn steers(&self) -> bool {
+        self.steering().is_some()
+    }
+
+    /// A situation or a wait leaves nothing to the seed.
+    pub(crate) fn as_steering(&self) -> Fault {
+        Fault { kind: self.kind, shape: self.shape, strength: self.strength, target: Target::All }
+    }
+}
+
+impl Fault {
+    /// Whether it is a situation or a wait.
+    #[doc(hidden)]
+    pub fn steers(&self) -> bool {
+        self.steering().is_some()
+    }
+
+    pub(crate) fn steering(&self) -> Option<Steering> {
+        FaultSpec { kind: self.kind, shape: self.shape, strength: self.strength, target: None }.steering()
+    }
+}

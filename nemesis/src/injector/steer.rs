@@ -1,0 +1,172 @@
+//! Steers a cluster into a situation: gives the nodes their parts, waits for facts, and notes whether each step has worked.
+
+use std::time::{Duration, Instant};
+
+use rand::SeedableRng;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::{Injector, InjectorError, POLL_INTERVAL};
+use crate::fault::steering::{Fact, Situation};
+use crate::fault::{NamedLink, NodeNumber, Simulated, Target};
+use crate::ledger::{LedgerLine, State};
+use crate::schedule::PlannedFault;
+
+/// How often a wait looks for its fact. The next fault must often come within one round trip.
+const FACT_INTERVAL: Duration = Duration::from_millis(5);
+/// A wait usually takes this share of its time limit. If no leader is known, a wait for the next one takes exactly that.
+const USUAL_SHARE: f64 = 0.35;
+
+/// One attempt to reach a situation.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Visit {
+    /// The name of the situation.
+    pub name: String,
+    /// When it began, since the start of the run.
+    pub time_ns: u64,
+    /// Whether the run has confirmed each of its steps.
+    pub reached: bool,
+    /// The first step that did not work.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
+}
+
+/// What the injector knows for steering.
+#[derive(Default)]
+pub(super) struct Stage {
+    /// The node that each of `n1`, `n2`, … means. It is empty outside of a situation.
+    parts: Vec<usize>,
+    /// The latest leader that was seen, with its term.
+    leader: Option<(usize, u64)>,
+    /// Whether a wait has just seen it win, so that the next fault need not ask for the leader.
+    is_just_elected: bool,
+    visits: Vec<Visit>,
+}
+
+impl Stage {
+    pub(super) fn is_in_situation(&self) -> bool {
+        !self.parts.is_empty()
+    }
+
+    /// A crash point gets less choosy towards the end of its fault. In a situation, that end comes early.
+    pub(super) fn usual_length(&self, planned: &PlannedFault) -> Duration {
+        let longest = Duration::from_millis(planned.lasts_ms);
+        if self.is_in_situation() { longest.mul_f64(USUAL_SHARE) } else { longest }
+    }
+
+    /// The real target of a fault.
+    pub(super) fn resolve(&mut self, target: Target) -> Target {
+        let elected = self.leader.filter(|_| std::mem::take(&mut self.is_just_elected));
+        let node =
+            |NodeNumber(part)| NodeNumber(self.parts.get(part - 1).map_or(part, |node: &usize| node + 1));
+        match (target, elected) {
+            (Target::Leader, Some((leader, _))) => Target::Node(NodeNumber(leader + 1)),
+            (Target::Node(part), _) => Target::Node(node(part)),
+            (Target::Link(NamedLink { from, to }), _) => {
+                Target::Link(NamedLink { from: from.map(node), to: to.map(node) })
+            }
+            _ => target,
+        }
+    }
+
+    /// A transfer to an absent node is meant to be declined. Where one must succeed, a wait for the new leader follows.
+    pub(super) fn note(&mut self, line: &LedgerLine) {
+        let is_transfer = line.fault.kind.simulated == Some(Simulated::Transfer) && !line.nodes.is_empty();
+        if matches!(line.state, State::Failed | State::Declined | State::Skipped) && !is_transfer {
+            self.miss(format!("`{}` had no effect", line.fault));
+        }
+    }
+
+    fn miss(&mut self, obstacle: String) {
+        if let Some(visit) = self.visits.last_mut().filter(|_| !self.parts.is_empty()) {
+            visit.obstacle.get_or_insert(obstacle);
+        }
+    }
+
+    /// Ends the situation. It is not complete if the run ends first.
+    pub(super) fn leave(&mut self, is_complete: bool) {
+        if !is_complete {
+            self.miss("the run ended".into());
+        }
+        self.visits.last_mut().into_iter().for_each(|visit| visit.reached = visit.obstacle.is_none());
+        (self.parts, self.is_just_elected) = (Vec::new(), false);
+    }
+}
+
+impl Injector<'_> {
+    /// The situations that the schedule has begun so far.
+    #[doc(hidden)]
+    pub fn visits(&self) -> &[Visit] {
+        &self.stage.visits
+    }
+
+    /// From now on, `n1` is the present leader. The seed orders the other nodes.
+    pub(super) async fn enter(&mut self, situation: Situation, seed: u64) {
+        let (leader, stage) = (self.context.admin.latest_leader().await, &mut self.stage);
+        (stage.parts, stage.leader) = (Vec::from_iter(0..self.context.cluster.len()), leader);
+        stage.parts.shuffle(&mut ChaCha8Rng::seed_from_u64(seed));
+        stage.parts.sort_by_key(|&node| leader.is_none_or(|(leader, _)| node != leader));
+        let obstacle = (leader.is_none() && stage.parts.len() > 1).then(|| "the leader was not known".into());
+        stage.visits.push(Visit {
+            name: situation.name.into(),
+            time_ns: self.clock.now(),
+            reached: false,
+            obstacle,
+        });
+    }
+
+    /// Waits for the fact of `planned`, but no longer than that lasts.
+    pub(super) async fn await_fact(
+        &mut self,
+        fact: Fact,
+        planned: &PlannedFault,
+        stop: &watch::Receiver<bool>,
+    ) -> Result<(), InjectorError> {
+        let (admin, limit) = (self.context.admin, Duration::from_millis(planned.lasts_ms));
+        if !self.stage.is_in_situation() && fact == Fact::NewLeader {
+            self.stage.leader = admin.latest_leader().await;
+        }
+        let is_blind = fact == Fact::NewLeader && self.stage.leader.is_none() && !admin.reports_leader();
+        let limit = if is_blind { limit.mul_f64(USUAL_SHARE) } else { limit };
+        let (began, mut watched, mut writes) = (Instant::now(), Instant::now(), admin.acknowledged_writes());
+        let mut is_met = false;
+        while !is_met && began.elapsed() < limit && !*stop.borrow() {
+            sleep(FACT_INTERVAL).await;
+            if watched.elapsed() >= POLL_INTERVAL {
+                self.watch_nodes().await?;
+                watched = Instant::now();
+            }
+            is_met = match fact {
+                Fact::NewLeader => {
+                    let new = admin.latest_leader().await.filter(|&leader| Some(leader) != self.stage.leader);
+                    self.stage.leader = new.or(self.stage.leader);
+                    new.is_some()
+                }
+                // These facts count from the end of a command, such as a membership change.
+                _ if !self.context.commands.is_empty() => {
+                    writes = admin.acknowledged_writes();
+                    false
+                }
+                Fact::Writes(count) => admin.acknowledged_writes() >= writes + count,
+                Fact::Recovery => {
+                    let until =
+                        Duration::from_nanos(self.clock.now()) + limit.saturating_sub(began.elapsed());
+                    self.await_recovery(until, stop).await?
+                }
+            };
+        }
+        self.stage.is_just_elected = is_met && fact == Fact::NewLeader;
+        if fact != Fact::NewLeader {
+            // An election meanwhile must not pass for the one that a later wait expects.
+            self.stage.leader = admin.latest_leader().await.or(self.stage.leader);
+        }
+        if !is_met && !*stop.borrow() {
+            self.stage.miss(format!("`{}` reached its time limit", planned.text()));
+        }
+        Ok(())
+    }
+}

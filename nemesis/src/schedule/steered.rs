@@ -1,0 +1,293 @@
+//! The schedule for a list such as `situation:old-log,situation:restart,partition,kill`. It visits the situations in turn, and uses only
+//! the other faults of the list for that.
+//!
+//! The seed ranks the sequences of a situation and the alternatives of each step, and the first possible one is taken. So a situation
+//! keeps its faults if shrinking removes other situations from the list, or faults that it does not use.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::catalogue::{ELECTION_MS, SEQUENCES, Sequence, Step, Wait};
+use super::phases::span;
+use super::timed::FAULTS_MAX;
+use super::{Anchor, PlannedFault, Schedule};
+use crate::fault::grudge::CLIENTS;
+use crate::fault::steering::{Fact, Situation, Steering};
+use crate::fault::{Fault, FaultSpec, NamedLink, NodeNumber, Requirement, Strength, Target};
+
+/// The checkers compare with the time before the first fault.
+const LEAD_MS: u64 = 500;
+/// A wait has time for this many failovers, because votes can split.
+const WAIT_FAILOVERS: u64 = 3;
+/// It also has time for a restart, or for TCP to retransmit after a partition.
+const WAIT_MS: u64 = 2000;
+/// A wait for writes expects at least 12 of them in a second.
+const WRITE_MS: u64 = 80;
+/// Delays grow with the time of a failover, but only by this factor. Otherwise each request would time out.
+const DELAY_SCALE_MAX: f64 = 4.0;
+/// How often the sequences with fixed times may be chosen. They miss their situation more often than those that wait for facts.
+const FIXED_SHARE: f64 = 0.25;
+
+/// The situations of a list, and the faults that they may use.
+pub struct Tour {
+    situations: Vec<Situation>,
+    allowed: Vec<FaultSpec>,
+    nodes: usize,
+    failover_ms: u64,
+    seed: u64,
+}
+
+impl Tour {
+    /// `failover` is the time that the cluster needs to replace a leader.
+    ///
+    /// # Errors
+    /// A line for the user, if the list has anything but situations and kinds of faults.
+    pub fn new(list: &[FaultSpec], nodes: usize, failover: Duration, seed: u64) -> Result<Tour, String> {
+        let (mut situations, mut allowed) = (Vec::new(), Vec::new());
+        for spec in list {
+            match spec.steering() {
+                Some(Steering::Situation(situation)) => situations.push(situation),
+                Some(Steering::Wait(_)) => {
+                    return Err(format!(
+                        "`{spec}` needs a sequence with times (hint: as in `kill@leader+0s..3s,{spec}+0s..3s`)"
+                    ));
+                }
+                None if spec.target.is_none() && spec.strength.is_none() => allowed.push(*spec),
+                None => {
+                    return Err(format!(
+                        "a situation chooses the target and the strength of `{spec}` (hint: `{}`)",
+                        spec.kind
+                    ));
+                }
+            }
+        }
+        let failover_ms = failover.as_millis().min(u32::MAX.into()) as u64;
+        Ok(Tour { situations, allowed, nodes, failover_ms, seed })
+    }
+
+    /// The longest time for one visit of each situation, and the faults that they use.
+    ///
+    /// # Errors
+    /// A line for the user, if a situation is not possible.
+    pub fn needs(&self) -> Result<(Duration, Vec<FaultSpec>), String> {
+        let visits = self.visits()?;
+        let is_used = |spec: &FaultSpec| visits.iter().flatten().any(|planned| allows(spec, &planned.fault));
+        let length_ms = LEAD_MS + visits.iter().map(|visit| end_ms(visit)).sum::<u64>();
+        Ok((Duration::from_millis(length_ms), self.allowed.iter().copied().filter(is_used).collect()))
+    }
+
+    /// As many visits as fit into `limit` if each wait takes its whole time.
+    ///
+    /// # Errors
+    /// A line for the user, if a situation is not possible or does not fit.
+    pub fn schedule(&self, limit: Duration) -> Result<Schedule, String> {
+        let (needed, limit_ms) = (self.needs()?.0, limit.as_millis() as u64);
+        if needed > limit {
+            return Err(format!(
+                "the situations may need more than {} (hint: --time-limit {}s)",
+                span(limit_ms),
+                needed.as_secs() + 1
+            ));
+        }
+        let (mut faults, mut at_ms, mut random) = (Vec::new(), LEAD_MS, ChaCha8Rng::seed_from_u64(self.seed));
+        for visit in self.visits()?.iter().cycle() {
+            if at_ms + end_ms(visit) > limit_ms {
+                break;
+            } else if faults.len() > FAULTS_MAX {
+                return Err(format!(
+                    "the run would have more than {FAULTS_MAX} faults (hint: a shorter --time-limit)"
+                ));
+            }
+            let (first, seed) = (faults.len(), random.random());
+            faults.extend(visit.iter().map(|planned| PlannedFault {
+                at_ms: at_ms + planned.at_ms,
+                seed,
+                ..planned.clone()
+            }));
+            // Another fault would free a node that is stuck, before the checkers have seen it.
+            faults[first].recovery_ms = Some(limit_ms);
+            at_ms += end_ms(visit);
+        }
+        Ok(Schedule { faults, end: Some(Anchor { at_ms, after: None }) }.in_order())
+    }
+
+    fn visits(&self) -> Result<Vec<Vec<PlannedFault>>, String> {
+        self.situations.iter().map(|&situation| self.visit(situation)).collect()
+    }
+
+    fn visit(&self, situation: Situation) -> Result<Vec<PlannedFault>, String> {
+        let mut own =
+            Vec::from_iter(SEQUENCES.iter().zip(0..).filter(|(sequence, _)| sequence.0 == situation));
+        let mut random = ChaCha8Rng::seed_from_u64(self.seed);
+        random.set_stream(1 + own[0].1);
+        own.shuffle(&mut random);
+        if !random.random_bool(FIXED_SHARE) {
+            own.sort_by_key(|(sequence, _)| !sequence.is_steered());
+        }
+        own.iter().find_map(|(sequence, _)| self.expand(sequence, random.clone())).ok_or_else(|| {
+            let steps = own.iter().flat_map(|(sequence, _)| sequence.1).flat_map(Step::alternatives).flatten();
+            let kinds = BTreeSet::from_iter(steps.filter(|spec| !spec.steers()).map(|spec| spec.kind.name));
+            let nodes = own.iter().map(|(sequence, _)| sequence.nodes_min()).min().unwrap_or_default();
+            let (spec, kinds) = (situation.spec(), Vec::from_iter(kinds).join(","));
+            format!("`{spec}` is not possible with these nodes and faults (hint: --nodes {nodes} --faults {spec},{kinds})")
+        })
+    }
+
+    /// The entries of one visit, with times from 0. Each wait moves all later times by its limit.
+    fn expand(&self, sequence: &Sequence, mut random: ChaCha8Rng) -> Option<Vec<PlannedFault>> {
+        let Sequence(situation, steps) = sequence;
+        // Only some systems report events.
+        if self.nodes < sequence.nodes_min() || steps.iter().any(|step| matches!(step.3, Wait::Event(_))) {
+            return None;
+        }
+        let scale = (self.failover_ms as f64 / ELECTION_MS as f64).max(1.0);
+        let chosen: Vec<_> =
+            steps.iter().map(|step| self.choose(step, scale, &mut random)).collect::<Option<_>>()?;
+        let waits_ms =
+            Vec::from_iter(chosen.iter().map(|fault| fault.map_or(0, |fault| self.wait_ms(&fault))));
+        // The right moment differs from system to system, so the times between the waits vary.
+        let stretch = scale * random.random_range(1.0..1.5);
+        let time = |ms: u64, steps_before: usize| {
+            (ms as f64 * stretch) as u64 + waits_ms[..steps_before].iter().sum::<u64>()
+        };
+        let mut faults = Vec::new();
+        for (number, (&Step(from_ms, to_ms, _, wait), fault)) in steps.iter().zip(chosen).enumerate() {
+            let Some(fault) = fault else { continue };
+            let at_ms = time(from_ms, number);
+            let end_ms = time(to_ms, steps.partition_point(|step| step.0 < to_ms).max(number + 1));
+            faults.extend(self.targets(sequence, &fault).into_iter().map(|target| PlannedFault {
+                recovery_ms: (wait == Wait::Recovery).then(|| self.usual_wait_ms()),
+                ..PlannedFault::at(0, at_ms, end_ms - at_ms, Fault { target, ..fault }, 0)
+            }));
+        }
+        let (length_ms, recovery) = (end_ms(&faults), "wait:recovery".parse::<FaultSpec>().expect("a wait"));
+        faults.insert(0, PlannedFault::at(0, 0, length_ms + 1, situation.spec().as_steering(), 0));
+        faults.push(PlannedFault::at(0, length_ms + 1, self.usual_wait_ms(), recovery.as_steering(), 0));
+        Some(faults)
+    }
+
+    /// `None` if the list allows no alternative of the step, and `Some(None)` if the step is left out.
+    #[expect(clippy::option_option, reason = "leaving a step out is one of its alternatives")]
+    fn choose(&self, step: &Step, scale: f64, random: &mut ChaCha8Rng) -> Option<Option<Fault>> {
+        let mut all =
+            Vec::from_iter(step.alternatives().map(|spec| Some(spec?.deck(self.nodes.max(3), random)[0])));
+        all.shuffle(random);
+        let is_possible = |fault: &Fault| {
+            let has_nodes = (fault.kind.nodes_min)(fault.shape) <= self.nodes;
+            fault.steers() || has_nodes && self.allowed.iter().any(|spec| allows(spec, fault))
+        };
+        let mut fault = all.into_iter().find(|fault| fault.iter().all(is_possible))?;
+        if let Some(Fault { strength: Some(Strength::Micros(micros)), .. }) = &mut fault {
+            *micros = (*micros as f64 / 1e3 * scale.min(DELAY_SCALE_MAX)) as u64 * 1000;
+        }
+        Some(fault)
+    }
+
+    /// In a sequence for three nodes, further nodes share the parts `n2` and `n3`. So any two parts are still a majority.
+    fn targets(&self, sequence: &Sequence, fault: &Fault) -> Vec<Target> {
+        let is_command =
+            (fault.kind.needs)(fault).iter().any(|need| matches!(need, Requirement::Commands(_)));
+        let group = |NodeNumber(part)| {
+            let is_single = part == 1 || is_command || sequence.nodes_min() > 3;
+            let last = if is_single { part } else { self.nodes - usize::from(self.nodes.is_multiple_of(2)) };
+            (part..=last).step_by(2).map(NodeNumber)
+        };
+        match fault.target {
+            Target::Node(part) => group(part).map(Target::Node).collect(),
+            Target::Link(NamedLink { from: Some(from), to: Some(to) }) => {
+                let link = |from, to| Target::Link(NamedLink { from: Some(from), to: Some(to) });
+                group(from).flat_map(|from| group(to).map(move |to| link(from, to))).collect()
+            }
+            target => vec![target],
+        }
+    }
+
+    fn usual_wait_ms(&self) -> u64 {
+        WAIT_MS + WAIT_FAILOVERS * self.failover_ms
+    }
+
+    /// The time limit of a wait, and 0 for a fault.
+    fn wait_ms(&self, fault: &Fault) -> u64 {
+        match fault.steering() {
+            Some(Steering::Wait(Fact::Writes(count))) => self.usual_wait_ms() + count * WRITE_MS,
+            Some(_) => self.usual_wait_ms(),
+            None => 0,
+        }
+    }
+}
+
+/// A kind allows all its shapes. Only `partition:clients` must be named, because it needs more of the machine.
+fn allows(spec: &FaultSpec, fault: &Fault) -> bool {
+    spec.kind == fault.kind
+        && (spec.shape == fault.shape || spec.shape.is_none() && fault.shape != Some(CLIENTS))
+}
+
+fn end_ms(faults: &[PlannedFault]) -> u64 {
+    faults.iter().map(PlannedFault::latest_end).max().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::parse;
+    use crate::fault::steering::SITUATIONS;
+    use crate::schedule::file::{Settings, read};
+    use crate::schedule::record;
+
+    const FAULTS: &str = "kill,pause,partition,partition:clients,power-loss,torn-write,slow-disk,transfer,membership,loss,delay,reset,snapshot,crash-point,hold";
+
+    fn tour(list: &str, nodes: usize, seed: u64) -> Result<Tour, String> {
+        Tour::new(&parse(list).map_err(|error| error.to_string())?, nodes, Duration::from_millis(300), seed)
+    }
+
+    /// The reader refuses faults that exclude each other.
+    #[test]
+    fn each_situation_can_be_recorded_and_read_again() {
+        for (situation, seed) in SITUATIONS.iter().flat_map(|one| (0..40).map(move |seed| (one.spec(), seed)))
+        {
+            let nodes = if situation.to_string().ends_with("missed") { 5 } else { 3 + seed as usize % 3 };
+            let tour = tour(&format!("{situation},{FAULTS}"), nodes, seed).expect("a list");
+            let schedule = tour.schedule(tour.needs().expect("it is possible").0).expect("it fits");
+            let again = read(&record::write(&schedule, ""), Settings::new(nodes, 1, Duration::from_secs(1)));
+            assert_eq!(
+                again.map(|file| file.schedule).map_err(|error| error.to_string()),
+                Ok(schedule.clone())
+            );
+            assert_eq!(serde_json::from_value::<Schedule>(serde_json::json!(schedule)).ok(), Some(schedule));
+        }
+    }
+
+    #[test]
+    fn a_situation_keeps_its_faults_in_a_shorter_list() {
+        for seed in 0..50 {
+            let long =
+                tour(&format!("situation:restart,situation:conflict,{FAULTS}"), 3, seed).expect("a list");
+            let mut short = tour(&format!("situation:conflict,{FAULTS}"), 3, seed).expect("a list");
+            short.allowed = short.needs().expect("it is possible").1;
+            assert!(short.allowed.len() < long.allowed.len());
+            assert_eq!(short.visits().expect("visits")[0], long.visits().expect("visits")[1], "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_list_is_refused_with_a_hint() {
+        for (list, nodes, message) in [
+            ("situation:old-lgo", 3, "hint: one of old-log, "),
+            ("situation:old-log", 3, "--faults situation:old-log,kill,partition,pause"),
+            ("situation:old-log,partition", 1, "--nodes 3"),
+            ("situation:old-log,kill@n1", 3, "(hint: `kill`)"),
+            ("situation:old-log@n1", 3, "unknown target"),
+            ("wait:recovery=3s", 3, "unknown strength"),
+            ("wait:recovery", 3, "needs a sequence with times"),
+            ("situation:old-log,partition", 3, "(hint: --time-limit "),
+        ] {
+            let error =
+                tour(list, nodes, 1).and_then(|tour| tour.schedule(Duration::from_secs(1))).expect_err(list);
+            assert!(error.contains(message), "{error}");
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The random choices of a night, each with its reason. In a table, each value has its weight.
+//!
+//! Measure a change with `rafture record regressions --nights`, and do not look at the regressions that are held out.
+
+pub(super) type Table<T> = &'static [(T, u32)];
+
+/// The share of the drawn runs that visit situations. The others have random faults, which find what nobody has thought of.
+pub(super) const TOUR_SHARE: f64 = 0.65;
+/// An attempt that does not reach its situation counts for this much. Otherwise a situation that cannot be reached would get all the time.
+pub(super) const MISSED_VISIT: f64 = 0.5;
+
+/// What differs between runs that visit situations and runs with random faults.
+pub(super) struct Profile {
+    /// The number of nodes. Each other size has the weight 1.
+    pub(super) nodes: Table<usize>,
+    /// A workload has the weight of its number of different requests, to this power.
+    pub(super) variety_power: u32,
+    /// How many workloads share the run.
+    pub(super) workloads: Table<usize>,
+    /// The chance of each option to differ from its plain value.
+    pub(super) option_share: Table<f64>,
+    /// The chance that a drawn option stays although it gives up durability.
+    pub(super) without_durability: f64,
+}
+
+pub(super) const TOUR: Profile = Profile {
+    // Three nodes are cheapest. Only five have a minority of two, and a majority while one node is away and another is replaced.
+    nodes: &[(3, 70), (5, 24), (1, 4)],
+    // A situation tests Raft more than the kinds of requests.
+    variety_power: 1,
+    // A stale read needs a write and a read of the same key within a moment, so the rate must not be spread too thin.
+    workloads: &[(2, 4), (4, 1)],
+    // A situation is short, so it needs the thresholds that make snapshots and compactions frequent.
+    option_share: &[(0.9, 4), (0.3, 1)],
+    // Without syncs, a power loss is unfair, and a slow disk delays nothing.
+    without_durability: 0.0,
+};
+
+pub(super) const RANDOM: Profile = Profile {
+    // A single node is cheap, and often has code of its own.
+    nodes: &[(3, 45), (1, 35), (5, 16)],
+    // Bugs lie between two kinds of requests, so a workload counts by its pairs.
+    variety_power: 2,
+    // Few runs reach a rare state, so each should ask much of it.
+    workloads: &[(1, 1), (4, 1), (6, 2)],
+    // One option can hide the bug of another, so runs have few or many of them.
+    option_share: &[(0.2, 1), (0.6, 1), (0.9, 1)],
+    // Such runs are quick, but can have no power loss.
+    without_durability: 0.25,
+};
+
+/// The chance of the shortest safe election timeout. It gives more elections, but users run the usual one.
+pub(super) const SHORT_ELECTIONS: f64 = 0.7;
+/// Servers demand a heartbeat of at most this fraction of the election timeout.
+pub(super) const HEARTBEATS_PER_TIMEOUT: u64 = 5;
+/// The timeout of the clients, as a multiple of the usual one. A patient client sees what a node answers after a fault.
+pub(super) const PATIENCE: Table<Option<f64>> = &[(None, 3), (Some(2.0), 1), (Some(4.0), 1)];
+/// With one client, the last write before a crash is known. Many clients make batches.
+pub(super) const CLIENTS_PER_NODE: Table<usize> = &[(1, 1), (4, 1), (12, 1)];
+
+/// The operations of a tour in the time of one failover. A few dozen meet each short state, and more only take CPU time from other clusters.
+pub(super) const OPERATIONS_PER_FAILOVER: Table<f64> = &[(15.0, 3), (30.0, 3), (60.0, 1)];
+/// With slow elections, a tour still needs this rate, because the states after an election are as short as anywhere.
+pub(super) const TOUR_RATE_MIN: f64 = 40.0;
+/// A saturated system works in batches, so this share of its capacity can already take most of its CPU time.
+pub(super) const TOUR_LOAD_MAX: f64 = 0.3;
+/// A tour takes about this long, so that its start and its checks are a small part. Much longer ones are slow to shrink.
+pub(super) const TOUR_S: f64 = 16.0;
+/// A tour usually takes this share of its time limit, because its waits end early.
+pub(super) const TOUR_USUAL_SHARE: f64 = 0.25;
+
+/// The rate of a run with random faults.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Load {
+    /// Later writes repair many mistakes, so some runs have only this many operations a second.
+    Idle(f64),
+    /// A share of the capacity. Low rates leave room for more clusters, and so for more faults.
+    Share(f64),
+    /// Queues fill up only under a closed loop.
+    Saturated,
+}
+
+pub(super) const LOADS: Table<Load> = &[
+    (Load::Idle(4.0), 1),
+    (Load::Idle(8.0), 1),
+    (Load::Share(0.03), 7),
+    (Load::Share(0.06), 7),
+    (Load::Share(0.12), 4),
+    (Load::Share(0.3), 2),
+    (Load::Saturated, 2),
+];
+/// With fewer operations a second, a workload may never succeed with one of its requests in a short run.
+pub(super) const WORKLOAD_RATE_MIN: f64 = 20.0;
+
+/// The number of kinds of faults in a run. With few kinds, each of them comes often.
+pub(super) const KINDS: Table<usize> = &[(0, 1), (1, 4), (2, 5), (3, 3), (4, 1)];
+/// The chance of a long run with all frequent kinds. Some bugs need a cluster with a past.
+pub(super) const LONG_RUN: f64 = 0.04;
+/// The chance that targets and pace are left to the run. Only then does it add faults at critical moments.
+pub(super) const OPEN_FAULTS: f64 = 0.3;
+/// The chance that the length of a fault is left to the run, which varies it.
+pub(super) const OPEN_LENGTH: f64 = 0.3;
+/// The time between two faults, in recovery times. With 1, the next fault often meets the recovery.
+pub(super) const INTERVALS: Table<f64> = &[(1.0, 1), (2.0, 1), (3.0, 1)];
+/// The least length of a run in seconds. Short runs try more settings, and long ones collect more data.
+pub(super) const LENGTHS_S: Table<f64> = &[(6.0, 1), (10.0, 1), (16.0, 1)];
+/// An idle run is this many times as long, so that each kind of operation succeeds.
+pub(super) const IDLE_STRETCH: f64 = 2.5;
+/// The time after the last fault, in failovers. A node that is stuck shows only in a long time without faults.
+pub(super) const RECOVERY_TIMES: Table<f64> = &[(1.0, 3), (6.0, 1)];
+
+/// How a kind of fault is drawn.
+pub(super) struct Kind {
+    pub(super) weight: u32,
+    /// A smaller cluster does not get it.
+    pub(super) nodes_min: usize,
+    /// `""` leaves the shape to the run. A kind without shapes here also gets no length and no target.
+    pub(super) shapes: Table<&'static str>,
+    /// In failovers: some end before an election, and some after several.
+    pub(super) lengths: Table<f64>,
+}
+
+pub(super) fn kind(name: &str) -> Kind {
+    const PLAIN: Kind = Kind { weight: 2, nodes_min: 1, shapes: &[], lengths: &[] };
+    const AIMED: Kind = Kind { shapes: &[("", 1)], ..PLAIN };
+    match name {
+        // Each crash tries another point, and a server has hundreds.
+        "crash-point" => {
+            Kind { weight: 5, shapes: &[("", 1), (":kill", 1)], lengths: &[(3.0, 1), (6.0, 1)], ..PLAIN }
+        }
+        // Restarts and elections run most of the code for recovery.
+        "kill" => Kind {
+            weight: 4,
+            shapes: &[("", 3), (":gentle", 1)],
+            lengths: &[(0.2, 2), (2.0, 1), (6.0, 1)],
+            ..PLAIN
+        },
+        "power-loss" => Kind { weight: 4, lengths: &[(0.2, 1), (2.0, 1)], ..AIMED },
+        "pause" => Kind { weight: 3, lengths: &[(0.5, 1), (1.5, 1), (4.0, 1)], ..AIMED },
+        "partition" => Kind {
+            weight: 4,
+            nodes_min: 2,
+            shapes: &[("", 1), (":isolate", 2)],
+            lengths: &[(0.5, 1), (2.0, 1), (4.0, 1), (10.0, 1)],
+        },
+        "slow-disk" => Kind { shapes: &[("", 2), (":hang", 1), (":stall", 1)], ..PLAIN },
+        "torn-write" => AIMED,
+        // TCP hides most of these from the server.
+        "delay" | "loss" => Kind { weight: 1, nodes_min: 2, ..AIMED },
+        "reorder" | "duplicate" | "reset" => Kind { weight: 1, nodes_min: 2, ..PLAIN },
+        "hold" | "transfer" | "membership" | "wipe" | "swap-addresses" => Kind { nodes_min: 3, ..PLAIN },
+        _ => PLAIN,
+    }
+}
+
+/// Leader and follower run different code. `""` leaves the target to the run.
+pub(super) const TARGETS: Table<&str> = &[("", 1), ("@leader", 2), ("@follower", 2), ("@all", 1)];
+pub(super) const TARGETS_WITHOUT_ROLES: Table<&str> = &[("", 1), ("@one", 1), ("@all", 1)];

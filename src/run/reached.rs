@@ -1,0 +1,40 @@
+//! The crash points and situations that a run has reached, in its results.
+
+use rafture_nemesis::disk::CrashPoint;
+use rafture_nemesis::injector::Visit;
+use rafture_reports::counted;
+use rafture_reports::results::{CRASH_POINTS, CheckerResult, REMARKS, SITUATIONS};
+use serde_json::json;
+
+/// Adds the list to the result of the checker `faults`, with a sentence for the summary.
+pub(super) fn add_crash_points(points: &[CrashPoint], faults: &mut CheckerResult) {
+    let hits = || points.iter().map(|point| point.hit_before + point.hit_after);
+    let remark = format!(
+        "{} of {} were hit, with {} in all",
+        hits().filter(|&hits| hits > 0).count(),
+        counted(points.len() as u64, "crash point"),
+        counted(hits().sum(), "kill")
+    );
+    faults.details.insert(CRASH_POINTS.into(), json!(points));
+    add_remark(remark, faults);
+}
+
+/// The same for the attempts to reach a situation.
+pub(super) fn add_situations(visits: &[Visit], faults: &mut CheckerResult) {
+    let Some(last) = visits.last() else { return };
+    let remark = format!(
+        "the run reached its situation in {} of {}; the last one was `{}`, from {:.1} s on",
+        visits.iter().filter(|visit| visit.reached).count(),
+        counted(visits.len() as u64, "attempt"),
+        last.name,
+        last.time_ns as f64 / 1e9
+    );
+    faults.details.insert(SITUATIONS.into(), json!(visits));
+    add_remark(remark, faults);
+}
+
+fn add_remark(remark: String, faults: &mut CheckerResult) {
+    if let Some(remarks) = faults.details.entry(REMARKS).or_insert(json!([])).as_array_mut() {
+        remarks.push(remark.into());
+    }
+}
