@@ -111,6 +111,6 @@ node.command = ["mariadbd", "--no-defaults", "--user=root", "--datadir={folder}"
 #[test]
 fn a_description_can_make_an_error_of_resp_unknown() {
     let bare = include_str!("../../examples/rafture-bare.toml");
-    check(bare, 0, &["refused with `MOVED"]);
+    check(bare, 0, &["refused with `another node leads`"]);
     check(&format!("resp.unknown = ['MOVED']\n{bare}"), 0, &["write at", " info: ", "MOVED"]);
 }
