@@ -16,7 +16,6 @@ use super::{Explorer, Made, Purpose};
 use crate::duration::Span;
 use crate::error::Error;
 use crate::run::RunArguments;
-use crate::workers::NO_PANIC;
 
 /// Below this election timeout, the scheduler of a shared machine decides the elections.
 const ELECTION_MS_MIN: u64 = 100;
@@ -24,8 +23,6 @@ const ELECTION_MS_MIN: u64 = 100;
 const WARM_UP: &str = "15s";
 /// The capacity is sought up to this multiple of the described rate.
 const RATE_FACTOR: f64 = 8.0;
-/// A cluster in Go or Rust starts and stops in a second or two, and one on a JVM takes longer than this.
-const SLOW_OVERHEAD_S: f64 = 4.0;
 /// Nodes compete if one of them waits for a CPU for this share of a run. Restarts give about 0.9 on a JVM, and under 0.5 in Go.
 const BUSY_WAIT_SHARE: f64 = 0.7;
 
@@ -52,13 +49,12 @@ pub(super) struct Measured {
 impl Measured {
     /// A cluster that starts slowly, as on a JVM, can keep several cores busy meanwhile.
     pub(super) fn starts_slowly(&self) -> bool {
-        self.overhead_s >= SLOW_OVERHEAD_S
-            || self.has_busy_restarts && self.restart_s > SLOW_START.as_secs_f64()
+        self.overhead_s >= 4.0 || self.has_busy_restarts && self.restart_s > SLOW_START.as_secs_f64()
     }
 }
 
 impl Explorer<'_> {
-    /// These runs come before all others, and are the same in each night. So their figures can be compared.
+    /// These runs are alone on the machine, and the same in each night. So their figures can be compared.
     /// `None` if the system does not work without faults.
     pub(super) fn measure(&self) -> Result<Option<Measured>, Error> {
         let (space, usual) = (&self.space, &self.space.usual);
@@ -69,19 +65,11 @@ impl Explorer<'_> {
         let stated = space.system.election_timeout(usual.election_timeout.high);
         let election_s = stated.map_or(1.0, |longest| longest.as_secs_f64());
         let (leader, pause_s) = (if space.knows_leader() { "leader" } else { "one" }, 2.0 * election_s);
-        let failover = || self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s, 0.0);
+        let (failover_s, _) =
+            self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s, 0.0)?;
         // With slow elections, clients get through only after this short run, so they need time then.
         let (interval_s, after_s) = ((3.0 * election_s).min(6.0), (3.0 * election_s - 6.0).min(15.0));
-        let restart = || self.outage_s("kill", "=200ms@all", interval_s, after_s);
-        // Both have a light load. They disturb each other only if a start takes much CPU time.
-        let is_light = self.night.runner.jobs > 1
-            && overhead_s(&first) < SLOW_OVERHEAD_S
-            && space.system.client_command().is_empty();
-        let (failover, restart) = std::thread::scope(|scope| {
-            let beside = is_light.then(|| scope.spawn(restart));
-            (failover(), beside.map_or_else(restart, |thread| thread.join().expect(NO_PANIC)))
-        });
-        let ((failover_s, _), (restart_s, has_busy_restarts)) = (failover?, restart?);
+        let (restart_s, has_busy_restarts) = self.outage_s("kill", "=200ms@all", interval_s, after_s)?;
         let results = self.fastest(first, described)?;
         let slowest_ms = results.latency.values().map(|latency| latency.p99_ms).fold(0.0, f64::max);
         let (safe_ms, default) =
@@ -99,7 +87,7 @@ impl Explorer<'_> {
             Some((format!("workload={name}"), guarantees::too_old(results.version.as_ref()?, name)?))
         };
         let mut measured = Measured {
-            overhead_s: overhead_s(&results),
+            overhead_s: (results.seconds - results.time_limit_s - 1.0).max(0.0),
             capacity: results.throughput.max(10.0),
             failover_s: failover_s.unwrap_or(election_s).clamp(0.5 * election_s, pause_s).max(0.3),
             restart_s: restart_s.unwrap_or(election_s),
@@ -200,11 +188,6 @@ impl Explorer<'_> {
         let waited = machine.and_then(|machine| machine.details.get("node_cpu_wait")?.as_f64());
         self.count(made).map(|()| (outage_ms.map(|ms| ms / 1e3), waited > Some(BUSY_WAIT_SHARE)))
     }
-}
-
-/// The time of a plain run without its load, and without its second for the recovery.
-fn overhead_s(results: &Results) -> f64 {
-    (results.seconds - results.time_limit_s - 1.0).max(0.0)
 }
 
 /// A slow system gets two faults, and the end of the run cuts the second one short. So the lower median would miss the failover.
