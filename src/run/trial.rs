@@ -11,7 +11,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clock::RunClock;
 use rafture_reports::text_drawing::plain;
 use rafture_workloads::systems::described::operator::{self, Operator};
-use rafture_workloads::systems::described::trial::{Finding, Trial};
+use rafture_workloads::systems::described::trial::{Finding, HEARD_TIME, Trial};
 use rafture_workloads::systems::{self, AdminCommand, Layout, Leadership, System};
 use tokio::time::sleep;
 
@@ -294,6 +294,7 @@ impl Examination<'_> {
         if !is_removed {
             return Ok(());
         }
+        self.trial.members(layout, node).await.into_iter().for_each(|finding| self.show(finding));
         // The fault repeats the command before it adds the node, because it may not have seen the first answer.
         let mut again = self.trial.command(layout, AdminCommand::Remove, node).await;
         again.part += " again";
@@ -329,13 +330,17 @@ async fn answers_again(
             Some(mut sampler) => tokio::time::timeout(STATUS_TIMEOUT, sampler.sample())
                 .await
                 .map_or_else(|_| Err(silent()), |sample| sample.map(drop)),
+            // Without a status, an answer of the old process to a client would still count.
+            None if system.leadership() == Leadership::Inferred && began.elapsed() < HEARD_TIME => {
+                Err(silent())
+            }
             None => system.status(place, STATUS_TIMEOUT).await.map(drop).ok_or_else(silent),
         };
         cluster.cluster.notice_crashes();
         if let Some(end) = cluster.cluster.unexpected_end() {
             break Err(end.to_owned());
         } else if answer.is_ok() && unfinished_steps().is_none() {
-            break Ok(format!("it answers after {:.1?}", began.elapsed()));
+            break Ok(format!("it answers within {:.1?}", began.elapsed()));
         } else if began.elapsed() > system.start_timeout() {
             let late = || {
                 format!(

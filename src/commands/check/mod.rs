@@ -458,11 +458,12 @@ fn text(file: &Path, answer: &Answer, elapsed: Duration) -> String {
     let initial = initial.unwrap_or_default();
     let scope = outcome.scope.as_ref().map(|scope| format!(" (only {scope})")).unwrap_or_default();
     let mut text = format!(
-        "{}: {} ({} operations on {} keys, {}{initial}, {}{scope}, {}, {elapsed:.2?})\n",
+        "{}: {} ({} operations on {} key{}, {}{initial}, {}{scope}, {}, {elapsed:.2?})\n",
         shown(file),
         outcome.verdict,
         outcome.operations,
         outcome.keys,
+        if outcome.keys == 1 { "" } else { "s" },
         outcome.model,
         outcome.consistency,
         outcome.engine,

@@ -134,7 +134,8 @@ fn seen(outcome: &Outcome) -> String {
         .iter()
         .rev()
         .map(|(percent, names)| format!("; {percent} % of the run for {}", names.join(", ")));
-    shares.fold(counted(outcome.samples.values().sum(), "sample"), |text, share| text + &share)
+    let nothing = if outcome.checked.is_empty() { "; no rule was checked" } else { "" };
+    shares.fold(counted(outcome.samples.values().sum(), "sample") + nothing, |text, share| text + &share)
 }
 
 fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstances {

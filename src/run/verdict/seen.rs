@@ -2,7 +2,7 @@
 
 use rafture_reports::counted;
 use rafture_reports::measure::operation_counts;
-use rafture_reports::results::CheckerResult;
+use rafture_reports::results::{CheckerResult, SHORTFALL};
 use serde_json::Value;
 
 use super::{Checkers, Evidence, INVARIANTS, SEEN};
@@ -22,6 +22,7 @@ fn words(name: &str, checker: &CheckerResult, evidence: &Evidence<'_>) -> Option
     let seconds = |ns: u64| format!("{:.1} s", ns as f64 / 1e9);
     let (end_ns, faults) = (evidence.history.last_event_ns(), evidence.faults);
     Some(match name {
+        "load" if checker.details.contains_key(SHORTFALL) => checker.details[SHORTFALL].as_str()?.to_owned(),
         "operations" | "availability" | "load" => {
             let counts = operation_counts(evidence.history);
             let (ok, invoked) =

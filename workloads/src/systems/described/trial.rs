@@ -10,6 +10,8 @@ use rafture_checker::samples::Promise;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+#[doc(hidden)]
+pub use super::clients::inferred_leader::HEARD_TIME;
 use super::file::status::StatusDescription;
 use super::operator::{DescribedFault, FaultStep, Operator};
 use super::plan::Clients;
@@ -208,12 +210,48 @@ impl Trial {
         let attempt = async || match &mut sampler {
             Some(sampler) => sampler.sample().await.map(|sample| json!(sample).to_string()),
             None => match self.0.health.ask(place).await? {
-                _ if self.0.leadership() == Leadership::Inferred => Ok("it is ready".into()),
+                _ if self.0.leadership() == Leadership::Inferred => {
+                    Ok("it can be reached; the description does not say who leads".into())
+                }
                 (status, _) if status.leads => Ok("it leads".into()),
                 (_, why) => Ok(why.unwrap_or_else(|| "it does not lead".into())),
             },
         };
         Finding::of(format!("status of {}", place.name), attempt).await
+    }
+
+    /// Whether the other nodes name the same members after `removed` has left. `None` if the status has no members.
+    #[doc(hidden)]
+    pub async fn members(&self, layout: &Arc<Layout>, removed: usize) -> Option<Finding> {
+        self.0.plan.file.status.as_ref().filter(|status| {
+            status.parts().contains(&"members") && self.0.plan.file.promises.has(Promise::Members)
+        })?;
+        let attempt = async || {
+            let mut lists = Vec::new();
+            for node in (0..layout.nodes.len()).filter(|&node| node != removed) {
+                if let Some(mut members) = self
+                    .0
+                    .sampler(Arc::clone(layout), node)
+                    .ok_or("there is no status")?
+                    .sample()
+                    .await?
+                    .members
+                {
+                    members.sort();
+                    lists.push((&layout.nodes[node].name, members.join(", ")));
+                }
+            }
+            let all = Vec::from_iter(lists.iter().map(|(node, members)| format!("{node} names {members}")))
+                .join("; ");
+            match lists.windows(2).all(|two| two[0].1 == two[1].1) {
+                true if lists.is_empty() => Ok("no node names them at the moment".into()),
+                true => Ok(all),
+                false => Err(format!(
+                    "the nodes disagree after the removal: {all} (hint: if `members` in `[status]` is right, this is a bug)"
+                )),
+            }
+        };
+        Some(Finding { transcript: Vec::new(), ..Finding::of("members", attempt).await })
     }
 
     /// Sends a command about a node until the cluster accepts it, as a fault does.

@@ -122,7 +122,13 @@ impl ExecProtocol {
 
     async fn attempt(&mut self, node: usize, operation: &Operation, body: &Value) -> Attempt {
         match self.exchange(node, body.clone()).await {
-            Ok(answer) => extensions::interpret(operation, body, &answer),
+            Ok(answer) => match extensions::interpret(operation, body, &answer) {
+                Attempt::Refused(refusal) if self.plan.file.one_process => {
+                    let leader = named_node(answer["text"].as_str().unwrap_or_default(), node, &self.layout);
+                    Attempt::Refused(Refusal { leader, ..refusal })
+                }
+                other => other,
+            },
             Err(error) if error.kind() == ErrorKind::InvalidData => {
                 outcome::misfit(error, "each line must be a message")
             }
@@ -188,5 +194,46 @@ impl Protocol for ExecProtocol {
         }
         // The checker judges the second response. An error there does not undo the first.
         Some(self.attempt(*node, operation, &body).await).filter(is_ok).unwrap_or(first)
+    }
+}
+
+/// The only node besides `asked` whose name or address is in the text of a refusal. It decides only where the client tries next.
+fn named_node(text: &str, asked: usize, layout: &Layout) -> Option<usize> {
+    let has = |name: &String| {
+        text.match_indices(name).any(|(at, _)| {
+            !text[..at].ends_with(char::is_alphanumeric)
+                && !text[at + name.len()..].starts_with(char::is_alphanumeric)
+        })
+    };
+    let mut named = layout.nodes.iter().enumerate().filter(|&(number, node)| {
+        number != asked && [node.name.clone(), node.client.to_string(), node.peer.to_string()].iter().any(has)
+    });
+    named.next().filter(|_| named.next().is_none()).map(|(number, _)| number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::systems::NodeLayout;
+
+    #[test]
+    fn a_refusal_can_name_the_leader() {
+        let node = |number: u8| NodeLayout {
+            name: format!("n{number}"),
+            client: ([10, 0, 0, number], 7000).into(),
+            peer: ([10, 0, 0, number], 7001).into(),
+            peers: Vec::new(),
+            folder: PathBuf::new(),
+        };
+        let layout = Layout { nodes: (1..=3).map(node).collect() };
+        for (text, leader) in [
+            ("-MOVED 0 10.0.0.3:7000", Some(2)),
+            ("n1 is not the leader, try n2.", Some(1)),
+            ("leader=10.0.0.2:7001", Some(1)),
+            ("no leader among n2, n3", None),
+            ("session2 at n21", None),
+        ] {
+            assert_eq!(named_node(text, 0, &layout), leader, "{text}");
+        }
     }
 }

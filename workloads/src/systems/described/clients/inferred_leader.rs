@@ -11,7 +11,7 @@ use crate::systems::Status;
 use crate::systems::client::{Attempt, Protocol, Refusal};
 
 /// A node that has answered a client counts as ready for this long.
-const HEARD_TIME: Duration = Duration::from_millis(300);
+pub const HEARD_TIME: Duration = Duration::from_millis(300);
 
 /// What clients have seen of each node. Clones share it.
 #[derive(Default, Clone)]
