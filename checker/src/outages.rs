@@ -74,7 +74,7 @@ impl Service<'_> {
         let faults = self.affected(end_ns);
         let all = liveness::stalls(&completions(self.all_attempts()), &faults, self.nodes, limit, end_ns);
         if all.is_empty() {
-            return self.stalls_of_kinds(&faults, limit, end_ns);
+            return self.stalls_of_kinds(&faults, limit, end_ns, &self.slowed());
         }
         all.iter().map(|stall| Outage::of(stall, "operation")).collect()
     }
@@ -92,7 +92,7 @@ impl Service<'_> {
 
     /// The same outages with their times.
     pub fn failovers(&self, limit: Duration) -> Vec<Outage> {
-        self.stalls_of_kinds(&self.slowed(), limit, self.end_ns)
+        self.stalls_of_kinds(&self.slowed(), limit, self.end_ns, &[])
     }
 
     /// For how long a majority was healthy before `end_ns`. Only then an outage can be a violation.
@@ -154,11 +154,21 @@ impl Service<'_> {
 
     /// The outages of each kind of operation. A system that answers reads may still refuse all writes. If there are none, the outages of
     /// all kinds together: clients that wait for their timeouts try each kind only a few times.
-    fn stalls_of_kinds(&self, faults: &[AffectedSpan], limit: Duration, end_ns: u64) -> Vec<Outage> {
+    ///
+    /// With many faults, no kind usually succeeds. So it is enough if a kind has usually succeeded outside of the `excused` times.
+    fn stalls_of_kinds(
+        &self,
+        faults: &[AffectedSpan],
+        limit: Duration,
+        end_ns: u64,
+        excused: &[AffectedSpan],
+    ) -> Vec<Outage> {
         let unusual = |what: &str, attempts: &[Attempt]| {
             let end_ns = attempts.last().map_or(0, |&(invoked_ns, _)| invoked_ns).min(end_ns);
             let stalls = liveness::stalls(&completions(attempts.iter()), faults, self.nodes, limit, end_ns);
-            let unusual = stalls.iter().filter(|stall| is_unusual(stall, attempts));
+            let unusual = stalls
+                .iter()
+                .filter(|stall| is_unusual(stall, attempts, &[]) || is_unusual(stall, attempts, excused));
             unusual.map(|stall| Outage::of(stall, what)).collect::<Vec<Outage>>()
         };
         let outages: Vec<Outage> =
@@ -206,9 +216,12 @@ fn completions<'a>(attempts: impl Iterator<Item = &'a Attempt>) -> Vec<u64> {
 
 /// Whether operations usually succeeded before a stall, and were tried during it. A compare-and-set may fail all the time, and an unlock
 /// is rare.
-fn is_unusual(stall: &Stall, attempts: &[Attempt]) -> bool {
+fn is_unusual(stall: &Stall, attempts: &[Attempt], excused: &[AffectedSpan]) -> bool {
     let (before, later) = attempts.split_at(attempts.partition_point(|(at, _)| *at < stall.from_ns));
     let tried = later.partition_point(|(at, _)| *at < stall.to_ns);
-    let succeeded = before.iter().filter(|(_, completed_ns)| completed_ns.is_some()).count();
-    before.len().min(tried) >= ATTEMPTS_MIN && succeeded as f64 >= USUALLY * before.len() as f64
+    let before =
+        before.iter().filter(|(at, _)| !excused.iter().any(|span| (span.from_ns..span.to_ns).contains(at)));
+    let (count, succeeded) =
+        (before.clone().count(), before.filter(|(_, completed_ns)| completed_ns.is_some()).count());
+    count.min(tried) >= ATTEMPTS_MIN && succeeded as f64 >= USUALLY * count as f64
 }

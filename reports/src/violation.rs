@@ -14,6 +14,8 @@ const CRASHES: &str = "crashes";
 const CUT_OFF: [&str; 2] = ["partition:halves", "partition:isolate"];
 /// A node needs some time after a fault to find the new leader and the writes that it missed.
 const RECENT_NS: u64 = 1_000_000_000;
+/// After a partition, a node may hear nothing for this long, because TCP waits before it retransmits.
+const RECONNECT_NS: u64 = 1_000_000_000;
 
 /// The time of a violation, in nanoseconds since the start of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,7 +86,12 @@ pub fn answer_after_losses(
         failure.operations.iter().find(|operation| operation.culprit && operation.completed_ns.is_some())?;
     let (node, began_ns) = (culprit.node.as_ref()?, culprit.invoked_ns);
     let affected = faults.iter().filter(|fault| fault.proven() && fault.affected_nodes().contains(node));
-    let effects = affected.filter_map(|fault| effect(fault, began_ns));
+    let mut effects =
+        Vec::from_iter(affected.filter_map(|fault| Some((&fault.kind, effect(fault, began_ns)?))));
+    // Of several partitions in a row, the latest says enough.
+    effects.reverse();
+    effects.dedup_by_key(|(kind, _)| *kind);
+    let effects = effects.into_iter().rev().map(|(_, effect)| effect);
     let earlier = leaders.iter().filter(|leader| leader.time_ns <= began_ns.cast_signed());
     let leader = earlier.max_by_key(|leader| leader.term).map(|leader| match leader.node == *node {
         true => format!("it was leader of term {}", leader.term),
@@ -144,16 +151,16 @@ pub(crate) fn restarts_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) ->
     restarts.collect()
 }
 
-/// Whether the node that has answered was partitioned ever since another node got the last write. It never had that write, so it has not lost it.
+/// Whether the node that has answered was partitioned or paused ever since another node got the last write. It never had that write, so it has not lost it.
 pub(crate) fn was_cut_off(failure: &Failure, faults: &[FaultSpan]) -> bool {
     let completed = || failure.operations.iter().filter(|one| one.completed_ns.is_some());
     let write = completed().filter(|one| !one.culprit && one.f != "read").max_by_key(|one| one.invoked_ns);
     let Some((write, culprit)) = write.zip(completed().find(|one| one.culprit)) else { return false };
     let Some(node) = culprit.node.as_ref().filter(|_| write.node != culprit.node) else { return false };
     faults.iter().filter(|fault| fault.proven() && fault.affected_nodes().contains(node)).any(|fault| {
-        CUT_OFF.iter().any(|shape| fault.label.starts_with(shape))
+        (fault.kind == "pause" || CUT_OFF.iter().any(|shape| fault.label.starts_with(shape)))
             && fault.active(u64::MAX).is_some_and(|(from_ns, until_ns)| {
-                from_ns < write.invoked_ns && culprit.invoked_ns < until_ns
+                from_ns < write.invoked_ns && culprit.invoked_ns < until_ns.saturating_add(RECONNECT_NS)
             })
     })
 }

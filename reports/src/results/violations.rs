@@ -216,6 +216,29 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_has_just_returned_has_not_lost_the_write() {
+        let mut read = failure("lost element", "read", 0);
+        (read.operations[2].node, read.operations[2].invoked_ns) = (Some("n9".into()), 100_000_000_000);
+        for (kind, label, ended_ms, expected) in [
+            ("partition", "partition:isolate@n9", 20, STALE_READ),
+            ("pause", "pause@n9", 20, STALE_READ),
+            ("pause", "pause@n9", 5000, LOST_WRITE),
+            ("kill", "kill@n9", 20, LOST_WRITE),
+        ] {
+            let fault = FaultSpan {
+                kind: kind.into(),
+                label: label.into(),
+                nodes: vec!["n9".into()],
+                applied_ns: Some(1),
+                proven_ns: Some(1),
+                undone_ns: Some(read.operations[2].invoked_ns - ended_ms * 1_000_000),
+                ..FaultSpan::default()
+            };
+            assert_eq!(name(&read, &[fault]), expected, "{label}");
+        }
+    }
+
+    #[test]
     fn beside_a_stale_read_only_the_read_of_a_register_needs_no_name_of_its_own() {
         let beside = |other| names(&[other, failure(STALE_READ, "read", 0)]);
         let mut read = failure("non-linearizable", "read", 1);
