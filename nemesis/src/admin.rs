@@ -112,6 +112,10 @@ pub trait ClusterAdmin {
         0
     }
 
+    /// Asks the clients to begin this many operations now, beyond their rate.
+    #[doc(hidden)]
+    fn add_operations(&self, _count: u64) {}
+
     /// The fault with this name, if the system defines it.
     #[doc(hidden)]
     fn own_fault(&self, _name: &str) -> Option<OwnFault> {

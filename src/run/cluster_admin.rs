@@ -141,16 +141,20 @@ impl SystemAdmin {
         let statuses = self.statuses().await;
         // A busy leader may answer too late here, and the observer waits longer.
         let leader = self.leader(&statuses).or_else(|| self.observer.as_ref()?.leader());
-        let (last, _) = self.leaders.get();
-        if leader.is_some() && leader != last {
-            self.leaders.set((leader, last));
-        }
+        self.note_leader(leader);
         let progress =
             statuses.iter().enumerate().filter_map(|(node, status)| Some((status.as_ref()?.progress, node)));
         // A system that does not report its progress has 0 everywhere.
         let is_reported = progress.clone().any(|(progress, _)| progress > 0);
         let least = progress.filter(|&(_, node)| is_reported && Some(node) != leader).min();
         Roles { leader, leader_before: self.leaders.get().1, behind: least.map(|(_, node)| node) }
+    }
+
+    fn note_leader(&self, leader: Option<usize>) {
+        let (last, _) = self.leaders.get();
+        if leader.is_some() && leader != last {
+            self.leaders.set((leader, last));
+        }
     }
 
     /// Asks the nodes that are starting whether they are ready, again and again. Never ends.
@@ -173,7 +177,14 @@ impl SystemAdmin {
     }
 
     pub(super) async fn leader_name(&self) -> Option<String> {
-        let leader = self.find_roles().await.leader;
+        let leader =
+            match self.observer.as_ref().and_then(|observer| Some((observer, observer.leaders().pop()?))) {
+                Some((observer, (_, node, _))) => {
+                    Some(node).filter(|_| observer.has_leader_among(&[node]) == Some(true))
+                }
+                None => self.find_roles().await.leader,
+            };
+        self.note_leader(leader);
         leader.map(|node| self.layout.nodes[node].name.clone())
     }
 }
@@ -196,6 +207,10 @@ impl ClusterAdmin for SystemAdmin {
         self.recorder.changes()
     }
 
+    fn add_operations(&self, count: u64) {
+        self.recorder.add_operations(count as usize);
+    }
+
     fn progress(&self) -> Boxed<'_, Option<u64>> {
         Box::pin(async move {
             if let Some(observer) = self.counting_observer() {
@@ -208,10 +223,11 @@ impl ClusterAdmin for SystemAdmin {
 
     fn common_progress<'a>(&'a self, nodes: &'a [usize]) -> Boxed<'a, Option<u64>> {
         Box::pin(async move {
-            let is_led =
-                |observer: &&Observer| observer.leader().is_some_and(|leader| nodes.contains(&leader));
-            if let Some(observer) = self.counting_observer().filter(is_led) {
-                return observer.common_progress(nodes);
+            // This is asked fifty times a second, and each status would cost a new connection.
+            if let Some(observer) = self.counting_observer()
+                && let Some(is_led) = observer.has_leader_among(nodes)
+            {
+                return observer.common_progress(nodes).filter(|_| is_led);
             }
             let statuses = self.statuses().await;
             let leader = systems::leader_of(&statuses).filter(|(leader, _)| nodes.contains(leader));

@@ -143,6 +143,14 @@ impl Observer {
         (leading.filter(|&(other, _)| other == term).count() == 1).then_some(node)
     }
 
+    /// Whether the latest answer of one of these nodes says that it leads. `None` if no node has ever said that.
+    #[doc(hidden)]
+    pub fn has_leader_among(&self, nodes: &[usize]) -> Option<bool> {
+        let state = self.state();
+        let mut answers = nodes.iter().filter_map(|&node| state.latest[node].as_ref());
+        state.leaders.first().map(|_| answers.any(|answer| answer.sample.role == Some(Role::Leader)))
+    }
+
     /// The time, the node and the term of the first answer of each leader. The term is 0 if the nodes report none.
     pub fn leaders(&self) -> Vec<(u64, usize, u64)> {
         self.state().leaders.clone()

@@ -12,6 +12,7 @@ use std::time::Duration;
 use rafture_checker::history::{Event, EventKind, Process};
 use rafture_checker::write_gaps::WriteGaps;
 use serde_json::Value;
+use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use crate::load::Gaps;
@@ -31,6 +32,8 @@ pub struct Recorder {
     /// The workload whose operations are recorded, if there are several.
     workload: Option<&'static str>,
     inner: Arc<Mutex<Inner>>,
+    /// One permit for each operation that an open loop should begin beyond its rate.
+    pub(crate) extra: Arc<Semaphore>,
 }
 
 #[derive(Default)]
@@ -76,7 +79,13 @@ pub struct Invocation<'o> {
 impl Recorder {
     /// A recorder with an empty history.
     pub fn new(clock: Clock) -> Recorder {
-        Recorder { clock, workload: None, inner: Arc::default() }
+        Recorder { clock, workload: None, inner: Arc::default(), extra: Arc::new(Semaphore::new(0)) }
+    }
+
+    /// Asks an open loop to begin this many operations now, beyond its rate. A closed loop is always busy, and ignores it.
+    #[doc(hidden)]
+    pub fn add_operations(&self, count: usize) {
+        self.extra.add_permits(count);
     }
 
     /// A recorder of the same history that names the workload in each event.

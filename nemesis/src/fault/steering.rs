@@ -9,7 +9,10 @@ const SITUATION: FaultKind = FaultKind("situation");
 const WAIT: FaultKind = FaultKind("wait");
 const NEW_LEADER: Shape = Shape("new-leader");
 pub(super) const WRITES: Shape = Shape("writes");
+pub(super) const BURST: Shape = Shape("burst");
 const RECOVERY: Shape = Shape("recovery");
+/// The operations of a burst without a number. With them, each of five nodes gets a few reads and writes.
+const USUAL_BURST: u64 = 30;
 
 /// A state of a cluster in which a mistake in one of Raft's rules does harm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +37,8 @@ pub(crate) enum Fact {
     NewLeader,
     /// This many writes are acknowledged from now on.
     Writes(u64),
+    /// The clients have begun this many operations beyond their rate.
+    Burst(u64),
     /// All nodes that no fault affects follow one leader, and have a new entry of it.
     Recovery,
 }
@@ -76,7 +81,7 @@ pub(super) fn named(name: &str) -> Option<(FaultKind, Vec<Shape>)> {
 
 pub(super) fn kinds() -> [(FaultKind, Vec<Shape>); 2] {
     let situations = SITUATIONS.iter().map(|situation| Shape(situation.name));
-    [(SITUATION, situations.collect()), (WAIT, vec![NEW_LEADER, WRITES, RECOVERY])]
+    [(SITUATION, situations.collect()), (WAIT, vec![NEW_LEADER, WRITES, BURST, RECOVERY])]
 }
 
 impl Situation {
@@ -96,6 +101,8 @@ impl FaultSpec {
             (WAIT, RECOVERY, _) => Steering::Wait(Fact::Recovery),
             (WAIT, WRITES, Some(Strength::Operations(count))) => Steering::Wait(Fact::Writes(count)),
             (WAIT, WRITES, _) => Steering::Wait(Fact::Writes(1)),
+            (WAIT, BURST, Some(Strength::Operations(count))) => Steering::Wait(Fact::Burst(count)),
+            (WAIT, BURST, _) => Steering::Wait(Fact::Burst(USUAL_BURST)),
             _ => return None,
         })
     }
@@ -117,6 +124,12 @@ impl Fault {
     #[doc(hidden)]
     pub fn steers(&self) -> bool {
         self.steering().is_some()
+    }
+
+    /// Whether it is a situation.
+    #[doc(hidden)]
+    pub fn is_situation(&self) -> bool {
+        matches!(self.steering(), Some(Steering::Situation(_)))
     }
 
     pub(crate) fn steering(&self) -> Option<Steering> {

@@ -116,7 +116,11 @@ impl FromStr for FaultSpec {
             let shape = find(kind.0, shapes.iter().map(|shape| (*shape, shape.0)), shape)?;
             target.map(|name| find("target", [((), "all")].into_iter(), name)).transpose()?;
             let strength = strength.map(|text| match text.parse() {
-                Ok(count @ Strength::Operations(1..=0xffff_ffff)) if shape == steering::WRITES => Ok(count),
+                Ok(count @ Strength::Operations(1..=0xffff_ffff))
+                    if [steering::WRITES, steering::BURST].contains(&shape) =>
+                {
+                    Ok(count)
+                }
                 _ => Err(FaultError::Strength {
                     fault: fault.into(),
                     strength: text.into(),

@@ -54,8 +54,19 @@ impl Injector<'_> {
                     && waited.insert(planned.id)
                 {
                     let due_ms = agenda.next_ms().expect("a fault is due");
-                    let until = Duration::from_nanos(self.clock.now()) + Duration::from_millis(within_ms);
-                    self.await_recovery(until.min(limit), stop).await?;
+                    let patience = if planned.fault.is_situation() { self.patience } else { Duration::MAX };
+                    let until = Duration::from_nanos(self.clock.now())
+                        + patience.min(Duration::from_millis(within_ms));
+                    if !self.await_recovery(until.min(limit), stop).await?
+                        && planned.fault.is_situation()
+                        && !*stop.borrow()
+                    {
+                        let reason = "the cluster had not recovered from the situation before";
+                        return agenda
+                            .not_begun()
+                            .into_iter()
+                            .try_for_each(|planned| self.skip(planned, reason.into()));
+                    }
                     self.postponed_ms += self.now_ms() - due_ms;
                     continue;
                 }

@@ -83,6 +83,9 @@ pub struct Injector<'a> {
     pub waits_for_starts: bool,
     /// Whether a fault takes a random node if no node is known to have its role. The ledger then names no role.
     pub may_drop_roles: bool,
+    /// If the cluster has not recovered from a situation after this time, the faults end, so that the checkers can judge it.
+    #[doc(hidden)]
+    pub patience: Duration,
 }
 
 impl<'a> Injector<'a> {
@@ -114,6 +117,7 @@ impl<'a> Injector<'a> {
             on_line: Box::new(on_line),
             on_crash: None,
             waits_for_starts: false,
+            patience: Duration::MAX,
             may_drop_roles: false,
         }
     }

@@ -17,6 +17,11 @@ use crate::schedule::PlannedFault;
 
 /// How often a wait looks for its fact. The next fault must often come within one round trip.
 const FACT_INTERVAL: Duration = Duration::from_millis(5);
+/// The most extra operations in one such interval.
+const BURST_STEP: u64 = 5;
+/// While a situation waits for many writes, each acknowledged one brings this many extra operations. About half of them write, so the
+/// rate grows while the cluster keeps up, and an outage gets no extra load.
+const OPERATIONS_PER_WRITE: u64 = 4;
 /// A wait usually takes this share of its time limit. If no leader is known, a wait for the next one takes exactly that.
 const USUAL_SHARE: f64 = 0.35;
 
@@ -133,7 +138,12 @@ impl Injector<'_> {
         let is_blind = fact == Fact::NewLeader && self.stage.leader.is_none() && !admin.reports_leader();
         let limit = if is_blind { limit.mul_f64(USUAL_SHARE) } else { limit };
         let (began, mut watched, mut writes) = (Instant::now(), Instant::now(), admin.acknowledged_writes());
-        let mut is_met = false;
+        let (mut is_met, mut added) = (false, 0);
+        let add_up_to = |total: u64, added: &mut u64| {
+            let count = total.saturating_sub(*added).min(BURST_STEP);
+            admin.add_operations(count);
+            *added += count;
+        };
         while !is_met && began.elapsed() < limit && !*stop.borrow() {
             sleep(FACT_INTERVAL).await;
             if watched.elapsed() >= POLL_INTERVAL {
@@ -146,18 +156,32 @@ impl Injector<'_> {
                     self.stage.leader = new.or(self.stage.leader);
                     new.is_some()
                 }
+                Fact::Burst(count) => {
+                    let is_sent = added == count;
+                    add_up_to(count, &mut added);
+                    is_sent
+                }
                 // These facts count from the end of a command, such as a membership change.
                 _ if !self.context.commands.is_empty() => {
                     writes = admin.acknowledged_writes();
                     false
                 }
-                Fact::Writes(count) => admin.acknowledged_writes() >= writes + count,
+                Fact::Writes(count) => {
+                    let done = admin.acknowledged_writes() - writes;
+                    if done < count && self.stage.is_in_situation() {
+                        add_up_to(OPERATIONS_PER_WRITE * done, &mut added);
+                    }
+                    done >= count
+                }
                 Fact::Recovery => {
                     let until =
                         Duration::from_nanos(self.clock.now()) + limit.saturating_sub(began.elapsed());
                     self.await_recovery(until, stop).await?
                 }
             };
+        }
+        if let Fact::Burst(_) = fact {
+            return Ok(());
         }
         self.stage.is_just_elected = is_met && fact == Fact::NewLeader;
         if fact != Fact::NewLeader {

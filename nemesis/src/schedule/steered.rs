@@ -25,12 +25,14 @@ const LEAD_MS: u64 = 500;
 const WAIT_FAILOVERS: u64 = 3;
 /// It also has time for a restart, or for TCP to retransmit after a partition.
 const WAIT_MS: u64 = 2000;
-/// A wait for writes expects at least 12 of them in a second.
-const WRITE_MS: u64 = 80;
+/// A wait for writes expects at least 25 of them in a second.
+const WRITE_MS: u64 = 40;
+/// The time limit of a burst, for each of its operations.
+const BURST_MS: u64 = 5;
 /// Delays grow with the time of a failover, but only by this factor. Otherwise each request would time out.
 const DELAY_SCALE_MAX: f64 = 4.0;
 /// How often the sequences with fixed times may be chosen. They miss their situation more often than those that wait for facts.
-const FIXED_SHARE: f64 = 0.25;
+const FIXED_SHARE: f64 = 0.15;
 
 /// The situations of a list, and the faults that they may use.
 pub struct Tour {
@@ -158,6 +160,15 @@ impl Tour {
         for (number, (&Step(from_ms, to_ms, _, wait), fault)) in steps.iter().zip(chosen).enumerate() {
             let Some(fault) = fault else { continue };
             let at_ms = time(from_ms, number);
+            // A node that is down has no connections.
+            let is_down = |other: &PlannedFault| {
+                other.fault.kind.name == "kill"
+                    && other.fault.target == fault.target
+                    && at_ms < other.latest_end()
+            };
+            if fault.kind.name == "reset" && faults.iter().any(is_down) {
+                continue;
+            }
             let end_ms = time(to_ms, steps.partition_point(|step| step.0 < to_ms).max(number + 1));
             faults.extend(self.targets(sequence, &fault).into_iter().map(|target| PlannedFault {
                 recovery_ms: (wait == Wait::Recovery).then(|| self.usual_wait_ms()),
@@ -214,6 +225,7 @@ impl Tour {
     fn wait_ms(&self, fault: &Fault) -> u64 {
         match fault.steering() {
             Some(Steering::Wait(Fact::Writes(count))) => self.usual_wait_ms() + count * WRITE_MS,
+            Some(Steering::Wait(Fact::Burst(count))) => count * BURST_MS,
             Some(_) => self.usual_wait_ms(),
             None => 0,
         }

@@ -36,6 +36,9 @@ pub use replicas::{Replicas, compare_replicas};
 /// The most operations that an open loop has open at once. Later ones wait, and their waiting counts as latency.
 pub const CLIENTS_MAX: usize = 1000;
 
+/// From this rate on, new operations and probes show the end of an outage, so no client needs to retry eagerly.
+const FREQUENT_RATE: f64 = 20.0;
+
 /// How much load the clients make.
 #[derive(Debug, Clone)]
 pub struct Load {
@@ -96,7 +99,7 @@ pub async fn drive(
         }
         let mut client = system.client(Arc::clone(layout), route);
         // One writer and one reader see the end of an outage at once. The retries of hundreds would starve the nodes that recover.
-        if number >= 2 {
+        if number >= 2 || load.rate >= Some(FREQUENT_RATE) {
             client.allow_backoff();
         }
         Worker {

@@ -54,15 +54,21 @@ pub(super) async fn run(
     // Whether the loop is behind its schedule because it had to wait for a client.
     let mut is_behind = false;
     loop {
-        let (due, due_ns) = (next, next_ns);
-        // Independent arrivals: exponential gaps.
-        let gap = Duration::from_secs_f64(-(1.0 - random.random::<f64>()).ln() / rate);
-        (next, next_ns) = (due + gap, due_ns + gap.as_nanos() as u64);
-        is_behind &= due < Instant::now();
-        tokio::select! {
+        is_behind &= next < Instant::now();
+        let is_extra = tokio::select! {
             biased;
             _ = stop.wait_for(|&stop| stop) => break,
-            () = sleep_until(due) => {}
+            () = sleep_until(next) => false,
+            Ok(permit) = recorder.extra.acquire() => {
+                permit.forget();
+                true
+            }
+        };
+        let (due, due_ns) = if is_extra { (Instant::now(), recorder.now()) } else { (next, next_ns) };
+        if !is_extra {
+            // Independent arrivals: exponential gaps.
+            let gap = Duration::from_secs_f64(-(1.0 - random.random::<f64>()).ln() / rate);
+            (next, next_ns) = (due + gap, due_ns + gap.as_nanos() as u64);
         }
         while let Ok(worker) = freed.try_recv() {
             idle.add(worker);
@@ -73,6 +79,7 @@ pub(super) async fn run(
                 count += 1;
                 new_worker(count - 1)
             }
+            None if is_extra => continue,
             None => {
                 is_behind = true;
                 freed.recv().await.expect("there is a sender")
@@ -205,6 +212,24 @@ mod tests {
         [2, 3, 0, CLIENTS_MAX + 1].into_iter().for_each(|number| idle.add(worker(number, &recorder)));
         let order = std::iter::from_fn(|| idle.take(0)).map(|worker| worker.process);
         assert_eq!(Vec::from_iter(order), [0, 1001, 3, 2]);
+    }
+
+    #[tokio::test]
+    async fn extra_operations_do_not_wait_for_the_schedule() {
+        let (recorder, (stop, stopped)) = (Recorder::new(Arc::new(|| 0)), watch::channel(false));
+        recorder.add_operations(7);
+        let served = async {
+            while recorder.counts().ok < 7 {
+                sleep(Duration::from_millis(10)).await;
+            }
+            stop.send_replace(true);
+        };
+        let schedule = Schedule { rate: 1e-6, seed: 1, clients_min: 2, clients_max: CLIENTS_MAX };
+        let both = async {
+            tokio::join!(run(schedule, &recorder, |number| worker(number, &recorder), stopped), served)
+        };
+        timeout(Duration::from_secs(60), both).await.expect("they succeed");
+        assert_eq!(recorder.counts().ok, 1 + 7);
     }
 
     /// The clients manage a tenth of the rate.

@@ -19,7 +19,7 @@ use crate::operation::{Completion, Operation, UNKNOWN_ERROR};
 
 /// Pause before the next node is tried if no leader is known. Recovery times cannot be measured more finely.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
-/// With backoff, that pause grows up to this length.
+/// With backoff, that pause grows up to this length, or to a quarter of the operation's time if that is longer.
 const BACKOFF_MAX: Duration = Duration::from_millis(100);
 
 /// An operation that can be repeated gets so many times more time.
@@ -176,7 +176,7 @@ impl<P: Protocol> RetryingClient<P> {
             if leader.is_none() {
                 sleep_until(last_start.min(Instant::now() + pause)).await;
                 if self.backs_off {
-                    pause = BACKOFF_MAX.min(pause * 2);
+                    pause = BACKOFF_MAX.max(patience / 4).min(pause * 2);
                 }
             }
         }
