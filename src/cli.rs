@@ -7,7 +7,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, Signal};
 use rafture_checker::verdict::Verdict;
 
-use crate::batch::{campaign, defects, hunt, record};
+use crate::batch::{campaign, compare, defects, hunt, record};
 use crate::commands::{
     bench, check, history, init, machine, prune, replay, report, run, serve, shell, shrink, sim,
 };
@@ -41,6 +41,8 @@ enum Command {
         dry_run: bool,
     },
     Campaign(campaign::CampaignArguments),
+    #[command(args = flags::short_forms())]
+    Compare(Box<compare::CompareArguments>),
     Shrink(shrink::ShrinkArguments),
     Replay(replay::ReplayArguments),
     #[command(args = flags::short_forms())]
@@ -76,7 +78,7 @@ enum Command {
 #[derive(Debug)]
 struct Parsed {
     command: Command,
-    /// The flags of `run` or `hunt` as they were typed.
+    /// The flags of `run`, `hunt` or `compare` as they were typed.
     typed: Vec<Flag>,
     /// One line for each flag that the mode of the command ignores.
     warnings: Vec<String>,
@@ -98,22 +100,23 @@ pub fn main() -> ExitCode {
     };
     show_messages();
     warn(warnings);
-    match std::panic::catch_unwind(|| execute(command, &typed)) {
+    let is_bisecting = matches!(&command, Command::Compare(compare) if compare.bisect);
+    let code = match std::panic::catch_unwind(|| execute(command, &typed)) {
         Ok(Ok(verdict)) => {
             let loss = crate::console::loss().inspect(|error| {
                 eprintln!("rafture: cannot write the standard output: {error} (hint: free some space; stored results are complete)");
             });
-            ExitCode::from(
-                Verdict::worst(loss.map(|_| Verdict::Harness).into_iter().chain([verdict])).exit_code(),
-            )
+            Verdict::worst(loss.map(|_| Verdict::Harness).into_iter().chain([verdict])).exit_code()
         }
         Ok(Err(error)) => {
             eprintln!("rafture: {error}");
-            ExitCode::from(error.exit_code())
+            error.exit_code()
         }
         // The panic handler has printed the message.
-        Err(_) => ExitCode::from(255),
-    }
+        Err(_) => 255,
+    };
+    // `git bisect run` takes all codes up to 127 for a bad commit, except 125. A higher one ends the bisection.
+    ExitCode::from(if is_bisecting && (2..128).contains(&code) { 125 } else { code })
 }
 
 /// All commands. Each flag whose value is named `on|off` gets the same spellings.
@@ -133,6 +136,7 @@ fn parse(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<
     let run = match &mut command {
         Command::Run { arguments, .. } => &mut **arguments,
         Command::Hunt(hunt) => &mut hunt.run,
+        Command::Compare(compare) => &mut compare.run,
         _ => return Ok(Parsed { command, typed: Vec::new(), warnings }),
     };
     let (_, line) = matches.subcommand().expect("it has one");
@@ -166,6 +170,7 @@ fn execute(command: Command, typed: &[Flag]) -> Result<Verdict, Error> {
                 "the current runs end early and are checked; the same command continues the night",
             )
         }),
+        Command::Compare(arguments) => compare::compare(&arguments, typed),
         Command::Shrink(arguments) => shrink::shrink(&arguments, shrink::watch_interrupt),
         Command::Replay(arguments) => replay::replay(&arguments),
         Command::Hunt(arguments) => {

@@ -5,9 +5,11 @@
 //! `text_drawing`, `figures`, `junit`. `write` writes all reports with one call.
 //!
 //! Of many runs: `campaign` is one night, `index` the table of all runs, `trend` finds changes over time, `web` serves the store
-//! to browsers. `tune` is about the measurement of election timeouts.
+//! to browsers. `tune` is about the measurement of election timeouts, and `comparison` about two builds.
 
 pub mod campaign;
+#[doc(hidden)]
+pub mod comparison;
 mod event_order;
 pub mod fault;
 mod figures;

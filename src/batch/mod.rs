@@ -4,13 +4,17 @@
 //! |---|---|
 //! | `runner` | makes tasks: shards, jobs, progress, when to stop, and how to resume |
 //! | `journal` | the results of finished tasks on disk, and the build that made them |
-//! | `campaign` | the runs of a matrix |
+//! | `gate` | how many clusters run at once |
+//! | `campaign` | the runs of a night |
+//! | `compare` | the same runs of two builds |
 //! | `hunt` | exact runs, until one fails |
 //! | `record` | searches for known bugs of real systems |
 //! | `defects` | searches for planted bugs |
 
 pub mod campaign;
+pub(crate) mod compare;
 pub(crate) mod defects;
+mod gate;
 pub(crate) mod hunt;
 mod journal;
 pub(crate) mod record;

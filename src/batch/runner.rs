@@ -137,7 +137,8 @@ impl Runner {
         }
         let failures = self.failures.load(Relaxed);
         let limit = self.failures_max.filter(|limit| failures >= *limit)?;
-        Some(format!("{failures} runs have failed, and the limit is {limit}"))
+        let have = if failures == 1 { "run has" } else { "runs have" };
+        Some(format!("{failures} {have} failed, and the limit is {limit}"))
     }
 }
 
@@ -153,7 +154,7 @@ pub(super) fn child(
             "the program rafture was replaced or removed while it ran (hint: start it again)".into(),
         ));
     }
-    Ok(RunProcess { rafture, subcommand, arguments, log })
+    Ok(RunProcess { rafture, subcommand, arguments, log, is_disposable: false, quiet: None })
 }
 
 fn progress(line: String, count: usize, total: Option<usize>, elapsed: Duration) -> String {

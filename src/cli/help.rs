@@ -8,17 +8,18 @@ use super::ignored::is_among;
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Main commands", &["run", "campaign", "check", "tune", "sim"]),
     ("Set up", &["init", "doctor", "systems", "completions", "man"]),
-    ("Look into a failure", &["shrink", "hunt", "replay", "history"]),
+    ("Look into a failure", &["compare", "shrink", "hunt", "replay", "history"]),
     ("Stored runs", &["serve", "report", "prune", "clean"]),
     ("The built-in node", &["node", "defects"]),
     ("Benchmarks", &["bench", "record"]),
 ];
 
 /// The flags in `-h` of the commands and subcommands that have too many for one screen.
-const FREQUENT_FLAGS: [(&str, &str); 10] = [
+const FREQUENT_FLAGS: [(&str, &str); 11] = [
     ("run", "system nodes workload faults time-limit rate seed defect dry-run json"),
     ("hunt", "budget jobs system nodes workload faults time-limit defect json"),
     ("campaign", "system time-budget shard jobs store json"),
+    ("compare", "old new bisect time-budget system json"),
     ("check", "format model consistency time-limit html json"),
     ("tune", "system nodes rtt target-outage real sim metrics"),
     ("sim", "seeds seed defect scenario adaptor budget"),

@@ -22,10 +22,8 @@ use crate::command_line::as_started;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::interrupt;
-use crate::run::{self, Finished, Plan, RunArguments, flags};
+use crate::run::{self, Finished, Plan, RunArguments, SHRUNK_FILE, flags};
 
-/// Name of the result, in the folder of the run.
-const SHRUNK_FILE: &str = "shrunk.toml";
 /// How often the whole schedule is tried at least, before the failure counts as not repeatable.
 const FIRST_TRIES: u32 = 5;
 /// How often the result is tried in total, if there is time.

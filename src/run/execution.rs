@@ -43,11 +43,12 @@ use super::machine_monitor::MachineMonitor;
 use super::own_checks::{Ended, OwnChecks};
 use super::plan::has_inferred_leader;
 use super::progress::{self, Progress};
+use super::quiet::Quiet;
 use super::recovery::{self, Availability};
 use super::roll_call::{Absent, RollCall, return_time};
 use super::seen_leaders::SeenLeaders;
 use super::starvation::Machine;
-use super::verdict::{Downtime, excusing_fault};
+use super::verdict::{Downtime, NO_RECOVERY, excusing_fault};
 use super::{maelstrom, observation};
 use crate::error::Error;
 
@@ -190,6 +191,7 @@ async fn execute_load(
     let lateness = (!plan.arguments.exact).then(LatenessMonitor::start).transpose()?;
     let monitor = || MachineMonitor::start(cluster.cluster.cpu_times().clone(), folder, clock);
     let machine = (!plan.arguments.exact).then(monitor).transpose()?;
+    let quiet = Quiet::new(cluster.cluster.cpu_times().clone(), folder, clock);
     // True as soon as a violation is found, the machine has no reserves left, or the user stops the run.
     let (halt, halted) = watch::channel(false);
     let keeps_going = plan.arguments.oracles().keep_going == Some(true);
@@ -230,7 +232,7 @@ async fn execute_load(
     let (end, ended) = watch::channel(false);
     let (system, layout, activity) = (&*cluster.system, &cluster.layout, FaultActivity::default());
     let roll_call = RollCall::new(&plan.arguments, system, layout, workloads);
-    let probes = recovery::probes(&plan.arguments, system, workloads);
+    let probes = recovery::probes(plan, system, workloads);
     let probe_interval = probes.as_ref().map(Probes::interval);
     let may_be_by_fault = |gap_ns: u64| activity.was_active_since(gap_ns.saturating_sub(AFTERMATH_NS));
     let probes = OptionFuture::from(
@@ -251,6 +253,7 @@ async fn execute_load(
         if fails_fast {
             injector.on_crash = Some(halt.clone());
         }
+        injector.patience = plan.arguments.longest_outage();
         injector.may_drop_roles = may_drop_roles;
         injector.waits_for_starts = may_start_slowly && plan.has_open_pace();
         let injecting = injector.run(&plan.schedule, plan.time_limit(), halted.clone());
@@ -268,7 +271,7 @@ async fn execute_load(
             while may_start_slowly && nodes.is_starting() && !*halted.borrow() {
                 look_after(nodes).await;
             }
-            let recovery = wait_for_recovery(plan, &recorder, now, halted.clone());
+            let recovery = wait_for_recovery(plan, &quiet, &recorder, now, halted.clone());
             if looking_after(nodes, recovery).await {
                 healed_ns.set(Some(now));
             }
@@ -345,7 +348,8 @@ async fn execute_load(
                     };
                     let present: Vec<usize> =
                         (0..layout.nodes.len()).filter(|&node| !is_absent(node)).collect();
-                    record.behind = observation::await_catching_up(observer, &present, plan, system).await;
+                    record.behind =
+                        observation::await_catching_up(observer, &present, plan, system, &quiet).await;
                 }
                 if has_served && plan.arguments.has_observer() && system.promises().has(Promise::State) {
                     let limit = 2 * plan.arguments.longest_outage();
@@ -385,6 +389,8 @@ async fn execute_load(
     (record.healed_ns, record.stopped_ns) = (healed_ns.get(), stopped_ns.get());
     record.machine = machine.map(MachineMonitor::stop).unwrap_or_default();
     record.machine.lateness = lateness.and_then(LatenessMonitor::stop);
+    (record.machine.confirmed, record.machine.has_extended) =
+        (quiet.confirmed.get(), quiet.has_extended.get());
     let deaths = Deaths::of(cluster, clock, stopped_at.get());
     record.downtime = Downtime::of(&cluster.cluster, clock);
     record.crash_points = cluster.cluster.disks.as_ref().and_then(Disks::crash_points);
@@ -499,6 +505,7 @@ async fn forward_stop(
 /// Returns false if the run was stopped meanwhile: then the cluster had no time to recover.
 async fn wait_for_recovery(
     plan: &Plan,
+    quiet: &Quiet<'_>,
     recorder: &Recorder,
     healed_ns: u64,
     mut stop: watch::Receiver<bool>,
@@ -511,7 +518,7 @@ async fn wait_for_recovery(
             }
         };
         // The checkers report a cluster that never serves.
-        let _ = timeout(plan.arguments.longest_outage(), served).await;
+        quiet.wait(NO_RECOVERY, plan.arguments.longest_outage(), served).await;
     };
     tokio::select! {
         () = recovery => true,

@@ -20,7 +20,7 @@ use super::oracles::{KEEP_GOING, MODEL, OBSERVER, SELF_CHECKS};
 use crate::command_line::quoted;
 
 /// A schedule decides these itself.
-const SCHEDULED: [&str; 3] = ["faults", "time-limit", "interval"];
+pub(crate) const SCHEDULED: [&str; 3] = ["faults", "time-limit", "interval"];
 
 /// A flag of `rafture run` with one value. The value of a switch such as `--pack` is `true` or `false`.
 #[derive(Debug, Clone, PartialEq, Eq)]

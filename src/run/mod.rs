@@ -17,6 +17,7 @@
 //! | `cluster_admin` | what faults ask the system for: its leader, a membership change |
 //! | `progress`, `fault_activity` | the progress line, and whether faults are active |
 //! | `machine_monitor`, `starvation` | what the machine does to the run, and which slowness that explains |
+//! | `quiet` | a stuck cluster in a night waits for a quiet machine |
 //! | `recovery` | probe writes, and what else recovery times are made of |
 //! | `roll_call` | whether each node is back in the end |
 //! | `observation` | the observer, which asks each node for its state |
@@ -48,6 +49,7 @@ mod plan;
 mod plan_file;
 pub(crate) mod process;
 mod progress;
+pub(crate) mod quiet;
 mod reached;
 mod recovery;
 pub(crate) mod retention;
@@ -87,7 +89,7 @@ pub(crate) use arguments::{Keep, pairs, read_text};
 pub use old_names::judge;
 pub(crate) use oracles::{KEEP_GOING, OBSERVER, SELF_CHECKS};
 pub use plan::Plan;
-pub(crate) use plan::SCHEDULE_FILE;
+pub(crate) use plan::{SCHEDULE_FILE, SHRUNK_FILE};
 
 use crate::error::Error;
 use crate::model_program::RunningModel;
@@ -99,6 +101,8 @@ use verdict::{Evidence, Observed};
 
 /// How long a node may take to answer whether it leads.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(50);
+/// Up to this rate, one thread serves all clients. Two would spend CPU time on waking each other.
+const ONE_THREAD_RATE: f64 = 200.0;
 const DESCRIPTION_FILE: &str = "description.toml";
 
 /// A run that has ended.
@@ -276,8 +280,9 @@ fn record(
     let cluster = TestCluster::new(plan, folder, hosts, system.into(), rafture, control.handle().clone());
     let record = match cluster {
         Ok(cluster) => {
+            let threads = if plan.arguments.rate.is_some_and(|rate| rate <= ONE_THREAD_RATE) { 1 } else { 2 };
             let runtime =
-                tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+                tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build()?;
             let record = runtime.block_on(execution::execute(cluster, &workloads, plan, folder, stop));
             runtime.shutdown_background();
             record
@@ -489,7 +494,13 @@ fn conclude(
     };
     let is_inferred = plan::has_inferred_leader(&plan.arguments, &*system) && !shown_leaders.is_empty();
     let inferred = is_inferred.then(|| "the leader was inferred from the answers to clients".to_owned());
-    let notes = maelstrom::note_on_names(&plan.arguments).into_iter().chain(inferred).chain([note]);
+    let is_invalid = checkers.values().any(|checker| checker.verdict == Verdict::Invalid);
+    let given_up = guarantees::Guarantees::of(&*system).options.into_iter();
+    let given_up = given_up.filter(|(option, _)| is_invalid && plan.arguments.options.contains(option));
+    let given_up = given_up.map(|(option, what)| {
+        format!("the option `{option}` gives up {}", format!("{what:?}").to_lowercase())
+    });
+    let notes = given_up.chain(maelstrom::note_on_names(&plan.arguments)).chain(inferred).chain([note]);
     let notes: Vec<String> = notes.collect();
     let failure = checkers.values().find_map(CheckerResult::failure);
     let results = Results {
@@ -532,8 +543,11 @@ fn conclude(
         faults: &faults,
         leaders: &shown_leaders,
     };
+    let is_read = results.verdict != Verdict::Valid
+        || plan.arguments.keep != Keep::Results && !process::is_disposable();
     // A bug in a report must not lose the verdict, so the results are written in any case.
-    let written = catch_unwind(AssertUnwindSafe(|| write_reports(folder, &view)));
+    let written =
+        catch_unwind(AssertUnwindSafe(|| if is_read { write_reports(folder, &view) } else { Ok(()) }));
     // Last, because a run with results counts as complete.
     write_results(folder, &results)?;
     if let Err(error) = Index::record(folder.path()) {

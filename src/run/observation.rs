@@ -12,9 +12,10 @@ use rafture_nemesis::trigger::OBSERVED;
 use rafture_workloads::observer::{Observer, SAMPLES, Surroundings};
 use rafture_workloads::systems::System;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::cluster::TestCluster;
+use super::quiet::Quiet;
 use super::{Plan, RunArguments, preview_layout};
 use crate::error::Error;
 
@@ -84,6 +85,7 @@ pub(super) async fn await_catching_up(
     nodes: &[usize],
     plan: &Plan,
     system: &dyn System,
+    quiet: &Quiet<'_>,
 ) -> Vec<String> {
     let Some(goal) = observer.progress().filter(|_| system.promises().has(Promise::CatchUp)) else {
         return Vec::new();
@@ -93,7 +95,7 @@ pub(super) async fn await_catching_up(
             sleep(Duration::from_millis(20)).await;
         }
     };
-    let _ = timeout(catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
+    quiet.wait(Promise::CatchUp.name(), catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
     let behind = |&node: &usize| {
         let own = observer.common_progress(&[node]).filter(|&own| own < goal)?;
         Some(format!("n{} was still at entry {own} of {goal} when the run ended", node + 1))

@@ -22,6 +22,8 @@ use crate::command_line::quoted;
 
 /// The environment variable with the process id of the parent.
 const PARENT_VARIABLE: &str = "RAFTURE_PARENT";
+/// It is set for a run that [`RunProcess::is_disposable`].
+const DISPOSABLE_VARIABLE: &str = "RAFTURE_DISPOSABLE";
 /// How often the parent asks whether a run must stop.
 const STOP_INTERVAL_MS: u16 = 100;
 
@@ -33,6 +35,10 @@ pub(crate) struct RunProcess {
     pub(crate) arguments: Vec<String>,
     /// The file for its messages.
     pub(crate) log: PathBuf,
+    /// The parent would delete the reports of a valid run, so the run need not draw them.
+    pub(crate) is_disposable: bool,
+    /// The lock with which it may ask for a [quiet](super::quiet) machine.
+    pub(crate) quiet: Option<PathBuf>,
 }
 
 impl RunProcess {
@@ -76,6 +82,8 @@ impl RunProcess {
             .arg("--json")
             .args(&self.arguments)
             .env(PARENT_VARIABLE, std::process::id().to_string())
+            .envs(self.is_disposable.then_some((DISPOSABLE_VARIABLE, "1")))
+            .envs(self.quiet.iter().map(|lock| (super::quiet::VARIABLE, lock)))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(File::create(&self.log)?)
@@ -103,6 +111,11 @@ impl RunProcess {
         let last = panic.or_else(|| lines.find(|line| !line.is_empty())).unwrap_or("no message");
         last.strip_prefix("rafture: ").unwrap_or(last).chars().take(400).collect()
     }
+}
+
+/// Whether this process is a run that [`RunProcess::is_disposable`].
+pub(super) fn is_disposable() -> bool {
+    std::env::var_os(DISPOSABLE_VARIABLE).is_some()
 }
 
 /// Prepares this process for a run: gets the privileges for network namespaces, and ends a [`RunProcess`] when its parent ends.

@@ -14,7 +14,7 @@ use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 
 use super::starvation::Machine;
-use super::{RunArguments, maelstrom};
+use super::{Plan, maelstrom};
 
 /// Up to this rate, or with a single client, the user wants a cluster that is often idle. Probes would fill each pause, and hide the bugs that need one.
 const IDLE_RATE: f64 = 8.0;
@@ -52,14 +52,20 @@ impl Availability {
 }
 
 /// `None` if the run may have no writes outside of its history. A check of the owner and the count of Maelstrom's messages would see them.
-/// On one emulated CPU they would cost too much.
+/// On one emulated CPU they would cost too much. In a situation, the write that gets lost must be one of the history.
 pub(super) fn probes<'a>(
-    arguments: &RunArguments,
+    Plan { arguments, schedule, .. }: &Plan,
     system: &'a dyn System,
     workloads: &[Box<dyn Workload>],
 ) -> Option<Probes<'a>> {
     let is_idle = arguments.rate.map_or(arguments.concurrency == "1", |rate| rate <= IDLE_RATE);
-    if is_idle || arguments.exact || arguments.checks.is_some() || maelstrom::is_program(arguments) {
+    let has_situations = schedule.faults.iter().any(|planned| planned.fault.is_situation());
+    if is_idle
+        || has_situations
+        || arguments.exact
+        || arguments.checks.is_some()
+        || maelstrom::is_program(arguments)
+    {
         return None;
     }
     // A program of the user may know no other requests than those of its workload.

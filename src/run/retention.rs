@@ -27,7 +27,7 @@ const REPORTS: [&str; 4] = ["report.html", "plots", "summary.md", "junit.xml"];
 const HOLE_BYTES: usize = 256 << 10;
 
 /// Deletes the files that `run` does not keep. Under [`Keep::Recent`], also those of earlier runs with the same name.
-pub(super) fn apply(store: &Store, run: &RunFolder, name: &str, keep: Keep) -> Result<(), StoreError> {
+pub(crate) fn apply(store: &Store, run: &RunFolder, name: &str, keep: Keep) -> Result<(), StoreError> {
     match keep {
         Keep::All => Ok(()),
         Keep::Reports => keep_reports(run),

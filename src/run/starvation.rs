@@ -48,6 +48,9 @@ pub(super) struct Machine {
     /// The syncs of a file on the real disk, in the order of time.
     pub(super) syncs: Vec<Range<u64>>,
     pub(super) lateness: Option<Lateness>,
+    /// As in [`super::quiet::Quiet`].
+    pub(super) confirmed: Option<&'static str>,
+    pub(super) has_extended: bool,
 }
 
 /// How the machine can starve a cluster.
@@ -95,6 +98,13 @@ impl Machine {
     /// Whether the machine was overloaded for much of the run. Then short time limits do not apply.
     pub(super) fn is_overloaded(&self) -> bool {
         self.lateness.is_some_and(Lateness::is_overload) || self.starved(&(0..u64::MAX)) >= STARVED
+    }
+
+    /// Whether nothing has starved the cluster, and other programs have left half of the CPUs to it.
+    pub(super) fn is_quiet(&self) -> bool {
+        let all = 0..u64::MAX;
+        self.starved(&all) < STARVED
+            && self.mean(&all, |reading| reading.others) < crate::workers::processors() as f64 / 2.0
     }
 
     /// What the machine did to the cluster in `time`, if that explains why the cluster needed more than `limit`. It explains nothing if

@@ -32,7 +32,7 @@ impl Load {
         match command.get_args().next().and_then(|name| name.to_str()) {
             // Without a rate, the clients send as fast as they can.
             Some("run" | "bench") if !has("--rate") || has("--exact") => Load::Heavy,
-            Some("sim" | "tune" | "hunt" | "replay" | "defects" | "record") => Load::Heavy,
+            Some("sim" | "tune" | "hunt" | "compare" | "replay" | "defects" | "record") => Load::Heavy,
             _ => Load::Light,
         }
     }

@@ -142,7 +142,7 @@ fn failed_runs_keep_all_files_and_are_in_every_summary() {
     assert!(before["causes"].as_array().is_some_and(|causes| !causes.is_empty()), "{before}");
     let summary =
         fs::read_to_string(campaign.store().join("night/nights/next/summary.md")).expect("a summary");
-    assert!(summary.contains("| known |") || summary.contains("no longer seen"), "{summary}");
+    assert!(summary.contains("| known |") || summary.contains("may still be there"), "{summary}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod ci;
 mod client_kits;
 #[path = "../command/mod.rs"]
 mod command;
+mod compare;
 mod descriptions;
 mod documents;
 mod etcd;

@@ -48,7 +48,11 @@ fn a_server_is_described_and_tested() {
 #[test]
 #[ignore = "second tier: a long run"]
 fn a_night_finds_its_canary() {
-    assert_shows("3-a-night-in-ci.md", "`read-local` was found");
+    let Some(output) = follow("3-a-night-in-ci.md") else { return };
+    assert!(
+        output.contains("`read-local` was found") && output.contains("worse: the recovery time"),
+        "{output}"
+    );
 }
 
 #[test]

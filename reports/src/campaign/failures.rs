@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::StoredEntry;
 use super::signature::Symptom;
+use crate::comparison::Repeats;
+use crate::wording::counted;
 
 /// A failure that stays away for so many nights is forgotten. If it comes back then, it is new.
 const NIGHTS_MAX: u32 = 10;
@@ -70,7 +72,10 @@ pub struct Failure {
     /// What to change, if a signature of release 0.3.0 accepts it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    shrunk: Option<Shrunk>,
+    /// The command that asks whether another build has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) compare: Option<String>,
+    pub(super) shrunk: Option<Shrunk>,
     needs_power_loss: bool,
     /// The best example comes first.
     pub(super) cells: Vec<usize>,
@@ -88,8 +93,31 @@ pub struct Remembered {
     pub shrunk: Option<Shrunk>,
     /// Zero if this night has it.
     pub nights_without: u32,
-    /// The valid runs of this night with all features of the example.
+    /// The runs of this night that have repeated the example without the failure.
     pub(super) passed: usize,
+    /// The same for all nights since its last one.
+    #[serde(default)]
+    passed_since: u64,
+    /// How often the example has failed until then. Release 0.3.0 has not counted that.
+    repeats: Option<Repeats>,
+}
+
+impl Example {
+    /// Whether a run had the same faults and settings.
+    fn is_repeated_by(&self, run: &Example) -> bool {
+        let decides = |(name, _): &&(String, String)| {
+            ["faults", "interval", "time-limit", "rate", "files"].contains(&&**name)
+        };
+        self.features.is_subset(&run.features)
+            && self.flags.iter().filter(decides).eq(run.flags.iter().filter(decides))
+    }
+}
+
+impl Shrunk {
+    /// How often it has repeated its failure.
+    pub fn repeats(&self) -> Repeats {
+        Repeats { failed: self.failed.into(), runs: self.tries.into() }.without_first()
+    }
 }
 
 impl Accepted {
@@ -115,6 +143,31 @@ impl Accepted {
 }
 
 impl Remembered {
+    fn repeats(&self) -> Repeats {
+        self.repeats.or(self.shrunk.as_ref().map(Shrunk::repeats)).unwrap_or_default()
+    }
+
+    /// How many more runs of its example must pass until it is no longer seen. `None` if the example has never repeated it.
+    pub fn passes_missing(&self) -> Option<u64> {
+        Some(self.repeats().passes_needed()?.saturating_sub(self.passed_since))
+    }
+
+    /// What it means that a night lacks it. The test is that of `rafture compare`.
+    pub(super) fn absence(&self) -> String {
+        let (name, Repeats { failed, runs }) =
+            (format!("{} ({})", self.signature, self.system), self.repeats());
+        let (since, before) = (counted(self.passed_since, "run"), counted(runs, "run"));
+        let numbers = format!("It came again in {failed} of {before} before, and in 0 of {since} since.");
+        match self.passes_missing() {
+            Some(0) => format!("no longer seen: {name}. {numbers}"),
+            _ if self.passed == 0 => format!("not tried: {name}"),
+            Some(missing) => {
+                format!("may still be there: {name}. {numbers} {} must pass.", counted(missing, "more run"))
+            }
+            None => format!("may still be there: {name}. {since} passed, but no run has ever repeated it."),
+        }
+    }
+
     /// The position of the line that accepts it.
     pub fn line(&self, accepted: &[Accepted]) -> Option<usize> {
         Accepted::find(accepted, &self.signature, &self.earlier, &self.example.features)
@@ -137,7 +190,8 @@ impl Failure {
             Some(reason) => format!("Accepted: {reason}"),
             None => format!("To accept it: `rafture campaign accept {}{with} --reason TEXT`", self.signature),
         };
-        repeats.into_iter().chain([acceptance]).chain(self.warning.clone()).collect()
+        let compare = self.compare.as_ref().map(|command| format!("To test a fix: `{command}`"));
+        repeats.into_iter().chain(compare).chain([acceptance]).chain(self.warning.clone()).collect()
     }
 }
 
@@ -194,12 +248,24 @@ pub(super) fn sum_up(
             sentence: symptom.sentence.clone(),
             reason: line.map(|line| accepted[line].reason.clone()),
             warning: line.and_then(|line| accepted[line].warning(&signature)),
+            compare: None,
             shrunk: shrunk.clone(),
             needs_power_loss: shrunk.as_ref().is_some_and(|shrunk| shrunk.needs_power_loss)
                 && facts().all(|facts| has_power_loss(&facts.example)),
             cells: runs.iter().map(|(run, ..)| run.entry.cell).collect(),
         });
+        let same = old.filter(|old| old.example.is_repeated_by(&example));
+        let of_runs = repeats_among(entries, &signature, &example);
+        let repeats = match (tonight, same) {
+            (Some(shrunk), _) => shrunk.repeats(),
+            (None, Some(old)) => {
+                old.repeats().plus(of_runs).plus(Repeats { failed: 0, runs: old.passed_since })
+            }
+            (None, None) => of_runs.without_first(),
+        };
         memory.push(Remembered {
+            passed_since: 0,
+            repeats: Some(repeats),
             signature,
             earlier: symptom.earlier.clone(),
             system,
@@ -210,12 +276,29 @@ pub(super) fn sum_up(
         });
     }
     for old in earlier.into_values().filter(|old| old.nights_without < NIGHTS_MAX) {
-        let valid = entries.iter().filter(|run| run.entry.verdict == Verdict::Valid);
-        let passed = valid.filter(|run| old.example.features.is_subset(&run.facts.example.features)).count();
-        memory.push(Remembered { nights_without: old.nights_without + 1, passed, ..old.clone() });
+        let Repeats { failed, runs } = repeats_among(entries, &old.signature, &old.example);
+        let (passed, passed_since) = ((runs - failed) as usize, old.passed_since + runs - failed);
+        memory.push(Remembered {
+            nights_without: old.nights_without + 1,
+            passed,
+            passed_since,
+            ..old.clone()
+        });
     }
     failures.sort_by_key(|failure| (failure.status, std::cmp::Reverse(failure.runs)));
     (failures, memory)
+}
+
+/// The runs that repeat the example, and either have this failure or are valid.
+fn repeats_among(entries: &[StoredEntry], signature: &str, example: &Example) -> Repeats {
+    let mut all = Repeats::default();
+    for run in entries.iter().filter(|run| example.is_repeated_by(&run.facts.example)) {
+        let has_failed = run.facts.symptoms.iter().any(|one| one.signature == signature && !one.is_starved);
+        if has_failed || run.entry.verdict == Verdict::Valid {
+            all.count(has_failed);
+        }
+    }
+    all
 }
 
 #[cfg(test)]
@@ -322,11 +405,23 @@ mod tests {
     }
 
     #[test]
-    fn only_a_failure_that_was_tried_is_no_longer_seen() {
-        let first = night(&["a/lost kill", "a/stale pause"], Setup::default(), None);
-        let text = night(&["valid pause", "vacuous kill"], Setup::default(), Some(&first)).terminal();
-        assert!(text.contains("no longer seen in 1 run with its settings: a/stale"), "{text}");
-        assert!(text.contains("not tried: a/lost"), "{text}");
+    fn a_failure_is_no_longer_seen_only_after_enough_passed_runs() {
+        let first = night(
+            &[&["a/lost kill", "a/once delay"][..], &["a/stale pause"; 6]].concat(),
+            Setup::default(),
+            None,
+        );
+        let second = night(&["valid pause", "vacuous kill", "valid delay"], Setup::default(), Some(&first));
+        let third = night(&["valid pause"; 4], Setup::default(), Some(&second));
+        for (night, expected) in [
+            (&second, "not tried: a/lost"),
+            (&second, "1 run passed, but no run has ever repeated it"),
+            (&second, "5 of 5 runs before, and in 0 of 1 run since. 4 more runs must pass"),
+            (&third, "no longer seen: a/stale"),
+        ] {
+            assert!(night.terminal().contains(expected), "{}", night.terminal());
+        }
+        assert!(!second.terminal().contains("no longer seen"));
     }
 
     #[test]

@@ -443,7 +443,7 @@ mod tests {
         let text = markdown(&night);
         assert!(text.contains("| **new** |") && text.contains("| known |"), "{text}");
         assert!(text.contains("outage +100 %"), "{text}");
-        assert!(text.contains("no longer seen since 20261125T020000: lost update after"), "{text}");
+        assert!(text.contains("not seen since 20261125T020000: lost update after"), "{text}");
     }
 
     #[test]

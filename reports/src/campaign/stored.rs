@@ -139,7 +139,7 @@ impl StoredNight {
             .count();
         if refuted > 0 {
             let runs = counted(refuted as u64, "run");
-            setup.notes.push(format!("{runs} missed a time limit on an overloaded machine. A second try without other runs counts instead."));
+            setup.notes.push(format!("{runs} missed a time limit on an overloaded machine. A second try without other runs passed, but a rare outage is not ruled out."));
         }
         let served = entries
             .iter()
@@ -153,6 +153,25 @@ impl StoredNight {
         let before = before.map(|before| before.recovery_times.by_system.clone()).unwrap_or_default();
         let recovery_times = NightTimes { by_system, before, by_cell };
         StoredNight { night, recovery_times, setup, gaps, failures, remembered, coverage, drawn_cells }
+    }
+
+    /// Gives each failure its command `rafture compare`. `word` returns a run's folder in the store as a word for a shell.
+    pub fn add_comparisons(&mut self, word: &dyn Fn(&str) -> String) {
+        for failure in &mut self.failures {
+            let example = self.night.entries.iter().find(|entry| failure.cells.first() == Some(&entry.cell));
+            let run = example.and_then(|entry| entry.run.as_deref());
+            failure.compare = run.map(|run| {
+                format!("rafture compare {} --signature {} --new PROGRAM", word(run), failure.signature)
+            });
+        }
+    }
+
+    /// The smallest run that repeats this failure of this run. `run` is its folder in the store.
+    pub fn shrunk(&self, signature: &str, run: &str) -> Option<Shrunk> {
+        let cell = self.night.entries.iter().find(|entry| entry.run.as_deref() == Some(run))?.cell;
+        let failure =
+            self.failures.iter().find(|one| one.signature == signature && one.cells.contains(&cell))?;
+        failure.shrunk.clone().filter(|shrunk| shrunk.failed > 0)
     }
 
     /// For the released functions, which get only a night.
@@ -245,17 +264,10 @@ impl StoredNight {
                 .night
                 .gone()
                 .iter()
-                .map(|cause| format!("no longer seen since {since}: {cause}"))
+                .map(|cause| format!("not seen since {since}: {cause}"))
                 .collect();
         }
-        let line = |Remembered { signature, system, passed, .. }: &Remembered| match *passed as u64 {
-            0 => format!("not tried: {signature} ({system})"),
-            runs => format!(
-                "no longer seen in {} with its settings: {signature} ({system})",
-                counted(runs, "run")
-            ),
-        };
-        self.remembered.iter().filter(|old| old.nights_without > 0).map(line).collect()
+        self.remembered.iter().filter(|old| old.nights_without > 0).map(Remembered::absence).collect()
     }
 
     /// How the night was made.

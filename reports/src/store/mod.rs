@@ -141,6 +141,20 @@ impl Store {
         Ok(self.create_folder(TUNINGS, seed, started)?.path().to_path_buf())
     }
 
+    /// Creates the folder of a new comparison, beside the runs with this name.
+    ///
+    /// # Errors
+    /// If the name is wrong, or the store cannot be written.
+    #[doc(hidden)]
+    pub fn create_comparison(&self, name: &str, started: SystemTime) -> Result<PathBuf, StoreError> {
+        check_name(name)?;
+        let parent = self.path.join(name).join("comparisons");
+        let folder = create_unique(&parent, &UtcTime::from(started).compact())
+            .map_err(|source| StoreError::NotWritable(parent.clone(), source))?;
+        point(&parent.join("latest"), Path::new(&folder))?;
+        Ok(parent.join(folder))
+    }
+
     fn create_folder(&self, name: &str, seed: u64, started: SystemTime) -> Result<RunFolder, StoreError> {
         let parent = self.path.join(name);
         let stamp = UtcTime::from(started).compact();

@@ -114,6 +114,9 @@ pub(crate) struct Cell {
     pub(super) system: String,
     /// The arguments of `rafture run`, or of `rafture sim`.
     pub(crate) arguments: Vec<String>,
+    /// These two are as in [`crate::run::process::RunProcess`].
+    pub(super) is_disposable: bool,
+    pub(super) quiet: Option<std::path::PathBuf>,
 }
 
 /// Reads a campaign file, and installs the versions that it names. So a missing one stops the campaign before its first run.
@@ -399,7 +402,7 @@ fn first_line(error: &clap::Error) -> String {
 }
 
 /// What the flags mean, or the first line of clap's message.
-pub(super) fn meaning(flags: &[Flag]) -> Result<RunArguments, String> {
+pub(in crate::batch) fn meaning(flags: &[Flag]) -> Result<RunArguments, String> {
     flags::meaning(flags).map_err(|error| first_line(&error))
 }
 
@@ -462,7 +465,7 @@ impl Campaign {
                 let title: Vec<String> = values.chain([format!("run {run}")]).collect();
                 let (system, arguments) = (system.clone(), self.kind.words(&self.flags(&combination, seed)));
                 let (index, title) = (cells.len(), title.join(" · "));
-                cells.push(Cell { index, round: run, title, seed, system, arguments });
+                cells.push(Cell { index, round: run, title, seed, system, arguments, ..Cell::default() });
             }
         }
         cells

@@ -40,14 +40,14 @@ use super::runner::{Done, Runner, Shard, child};
 use crate::command_line::as_started;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
-use crate::run::process::end_with_parent;
+use crate::run::process::{RunProcess, end_with_parent};
 use crate::run::{KEEP_GOING, hand_over, pairs};
 use crate::workers::{self, NO_PANIC};
 use campaign_file::{Campaign, Cell, Kind};
 use night_folder::{CANARY, NightFolder};
 
 pub use merge::MergeArguments;
-pub(super) use night_folder::runs_of_nights;
+pub(super) use night_folder::{night_of, runs_of_nights};
 
 /// CPU cores that one cluster under faults uses.
 const CORES_PER_JOB: usize = 2;
@@ -59,7 +59,7 @@ const CANCEL_TIME: Duration = Duration::from_secs(2);
 /// Summaries take at most this share of the time, so those of a long night can lack its last valid runs.
 const SUMMARY_SHARE: f64 = 0.02;
 /// A summary that is quicker than this is written after each run.
-const QUICK_SUMMARY: Duration = Duration::from_millis(200);
+const QUICK_SUMMARY: Duration = Duration::from_millis(20);
 
 /// Search a system for bugs for a night, or make all runs of a campaign file
 #[derive(Debug, Args)]
@@ -372,7 +372,11 @@ impl Night<'_> {
         {
             arguments.push(format!("--{KEEP_GOING}"));
         }
-        let process = child("run", arguments, self.folder.log(key))?;
+        let process = RunProcess {
+            is_disposable: cell.is_disposable,
+            quiet: cell.quiet.clone(),
+            ..child("run", arguments, self.folder.log(key))?
+        };
         let must_stop = || {
             self.runner.is_interrupted() && self.cancelled.get_or_init(Instant::now).elapsed() > CANCEL_TIME
         };

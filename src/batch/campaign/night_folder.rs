@@ -32,6 +32,7 @@ use super::campaign_file::{Campaign, Cell, hash};
 use super::features;
 use crate::batch::journal::{Journal, Layout, names, read_json, unwritable, write, write_json};
 use crate::batch::runner::Shard;
+use crate::command_line::quoted;
 use crate::error::{Error, require};
 use crate::run::process::RunProcess;
 use crate::run::{Plan, RunArguments, flags};
@@ -288,6 +289,11 @@ pub(crate) fn runs_of_nights(store: &Path) -> Result<Vec<StoredEntry>, Error> {
     Ok(runs)
 }
 
+/// The night that has made the run in this folder, if the store still has it.
+pub(crate) fn night_of(run: &Path, results: &Results) -> Option<StoredNight> {
+    read_json(&run.parent()?.join("nights").join(results.labels.get(NIGHT)?).join("summary.json")).ok()
+}
+
 pub(super) fn record(path: &Path) -> Result<Record, Error> {
     read_json(&path.join("night.json"))
 }
@@ -323,7 +329,9 @@ pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
         entries: entries.iter().map(|stored| stored.entry.clone()).collect(),
     };
     let setup = Setup { is_unfinished: !record.ended && night.stopped.is_some(), ..record.setup };
-    let stored = StoredNight::new(night, &entries, before.as_ref(), setup);
+    let mut stored = StoredNight::new(night, &entries, before.as_ref(), setup);
+    let store = path.ancestors().nth(3).unwrap_or(path);
+    stored.add_comparisons(&|run| quoted(&store.join(run).to_string_lossy()));
     write(&path.join("summary.md"), &stored.markdown())?;
     write(&path.join("junit.xml"), &stored.junit())?;
     // The store is three folders above the folder of a night.

@@ -270,7 +270,7 @@ mod tests {
         for claim in [
             format!("{} bugs in older versions", fixed.len()),
             format!("**{} with default flags**", unmasked.split(' ').next().expect("a number")),
-            format!("real processes find {} more", aimed.count()),
+            format!("real processes find {} of them", aimed.count()),
         ] {
             assert!(readme.contains(&claim), "{claim}");
         }

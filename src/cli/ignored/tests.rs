@@ -90,7 +90,9 @@ fn no_flag_is_ignored_silently() {
     let text = include_str!("modes.toml").replace("DIR", folder.path().to_str().expect("a path"));
     let mut all: BTreeMap<String, Classification> = toml::from_str(&text).expect("a table");
     let of_run = all["run"].flags.clone();
-    all.get_mut("hunt").expect("a command").flags += &format!(" {of_run}");
+    for command in ["hunt", "compare"] {
+        all.get_mut(command).expect("a command").flags += &format!(" {of_run}");
+    }
     let mut problems = Vec::new();
     for (start, command) in visible_commands("rafture", &program()) {
         let classified = all.remove(start.trim_start_matches("rafture ")).unwrap_or_default();

@@ -33,6 +33,8 @@ use faults::{choose_faults, end_at, unknown_role};
 
 /// Name of the schedule in the folder of its run.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.toml";
+/// Name of the part of it that `rafture shrink` has found.
+pub(crate) const SHRUNK_FILE: &str = "shrunk.toml";
 
 /// Everything that is needed to repeat a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -32,7 +32,11 @@ impl Slowness {
 
     /// Its violation, with an excuse if the machine explains it.
     pub(super) fn judged(self, evidence: &Evidence<'_>) -> Violation {
-        Violation { excuse: evidence.machine.excuse(&self.time, self.limit), ..self.violation }
+        let is_confirmed = evidence.machine.confirmed == Some(&*self.violation.name);
+        Violation {
+            excuse: evidence.machine.excuse(&self.time, self.limit).filter(|_| !is_confirmed),
+            ..self.violation
+        }
     }
 }
 
@@ -69,6 +73,9 @@ pub(super) fn figures(evidence: &Evidence<'_>) -> Option<CheckerResult> {
         "memory_wait": mean(|reading| reading.memory_wait),
         "longest_sync_ms": machine.longest_sync().map(|sync| rounded(sync.as_secs_f64() * 1e3)),
     });
+    if machine.has_extended || machine.confirmed.is_some() {
+        details[crate::run::quiet::CONFIRMED] = machine.confirmed.is_some().into();
+    }
     if machine.is_overloaded() {
         details[REMARKS] =
             json!(["the machine was overloaded, so recovery times and latencies are too long"]);

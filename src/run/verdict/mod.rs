@@ -140,6 +140,8 @@ const ASSUMPTION: &str = "assumption";
 pub(super) const INVARIANTS: &str = "raft-invariants";
 /// The name under which the results show why the suite could not finish a run.
 pub(super) const HARNESS: &str = "harness";
+/// The violation of a cluster that does not serve after the faults.
+pub(super) const NO_RECOVERY: &str = "no recovery";
 
 /// The result of each checker, by its name.
 pub(super) type Checkers = BTreeMap<String, CheckerResult>;

@@ -14,7 +14,7 @@ use rafture_workloads::operation::shows_service;
 use serde_json::json;
 
 use super::machine::{Slowness, blame};
-use super::{Evidence, SEEN, forgetful, result, rounded};
+use super::{Evidence, NO_RECOVERY, SEEN, forgetful, result, rounded};
 
 /// The limit for a member to join, in each of its attempts.
 const JOIN_TIME: Duration = Duration::from_secs(10);
@@ -55,12 +55,31 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
     let leaders = evidence.leaders.iter().filter(|_| evidence.has_correct_clocks());
     let elections: Vec<u64> = leaders.filter_map(|change| change.time_ns.try_into().ok()).collect();
     match service.recovery(healed_ns, &elections) {
+        // Without the wait for a quiet machine, the run would have ended before this success.
+        Ok(Some(after_ns))
+            if evidence.machine.has_extended
+                && Duration::from_nanos(after_ns) > 2 * evidence.serve_within =>
+        {
+            let sentence = format!(
+                "no operation succeeded in the {:.1} s after all faults were healed",
+                after_ns as f64 / 1e9
+            );
+            blame(
+                evidence,
+                vec![Slowness::new(
+                    NO_RECOVERY,
+                    healed_ns..healed_ns + after_ns,
+                    evidence.serve_within,
+                    sentence,
+                )],
+            )
+        }
         Ok(Some(after_ns)) => valid(json!({ "served_after_ms": rounded(after_ns as f64 / 1e6) })),
         // The checker `operations` says so, with the reason. This may as well be a mistake in the description of the system.
         Ok(None) => valid(json!({ "note": "no operation ever succeeded" })),
         Err(sentence) => {
             let time = healed_ns..service.end_ns.max(healed_ns + 1);
-            blame(evidence, vec![Slowness::new("no recovery", time, evidence.serve_within, sentence)])
+            blame(evidence, vec![Slowness::new(NO_RECOVERY, time, evidence.serve_within, sentence)])
         }
     }
 }

@@ -163,6 +163,31 @@ fn a_cluster_that_refuses_all_writes_does_not_serve() {
 }
 
 #[test]
+fn writes_that_a_fault_has_stopped_do_not_excuse_a_later_outage_of_writes() {
+    const SECOND: u64 = 1_000_000_000;
+    let mut events = history(&(0..300).map(|number| 100 * number).collect::<Vec<u64>>());
+    let refused =
+        |event: &&mut Event| event.f == "write" && event.kind == EventKind::Ok && event.time > 5 * SECOND;
+    events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
+    let pause = FaultSpan {
+        kind: "pause".into(),
+        planned_ns: 5 * SECOND,
+        undone_ns: Some(12 * SECOND),
+        affected: vec!["n1".into()],
+        ..FaultSpan::default()
+    };
+    let (_, reasons) = verdict(|evidence| Evidence {
+        history: Box::leak(Box::new(RunHistory::of(&events))),
+        nodes: crate::run::traces::node_names(1).leak(),
+        faults: vec![pause].leak(),
+        fault_kinds: &[],
+        healed_ns: Some(29 * SECOND),
+        ..evidence
+    });
+    assert!(reasons.join("").starts_with("no `write` succeeded for 17.0 s"), "{reasons:?}");
+}
+
+#[test]
 fn an_outage_is_compared_with_the_time_before_the_faults() {
     let cases = [
         ("kill", 10, 300, Verdict::Invalid),
@@ -374,6 +399,31 @@ fn an_outage_of_a_starved_cluster_accuses_nobody() {
         let machine = starving(starved);
         let (found, reasons) =
             verdict(|evidence| Evidence { history, nodes, healed_ns, machine, ..evidence });
+        assert_eq!(found, expected, "{reasons:?}");
+    }
+}
+
+#[test]
+fn the_wait_for_a_quiet_machine_decides_about_a_stuck_cluster_and_hides_no_late_recovery() {
+    for (serves_again, confirmed, expected) in [
+        (false, None, Verdict::Harness),
+        (false, Some(NO_RECOVERY), Verdict::Invalid),
+        (true, None, Verdict::Harness),
+    ] {
+        let mut events = history(&[1, 1000, 40_000]);
+        let refused =
+            |event: &&mut Event| !serves_again && event.kind == EventKind::Ok && event.time > 2_000_000_000;
+        events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
+        let machine = Machine {
+            readings: starving(0..60).readings.clone(),
+            confirmed,
+            has_extended: true,
+            ..Machine::default()
+        };
+        let (history, machine): (&_, &_) =
+            (Box::leak(Box::new(RunHistory::of(&events))), Box::leak(Box::new(machine)));
+        let (found, reasons) =
+            verdict(|evidence| Evidence { history, healed_ns: Some(2_000_000_000), machine, ..evidence });
         assert_eq!(found, expected, "{reasons:?}");
     }
 }

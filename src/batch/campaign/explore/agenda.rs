@@ -9,13 +9,13 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::gate::Gate;
 use super::measure::Measured;
 use super::space::Settings;
 use super::tally::Key;
 use super::weights::{MISSED_VISIT, TOUR_SHARE, TOUR_USUAL_SHARE};
 use super::{Explorer, State, aim, draw, random_faults, tour};
 use crate::batch::campaign::features;
+use crate::batch::gate::Gate;
 use crate::error::Error;
 use crate::run::KEEP_GOING;
 
@@ -24,6 +24,8 @@ const EARLIER_SHARE: f64 = 0.3;
 const ALONE_SHARE: f64 = 0.25;
 const TRIAL_SHARE: f64 = 0.2;
 const CRASH_POINT_SHARE: f64 = 0.12;
+/// Shrinking waits until each situation has had a visit, but not for more than this share of the night.
+const FIRST_VISITS_SHARE: f64 = 0.4;
 /// A run is chosen by its worth among so many.
 const CANDIDATES: usize = 4;
 const DRAWS_MAX: usize = 300;
@@ -157,6 +159,7 @@ impl Explorer<'_> {
             }
         }
         if agenda.shrinking <= crate::workers::processors() / 4
+            && (!agenda.has_unvisited() || share > FIRST_VISITS_SHARE)
             && agenda.trial_s <= TRIAL_SHARE * agenda.all_s
             && let Some(key) = agenda.unshrunk.keys().min_by_key(|key| agenda.unshrunk[*key]).cloned()
             && let Some(((signature, _), (_, cell))) = agenda.unshrunk.remove_entry(&key)

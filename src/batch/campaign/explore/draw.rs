@@ -139,7 +139,7 @@ impl<'a> Draw<'a> {
     /// Adds workloads as far as the rate allows, and returns their number.
     fn mix_workloads(&mut self, rate: f64) -> usize {
         // A system with slow elections gets longer runs.
-        let least = WORKLOAD_RATE_MIN / (self.measured.failover_s / 2.0).clamp(1.0, 4.0);
+        let least = self.profile.workload_rate / (self.measured.failover_s / 2.0).clamp(1.0, 4.0);
         let count = self.pick(self.profile.workloads).min((rate / least) as usize);
         let mut names = vec![self.settings.get("workload").unwrap_or_default().to_owned()];
         while names.len() < count {

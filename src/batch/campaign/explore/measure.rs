@@ -1,6 +1,8 @@
 //! The first runs of a night: what the system bears, and how soon it recovers.
 
 use std::collections::BTreeMap;
+use std::panic::resume_unwind;
+use std::thread;
 
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::cluster::SLOW_START;
@@ -19,6 +21,8 @@ use crate::run::RunArguments;
 
 /// Below this election timeout, the scheduler of a shared machine decides the elections.
 const ELECTION_MS_MIN: u64 = 100;
+/// From this election timeout on, the two runs with faults are long and mostly wait. They share the machine, unless the nodes start slowly.
+const SLOW_ELECTION_S: f64 = 6.0;
 /// If a short run stalls, the system may need this long to warm up, as a JVM does.
 const WARM_UP: &str = "15s";
 /// The capacity is sought up to this multiple of the described rate.
@@ -54,7 +58,7 @@ impl Measured {
 }
 
 impl Explorer<'_> {
-    /// These runs are alone on the machine, and the same in each night. So their figures can be compared.
+    /// No drawn run disturbs these runs, and they are the same in each night. So their figures can be compared.
     /// `None` if the system does not work without faults.
     pub(super) fn measure(&self) -> Result<Option<Measured>, Error> {
         let (space, usual) = (&self.space, &self.space.usual);
@@ -65,11 +69,19 @@ impl Explorer<'_> {
         let stated = space.system.election_timeout(usual.election_timeout.high);
         let election_s = stated.map_or(1.0, |longest| longest.as_secs_f64());
         let (leader, pause_s) = (if space.knows_leader() { "leader" } else { "one" }, 2.0 * election_s);
-        let (failover_s, _) =
-            self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s, 0.0)?;
+        let failover = || self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s, 0.0);
         // With slow elections, clients get through only after this short run, so they need time then.
         let (interval_s, after_s) = ((3.0 * election_s).min(6.0), (3.0 * election_s - 6.0).min(15.0));
-        let (restart_s, has_busy_restarts) = self.outage_s("kill", "=200ms@all", interval_s, after_s)?;
+        let restart = || self.outage_s("kill", "=200ms@all", interval_s, after_s);
+        let only_waits = election_s >= SLOW_ELECTION_S && first.seconds - first.time_limit_s < election_s;
+        let (failover, restart) = match only_waits && self.night.runner.jobs > 1 {
+            true => thread::scope(|scope| {
+                let other = scope.spawn(restart);
+                (failover(), other.join().unwrap_or_else(|panic| resume_unwind(panic)))
+            }),
+            false => (failover(), restart()),
+        };
+        let ((failover_s, _), (restart_s, has_busy_restarts)) = (failover?, restart?);
         let results = self.fastest(first, described)?;
         let slowest_ms = results.latency.values().map(|latency| latency.p99_ms).fold(0.0, f64::max);
         let (safe_ms, default) =

@@ -14,14 +14,12 @@
 //! | `agenda` | what comes next |
 //! | `retry` | the second try of a starved run |
 //! | `shrink` | what a failure needs |
-//! | `gate` | how many clusters run at once |
 
 mod agenda;
 mod aim;
 mod canary;
 mod draw;
 mod ending;
-mod gate;
 mod measure;
 mod random_faults;
 mod refusals;
@@ -46,13 +44,13 @@ use rafture_reports::{Results, RunFolder, counted};
 use super::campaign_file::Cell;
 use super::night_folder::{self, OWN_CANARY, TRIAL};
 use super::{Night, features, until_interrupt};
+use crate::batch::gate::Gate;
 use crate::batch::journal::{Journal, read_json, write_json};
 use crate::batch::runner::Shard;
 use crate::error::Error;
-use crate::run::flags;
+use crate::run::{flags, quiet};
 use crate::workers::{self, NO_PANIC};
 use agenda::{Agenda, Retry, Task};
-use gate::Gate;
 use measure::Measured;
 pub(super) use refusals::started_before;
 use space::{Settings, Space};
@@ -60,8 +58,13 @@ use tally::{Key, Tally};
 
 /// The most clusters on one core.
 pub(super) const JOBS_PER_CORE: usize = 8;
-/// How often a night tries a failure of an earlier night.
-const EARLIER_TRIES: usize = 3;
+/// How often a night tries a failure of an earlier night,
+const EARLIER_TRIES: u64 = 3;
+/// and how often at most if more runs can show that it is gone.
+const EARLIER_TRIES_MAX: u64 = 20;
+/// Stuck clusters may have the machine to themselves for about this share of a night.
+const QUIET_SHARE: f64 = 0.2;
+/// It does not change while drawn runs are made, so it also serves as the lock for a [`quiet`] machine.
 const MEASURED_FILE: &str = "measured.json";
 
 struct Explorer<'a> {
@@ -89,6 +92,8 @@ struct State {
     obstacles: BTreeMap<String, usize>,
     /// The settings that have started in an earlier night, and have failed to start in this one.
     unstarted: BTreeSet<String>,
+    /// About the time for which stuck clusters have kept other runs from starting.
+    quiet_s: f64,
     gaps: Vec<Gap>,
     /// The lowest number of clusters at once to which starved runs have brought the night.
     fewest_clusters: Option<usize>,
@@ -147,7 +152,8 @@ impl Explorer<'_> {
         }
         measured.notes.iter().for_each(|note| tracing::info!("{note}"));
         let cores = workers::processors() as f64;
-        let gate = Gate::new(cores * if measured.starts_slowly() { 0.5 } else { 1.3 }, has_fixed_jobs);
+        let mut gate = Gate::new(cores * if measured.starts_slowly() { 0.5 } else { 1.3 }, has_fixed_jobs);
+        gate.quiet = Some(file);
         self.state().measured = measured.clone();
         self.try_options()?;
 
@@ -253,7 +259,15 @@ impl Explorer<'_> {
         if let Some(mut before) = night_folder::previous_night(&folder.path, &folder.record) {
             state.tally.coverage = before.coverage;
             before.remembered.sort_by_key(|old| (old.line(self.accepted()).is_some(), old.nights_without));
-            for old in std::iter::repeat_n(&before.remembered, EARLIER_TRIES).flatten() {
+            let tries = Vec::from_iter(
+                before
+                    .remembered
+                    .iter()
+                    .map(|old| (old, old.passes_missing().unwrap_or(0).max(EARLIER_TRIES))),
+            );
+            for (old, _) in
+                (0..EARLIER_TRIES_MAX).flat_map(|round| tries.iter().filter(move |(_, tries)| round < *tries))
+            {
                 let key = (old.signature.clone(), old.line(self.accepted()));
                 state
                     .explained
@@ -348,7 +362,16 @@ impl Explorer<'_> {
             let started = &mut self.state().started;
             self.shard.index(std::mem::replace(started, *started + 1))
         };
-        let cell = Cell { arguments: flags::words(&flags), ..Cell::drawn(index, &plan.arguments) };
+        let is_disposable = purpose != Purpose::Reference && !self.space.is_given("keep");
+        let may_ask = matches!(purpose, Purpose::Drawn | Purpose::Trial)
+            && self.state().quiet_s <= QUIET_SHARE * self.night.runner.spent().as_secs_f64();
+        let quiet = may_ask.then(|| self.night.folder.path.join(MEASURED_FILE));
+        let cell = Cell {
+            arguments: flags::words(&flags),
+            quiet,
+            is_disposable,
+            ..Cell::drawn(index, &plan.arguments)
+        };
         let key = match purpose {
             Purpose::Trial => format!("{TRIAL}{index}"),
             Purpose::Canary => format!("{OWN_CANARY}{index}"),
@@ -359,14 +382,18 @@ impl Explorer<'_> {
             (purpose != Purpose::Reference, purpose == Purpose::Alone);
         let had_company =
             self.night.runner.jobs > 1 && !matches!(purpose, Purpose::Reference | Purpose::Alone);
-        if had_company && stored.entry.is_overloaded {
+        let results = self.folder(&stored)?.map(|folder| folder.results()).transpose()?;
+        let is_confirmed = results
+            .as_ref()
+            .and_then(|results| results.checkers.get("machine")?.details.get(quiet::CONFIRMED)?.as_bool());
+        self.state().quiet_s += is_confirmed.map_or(0.0, |_| stored.entry.seconds / 2.0);
+        if had_company && stored.entry.is_overloaded && is_confirmed != Some(true) {
             doubt_time_limits(&mut stored);
         }
         if !stored.entry.is_conclusive() {
             // A fault that never took effect is not in the ledger, but it may be why the run proves nothing.
             stored.facts.example.features = features::of_plan(&plan);
         }
-        let results = self.folder(&stored)?.map(|folder| folder.results()).transpose()?;
         if results.is_some() || key != cell.key() {
             let _ = fs::remove_file(self.night.folder.log(&key));
         }

@@ -8,11 +8,11 @@ use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::failures::{POWER_LOSS, Shrunk};
 
 use super::draw::time;
-use super::gate::Gate;
 use super::space::{Settings, Space};
 use super::weights::TOUR_S;
 use super::{Explorer, Purpose};
 use crate::batch::campaign::features;
+use crate::batch::gate::Gate;
 use crate::error::Error;
 
 /// How often the first run is tried, and the last one.

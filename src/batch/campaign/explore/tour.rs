@@ -29,6 +29,13 @@ pub(super) fn run(
             100 * (10.0 * measured.failover_s.max(RESTART_SHARE * measured.restart_s)).round() as u64,
         ),
     };
+    // A plan cannot tell the usual interval from none, and would then time its steps by the election timeout.
+    let failover = failover
+        + Duration::from_millis(if failover == space.usual.interval.0 && !space.is_given("interval") {
+            100
+        } else {
+            0
+        });
     let needs = |situations: &[Situation], nodes| {
         let list = Vec::from_iter(situations.iter().map(|one| one.spec()).chain(allowed.clone()));
         Tour::new(&list, nodes, failover, seed).ok()?.needs().ok()

@@ -5,7 +5,7 @@
 pub(super) type Table<T> = &'static [(T, u32)];
 
 /// The share of the drawn runs that visit situations. The others have random faults, which find what nobody has thought of.
-pub(super) const TOUR_SHARE: f64 = 0.65;
+pub(super) const TOUR_SHARE: f64 = 0.7;
 /// An attempt that does not reach its situation counts for this much. Otherwise a situation that cannot be reached would get all the time.
 pub(super) const MISSED_VISIT: f64 = 0.5;
 
@@ -17,6 +17,8 @@ pub(super) struct Profile {
     pub(super) variety_power: u32,
     /// How many workloads share the run.
     pub(super) workloads: Table<usize>,
+    /// Each workload needs this many operations a second. Otherwise one of its requests may never succeed in a short run.
+    pub(super) workload_rate: f64,
     /// The chance of each option to differ from its plain value.
     pub(super) option_share: Table<f64>,
     /// The chance that a drawn option stays although it gives up durability.
@@ -30,6 +32,8 @@ pub(super) const TOUR: Profile = Profile {
     variety_power: 1,
     // A stale read needs a write and a read of the same key within a moment, so the rate must not be spread too thin.
     workloads: &[(2, 4), (4, 1)],
+    // Bursts add to it.
+    workload_rate: WORKLOAD_RATE_MIN / 2.0,
     // A situation is short, so it needs the thresholds that make snapshots and compactions frequent.
     option_share: &[(0.9, 4), (0.3, 1)],
     // Without syncs, a power loss is unfair, and a slow disk delays nothing.
@@ -43,6 +47,7 @@ pub(super) const RANDOM: Profile = Profile {
     variety_power: 2,
     // Few runs reach a rare state, so each should ask much of it.
     workloads: &[(1, 1), (4, 1), (6, 2)],
+    workload_rate: WORKLOAD_RATE_MIN,
     // One option can hide the bug of another, so runs have few or many of them.
     option_share: &[(0.2, 1), (0.6, 1), (0.9, 1)],
     // Such runs are quick, but can have no power loss.
@@ -58,10 +63,10 @@ pub(super) const PATIENCE: Table<Option<f64>> = &[(None, 3), (Some(2.0), 1), (So
 /// With one client, the last write before a crash is known. Many clients make batches.
 pub(super) const CLIENTS_PER_NODE: Table<usize> = &[(1, 1), (4, 1), (12, 1)];
 
-/// The operations of a tour in the time of one failover. A few dozen meet each short state, and more only take CPU time from other clusters.
-pub(super) const OPERATIONS_PER_FAILOVER: Table<f64> = &[(15.0, 3), (30.0, 3), (60.0, 1)];
-/// With slow elections, a tour still needs this rate, because the states after an election are as short as anywhere.
-pub(super) const TOUR_RATE_MIN: f64 = 40.0;
+/// The operations of a tour in the time of one failover. Bursts meet the short states, so more only take CPU time from other clusters.
+pub(super) const OPERATIONS_PER_FAILOVER: Table<f64> = &[(7.0, 3), (14.0, 3), (40.0, 1)];
+/// With slow elections, a tour still needs this rate, so that each node gets reads and writes in each step.
+pub(super) const TOUR_RATE_MIN: f64 = 20.0;
 /// A saturated system works in batches, so this share of its capacity can already take most of its CPU time.
 pub(super) const TOUR_LOAD_MAX: f64 = 0.3;
 /// A tour takes about this long, so that its start and its checks are a small part. Much longer ones are slow to shrink.

@@ -3,12 +3,14 @@
 //! A system with slow elections mostly waits, so it gets many clusters. Their number cannot follow finished runs, because few runs end.
 //! But a starved run shows that there were too many, so the night starts fewer after it.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use procfs::{Current, CurrentSI, KernelStats, Meminfo};
 
+use crate::run::quiet;
 use crate::workers::{self, NO_PANIC};
 
 /// A further cluster starts only if the CPUs are busy for less than this share of the time. The rest is for bursts, such as restarts.
@@ -31,6 +33,8 @@ pub(super) struct Gate {
     freed: Condvar,
     /// Nothing passes a run that waits.
     turn: Mutex<()>,
+    /// No run starts while another one holds this lock; see [`quiet`].
+    pub(super) quiet: Option<PathBuf>,
 }
 
 pub(super) struct Permit<'g>(&'g Gate, f64);
@@ -47,6 +51,7 @@ impl Gate {
             credit: (usize::MAX / 2).into(),
             freed: Condvar::new(),
             turn: Mutex::default(),
+            quiet: None,
         }
     }
 
@@ -69,9 +74,10 @@ impl Gate {
         let (_turn, load) =
             (self.turn.lock().expect(NO_PANIC), if self.is_open && load.is_finite() { 0.0 } else { load });
         let total = |loads: &[f64]| loads.iter().sum::<f64>() + load / 2.0;
-        let is_full = |loads: &mut Vec<f64>| {
-            loads.len() >= self.most() || !loads.is_empty() && total(loads) > self.limit
+        let is_shut = |loads: &[f64]| {
+            loads.len() >= self.most() || self.quiet.as_deref().is_some_and(quiet::is_requested)
         };
+        let is_full = |loads: &mut Vec<f64>| is_shut(loads) || !loads.is_empty() && total(loads) > self.limit;
         let (mut loads, cores) = (self.loads.lock().expect(NO_PANIC), workers::processors());
         while is_full(&mut loads) {
             let (began, before_s) = (Instant::now(), busy_s());
@@ -81,7 +87,7 @@ impl Gate {
             let has_cpu = busy_s().zip(before_s).is_some_and(|(now_s, before_s)| now_s - before_s < most_s);
             let has_memory =
                 Meminfo::current().is_ok_and(|memory| memory.mem_available > Some(memory.mem_total / 2));
-            if has_cpu && has_memory && total(&loads).is_finite() && loads.len() < self.most() {
+            if has_cpu && has_memory && total(&loads).is_finite() && !is_shut(&loads) {
                 break;
             }
         }
@@ -118,6 +124,24 @@ mod tests {
         assert_eq!([false, true, true].map(|was_starved| gate.note(was_starved)), [None, Some(4), None]);
         (0..CALM_RUNS).for_each(|_| _ = gate.note(false));
         assert_eq!(gate.most(), 5);
+    }
+
+    #[test]
+    fn no_run_starts_while_a_stuck_one_asks_for_quiet() {
+        let lock = tempfile::NamedTempFile::new().expect("a file");
+        let gate = Gate { quiet: Some(lock.path().into()), ..Gate::new(10.0, true) };
+        let stuck = gate.enter(1.0);
+        lock.as_file().lock_shared().expect("a lock");
+        thread::scope(|scope| {
+            let next = scope.spawn(|| (gate.enter(1.0), quiet::is_requested(lock.path())));
+            while gate.turn.try_lock().is_ok() && !next.is_finished() {
+                thread::yield_now();
+            }
+            assert_eq!(gate.loads.lock().expect(NO_PANIC).len(), 1);
+            lock.as_file().unlock().expect("a lock");
+            drop(stuck);
+            assert!(!next.join().expect(NO_PANIC).1);
+        });
     }
 
     #[test]

@@ -1,0 +1,216 @@
+//! The result of `rafture compare`: what the runs of two builds have shown, and the answer that follows from it.
+//!
+//! `statistics` has the tests, `times` the recovery times and latencies, and `page` all formats for people.
+
+mod page;
+mod statistics;
+#[cfg(test)]
+mod tests;
+mod times;
+
+use rafture_checker::verdict::Verdict;
+use serde::Serialize;
+
+use crate::wording::counted;
+pub use statistics::Repeats;
+pub use times::{Samples, Times};
+
+/// The answer of a comparison.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Answer {
+    Fixed,
+    StillThere,
+    Worse,
+    Better,
+    Same,
+    #[default]
+    Unknown,
+}
+
+/// One of the two builds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Side {
+    Old,
+    New,
+}
+
+/// The content of `comparison.json`.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct Comparison {
+    pub answer: Answer,
+    /// The answer with its numbers.
+    pub sentence: String,
+    /// The failure that is looked for. Without one, the `times` are compared.
+    pub signature: Option<String>,
+    pub old: Build,
+    pub new: Build,
+    /// Whether only the new build has run. Then `old` has the earlier runs with the failure.
+    pub is_bisecting: bool,
+    #[serde(flatten)]
+    pub times: Times,
+    /// All violations that any run had.
+    pub violations: Vec<Sighting>,
+    pub seconds: f64,
+    pub folder: String,
+}
+
+/// One side of a comparison.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct Build {
+    pub name: String,
+    /// The command for one of its runs.
+    pub command: String,
+    /// The runs that count.
+    #[serde(flatten)]
+    pub repeats: Repeats,
+    /// The runs that prove nothing,
+    pub inconclusive: u64,
+    /// and why the first of them does not.
+    pub obstacle: Option<String>,
+}
+
+/// The runs of one build with one signature.
+#[derive(Debug, Clone, Serialize)]
+pub struct Sighting {
+    pub side: Side,
+    pub signature: String,
+    pub sentence: String,
+    /// Whether it is a missed time limit that an overloaded machine may explain.
+    pub is_starved: bool,
+    pub runs: u64,
+    /// The folder of the first one, inside of the folder of the comparison.
+    pub example: String,
+}
+
+impl Answer {
+    /// The verdict with the same exit code.
+    pub fn verdict(self) -> Verdict {
+        match self {
+            Answer::Fixed | Answer::Better | Answer::Same => Verdict::Valid,
+            Answer::StillThere | Answer::Worse => Verdict::Invalid,
+            Answer::Unknown => Verdict::Unknown,
+        }
+    }
+
+    fn words(self) -> &'static str {
+        match self {
+            Answer::Fixed => "fixed",
+            Answer::StillThere => "still there",
+            Answer::Worse => "worse",
+            Answer::Better => "better",
+            Answer::Same => "no difference",
+            Answer::Unknown => "cannot tell",
+        }
+    }
+}
+
+impl Side {
+    /// `old` or `new`.
+    pub fn name(self) -> &'static str {
+        if self == Side::Old { "old" } else { "new" }
+    }
+}
+
+impl Comparison {
+    /// The build on that side.
+    pub fn build(&mut self, side: Side) -> &mut Build {
+        if side == Side::Old { &mut self.old } else { &mut self.new }
+    }
+
+    /// Whether the evidence suffices, so that no more runs are needed.
+    pub fn is_decided(&self) -> bool {
+        if self.signature.is_some() {
+            self.answer_for_failure() != Answer::Unknown
+        } else {
+            self.times.is_decided()
+        }
+    }
+
+    /// Sets the answer and its sentence.
+    pub fn conclude(&mut self) {
+        self.answer = if self.signature.is_some() { self.answer_for_failure() } else { self.times.answer() };
+        // A build that is quicker because it is wrong must not pass.
+        if self.answer.verdict() == Verdict::Valid
+            && self.signature.is_none()
+            && self.new_violation().is_some()
+        {
+            self.answer = Answer::Unknown;
+        }
+        self.sentence = format!("{}: {}", self.answer.words(), self.reason());
+    }
+
+    fn answer_for_failure(&self) -> Answer {
+        match self.new.repeats {
+            Repeats { failed: 1.., .. } => Answer::StillThere,
+            Repeats { runs, .. } if self.old.repeats.is_gone_after(runs) => Answer::Fixed,
+            _ => Answer::Unknown,
+        }
+    }
+
+    /// Another violation, which only the new build has shown.
+    fn new_violation(&self) -> Option<&str> {
+        let is_old = |one: &Sighting| {
+            self.violations.iter().any(|other| other.side == Side::Old && other.signature == one.signature)
+        };
+        let is_other = |one: &Sighting| self.signature.as_ref() != Some(&one.signature);
+        self.violations
+            .iter()
+            .find(|one| !one.is_starved && !is_old(one) && is_other(one))
+            .map(|one| &*one.signature)
+    }
+
+    fn reason(&self) -> String {
+        let broken = [("new", &self.new), ("old", &self.old)].into_iter().find_map(|(side, build)| {
+            let obstacle = build.obstacle.as_ref().filter(|_| build.inconclusive > self.new.repeats.runs)?;
+            Some(format!(
+                "{} of the {side} build proved nothing. {obstacle}",
+                counted(build.inconclusive, "run")
+            ))
+        });
+        let reason = match broken {
+            Some(reason) if self.answer == Answer::Unknown => return reason,
+            _ if self.signature.is_some() => self.counts(),
+            _ => self.times.reason(self.seconds),
+        };
+        reason
+            + &self
+                .new_violation()
+                .map(|signature| format!(", but the new build has the violation `{signature}`"))
+                .unwrap_or_default()
+    }
+
+    fn counts(&self) -> String {
+        let (old, new) = (self.old.repeats, self.new.repeats);
+        let failed = |one: Repeats| format!("failed {} of {}", one.failed, counted(one.runs, "run"));
+        let counts = match old.runs {
+            0 => format!("the new build {}", failed(new)),
+            _ if self.is_bisecting => {
+                format!("builds with the bug {}, this one {} of {}", failed(old), new.failed, new.runs)
+            }
+            _ => format!("the old build {}, the new one {} of {}", failed(old), new.failed, new.runs),
+        };
+        let seconds_for = |runs: u64| self.seconds * runs as f64 / new.runs as f64;
+        let outlook = match old.passes_needed() {
+            _ if self.answer != Answer::Unknown => return counts,
+            _ if new.runs == 0 => return "no run was complete in this time (hint: a longer --time-budget)".into(),
+            Some(runs) if self.is_bisecting && old.failed > 1 => time_needed(seconds_for(runs)),
+            _ if self.is_bisecting => "it is not known how often the failure repeats (hint: first run this command on a build that has the bug)".into(),
+            Some(_) => time_needed(seconds_for(Repeats::ENOUGH_FAILURES * old.runs / old.failed)),
+            None => format!(
+                "even if the old build can fail, an answer would take more than {} (hint: --old names a build that has the bug)",
+                minutes(self.seconds * Repeats::ENOUGH_FAILURES as f64)
+            ),
+        };
+        format!("{counts}; {outlook}")
+    }
+}
+
+fn minutes(seconds: f64) -> String {
+    counted((seconds / 60.0).ceil() as u64, "minute")
+}
+
+fn time_needed(seconds: f64) -> String {
+    format!("an answer would take about {} (hint: --time-budget)", minutes(seconds))
+}

@@ -1,0 +1,144 @@
+//! What `--old` and `--new` mean: each changes one flag of the same run.
+
+use std::path::Path;
+
+use rafture_workloads::systems::{self, package};
+
+use super::{CompareArguments, recipe};
+use crate::duration::Range;
+use crate::error::{Error, require};
+use crate::run::flags::{self, Flag};
+use crate::run::{Plan, RunArguments, warn};
+
+/// The runs of the old and the new build. They are possible, and their versions are installed.
+pub(super) fn of(
+    arguments: &CompareArguments,
+    recipe: Option<&RunArguments>,
+    typed: &[Flag],
+) -> Result<[RunArguments; 2], Error> {
+    let changes = [arguments.old.as_deref().map(flag), Some(flag(&arguments.new))];
+    let both = match recipe {
+        Some(recipe) => recipe.clone(),
+        None => recipe::light_run(
+            typed.iter().chain(changes.iter().flatten()).find(|flag| flag.name == "system"),
+            typed,
+        )?,
+    };
+    let sides = [changed(&both, changes[0].as_slice())?, changed(&both, changes[1].as_slice())?];
+    for (side, change) in sides.iter().zip(&changes).skip(arguments.bisect.into()) {
+        if let Some(program) = side
+            .program
+            .as_ref()
+            .filter(|path| side.hosts.is_none() && !path.is_dir() && systems::find_program(path).is_none())
+        {
+            let message = format!(
+                "there is no program `{}` (hint: --old and --new take a program, NAME@VERSION, FILE.toml or NAME=VALUE)",
+                program.display()
+            );
+            // For `git bisect`, that is a commit which does not build.
+            return Err(if arguments.bisect {
+                Error::MissingRequirement(message)
+            } else {
+                Error::Argument(message)
+            });
+        }
+        let (plan, system) = (Plan::new(side)?, side.configured_system()?);
+        if let Some((flag, circumstance)) =
+            change.as_ref().and_then(|flag| Some((flag, plan.ignores(flag, &*system)?)))
+        {
+            return Err(Error::Argument(format!(
+                "`{}` has no effect {circumstance}, so it cannot be compared",
+                flag.name
+            )));
+        }
+        warn(plan.warnings_for(typed, &*system));
+        side.install()?;
+    }
+    if !arguments.bisect && flags::of(&sides[0]) == flags::of(&sides[1]) {
+        warn(["both sides are the same build (hint: --old names the build from before the change)".into()]);
+    }
+    Ok(sides)
+}
+
+fn flag(build: &str) -> Flag {
+    let is_description =
+        Path::new(build).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("toml"));
+    let is_flag = |name| flags::all().get_arguments().any(|known| known.get_long() == Some(name));
+    match build.split_once('=') {
+        _ if !is_description && (Path::new(build).is_file() || build.starts_with(['.', '/'])) => {
+            Flag::new("program", build)
+        }
+        Some((name, value)) if is_flag(name) => Flag::new(name, value),
+        _ if is_description => Flag::new("system", build),
+        Some(_) => Flag::new("option", build),
+        None if build.contains("..") && build.parse::<Range>().is_ok() => {
+            Flag::new("election-timeout", build)
+        }
+        None if systems::named(package::split(build).0).is_ok() => Flag::new("system", build),
+        None => Flag::new("program", build),
+    }
+}
+
+/// The same run with these flags in place of its own. An empty value leaves a flag out.
+pub(super) fn changed(run: &RunArguments, changes: &[Flag]) -> Result<RunArguments, Error> {
+    let (mut run, has) = (run.clone(), |name| changes.iter().any(|flag| flag.name == name));
+    // These pairs of flags exclude each other.
+    run.program.take_if(|_| has("system"));
+    run.schedule_file.take_if(|_| has("faults"));
+    if has("program") {
+        run.system = package::split(&run.system).0.to_owned();
+    }
+    let is_scheduled = |flag: &Flag| has("schedule") && flags::SCHEDULED.contains(&&*flag.name);
+    // Any `--option` replaces all usual options of a system, so each one is named.
+    let options = run.options.iter().map(|option| Flag::new("option", option));
+    let others = flags::of(&RunArguments { options: Vec::new(), ..run.clone() });
+    let kept = others
+        .into_iter()
+        .chain(options)
+        .filter(|own| !is_scheduled(own) && changes.iter().all(|flag| subject(flag) != subject(own)));
+    let given = changes.iter().filter(|flag| !flag.value.is_empty()).cloned();
+    let run = crate::batch::campaign::campaign_file::meaning(&Vec::from_iter(kept.chain(given)))
+        .map_err(Error::Argument)?;
+    require(
+        !run.exact,
+        "an exact run has the same result each time, so it gives no rate (hint: leave `--exact` out)",
+    )?;
+    Ok(run)
+}
+
+/// What a flag sets.
+fn subject(flag: &Flag) -> &str {
+    if flag.name == "option" { flag.value.split('=').next().unwrap_or_default() } else { &flag.name }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_build_changes_one_flag_and_keeps_the_others() {
+        let options = vec!["fsync=off".into(), "snapshots=frequent".into()];
+        let run = RunArguments {
+            system: "etcd@3.5.15".into(),
+            options,
+            rate: Some(9.0),
+            seed: 1,
+            ..RunArguments::default()
+        };
+        for (build, before, after) in [
+            ("etcd@3.5.16", "@3.5.15", "@3.5.16"),
+            (
+                "./a=b",
+                "@3.5.15 --option fsync=off --option snapshots=frequent",
+                " --option fsync=off --option snapshots=frequent --program ./a=b",
+            ),
+            ("snapshots=rare", "=frequent", "=rare"),
+            ("election-timeout=1s..2s", "--seed 1", "--seed 1 --election-timeout 1s..2s"),
+            ("1s..2s", "--seed 1", "--seed 1 --election-timeout 1s..2s"),
+            ("rate=", " --rate 9", ""),
+        ] {
+            let side = changed(&run, &[flag(build)]).expect(build);
+            assert_eq!(flags::command_line(&side), flags::command_line(&run).replace(before, after));
+        }
+    }
+}

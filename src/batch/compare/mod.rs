@@ -1,0 +1,129 @@
+//! `rafture compare`: is a failure fixed, and did recovery get worse?
+//!
+//! `recipe` says which run both builds make, and `builds` how they differ. `pairs` makes the runs. [`rafture_reports::comparison`]
+//! decides and has the pages.
+
+mod builds;
+mod pairs;
+mod recipe;
+
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use clap::Args;
+use rafture_checker::verdict::Verdict;
+use rafture_reports::Store;
+use rafture_reports::comparison::{Build, Comparison, Repeats};
+
+use super::journal::write;
+use super::runner::Runner;
+use crate::duration::{Span, time_limit};
+use crate::error::Error;
+use crate::run::flags::{self, Flag};
+use crate::run::{RunArguments, hand_over};
+use crate::{interrupt, workers};
+use recipe::Failure;
+
+/// The most clusters on one core. They start only while the CPUs have room.
+const JOBS_PER_CORE: usize = 2;
+/// An answer seldom needs more pairs of runs than this.
+const USUAL_JOBS_MAX: usize = 16;
+
+/// Compare two builds: is a failure fixed, or did recovery get worse?
+#[derive(Debug, Args)]
+pub(crate) struct CompareArguments {
+    /// Failed run to repeat [default: compare recovery times and latency]
+    #[arg(value_name = "RUN")]
+    failed: Option<PathBuf>,
+    /// A program, NAME@VERSION, FILE.toml, or NAME=VALUE of an option or flag
+    #[arg(long, value_name = "BUILD")]
+    new: String,
+    /// The same for the old side [default: that of RUN, or of --system]
+    #[arg(long, value_name = "BUILD")]
+    old: Option<String>,
+    /// The failure of RUN that counts [default: its first]
+    #[arg(long, requires = "failed")]
+    signature: Option<String>,
+    /// Run only the new build; exit with 0 (good), 1 (bad) or 125 (skip)
+    #[arg(long, requires = "failed", conflicts_with = "old")]
+    pub(crate) bisect: bool,
+    /// Start no run after this time
+    #[arg(long, default_value = "30m", value_name = "DURATION", value_parser = time_limit)]
+    time_budget: Span,
+    /// Clusters at the same time [default: up to two for each core, while the CPUs have room]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=64))]
+    jobs: Option<u8>,
+    #[command(flatten, next_help_heading = "Flags for the runs of both builds")]
+    pub(crate) run: RunArguments,
+}
+
+/// Makes the comparison and prints it. `typed` are the flags of `run` on the command line.
+pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Verdict, Error> {
+    let failure = arguments
+        .failed
+        .as_deref()
+        .map(|run| Failure::read(run, arguments.signature.as_deref(), typed))
+        .transpose()?;
+    let mut sides = builds::of(arguments, failure.as_ref().map(|failure| &failure.recipe), typed)?;
+    let schedule = failure.is_none().then(|| recipe::failovers(&sides, typed)).transpose()?.flatten();
+    let store = Store::open(&sides[1].store)?;
+    let folder = store.create_comparison(&sides[1].run_name(), SystemTime::now())?;
+    if let Some(text) = schedule {
+        let file = folder.join("failovers.toml");
+        write(&file, &text)?;
+        sides = sides.map(|side| side.with_schedule(&file));
+    }
+    let build = |name: Option<&String>, run: &RunArguments| Build {
+        name: name
+            .cloned()
+            .or_else(|| Some(run.program.as_ref()?.display().to_string()))
+            .unwrap_or_else(|| run.system.clone()),
+        command: flags::command_line(run),
+        ..Build::default()
+    };
+    let known =
+        failure.as_ref().filter(|_| arguments.bisect).map_or_else(Repeats::default, |failure| failure.known);
+    let start = Comparison {
+        signature: failure.as_ref().map(|failure| failure.signature.clone()),
+        old: Build { repeats: known, ..build(arguments.old.as_ref(), &sides[0]) },
+        new: build(Some(&arguments.new), &sides[1]),
+        is_bisecting: arguments.bisect,
+        folder: folder.display().to_string(),
+        ..Comparison::default()
+    };
+    let runner = Runner {
+        interrupt: Some(interrupt::watch("the runs so far give the answer")?),
+        budget: Some(arguments.time_budget.0),
+        ..Runner::new(
+            arguments.jobs.map_or((JOBS_PER_CORE * workers::processors()).min(USUAL_JOBS_MAX), usize::from),
+        )
+    };
+    let subject = start.signature.as_deref().unwrap_or("recovery time and latency");
+    tracing::info!(
+        "comparing {subject} for at most {}, with runs such as: {}",
+        arguments.time_budget,
+        start.new.command
+    );
+    let keeps_runs = typed.iter().any(|flag| flag.name == "keep");
+    let comparison = pairs::make(
+        start,
+        &pairs::Setup {
+            sides,
+            folder: &folder,
+            runner,
+            has_fixed_jobs: arguments.jobs.is_some(),
+            keeps_runs,
+        },
+    )?;
+    comparison.files().iter().try_for_each(|(name, text)| write(&folder.join(name), text))?;
+    hand_over(&store, &folder);
+    if let Some(failure) = failure {
+        failure.remember(if arguments.bisect { comparison.new.repeats } else { comparison.old.repeats });
+    }
+    if arguments.run.json {
+        println!("{}", serde_json::to_string(&comparison).expect("plain data"));
+    } else {
+        print!("page: {}\n{}", folder.join("comparison.html").display(), comparison.terminal());
+    }
+    Ok(comparison.answer.verdict())
+}

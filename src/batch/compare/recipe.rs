@@ -1,0 +1,180 @@
+//! The run that both builds make: the smallest one that is known for a failure, or else one that takes the leader away again and again.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use rafture_reports::RunFolder;
+use rafture_reports::campaign::signature::Symptom;
+use rafture_reports::comparison::Repeats;
+use rafture_workloads::systems::Leadership;
+use rafture_workloads::systems::guarantees::Guarantees;
+
+use super::builds::changed;
+use crate::batch::campaign::{campaign_file, night_of};
+use crate::batch::journal::{read_json, write_json};
+use crate::error::{Error, require};
+use crate::run::flags::{self, Flag};
+use crate::run::{KEEP_GOING, Plan, RunArguments, SCHEDULE_FILE, SHRUNK_FILE};
+
+/// In the folder of a failed run: how often each recipe has repeated its failure.
+const REPEATS_FILE: &str = "repeats.json";
+/// Operations per second, unless the system has a usual rate. Several clusters must fit on a machine without slowing each other.
+const RATE: f64 = 50.0;
+const FAULTS: [&str; 3] = ["kill", "pause", "partition:isolate"];
+/// How often a run has each fault. The statistics need many runs, so each is short.
+const ROUNDS: usize = 2;
+/// The time before the first fault, in which the latency is measured.
+const CALM_MS: u128 = 2000;
+/// The time between a recovery and the next fault.
+const REST_MS: u128 = 300;
+
+/// The failure of a stored run.
+pub(super) struct Failure {
+    pub(super) signature: String,
+    pub(super) recipe: RunArguments,
+    /// How often the recipe has failed on builds with the bug.
+    pub(super) known: Repeats,
+    file: PathBuf,
+}
+
+impl Failure {
+    /// The `typed` flags replace those of the recipe.
+    pub(super) fn read(run: &Path, signature: Option<&str>, typed: &[Flag]) -> Result<Failure, Error> {
+        let folder = RunFolder::open(run)?;
+        let (path, results) = (folder.path(), folder.results()?);
+        let all = Vec::from_iter(
+            Symptom::all(&results, &folder.faults()?).into_iter().map(|symptom| symptom.signature),
+        );
+        let (shown, verdict) = (run.display(), results.verdict);
+        require(
+            !all.is_empty(),
+            &format!(
+                "the run `{shown}` is {verdict}, and has no violation (hint: leave it out to compare recovery times)"
+            ),
+        )?;
+        let signature = signature.unwrap_or(&all[0]).to_owned();
+        require(
+            all.contains(&signature),
+            &format!("the run `{shown}` has no `{signature}` (hint: it has {})", all.join(", ")),
+        )?;
+
+        let own: RunArguments = read_json(&path.join("plan.json"))?;
+        let shrunk = night_of(path, &results)
+            .and_then(|night| night.shrunk(&signature, &format!("{}/{}", results.name, results.run)));
+        let (recipe, known) = match shrunk {
+            Some(shrunk) => {
+                let flags =
+                    Vec::from_iter(shrunk.example.flags.iter().map(|(name, value)| Flag::new(name, value)));
+                (campaign_file::meaning(&flags).map_err(Error::Argument)?, shrunk.repeats())
+            }
+            None if path.join(SHRUNK_FILE).exists() => {
+                (own.with_schedule(&path.join(SHRUNK_FILE)), Repeats::default())
+            }
+            None if own.schedule_file.is_some() => {
+                (own.with_schedule(&path.join(SCHEDULE_FILE)), Repeats::default())
+            }
+            None => (own, Repeats::default()),
+        };
+        // A run may have been copied out of its store.
+        let store = path.parent().filter(|runs| runs.ends_with(&results.name)).and_then(Path::parent);
+        let store = store.map_or_else(|| RunArguments::default().store, Path::to_owned);
+        let name = Some(results.name);
+        let recipe = RunArguments {
+            store,
+            name,
+            exact: false,
+            disturb: None,
+            with: Vec::new(),
+            kernel: None,
+            ..recipe
+        };
+        let mut failure = Failure { signature, recipe, known, file: path.join(REPEATS_FILE) };
+        let usual_key = failure.key();
+        failure.recipe = changed(&failure.recipe, typed)?;
+        let of_night = (failure.key() == usual_key).then_some(known);
+        failure.known = failure.stored()?.remove(&failure.key()).or(of_night).unwrap_or_default();
+        Ok(failure)
+    }
+
+    /// Adds the runs of one build to what is known, if that build has the bug.
+    pub(super) fn remember(&self, more: Repeats) {
+        let add = |mut all: BTreeMap<_, _>| {
+            all.insert(self.key(), self.known.plus(more));
+            write_json(&self.file, &all)
+        };
+        if more.failed > 0
+            && let Err(error) = self.stored().and_then(add)
+        {
+            tracing::warn!("warning: `--bisect` will not know how often the failure repeats: {error}");
+        }
+    }
+
+    fn stored(&self) -> Result<BTreeMap<String, Repeats>, Error> {
+        if self.file.exists() { read_json(&self.file) } else { Ok(BTreeMap::new()) }
+    }
+
+    /// A rate holds only for one signature and one recipe.
+    fn key(&self) -> String {
+        let mut flags = flags::of(&self.recipe);
+        flags.retain(|flag| !["store", "name", "keep", "label"].contains(&&*flag.name));
+        format!("{} {}", self.signature, flags::words(&flags).join(" "))
+    }
+}
+
+/// A small cluster of `system` at a fixed rate, as far as the `typed` flags leave that open.
+pub(super) fn light_run(system: Option<&Flag>, typed: &[Flag]) -> Result<RunArguments, Error> {
+    let usual = campaign_file::meaning(system.cloned().as_slice()).map_err(Error::Argument)?;
+    let system = usual.configured_system()?;
+    let sizes = Guarantees::of(&*system).cluster_sizes;
+    let mut light = vec![
+        Flag::new("rate", usual.rate.unwrap_or(RATE)),
+        Flag::new("recovery-time", "300ms"),
+        Flag::new(KEEP_GOING, "on"),
+    ];
+    if !system.usual_run().contains("--nodes") {
+        light.push(Flag::new("nodes", sizes.into_iter().filter(|&nodes| nodes >= 3).min().unwrap_or(3)));
+    }
+    changed(&changed(&usual, &light)?, typed)
+}
+
+/// The text of a schedule in which each fault lasts until the clients write again. `None` if the user has chosen the faults.
+pub(super) fn failovers(sides: &[RunArguments; 2], typed: &[Flag]) -> Result<Option<String>, Error> {
+    let has = |names: &[&str]| typed.iter().any(|flag| names.contains(&&*flag.name));
+    if has(&["faults", "schedule"]) {
+        return Ok(None);
+    }
+    require(
+        !has(&["time-limit", "interval", "files"]),
+        "`--time-limit`, `--interval` and `--files` need `--faults` here (hint: --time-budget limits the comparison)",
+    )?;
+    let system = sides[1].configured_system()?;
+    let is_fair = |fault: &&str| {
+        let is_avoided =
+            system.avoided_faults().iter().any(|avoided| format!("{fault}@leader").starts_with(avoided));
+        !(is_avoided || *fault == "kill" && system.forgets_when_killed())
+    };
+    let faults = Vec::from_iter(FAULTS.into_iter().filter(is_fair)).repeat(ROUNDS);
+    let nodes = Plan::new(&sides[1])?.arguments.nodes;
+    let fails_over = nodes >= 3 && !faults.is_empty() && !Guarantees::of(&*system).lacks_safe_failover;
+    require(
+        fails_over,
+        "this cluster cannot replace its leader (hint: --nodes 3, or `--faults none` to compare only the latency)",
+    )?;
+    let target = if matches!(system.leadership(), Leadership::Unknown(_)) { "one" } else { "leader" };
+    // A wait ends early, so its limit can be generous.
+    let wait_ms = 2 * sides[1].longest_outage().as_millis();
+    let (mut text, mut at_ms) = (String::from("fault = [\n"), CALM_MS);
+    for fault in faults {
+        // A few answers may be under way when the fault begins.
+        for (entry, after_ms) in
+            [(&*format!("{fault}@{target}"), 0), ("wait:writes=4ops", 0), ("wait:recovery", wait_ms + 1)]
+        {
+            text += &format!(
+                "    {{ fault = \"{entry}\", at = \"{}ms\", for = \"{wait_ms}ms\" }},\n",
+                at_ms + after_ms
+            );
+        }
+        at_ms += 2 * wait_ms + REST_MS;
+    }
+    Ok(Some(format!("{text}]\nend.at = \"{at_ms}ms\"\n")))
+}

@@ -1,0 +1,86 @@
+//! A stuck cluster in a night asks for a quiet machine.
+//!
+//! The other clusters of a night excuse each missed time limit, and a second run seldom gets stuck in the same way. So the stuck cluster
+//! stays up, and holds a lock that keeps the night from starting new runs. If it is still stuck when the machine has been quiet for long
+//! enough, the machine is not the cause.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use rafture_nemesis::clock::RunClock;
+use rafture_nemesis::cluster::CpuTimes;
+use tokio::time::timeout;
+
+use super::machine_monitor::MachineMonitor;
+
+/// The environment variable with the path of the lock.
+pub(super) const VARIABLE: &str = "RAFTURE_QUIET";
+/// The detail of the checker `machine` that says whether a cluster has stayed stuck on a quiet machine.
+pub(crate) const CONFIRMED: &str = "stuck_on_quiet_machine";
+/// The machine is judged in steps of this length.
+const STEP: Duration = Duration::from_secs(2);
+/// Some systems have limits of minutes. The night cannot stand still for so long, so only their last part must be quiet.
+const QUIET_MAX: Duration = Duration::from_secs(20);
+/// The other runs of a night usually end within this time.
+const DRAIN_TIME: Duration = Duration::from_secs(45);
+
+/// Waits for a cluster to recover.
+pub(super) struct Quiet<'a> {
+    /// `None` outside of a night or a comparison.
+    lock: Option<PathBuf>,
+    nodes: CpuTimes,
+    folder: &'a Path,
+    clock: RunClock,
+    /// The name of the violation that has lasted on a quiet machine.
+    pub(super) confirmed: Cell<Option<&'static str>>,
+    /// Whether a wait has gone beyond its limit.
+    pub(super) has_extended: Cell<bool>,
+}
+
+/// Whether a run asks for a quiet machine.
+pub(crate) fn is_requested(lock: &Path) -> bool {
+    File::open(lock).is_ok_and(|file| matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)))
+}
+
+impl<'a> Quiet<'a> {
+    pub(super) fn new(nodes: CpuTimes, folder: &'a Path, clock: RunClock) -> Quiet<'a> {
+        let lock = std::env::var_os(VARIABLE).map(PathBuf::from);
+        Quiet { lock, nodes, folder, clock, confirmed: Cell::default(), has_extended: Cell::default() }
+    }
+
+    /// Waits for `recovery` until the `limit`, or longer in a night. Without it, the checkers report the `violation` with this name.
+    pub(super) async fn wait(
+        &self,
+        violation: &'static str,
+        limit: Duration,
+        recovery: impl Future<Output = ()>,
+    ) {
+        let (mut recovery, began) = (std::pin::pin!(recovery), Instant::now());
+        let (needed, ask_after) = (limit.min(QUIET_MAX), (limit / 2).max(limit.saturating_sub(QUIET_MAX)));
+        if timeout(ask_after, &mut recovery).await.is_ok() {
+            return;
+        }
+        let lock = self
+            .lock
+            .as_ref()
+            .and_then(|path| File::open(path).ok())
+            .filter(|file| file.lock_shared().is_ok());
+        let mut quiet_since = Instant::now();
+        while lock.is_some() && quiet_since - began < ask_after + DRAIN_TIME {
+            let Ok(monitor) = MachineMonitor::start(self.nodes.clone(), self.folder, self.clock) else {
+                break;
+            };
+            self.has_extended.set(self.has_extended.get() || began.elapsed() > limit);
+            if timeout(STEP, &mut recovery).await.is_ok() {
+                return;
+            } else if !monitor.stop().is_quiet() {
+                quiet_since = Instant::now();
+            } else if quiet_since.elapsed() >= needed {
+                return self.confirmed.set(Some(violation));
+            }
+        }
+        let _ = timeout(limit.saturating_sub(began.elapsed()), recovery).await;
+    }
+}

@@ -1,0 +1,103 @@
+//! `rafture compare`, on the built-in node and on a small server whose bug shows in each third run.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::command::{end, rafture};
+
+/// Returns the exit code and the JSON.
+fn compare(folder: &Path, arguments: &str) -> (i32, Value) {
+    let ended = end(rafture(&format!("compare --json {arguments}")).current_dir(folder));
+    (ended.code, serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{}", ended.err)))
+}
+
+fn write_program(path: &Path, script: &str) {
+    fs::write(path, format!("#!/bin/sh\n{script}\n")).expect("a file");
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("a file");
+}
+
+/// A build of the built-in node. One in `period` of its clusters loses its data at a restart. With 0, none does.
+fn write_build(path: &Path, period: u32) {
+    let (count, node) = (path.with_file_name("count").display().to_string(), env!("CARGO_BIN_EXE_rafture"));
+    let bug = format!(
+        "if [ -e started ]; then [ $(($(wc -l <{count}) % {period})) = 0 ] && rm -r data/*; echo >>{count}; fi; touch started {count}"
+    );
+    write_program(path, &format!("{}\nexec {node} \"$@\"", if period == 0 { "" } else { &bug }));
+}
+
+/// A folder whose `runs/latest` has a lost write of the build `./bad`.
+fn failed_run(period: u32) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().expect("a folder");
+    write_build(&folder.path().join("bad"), period);
+    let run = "run --program ./bad --nodes 1 --workload set --rate 200 --faults kill@n1+0s..50ms --interval 500ms --time-limit 700ms --recovery-time 100ms";
+    let ended = end(rafture(run).current_dir(&folder));
+    assert_eq!(ended.code, 1, "{}{}", ended.err, ended.out);
+    folder
+}
+
+#[test]
+fn a_failure_is_fixed_only_if_the_old_build_fails_and_the_new_one_works() {
+    let folder = failed_run(1);
+    let (folder, latest) =
+        (folder.path(), || folder.path().join("runs/latest").canonicalize().expect("a link"));
+    let run = latest();
+    write_build(&folder.join("good"), 0);
+    write_program(&folder.join("broken"), "echo no such flag >&2; exit 1");
+    for (arguments, expected, words) in [
+        ("--new ./good --jobs 2", (0, "fixed"), "the new one 0 of"),
+        ("--new ./bad", (1, "still-there"), ""),
+        ("--old ./good --new ./good --time-budget 1s", (2, "unknown"), "the old build failed 0 of"),
+        ("--new ./broken --bisect", (125, "unknown"), "no such flag"),
+        ("--new ./good --bisect --jobs 2", (0, "fixed"), "this one 0 of"),
+    ] {
+        let (code, json) = compare(folder, &format!("runs/latest {arguments}"));
+        assert_eq!((code, json["answer"].as_str().unwrap_or_default()), expected, "{json:#}");
+        assert!(json["sentence"].to_string().contains(words), "{json:#}");
+        let files = folder.join(json["folder"].as_str().expect("a path"));
+        assert_eq!(
+            fs::read_to_string(files.join("junit.xml")).expect("a file").contains("<failure"),
+            code == 1
+        );
+        for seen in json["violations"].as_array().expect("a list") {
+            assert!(files.join(seen["example"].as_str().expect("a path")).join("report.html").exists());
+        }
+    }
+    assert_eq!(latest(), run);
+    for (arguments, code, words) in [
+        ("runs/latest --new ./missing --bisect", 125, "there is no program"),
+        ("runs/latest --new ./missing", 254, "there is no program"),
+        ("runs/latest --new ./good --signature a/b", 254, "(hint: it has "),
+        ("--system nats --old 1s..2s --new 2s..4s", 254, "no effect on this system"),
+        ("--new 1s..2s --time-limit 5m", 254, "--time-budget"),
+    ] {
+        let ended = end(rafture(&format!("compare {arguments}")).current_dir(folder));
+        assert!(ended.code == code && ended.err.contains(words), "{arguments}: {} {}", ended.code, ended.err);
+    }
+}
+
+#[test]
+#[ignore = "second tier: many runs"]
+fn git_bisect_finds_the_commit_of_a_bug_that_shows_in_each_third_run() {
+    let folder = failed_run(3);
+    let git = |arguments: &str| {
+        let arguments = format!("-c user.name=test -c user.email=test@example.invalid {arguments}");
+        let ended = end(Command::new("git").args(arguments.split(' ')).current_dir(&folder));
+        assert_eq!(ended.code, 0, "{arguments}: {}{}", ended.err, ended.out);
+        ended.out
+    };
+    git("init");
+    for number in 0..5 {
+        write_build(&folder.path().join("server"), if number < 3 { 0 } else { 3 });
+        git("add server");
+        git(&format!("commit --allow-empty -m {number}"));
+    }
+    let step = "runs/latest --new ./server --bisect --jobs 2";
+    assert_eq!(compare(folder.path(), step).0, 1);
+    git("bisect start HEAD HEAD~4");
+    git(&format!("bisect run {} compare {step}", env!("CARGO_BIN_EXE_rafture")));
+    assert_eq!(git("log -1 --format=%s refs/bisect/bad"), "3\n");
+}
