@@ -66,7 +66,7 @@ impl TestCluster {
         if let Some(program) = &plan.arguments.program {
             // On other machines, it may be elsewhere than here.
             let program = if hosts.is_remote() { program.clone() } else { program.canonicalize()? };
-            specs.iter_mut().for_each(|spec| spec.program.clone_from(&program));
+            specs.iter_mut().for_each(|spec| replace_program(spec, &program));
         }
         for (number, (spec, folder)) in specs.iter_mut().zip(folders).enumerate() {
             // The logs are here in any case.
@@ -172,5 +172,22 @@ pub(super) fn settings(plan: &Plan, rafture: &Path) -> Settings {
         has_late_messages: plan.arguments.late_messages == Some(true),
         has_correct_clocks: !plan.schedule.changes_clocks(),
         ..launcher::settings(rafture, timeout, plan.arguments.heartbeat.0, plan.arguments.seed)
+    }
+}
+
+/// Whether a file needs an interpreter or a JVM.
+pub(crate) fn is_script(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ["py", "jar", "js", "rb"].iter().any(|known| ending == *known))
+}
+
+/// In `python3 server.py`, another script takes the place of the script, and any other program that of the interpreter.
+fn replace_program(spec: &mut NodeSpec, program: &Path) {
+    let is_like = |word: &Path| is_script(program) && word.extension() == program.extension();
+    let script =
+        spec.arguments.iter().find(|word| is_like(word.as_ref()) && !is_like(&spec.program)).cloned();
+    let words = spec.arguments.iter_mut().chain(&mut spec.joining);
+    words.filter(|word| script.as_ref() == Some(word)).for_each(|word| *word = program.into());
+    if script.is_none() {
+        spec.program = program.into();
     }
 }

@@ -60,7 +60,9 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 /// gets three attempts to join again, of 30 s each at most.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(180);
 /// The last operations of a run are given up if none gets done for this long.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
+/// In a run with situations, the interval is the time of a failover. A restart and its catch-up may take this many of them.
+const RESTART_INTERVALS: u32 = 5;
 /// How often the free space and memory of the machine are checked.
 const RESERVES_INTERVAL: Duration = Duration::from_millis(200);
 /// How often the traces of the nodes are read with `--fail-fast`.
@@ -253,7 +255,7 @@ async fn execute_load(
         if fails_fast {
             injector.on_crash = Some(halt.clone());
         }
-        injector.patience = plan.arguments.longest_outage();
+        injector.patience = plan.arguments.longest_outage() + RESTART_INTERVALS * plan.arguments.interval.0;
         injector.may_drop_roles = may_drop_roles;
         injector.waits_for_starts = may_start_slowly && plan.has_open_pace();
         let injecting = injector.run(&plan.schedule, plan.time_limit(), halted.clone());
@@ -389,8 +391,7 @@ async fn execute_load(
     (record.healed_ns, record.stopped_ns) = (healed_ns.get(), stopped_ns.get());
     record.machine = machine.map(MachineMonitor::stop).unwrap_or_default();
     record.machine.lateness = lateness.and_then(LatenessMonitor::stop);
-    (record.machine.confirmed, record.machine.has_extended) =
-        (quiet.confirmed.get(), quiet.has_extended.get());
+    (record.machine.confirmed, record.machine.extended) = (quiet.confirmed.get(), quiet.extended.get());
     let deaths = Deaths::of(cluster, clock, stopped_at.get());
     record.downtime = Downtime::of(&cluster.cluster, clock);
     record.crash_points = cluster.cluster.disks.as_ref().and_then(Disks::crash_points);

@@ -95,7 +95,11 @@ pub(super) async fn await_catching_up(
             sleep(Duration::from_millis(20)).await;
         }
     };
+    let least = || nodes.iter().map(|&node| observer.common_progress(&[node])).min();
+    let before = least();
     quiet.wait(Promise::CatchUp.name(), catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
+    // A node that makes progress is not stuck.
+    quiet.confirmed.set(quiet.confirmed.get().filter(|_| least() == before));
     let behind = |&node: &usize| {
         let own = observer.common_progress(&[node]).filter(|&own| own < goal)?;
         Some(format!("n{} was still at entry {own} of {goal} when the run ended", node + 1))

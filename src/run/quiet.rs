@@ -11,14 +11,19 @@ use std::time::{Duration, Instant};
 
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::CpuTimes;
+use rafture_reports::Results;
+use rafture_reports::campaign::signature::Symptom;
+use rafture_reports::results::violations::{Kind, Violation};
+use serde_json::Value;
 use tokio::time::timeout;
 
+use super::execution::FINISH_TIMEOUT;
 use super::machine_monitor::MachineMonitor;
 
 /// The environment variable with the path of the lock.
 pub(super) const VARIABLE: &str = "RAFTURE_QUIET";
-/// The detail of the checker `machine` that says whether a cluster has stayed stuck on a quiet machine.
-pub(crate) const CONFIRMED: &str = "stuck_on_quiet_machine";
+/// The detail of the checker `machine` in a run that has waited. It names the violation that has lasted on the quiet machine, if any.
+pub(super) const CONFIRMED: &str = "stuck_on_quiet_machine";
 /// The machine is judged in steps of this length.
 const STEP: Duration = Duration::from_secs(2);
 /// Some systems have limits of minutes. The night cannot stand still for so long, so only their last part must be quiet.
@@ -35,8 +40,8 @@ pub(super) struct Quiet<'a> {
     clock: RunClock,
     /// The name of the violation that has lasted on a quiet machine.
     pub(super) confirmed: Cell<Option<&'static str>>,
-    /// Whether a wait has gone beyond its limit.
-    pub(super) has_extended: Cell<bool>,
+    /// The name of the first violation for which the run has waited clearly longer than it would outside of a night.
+    pub(super) extended: Cell<Option<&'static str>>,
 }
 
 /// Whether a run asks for a quiet machine.
@@ -44,10 +49,26 @@ pub(crate) fn is_requested(lock: &Path) -> bool {
     File::open(lock).is_ok_and(|file| matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)))
 }
 
+/// `None` unless this run has waited for a quiet machine.
+pub(crate) fn outcome(results: &Results) -> Option<&Value> {
+    results.checkers.get("machine")?.details.get(CONFIRMED)
+}
+
+/// For an overloaded run that had other clusters beside it. It does not excuse nodes that keep the CPUs busy themselves, but they may still have had
+/// too little CPU time.
+pub(crate) fn doubt_time_limits(results: &Results, symptoms: &mut [Symptom]) {
+    let confirmed =
+        outcome(results).and_then(Value::as_str).map(|name| Violation::new(Kind::Liveness, name, ""));
+    let confirmed = Symptom::each(Vec::from_iter(confirmed));
+    for symptom in symptoms.iter_mut().filter(|symptom| symptom.is(Kind::Liveness)) {
+        symptom.is_starved |= confirmed.iter().all(|one| one.signature != symptom.signature);
+    }
+}
+
 impl<'a> Quiet<'a> {
     pub(super) fn new(nodes: CpuTimes, folder: &'a Path, clock: RunClock) -> Quiet<'a> {
         let lock = std::env::var_os(VARIABLE).map(PathBuf::from);
-        Quiet { lock, nodes, folder, clock, confirmed: Cell::default(), has_extended: Cell::default() }
+        Quiet { lock, nodes, folder, clock, confirmed: Cell::default(), extended: Cell::default() }
     }
 
     /// Waits for `recovery` until the `limit`, or longer in a night. Without it, the checkers report the `violation` with this name.
@@ -72,7 +93,8 @@ impl<'a> Quiet<'a> {
             let Ok(monitor) = MachineMonitor::start(self.nodes.clone(), self.folder, self.clock) else {
                 break;
             };
-            self.has_extended.set(self.has_extended.get() || began.elapsed() > limit);
+            self.extended
+                .set(self.extended.get().or((began.elapsed() > limit + FINISH_TIMEOUT).then_some(violation)));
             if timeout(STEP, &mut recovery).await.is_ok() {
                 return;
             } else if !monitor.stop().is_quiet() {

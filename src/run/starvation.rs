@@ -50,7 +50,7 @@ pub(super) struct Machine {
     pub(super) lateness: Option<Lateness>,
     /// As in [`super::quiet::Quiet`].
     pub(super) confirmed: Option<&'static str>,
-    pub(super) has_extended: bool,
+    pub(super) extended: Option<&'static str>,
 }
 
 /// How the machine can starve a cluster.

@@ -1,4 +1,4 @@
-//! `rafture compare`, on the built-in node and on a small server whose bug shows in each third run.
+//! `rafture compare`, on builds of the built-in node that lose their data at a restart.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::command::{end, rafture};
+use crate::command::{end, rafture, skip};
 
 /// Returns the exit code and the JSON.
 fn compare(folder: &Path, arguments: &str) -> (i32, Value) {
@@ -30,18 +30,24 @@ fn write_build(path: &Path, period: u32) {
 }
 
 /// A folder whose `runs/latest` has a lost write of the build `./bad`.
-fn failed_run(period: u32) -> tempfile::TempDir {
+fn failed_run(period: u32) -> Option<tempfile::TempDir> {
     let folder = tempfile::tempdir().expect("a folder");
     write_build(&folder.path().join("bad"), period);
-    let run = "run --program ./bad --nodes 1 --workload set --rate 200 --faults kill@n1+0s..50ms --interval 500ms --time-limit 700ms --recovery-time 100ms";
+    fs::write(folder.path().join("mine.toml"), include_str!("../../examples/rafture-bare.toml"))
+        .expect("a file");
+    let run = "run --system mine.toml --program ./bad --nodes 1 --workload set --rate 200 --faults kill@n1+0s..50ms --interval 500ms --time-limit 700ms --recovery-time 100ms";
     let ended = end(rafture(run).current_dir(&folder));
+    if ended.err.contains("cannot run here") {
+        skip(ended.err.trim_end());
+        return None;
+    }
     assert_eq!(ended.code, 1, "{}{}", ended.err, ended.out);
-    folder
+    Some(folder)
 }
 
 #[test]
 fn a_failure_is_fixed_only_if_the_old_build_fails_and_the_new_one_works() {
-    let folder = failed_run(1);
+    let Some(folder) = failed_run(1) else { return };
     let (folder, latest) =
         (folder.path(), || folder.path().join("runs/latest").canonicalize().expect("a link"));
     let run = latest();
@@ -82,7 +88,7 @@ fn a_failure_is_fixed_only_if_the_old_build_fails_and_the_new_one_works() {
 #[test]
 #[ignore = "second tier: many runs"]
 fn git_bisect_finds_the_commit_of_a_bug_that_shows_in_each_third_run() {
-    let folder = failed_run(3);
+    let Some(folder) = failed_run(3) else { return };
     let git = |arguments: &str| {
         let arguments = format!("-c user.name=test -c user.email=test@example.invalid {arguments}");
         let ended = end(Command::new("git").args(arguments.split(' ')).current_dir(&folder));
@@ -100,4 +106,23 @@ fn git_bisect_finds_the_commit_of_a_bug_that_shows_in_each_third_run() {
     git("bisect start HEAD HEAD~4");
     git(&format!("bisect run {} compare {step}", env!("CARGO_BIN_EXE_rafture")));
     assert_eq!(git("log -1 --format=%s refs/bisect/bad"), "3\n");
+}
+
+#[test]
+#[ignore = "second tier: needs Python"]
+fn another_script_keeps_its_interpreter() {
+    if !crate::own_system::has_python() {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::write(folder.path().join("new.py"), "raise SystemExit('the new script')").expect("a file");
+    let description = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/http-store/store.toml");
+    let ended =
+        end(rafture("run --program ./new.py --faults none --system").arg(description).current_dir(&folder));
+    assert!(
+        ended.out.split_whitespace().collect::<String>().contains("thenewscript"),
+        "{}{}",
+        ended.err,
+        ended.out
+    );
 }

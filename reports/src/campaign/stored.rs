@@ -139,7 +139,7 @@ impl StoredNight {
             .count();
         if refuted > 0 {
             let runs = counted(refuted as u64, "run");
-            setup.notes.push(format!("{runs} missed a time limit on an overloaded machine. A second try without other runs passed, but a rare outage is not ruled out."));
+            setup.notes.push(format!("{runs} missed a time limit on an overloaded machine. A second try without other runs counts instead, although it can miss a rare outage."));
         }
         let served = entries
             .iter()

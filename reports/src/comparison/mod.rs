@@ -138,6 +138,9 @@ impl Comparison {
         {
             self.answer = Answer::Unknown;
         }
+        if self.answer == Answer::Fixed && self.has_doubt() {
+            self.answer = Answer::Unknown;
+        }
         self.sentence = format!("{}: {}", self.answer.words(), self.reason());
     }
 
@@ -147,6 +150,13 @@ impl Comparison {
             Repeats { runs, .. } if self.old.repeats.is_gone_after(runs) => Answer::Fixed,
             _ => Answer::Unknown,
         }
+    }
+
+    /// Whether the new build had the failure in a run that an overloaded machine may explain.
+    fn has_doubt(&self) -> bool {
+        self.violations.iter().any(|one| {
+            one.side == Side::New && one.is_starved && self.signature.as_ref() == Some(&one.signature)
+        })
     }
 
     /// Another violation, which only the new build has shown.
@@ -194,6 +204,7 @@ impl Comparison {
         let seconds_for = |runs: u64| self.seconds * runs as f64 / new.runs as f64;
         let outlook = match old.passes_needed() {
             _ if self.answer != Answer::Unknown => return counts,
+            _ if self.has_doubt() => "but the new build had the failure while the machine was overloaded (hint: --jobs 1)".into(),
             _ if new.runs == 0 => return "no run was complete in this time (hint: a longer --time-budget)".into(),
             Some(runs) if self.is_bisecting && old.failed > 1 => time_needed(seconds_for(runs)),
             _ if self.is_bisecting => "it is not known how often the failure repeats (hint: first run this command on a build that has the bug)".into(),

@@ -128,3 +128,18 @@ fn a_quicker_build_with_a_violation_of_its_own_does_not_pass() {
         assert!(name == "comparison.json" || !text.replace("\\<", "").contains("<b>"), "{name}");
     }
 }
+
+#[test]
+fn a_failure_on_an_overloaded_machine_leaves_the_answer_open() {
+    let (mut both, (sentence, example)) = (of_failure([(9, 14), (0, 14)]), Default::default());
+    both.violations.push(Sighting {
+        side: Side::New,
+        signature: "a/b".into(),
+        sentence,
+        is_starved: true,
+        runs: 1,
+        example,
+    });
+    both.conclude();
+    assert!(both.answer == Answer::Unknown && both.sentence.contains("overloaded"), "{}", both.sentence);
+}

@@ -1,14 +1,14 @@
 //! What `--old` and `--new` mean: each changes one flag of the same run.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use rafture_workloads::systems::{self, package};
+use rafture_workloads::systems::{self, Launch, System, package};
 
 use super::{CompareArguments, recipe};
 use crate::duration::Range;
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
-use crate::run::{Plan, RunArguments, warn};
+use crate::run::{Plan, RunArguments, cluster, preview_launch, warn};
 
 /// The runs of the old and the new build. They are possible, and their versions are installed.
 pub(super) fn of(
@@ -16,7 +16,7 @@ pub(super) fn of(
     recipe: Option<&RunArguments>,
     typed: &[Flag],
 ) -> Result<[RunArguments; 2], Error> {
-    let changes = [arguments.old.as_deref().map(flag), Some(flag(&arguments.new))];
+    let mut changes = [arguments.old.as_deref().map(flag), Some(flag(&arguments.new))];
     let both = match recipe {
         Some(recipe) => recipe.clone(),
         None => recipe::light_run(
@@ -24,12 +24,22 @@ pub(super) fn of(
             typed,
         )?,
     };
-    let sides = [changed(&both, changes[0].as_slice())?, changed(&both, changes[1].as_slice())?];
+    for flag in changes.iter_mut().flatten() {
+        require(
+            !flags::SCHEDULED.contains(&&*flag.name) && flag.name != "schedule",
+            "both builds must get the same faults (hint: --faults, beside --old and --new)",
+        )?;
+        if flag.name == "program" && systems::maelstrom::command_of(&both.system).is_some() {
+            *flag = Flag::new("system", format!("maelstrom:{}", flag.value));
+        }
+    }
+    let (sides, mut launches) =
+        ([changed(&both, changes[0].as_slice())?, changed(&both, changes[1].as_slice())?], Vec::new());
     for (side, change) in sides.iter().zip(&changes).skip(arguments.bisect.into()) {
         if let Some(program) = side
             .program
             .as_ref()
-            .filter(|path| side.hosts.is_none() && !path.is_dir() && systems::find_program(path).is_none())
+            .filter(|path| side.hosts.is_none() && !path.exists() && systems::find_program(path).is_none())
         {
             let message = format!(
                 "there is no program `{}` (hint: --old and --new take a program, NAME@VERSION, FILE.toml or NAME=VALUE)",
@@ -53,11 +63,22 @@ pub(super) fn of(
         }
         warn(plan.warnings_for(typed, &*system));
         side.install()?;
+        launches
+            .push((program_of(&plan, &*system), flags::of(&RunArguments { program: None, ..side.clone() })));
     }
-    if !arguments.bisect && flags::of(&sides[0]) == flags::of(&sides[1]) {
+    if launches.first() == launches.get(1) {
         warn(["both sides are the same build (hint: --old names the build from before the change)".into()]);
     }
     Ok(sides)
+}
+
+/// The file that the nodes execute.
+fn program_of(plan: &Plan, system: &dyn System) -> Option<PathBuf> {
+    let usual = || {
+        let Launch { program, arguments, .. } = preview_launch(plan, system, Path::new("rafture"));
+        arguments.into_iter().map(PathBuf::from).find(|word| cluster::is_script(word)).unwrap_or(program)
+    };
+    plan.arguments.program.clone().unwrap_or_else(usual).canonicalize().ok()
 }
 
 fn flag(build: &str) -> Flag {
@@ -65,9 +86,9 @@ fn flag(build: &str) -> Flag {
         Path::new(build).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("toml"));
     let is_flag = |name| flags::all().get_arguments().any(|known| known.get_long() == Some(name));
     match build.split_once('=') {
-        _ if !is_description && (Path::new(build).is_file() || build.starts_with(['.', '/'])) => {
-            Flag::new("program", build)
-        }
+        _ if !is_description && build.starts_with(['.', '/']) => Flag::new("program", build),
+        // A bare name would mean the program in `PATH`.
+        _ if !is_description && Path::new(build).is_file() => Flag::new("program", format!("./{build}")),
         Some((name, value)) if is_flag(name) => Flag::new(name, value),
         _ if is_description => Flag::new("system", build),
         Some(_) => Flag::new("option", build),
@@ -82,6 +103,8 @@ fn flag(build: &str) -> Flag {
 /// The same run with these flags in place of its own. An empty value leaves a flag out.
 pub(super) fn changed(run: &RunArguments, changes: &[Flag]) -> Result<RunArguments, Error> {
     let (mut run, has) = (run.clone(), |name| changes.iter().any(|flag| flag.name == name));
+    // Then all flags are named that differ from the usual ones of the other system, so the plan stays the same.
+    changes.iter().filter(|flag| flag.name == "system").for_each(|flag| run.system.clone_from(&flag.value));
     // These pairs of flags exclude each other.
     run.program.take_if(|_| has("system"));
     run.schedule_file.take_if(|_| has("faults"));

@@ -91,12 +91,16 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
         folder: folder.display().to_string(),
         ..Comparison::default()
     };
+    // The load of other machines is not known here.
+    let jobs = if sides[1].hosts.is_some() {
+        1
+    } else {
+        (JOBS_PER_CORE * workers::processors()).min(USUAL_JOBS_MAX)
+    };
     let runner = Runner {
         interrupt: Some(interrupt::watch("the runs so far give the answer")?),
         budget: Some(arguments.time_budget.0),
-        ..Runner::new(
-            arguments.jobs.map_or((JOBS_PER_CORE * workers::processors()).min(USUAL_JOBS_MAX), usize::from),
-        )
+        ..Runner::new(arguments.jobs.map_or(jobs, usize::from))
     };
     let subject = start.signature.as_deref().unwrap_or("recovery time and latency");
     tracing::info!(

@@ -2,6 +2,7 @@
 //!
 //! A pair counts only if both of its runs prove something. The exception is a failure of the new build, which decides by itself.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -23,7 +24,7 @@ use crate::error::Error;
 use crate::run::flags::{self, Flag};
 use crate::run::history::read_history;
 use crate::run::process::RunProcess;
-use crate::run::{KEEP_GOING, RunArguments, retention};
+use crate::run::{KEEP_GOING, RunArguments, quiet, retention};
 use crate::workers::{self, NO_PANIC};
 
 /// A comparison ends if this many runs of one build prove nothing before any pair counts.
@@ -46,8 +47,13 @@ struct Pairs<'a> {
     setup: &'a Setup<'a>,
     gate: Gate,
     comparison: Mutex<Comparison>,
+    /// The number of the next pair that counts, and the later ones that have ended.
+    ended: Mutex<(u64, BTreeMap<u64, Pair>)>,
     is_decided: AtomicBool,
 }
+
+/// The runs of the old build and of the new one.
+type Pair = [Option<Outcome>; 2];
 
 /// A run that proves something.
 struct Outcome {
@@ -60,7 +66,13 @@ pub(super) fn make(comparison: Comparison, setup: &Setup<'_>) -> Result<Comparis
     let mut gate = Gate::new(workers::processors() as f64 / 2.0, setup.has_fixed_jobs);
     // A folder can be locked like a file.
     gate.quiet = Some(setup.folder.into());
-    let pairs = Pairs { setup, gate, comparison: comparison.into(), is_decided: false.into() };
+    let pairs = Pairs {
+        setup,
+        gate,
+        comparison: comparison.into(),
+        ended: Mutex::default(),
+        is_decided: false.into(),
+    };
     let numbers = (0..).map(|number| (number, pairs.gate.enter(1.0))).take_while(|_| !pairs.must_stop());
     setup.runner.run(numbers, |(number, _permit)| Ok(((), pairs.pair(number)?)))?;
     // This repairs the links to deleted runs.
@@ -112,18 +124,28 @@ impl Pairs<'_> {
             line.push(format!("{} {result}", side.name()));
             outcomes[side as usize] = outcome;
         }
-        let ([old, new], comparison) = (outcomes, &mut *self.comparison());
-        if let Some(new) = new
-            .filter(|new| new.has_failed || !self.is_decided.load(Relaxed) && (is_bisecting || old.is_some()))
-        {
-            comparison.new.repeats.count(new.has_failed);
-            if let Some(old) = old {
-                comparison.old.repeats.count(old.has_failed);
-                comparison.times.add(old.samples, new.samples);
-            }
-        }
-        self.is_decided.fetch_or(!needs_more_runs(comparison), Relaxed);
+        self.count(number, outcomes);
         Ok(format!("{:5.0} s  {}", self.setup.runner.spent().as_secs_f64(), line.join(", ")))
+    }
+
+    /// Pairs count in the order of their starts. A failure makes a run shorter or longer, so the order of their ends would bend the rate.
+    fn count(&self, number: u64, pair: Pair) {
+        let (comparison, (next, ended)) = (&mut *self.comparison(), &mut *self.ended.lock().expect(NO_PANIC));
+        ended.insert(number, pair);
+        while let Some([old, new]) = ended.remove(next) {
+            *next += 1;
+            let is_wanted = !self.is_decided.load(Relaxed) && (comparison.is_bisecting || old.is_some());
+            if let Some(new) =
+                new.filter(|new| is_wanted || new.has_failed && comparison.new.repeats.failed == 0)
+            {
+                comparison.new.repeats.count(new.has_failed);
+                if let Some(old) = old {
+                    comparison.old.repeats.count(old.has_failed);
+                    comparison.times.add(old.samples, new.samples);
+                }
+            }
+            self.is_decided.fetch_or(!needs_more_runs(comparison), Relaxed);
+        }
     }
 
     fn is_bisecting(&self) -> bool {
@@ -136,10 +158,9 @@ impl Pairs<'_> {
         let change = match signature {
             None => Some(Flag::new("seed", self.setup.sides[1].seed.wrapping_add(number))),
             // Another violation must not end a run before the wanted one can show.
-            Some(wanted) => violations
-                .iter()
-                .any(|one| one.signature != *wanted && one.side == Side::New)
-                .then(|| Flag::new(KEEP_GOING, "on")),
+            Some(wanted) => {
+                violations.iter().any(|one| one.signature != *wanted).then(|| Flag::new(KEEP_GOING, "on"))
+            }
         };
         change.into_iter().chain([Flag::new("store", self.setup.folder.display())]).collect()
     }
@@ -169,11 +190,19 @@ impl Pairs<'_> {
         };
         let folder = RunFolder::open(store.join(&results.name).join(&results.run))?;
         let faults = folder.faults()?;
-        let (symptoms, entry) =
+        let (mut symptoms, entry) =
             (Symptom::all(&results, &faults), Entry::of(0, String::new(), &results, &faults));
-        self.gate.note(entry.is_overloaded && !entry.is_conclusive());
+        if side == Side::New && entry.is_overloaded && self.setup.runner.jobs > 1 {
+            quiet::doubt_time_limits(&results, &mut symptoms);
+        }
         let outcome = self.judge(&run, &results, &symptoms, &folder)?;
-        let is_first_obstacle = outcome.is_none() && self.note_obstacle(side, entry.sentence);
+        self.gate.note(entry.is_overloaded && outcome.is_none());
+        // The next runs go on after such a violation.
+        let has_ended_early = results.verdict == Verdict::Invalid
+            && run.oracles().keep_going != Some(true)
+            && symptoms.iter().any(|one| !one.is_starved);
+        let is_first_obstacle =
+            outcome.is_none() && !has_ended_early && self.note_obstacle(side, entry.sentence);
         let is_example = self.note_violations(side, symptoms, &results) || is_first_obstacle;
         match (keeps_runs, is_example) {
             (true, _) if results.verdict == Verdict::Valid => {

@@ -67,7 +67,7 @@ impl Failure {
                     Vec::from_iter(shrunk.example.flags.iter().map(|(name, value)| Flag::new(name, value)));
                 (campaign_file::meaning(&flags).map_err(Error::Argument)?, shrunk.repeats())
             }
-            None if path.join(SHRUNK_FILE).exists() => {
+            None if signature == all[0] && path.join(SHRUNK_FILE).exists() => {
                 (own.with_schedule(&path.join(SHRUNK_FILE)), Repeats::default())
             }
             None if own.schedule_file.is_some() => {

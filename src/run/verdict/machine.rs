@@ -73,8 +73,8 @@ pub(super) fn figures(evidence: &Evidence<'_>) -> Option<CheckerResult> {
         "memory_wait": mean(|reading| reading.memory_wait),
         "longest_sync_ms": machine.longest_sync().map(|sync| rounded(sync.as_secs_f64() * 1e3)),
     });
-    if machine.has_extended || machine.confirmed.is_some() {
-        details[crate::run::quiet::CONFIRMED] = machine.confirmed.is_some().into();
+    if machine.extended.or(machine.confirmed).is_some() {
+        details[crate::run::quiet::CONFIRMED] = machine.confirmed.into();
     }
     if machine.is_overloaded() {
         details[REMARKS] =

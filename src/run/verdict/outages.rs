@@ -57,8 +57,8 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
     match service.recovery(healed_ns, &elections) {
         // Without the wait for a quiet machine, the run would have ended before this success.
         Ok(Some(after_ns))
-            if evidence.machine.has_extended
-                && Duration::from_nanos(after_ns) > 2 * evidence.serve_within =>
+            if evidence.machine.extended == Some(NO_RECOVERY)
+                && Duration::from_nanos(after_ns) > evidence.serve_within =>
         {
             let sentence = format!(
                 "no operation succeeded in the {:.1} s after all faults were healed",

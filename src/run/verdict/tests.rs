@@ -417,7 +417,7 @@ fn the_wait_for_a_quiet_machine_decides_about_a_stuck_cluster_and_hides_no_late_
         let machine = Machine {
             readings: starving(0..60).readings.clone(),
             confirmed,
-            has_extended: true,
+            extended: Some(NO_RECOVERY),
             ..Machine::default()
         };
         let (history, machine): (&_, &_) =

@@ -62,6 +62,8 @@ pub(super) const JOBS_PER_CORE: usize = 8;
 const EARLIER_TRIES: u64 = 3;
 /// and how often at most if more runs can show that it is gone.
 const EARLIER_TRIES_MAX: u64 = 20;
+/// A failure that needs more passed runs would be forgotten before it has them.
+const PASSES_MAX: u64 = 150;
 /// Stuck clusters may have the machine to themselves for about this share of a night.
 const QUIET_SHARE: f64 = 0.2;
 /// It does not change while drawn runs are made, so it also serves as the lock for a [`quiet`] machine.
@@ -259,12 +261,9 @@ impl Explorer<'_> {
         if let Some(mut before) = night_folder::previous_night(&folder.path, &folder.record) {
             state.tally.coverage = before.coverage;
             before.remembered.sort_by_key(|old| (old.line(self.accepted()).is_some(), old.nights_without));
-            let tries = Vec::from_iter(
-                before
-                    .remembered
-                    .iter()
-                    .map(|old| (old, old.passes_missing().unwrap_or(0).max(EARLIER_TRIES))),
-            );
+            let tries = Vec::from_iter(before.remembered.iter().map(|old| {
+                (old, old.passes_missing().filter(|runs| *runs <= PASSES_MAX).unwrap_or(0).max(EARLIER_TRIES))
+            }));
             for (old, _) in
                 (0..EARLIER_TRIES_MAX).flat_map(|round| tries.iter().filter(move |(_, tries)| round < *tries))
             {
@@ -383,12 +382,10 @@ impl Explorer<'_> {
         let had_company =
             self.night.runner.jobs > 1 && !matches!(purpose, Purpose::Reference | Purpose::Alone);
         let results = self.folder(&stored)?.map(|folder| folder.results()).transpose()?;
-        let is_confirmed = results
-            .as_ref()
-            .and_then(|results| results.checkers.get("machine")?.details.get(quiet::CONFIRMED)?.as_bool());
-        self.state().quiet_s += is_confirmed.map_or(0.0, |_| stored.entry.seconds / 2.0);
-        if had_company && stored.entry.is_overloaded && is_confirmed != Some(true) {
-            doubt_time_limits(&mut stored);
+        self.state().quiet_s +=
+            results.as_ref().and_then(quiet::outcome).map_or(0.0, |_| stored.entry.seconds / 2.0);
+        if let Some(results) = results.as_ref().filter(|_| had_company && stored.entry.is_overloaded) {
+            doubt_time_limits(&mut stored, results);
         }
         if !stored.entry.is_conclusive() {
             // A fault that never took effect is not in the ledger, but it may be why the run proves nothing.
@@ -411,13 +408,9 @@ impl Explorer<'_> {
     }
 }
 
-/// A run does not excuse nodes that keep the CPUs busy themselves. Beside other clusters, they may still have had too little CPU time.
-fn doubt_time_limits(StoredEntry { entry, facts, .. }: &mut StoredEntry) {
-    facts
-        .symptoms
-        .iter_mut()
-        .filter(|symptom| symptom.is(Kind::Liveness))
-        .for_each(|symptom| symptom.is_starved = true);
+/// A run is no longer invalid if all of its violations are in doubt.
+fn doubt_time_limits(StoredEntry { entry, facts, .. }: &mut StoredEntry, results: &Results) {
+    quiet::doubt_time_limits(results, &mut facts.symptoms);
     if entry.verdict == Verdict::Invalid && facts.symptoms.iter().all(|symptom| symptom.is_starved) {
         entry.verdict = Verdict::Harness;
         entry.sentence = format!(

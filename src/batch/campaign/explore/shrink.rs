@@ -19,6 +19,8 @@ use crate::error::Error;
 const REPEATS: u32 = 3;
 /// The most trials of smaller runs for one failure.
 const TRIALS_MAX: u32 = 12;
+/// The most trials of the last run, if it fails only sometimes.
+const RATE_TRIALS_MAX: u32 = 7;
 /// The step that replaces power losses with kills.
 const KILLS: &str = "kills";
 
@@ -71,7 +73,10 @@ impl Explorer<'_> {
                 (best, shrunk) = (candidate, tally);
             }
         }
-        repeat(&best, &mut shrunk, &|tally| tally.tries >= REPEATS)?;
+        // Later nights can call a failure gone only if they know its rate, and that needs several failures.
+        repeat(&best, &mut shrunk, &|tally| {
+            tally.tries >= if (1..REPEATS).contains(&tally.failed) { RATE_TRIALS_MAX } else { REPEATS }
+        })?;
         shrunk.needs_power_loss = needs_power_loss && shrunk.failed > 1;
         let named = ["workload", "nodes", "faults", "files"]
             .iter()
