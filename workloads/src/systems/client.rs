@@ -141,7 +141,7 @@ impl<P: Protocol> RetryingClient<P> {
         // An attempt that starts just before the deadline has no time for a reply, so it would only turn a certain
         // failure into an unknown outcome.
         let last_start = deadline - (deadline - Instant::now()) / 8;
-        let (mut is_unknown, mut pause) = (false, RETRY_INTERVAL);
+        let (mut is_unknown, mut pause, mut is_redirected) = (false, RETRY_INTERVAL, false);
         self.protocol.begin();
         loop {
             let node = self.node;
@@ -173,7 +173,9 @@ impl<P: Protocol> RetryingClient<P> {
                 let end = if is_unknown { Completion::Info(reason) } else { Completion::Fail(reason) };
                 return (end, node);
             }
-            if leader.is_none() {
+            // Only one redirect in a row is followed at once, because two nodes may name each other.
+            is_redirected = leader.is_some() && !is_redirected;
+            if !is_redirected {
                 sleep_until(last_start.min(Instant::now() + pause)).await;
                 if self.backs_off {
                     pause = BACKOFF_MAX.max(patience / 4).min(pause * 2);
@@ -229,8 +231,8 @@ impl<P: Protocol> Client for RetryingClient<P> {
 mod tests {
     use super::*;
 
-    /// Its refusals have the number of the attempt.
-    struct Down(u32);
+    /// Its refusals have the number of the attempt, and may name a leader.
+    struct Down(u32, Option<usize>);
 
     impl Protocol for Down {
         type Connection = std::convert::Infallible;
@@ -241,7 +243,7 @@ mod tests {
             _: Option<Self::Connection>,
         ) -> Result<Self::Connection, Refusal> {
             self.0 += 1;
-            Err(Refusal::new(self.0.to_string()))
+            Err(Refusal { reason: self.0.to_string().into(), leader: self.1 })
         }
 
         async fn execute(&mut self, connection: &mut Self::Connection, _: &Operation) -> Attempt {
@@ -251,11 +253,14 @@ mod tests {
 
     #[tokio::test]
     async fn backoff_limits_the_attempts_in_an_outage() {
-        let mut client = new(Down(0), 3, Route::Leader(0));
-        client.allow_backoff();
-        let (end, _) = client.invoke(&Operation::read("k"), Instant::now() + Duration::from_secs(1)).await;
-        let Completion::Fail(attempts) = end else { panic!("nothing was sent: {end:?}") };
-        // A slow machine makes only fewer attempts.
-        assert!(attempts.parse::<u32>().expect("a number") <= 16, "{attempts}");
+        for (leader, most) in [(None, 16), (Some(1), 32)] {
+            let mut client = new(Down(0, leader), 3, Route::Leader(0));
+            client.allow_backoff();
+            let (end, _) =
+                client.invoke(&Operation::read("k"), Instant::now() + Duration::from_secs(1)).await;
+            let Completion::Fail(attempts) = end else { panic!("nothing was sent: {end:?}") };
+            // A slow machine makes only fewer attempts.
+            assert!(attempts.parse::<u32>().expect("a number") <= most, "{attempts}");
+        }
     }
 }
