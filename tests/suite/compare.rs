@@ -24,7 +24,9 @@ fn write_program(path: &Path, script: &str) {
 fn write_build(path: &Path, period: u32) {
     let (count, node) = (path.with_file_name("count").display().to_string(), env!("CARGO_BIN_EXE_rafture"));
     let bug = format!(
-        "if [ -e started ]; then [ $(($(wc -l <{count}) % {period})) = 0 ] && rm -r data/*; echo >>{count}; fi; touch started {count}"
+        r#"for data; do :; done  # the last argument
+        if [ -e "$data.started" ]; then [ $(($(wc -l <{count}) % {period})) = 0 ] && rm -r "${{data:?}}"/*; echo >>{count}; fi
+        touch "$data.started" {count}"#
     );
     write_program(path, &format!("{}\nexec {node} \"$@\"", if period == 0 { "" } else { &bug }));
 }
@@ -35,7 +37,7 @@ fn failed_run(period: u32) -> Option<tempfile::TempDir> {
     write_build(&folder.path().join("bad"), period);
     fs::write(folder.path().join("mine.toml"), include_str!("../../examples/rafture-bare.toml"))
         .expect("a file");
-    let run = "run --system mine.toml --program ./bad --nodes 1 --workload set --rate 200 --faults kill@n1+0s..50ms --interval 500ms --time-limit 700ms --recovery-time 100ms";
+    let run = "run --system mine.toml --program ./bad --nodes 1 --workload set --rate 80 --operation-timeout 2s --faults kill@n1+0s..50ms --interval 800ms --time-limit 1s --recovery-time 200ms";
     let ended = end(rafture(run).current_dir(&folder));
     if ended.err.contains("cannot run here") {
         skip(ended.err.trim_end());
