@@ -97,7 +97,8 @@ node.command = ["unshare", "--map-user=1000", "sh", "-c", """PATH=$PATH:$(ls -d 
 [ -e db ] || (initdb -D db -U tester --no-sync && echo host all all all trust >db/pg_hba.conf)
 rm -f db/postmaster.pid; exec postgres -D db -c dynamic_shared_memory_type=mmap -h {name} -p {client-port} -k ''"""]"#;
     let mysql = r#"client = "mysql"
-start.before-node = [{ command = ["mkdir", "test"] }]
+# InnoDB does not survive a kill just after it has created its files, so they are made first.
+start.before-node = [{ command = ["mkdir", "test"] }, { command = ["mariadbd", "--no-defaults", "--user=root", "--datadir={folder}", "--bootstrap"] }]
 node.command = ["mariadbd", "--no-defaults", "--user=root", "--datadir={folder}", "--port={client-port}", "--socket={node-folder}/s", "--skip-grant-tables", "--skip-name-resolve"]"#;
     for text in [postgres, mysql] {
         check(
