@@ -15,6 +15,7 @@ mod console;
 
 mod adaptor;
 mod batch;
+mod bundle;
 pub mod cli;
 mod command_line;
 mod commands;

@@ -1,17 +1,16 @@
 //! `rafture sim --lab`: a solution of MIT's Raft lab. Its adaptor is `adaptors/mit-lab`, of which this program has a copy.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::visible;
 use rafture_simulator::diagram;
 use rafture_simulator::scenario::{self, Ending, Scenario, course};
-use rafture_workloads::systems::package::{CACHE_VARIABLE, user_cache};
 
 use super::findings::{self, Printer};
 use super::program::Instance;
-use super::{go_sources, harness, lesson};
+use super::{harness, lesson};
+use crate::bundle;
 use crate::command_line::{as_started, quoted};
 use crate::error::{Error, require};
 
@@ -21,23 +20,8 @@ pub(super) fn command(folder: &str) -> Result<String, Error> {
         Path::new(folder).is_dir(),
         &format!("`{folder}` is no folder (hint: --lab takes the folder of the labs, which has `src`)"),
     )?;
-    let script = unpack()?.join("mit-lab/run");
+    let script = bundle::unpack()?.join("adaptors/mit-lab/run");
     Ok(format!("exec sh {} {}", quoted(&script.to_string_lossy()), quoted(folder)))
-}
-
-/// Puts the sources into the user's cache. Go reuses what it has compiled only while their path stays the same.
-fn unpack() -> Result<PathBuf, Error> {
-    let homeless =
-        || Error::Argument(format!("there is no home folder for the build (hint: set {CACHE_VARIABLE})"));
-    let (sources, mut sum) = ([go_sources::PACKAGE, go_sources::LAB].concat(), flate2::Crc::new());
-    sources.iter().for_each(|(_, text)| sum.update(text.as_bytes()));
-    let folder = user_cache().ok_or_else(homeless)?.join(format!("rafture/go/sources-{:08x}", sum.sum()));
-    for (name, text) in
-        sources.into_iter().filter(|(name, _)| !fs::exists(folder.join(name)).unwrap_or(false))
-    {
-        findings::write(&folder.join(name), text)?;
-    }
-    Ok(folder)
 }
 
 /// Runs the scenarios of the finished parts, and explains the first that fails. `flags` narrow the runs.

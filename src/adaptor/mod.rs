@@ -7,16 +7,16 @@
 //! | `findings` | stores and prints what was found |
 //! | `scenarios` | runs and prints the named scenarios, also without an adaptor |
 //! | `lab`, `lesson` | `--lab`: its scenarios, and its explanations |
-//! | `go_sources` | the copy of the Go package |
+//! | `shipped` | the adaptors that have a name |
 //! | `template` | what `rafture init --adaptor` writes |
 
 pub(crate) mod findings;
-mod go_sources;
 mod lab;
 mod lesson;
 mod program;
 pub(crate) mod scenarios;
 mod search;
+mod shipped;
 pub(crate) mod template;
 
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ use crate::command_line::{as_started, quoted};
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::run::{pairs, read_text};
-use crate::workers;
+use crate::{bundle, workers};
 use findings::{Printer, Standing};
 pub(crate) use program::{Adaptor, Instance};
 use search::Limits;
@@ -48,7 +48,7 @@ const THREADS_MAX: usize = 256;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Any library")]
 pub(crate) struct AdaptorArguments {
-    /// The command of an adaptor, such as `adaptors/raft-rs/run` or `python3 adaptor.py`, or `rafture` for the built-in node
+    /// A shipped adaptor such as `etcd-raft` or `raft-rs@0.6.0`, a command such as `python3 adaptor.py`, or `rafture` for the built-in node
     #[arg(
         long,
         value_name = "COMMAND",
@@ -203,7 +203,7 @@ pub(crate) fn pattern(text: &str) -> Result<Regex, String> {
 }
 
 fn read<T>(file: &Path, parse: fn(&str) -> Result<T, String>) -> Result<T, Error> {
-    parse(&read_text(file, "")?)
+    parse(&read_text(&bundle::locate(file)?, "")?)
         .map_err(|message| Error::InvalidFile(file.to_owned(), plain(&message).into()))
 }
 

@@ -20,6 +20,7 @@ use rafture_simulator::{Remote, Subject};
 use tempfile::TempDir;
 use tokio::sync::watch;
 
+use super::shipped;
 use crate::command_line::quoted;
 use crate::error::{Error, require};
 use crate::interrupt;
@@ -164,12 +165,7 @@ impl Adaptor {
         let scratch = scratch()?;
         let lock = File::open(scratch.path())?;
         lock.lock()?;
-        let is_path = Path::new(&self.command).is_file();
-        let line = if is_path {
-            quoted(&Path::new(".").join(&self.command).to_string_lossy())
-        } else {
-            self.command.clone()
-        };
+        let line = shipped::shell_line(&self.command)?;
         let mut program = Program::start(line, scratch.path().to_owned(), self.finishes_runs)?;
         if is_first {
             program.pipes.expect_progress();

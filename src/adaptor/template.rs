@@ -1,22 +1,16 @@
 //! The templates that `rafture init --adaptor` writes: a small adaptor that works, and the script that starts it.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use clap::ValueEnum;
-use rafture_adaptor::SOURCES;
 use rafture_checker::verdict::Verdict;
 
-use super::go_sources;
+use crate::bundle::{self, INTERFACE, write_folder};
 use crate::command_line::{as_started, quoted};
 use crate::error::Error;
 
 /// The script that `--adaptor` takes.
 const RUN: &str = "run";
-/// The crate that an adaptor in Rust depends on, and the folder of its copy.
-const INTERFACE: &str = "rafture-adaptor";
 
 /// The language of an adaptor.
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -57,31 +51,22 @@ fn files(language: Language) -> Vec<(String, String)> {
             ("src/main.rs", include_str!("template/main.rs").into()),
         ],
     };
-    let own = own.into_iter().map(|(name, text)| (name.to_owned(), text));
-    let package = if matches!(language, Language::Go) { go_sources::PACKAGE } else { &[] };
-    let own =
-        own.chain(package.iter().map(|&(path, text)| (path.replacen("go/", "rafture/", 1), text.to_owned())));
-    own.chain(matches!(language, Language::Rust).then(interface).into_iter().flatten()).collect()
+    let mut all = Vec::from_iter(own.into_iter().map(|(name, text)| (name.to_owned(), text)));
+    match language {
+        Language::Python => {}
+        Language::Go => {
+            let package = bundle::below("adaptors/go/").filter(|(path, _)| !path.ends_with("_test.go"));
+            all.extend(package.map(|(path, text)| (format!("rafture/{path}"), text.to_owned())));
+        }
+        Language::Rust => all.extend(bundle::interface(INTERFACE)),
+    }
+    all
 }
 
 fn building(build: &str, program: &str) -> String {
     let waiting = "# rafture waits for a build as long as something is written to standard error.\n\
                    (while sleep 5; do echo building >&2; done) >/dev/null &\ntrap \"kill $!\" EXIT";
     format!("(\n{waiting}\n{build} >&2\n)\nexec {program}")
-}
-
-/// A copy of the crate `rafture-adaptor`. It fits this program for certain, and builds wherever the folder is moved.
-fn interface() -> impl Iterator<Item = (String, String)> {
-    let manifest = format!(
-        "# A copy that `rafture init --adaptor rust` has written.\n[package]\nname = \"{INTERFACE}\"\nversion = \"{}\"\n\
-         edition = \"2024\"\nlicense = \"{}\"\npublish = false\n\n[lib]\ndoctest = false\n\n\
-         [dependencies]\nserde = {{ version = \"1\", features = [\"derive\"] }}\n\
-         serde_json = {{ version = \"1\", features = [\"raw_value\"] }}\n",
-        env!("CARGO_PKG_VERSION"),
-        env!("CARGO_PKG_LICENSE"),
-    );
-    let sources = SOURCES.iter().map(|&(name, text)| (format!("{INTERFACE}/src/{name}"), text.to_owned()));
-    sources.chain([(format!("{INTERFACE}/Cargo.toml"), manifest)])
 }
 
 fn manifest() -> String {
@@ -98,24 +83,4 @@ pub(crate) fn write(language: Language, folder: &Path) -> Result<Verdict, Error>
         as_started(&format!("rafture doctor --adaptor {}", quoted(&folder.join(RUN).to_string_lossy())));
     println!("{}: a small adaptor that works; put your library into it, then: {doctor}", folder.display());
     Ok(Verdict::Valid)
-}
-
-/// Makes a folder with these names and texts, or leaves nothing.
-pub(crate) fn write_folder(folder: &Path, files: Vec<(String, String)>) -> Result<(), Error> {
-    fs::create_dir(folder).map_err(|source| match source.kind() {
-        ErrorKind::AlreadyExists => {
-            Error::Argument(format!("`{}` exists already (hint: another name)", folder.display()))
-        }
-        _ => Error::UnwritableFile(folder.to_owned(), source),
-    })?;
-    for (name, text) in files {
-        let (path, mode) = (folder.join(&name), if name == RUN { 0o777 } else { 0o666 });
-        let file = fs::create_dir_all(path.parent().unwrap_or(folder));
-        let file = file.and_then(|()| File::options().write(true).create_new(true).mode(mode).open(&path));
-        if let Err(source) = file.and_then(|mut file| file.write_all(text.as_bytes())) {
-            let _ = fs::remove_dir_all(folder);
-            return Err(Error::UnwritableFile(path, source));
-        }
-    }
-    Ok(())
 }

@@ -10,6 +10,7 @@ use rafture_workloads::systems::described::kits::{DESCRIPTION, KITS};
 use rafture_workloads::systems::described::{EXAMPLE, SHIPPED, Shipped};
 
 use crate::adaptor::template::{self, Language};
+use crate::bundle;
 use crate::command_line::{as_started, quoted};
 use crate::error::Error;
 
@@ -20,7 +21,7 @@ const OWN_NODE: &str = include_str!("../../examples/rafture.toml");
 #[derive(Debug, Args)]
 pub(crate) struct InitArguments {
     /// The new file, such as `my-store.toml`, or the folder of an adaptor or a client [default: NAME.toml with --like, `adaptor` with --adaptor, `client` with --client]
-    #[arg(value_name = "FILE", required_unless_present_any = ["like", "adaptor", "client"])]
+    #[arg(value_name = "FILE", required_unless_present_any = ["like", "adaptor", "client", "examples"])]
     file: Option<PathBuf>,
     /// Copy the description of a real server: consul, nomad, dqlite, ovsdb, mongodb, vault, kafka, ratis, or rafture for the built-in node
     #[arg(long, value_name = "NAME")]
@@ -31,15 +32,26 @@ pub(crate) struct InitArguments {
     /// Write a client process in this language that works, and its description, to put your driver into
     #[arg(long, value_name = "LANGUAGE", conflicts_with_all = ["like", "adaptor"], value_parser = KITS.map(|kit| kit.language))]
     client: Option<String>,
+    /// Write the folder `examples`, which has the files of the tutorial and the manual
+    #[arg(long, conflicts_with_all = ["like", "adaptor", "client"])]
+    examples: bool,
 }
 
-pub(crate) fn init(InitArguments { file, like, adaptor, client }: InitArguments) -> Result<Verdict, Error> {
+pub(crate) fn init(
+    InitArguments { file, like, adaptor, client, examples }: InitArguments,
+) -> Result<Verdict, Error> {
+    if examples {
+        let folder = file.unwrap_or("examples".into());
+        bundle::write_folder(&folder, bundle::below("examples/"))?;
+        println!("{}: the files of the tutorial and the manual", folder.display());
+        return Ok(Verdict::Valid);
+    }
     if let Some(language) = adaptor {
         return template::write(language, &file.unwrap_or("adaptor".into()));
     }
     if let Some(kit) = KITS.iter().find(|kit| client.as_deref() == Some(kit.language)) {
         let folder = file.unwrap_or("client".into());
-        template::write_folder(&folder, kit.files())?;
+        bundle::write_folder(&folder, kit.files())?;
         let [source, description] =
             [kit.source.0, DESCRIPTION].map(|name| quoted(&folder.join(name).to_string_lossy()));
         let build = kit

@@ -328,7 +328,8 @@ fn an_adaptor_that_breaks_the_protocol_is_named_and_not_accused() {
     let replies =
         |reply: &str| format!("{}read l; echo '{{}}'; while read l; do echo '{reply}'; done", described(""));
     let cases = [
-        ("no-such-program".to_owned(), "no-such-program: not found"),
+        ("no-such-program".to_owned(), "`no-such-program` was not found (hint: "),
+        ("no-such-program --flag".to_owned(), "no-such-program: not found"),
         (
             described("") + "read l; echo my last words >&2; exit 7",
             "ended with exit code 7; it wrote: my last words; repeat: ",

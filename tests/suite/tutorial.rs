@@ -8,8 +8,11 @@ use crate::own_system::has_python;
 /// Runs the commands of a chapter in a new folder. Returns their output, or `None` if this machine lacks what they need.
 fn follow(chapter: &str) -> Option<String> {
     let (root, folder) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().expect("a folder"));
-    std::os::unix::fs::symlink(root.join("examples"), folder.path().join("examples")).expect("a link");
     let page = std::fs::read_to_string(root.join("docs/tutorial").join(chapter)).expect("a chapter");
+    // The first chapter writes the files for all.
+    if !chapter.starts_with('1') {
+        assert_eq!(end(rafture("init --examples").current_dir(&folder)).code, 0);
+    }
     let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let mut output = String::new();
     for line in blocks.flat_map(str::lines) {

@@ -8,16 +8,15 @@ use super::attempts::{Attempt, Find, Kind, NAME, Task};
 use super::benchmark::Made;
 use crate::adaptor::findings::Line;
 use crate::batch::runner::child;
+use crate::bundle;
 use crate::command_line::quoted;
 use crate::error::Error;
 
 /// Makes attempts that differ only in their signatures. The budget is CPU time in seconds.
 pub(super) fn make(adaptor: &Path, group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
+    let adaptor = bundle::locate(adaptor)?;
     if !adaptor.is_file() {
-        return Ok(Err(format!(
-            "there is no `{}` (hint: run this in a clone of rafture)",
-            adaptor.display()
-        )));
+        return Ok(Err(format!("there is no `{}` (hint: check the key `adaptor`)", adaptor.display())));
     }
     let first = &group[0];
     let mut arguments = vec![

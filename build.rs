@@ -1,0 +1,39 @@
+//! Lists the files that the program carries with it, for `src/bundle.rs`.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+const FOLDERS: [&str; 2] = ["adaptors", "examples"];
+/// What builds and runs leave in these folders.
+const LEFT_OUT: [&str; 3] = ["target", "runs", "__pycache__"];
+
+fn main() -> io::Result<()> {
+    let mut list = String::new();
+    for folder in FOLDERS {
+        println!("cargo::rerun-if-changed={folder}");
+        add(Path::new(folder), &mut list)?;
+    }
+    let output = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
+    fs::write(output.join("bundle.rs"), format!("&[\n{list}]"))
+}
+
+fn add(folder: &Path, list: &mut String) -> io::Result<()> {
+    let mut entries = fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for entry in entries {
+        let (name, path) = (entry.file_name(), entry.path());
+        if name.to_str().is_none_or(|name| name.starts_with('.') || LEFT_OUT.contains(&name)) {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            add(&path, list)?;
+        } else if entry.file_type()?.is_file()
+            // Anything else is a compiled program that somebody has left there.
+            && let Ok(text) = String::from_utf8(fs::read(&path)?)
+        {
+            let _ = writeln!(list, "({path:?}, {text:?}),");
+        }
+    }
+    Ok(())
+}
