@@ -32,9 +32,10 @@ replace (
 )
 `
 
-const program = `//go:debug asynctimerchan=%d
+// Go 1.27 has removed this setting. There, the lab's own tests run with the new timers too.
+const timers = "//go:build !go1.27\n\n//go:debug asynctimerchan=%d\n\npackage main\n"
 
-package main
+const program = `package main
 
 import (
 	labrpc %q
@@ -80,9 +81,10 @@ func buildAdaptor(folder string) (string, error) {
 	}
 	sums, _ := os.ReadFile(filepath.Join(s.root, "go.sum"))
 	for name, text := range map[string]string{
-		"go.mod":  fmt.Sprintf(manifest, filepath.Join(own, "../go"), own, s.module, s.root),
-		"go.sum":  string(sums),
-		"main.go": fmt.Sprintf(program, oldTimers, s.labrpc.path, s.saving.path, s.raft.path, s.facts()),
+		"go.mod":    fmt.Sprintf(manifest, filepath.Join(own, "../go"), own, s.module, s.root),
+		"go.sum":    string(sums),
+		"timers.go": fmt.Sprintf(timers, oldTimers),
+		"main.go":   fmt.Sprintf(program, s.labrpc.path, s.saving.path, s.raft.path, s.facts()),
 	} {
 		if err := os.WriteFile(filepath.Join(work, name), []byte(text), 0o666); err != nil {
 			return "", err

@@ -23,6 +23,21 @@ fn the_tests_in_go_pass() {
     }
 }
 
+#[test]
+#[ignore = "second tier: an adaptor"]
+fn an_adaptor_by_its_name_and_an_old_lab_work_with_the_newest_go() {
+    let folder = lab("", "");
+    let manifest = folder.path().join("my lab/src/go.mod");
+    fs::write(&manifest, fs::read_to_string(&manifest).expect("a file").replace("go 1.23", "go 1.22"))
+        .expect("a file");
+    if has("go", "version") {
+        let ended = end(with(folder.path(), "doctor", "hashicorp-raft").env("GOTOOLCHAIN", "go1.27.3"));
+        assert_ends(&ended, 0, "all parts work");
+        let mut old = rafture("sim --scenario persist-1 --lab");
+        assert_ends(&end(old.arg(folder.path().join("my lab")).env("GOTOOLCHAIN", "go1.27.3")), 0, "valid");
+    }
+}
+
 /// Each version works and repeats its runs, and each stored case fails with the signature that `known.txt` gives for it.
 fn assert_works(name: &str, versions: &[&str]) {
     if !has("go", "version") {

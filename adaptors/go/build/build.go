@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -19,6 +20,16 @@ import (
 
 // A program that was not used for this long is removed from the cache.
 const keepTime = 7 * 24 * time.Hour
+
+// testedGo replaces an installed Go that does not fit. The script `run` names it too.
+const testedGo = "go1.27.3"
+
+// A misfit says why a version of Go cannot build a job.
+type misfit string
+
+func (why misfit) Error() string {
+	return fmt.Sprintf("%s (hint: with GOTOOLCHAIN=%s, Go downloads the latest version that fits)", string(why), testedGo)
+}
 
 // Job is one build.
 type Job struct {
@@ -57,13 +68,39 @@ func Workplace(key string) (folder string, unlock func() error, err error) {
 }
 
 // Run builds the program, and returns its path. The messages of the compiler go to standard error.
+//
+// If the installed Go does not fit, and its setting GOTOOLCHAIN allows downloads, a tested version of Go is used.
 func (job Job) Run() (string, error) {
 	work, unlock, err := Workplace(fmt.Sprint(job.Folder, job.Test, job.Flags))
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	root, version, err := job.toolchain(filepath.Dir(filepath.Dir(work)))
+	// The build can raise the version in go.mod. Without this mark, the next one would then download a third version of Go.
+	mark := filepath.Join(work, testedGo)
+	if _, err := os.Stat(mark); err != nil || !mayDownloadGo() {
+		program, err := job.runWith(work, nil)
+		var why misfit
+		if !errors.As(err, &why) || !mayDownloadGo() {
+			return program, err
+		}
+		fmt.Fprintf(os.Stderr, "building with %s, because %s\n", testedGo, string(why))
+	}
+	program, err := job.runWith(work, []string{"GOTOOLCHAIN=" + testedGo})
+	if err != nil {
+		return "", err
+	}
+	return program, os.WriteFile(mark, nil, 0o666)
+}
+
+func mayDownloadGo() bool {
+	setting, _ := exec.Command("go", "env", "GOTOOLCHAIN").Output()
+	return strings.HasSuffix(string(setting), "auto\n")
+}
+
+// runWith builds in the folder work, with the Go that these environment variables choose.
+func (job Job) runWith(work string, variables []string) (string, error) {
+	root, version, err := job.toolchain(filepath.Dir(filepath.Dir(work)), variables)
 	if err != nil {
 		return "", err
 	}
@@ -82,9 +119,13 @@ func (job Job) Run() (string, error) {
 	}
 	arguments = append(arguments, "-buildvcs=false", "-ldflags=-w", "-overlay", overlay, "-o", program)
 	command := exec.Command(filepath.Join(root, "bin", "go"), append(arguments, withTag(job.Flags)...)...)
-	command.Dir, command.Stdout, command.Stderr = job.Folder, os.Stderr, os.Stderr
+	var messages strings.Builder
+	command.Dir, command.Stdout, command.Stderr = job.Folder, os.Stderr, io.MultiWriter(os.Stderr, &messages)
 	command.Env = append(command.Environ(), "GOROOT="+root, "GOTOOLCHAIN=local", "CGO_ENABLED=0")
 	if command.Run() != nil {
+		if strings.Contains(messages.String(), "requires go >=") {
+			return "", misfit("a module needs a newer Go than " + version)
+		}
 		return "", errors.New("the build has failed")
 	}
 	return program, nil
@@ -106,9 +147,10 @@ func withTag(flags []string) []string {
 	return append([]string{tags}, others...)
 }
 
-func (job Job) toolchain(cache string) (root, version string, err error) {
+func (job Job) toolchain(cache string, variables []string) (root, version string, err error) {
 	command := exec.Command("go", "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE")
 	command.Dir, command.Stderr = job.Folder, os.Stderr
+	command.Env = append(command.Environ(), variables...)
 	var env struct{ GOROOT, GOVERSION, GOMODCACHE string }
 	text, err := command.Output()
 	if err = errors.Join(err, json.Unmarshal(text, &env)); err != nil {

@@ -69,7 +69,6 @@ var edits = []edit{
 	{"runtime/sema.go", "\nfunc internal_sync_nanotime(", "return nanotime()", "return time_runtimeNano()"},
 
 	// Randomness. Maps get a constant of the step, because a cache that fills only once would shift a stream.
-	atStart("runtime/alg.go", "alginit", "hashkey = [4]uintptr{0x243f6a89, 0x13198a2f, 0x299f31d1, 0x452821e7}; return"),
 	atStart("runtime/rand.go", "rand", "if getg().bubble != nil { return sim.mapSeed }"),
 	atStart("runtime/rand.go", "maps_rand", "return sim.mapSeed"),
 	{"runtime/select.go", "", "cheaprandn(uint32(norder + 1))", "uint32(SimRandom()) % uint32(norder+1)"},
@@ -94,16 +93,25 @@ var edits = []edit{
 	atStart("os/file.go", "(f *File) Write", "if runtime.SimPrint(b, f == Stdout || f == Stderr) { return len(b), nil }"),
 }
 
+// fixedHash gives maps the same hash function on each machine and in each process.
+func fixedHash(version string) edit {
+	const key = "hashkey = [4]uintptr{0x243f6a89, 0x13198a2f, 0x299f31d1, 0x452821e7}; return"
+	if strings.HasPrefix(version, "go1.27") {
+		return atStart("internal/runtime/maps/runtime_alg.go", "AlgInit", key)
+	}
+	return atStart("runtime/alg.go", "alginit", key)
+}
+
 // edited returns the changed files of the Go installation in root, by path.
 func edited(root, version string) (map[string]string, error) {
 	source := strings.Replace(runtimeSource, "//go:build ignore", "", 1)
 	if strings.HasPrefix(version, "go1.25") {
 		source = strings.ReplaceAll(source, ".c.get()", ".c")
-	} else if !strings.HasPrefix(version, "go1.26") {
-		return nil, fmt.Errorf("the deterministic runtime fits Go 1.25 and 1.26, and not %s (hint: GOTOOLCHAIN=go1.26.0)", version)
+	} else if !strings.HasPrefix(version, "go1.26") && !strings.HasPrefix(version, "go1.27") {
+		return nil, misfit("the deterministic runtime fits Go 1.25 to 1.27, and not " + version)
 	}
 	files := map[string]string{filepath.Join(root, "src/runtime/rafture.go"): source}
-	for _, one := range edits {
+	for _, one := range append(edits, fixedHash(version)) {
 		path := filepath.Join(root, "src", one.file)
 		if files[path] == "" {
 			text, err := os.ReadFile(path)
@@ -115,7 +123,7 @@ func edited(root, version string) (map[string]string, error) {
 		head, rest, _ := strings.Cut(files[path], one.within)
 		middle, tail, fits := strings.Cut(rest, one.anchor)
 		if !fits {
-			return nil, fmt.Errorf("%s of %s lacks %q (hint: an unpatched Go, such as GOTOOLCHAIN=go1.26.0)", path, version, one.within+"…"+one.anchor)
+			return nil, misfit(fmt.Sprintf("%s of %s lacks %q", path, version, one.within+"…"+one.anchor))
 		}
 		files[path] = head + one.within + middle + strings.ReplaceAll(one.text, "$", one.anchor) + tail
 	}

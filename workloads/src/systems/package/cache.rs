@@ -115,8 +115,7 @@ impl Package {
             let output = File::create(&log)?;
             command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).process_group(group);
             if !command.status()?.success() {
-                let reason = tool.reason(&String::from_utf8_lossy(&fs::read(&log)?));
-                return Err(io::Error::other(format!("{reason} (hint: check the version and the network)")));
+                return Err(tool.failure(&String::from_utf8_lossy(&fs::read(&log)?)));
             }
             Ok(())
         })?;

@@ -13,6 +13,8 @@ use crate::systems::{find_program, quoted};
 
 /// With a version, because Maven's own choice depends on the version of Maven.
 const COPY_JARS: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
+/// It builds a module for which the installed Go is too old. The Go adaptors use the same version, so one download serves both.
+const TESTED_GO: &str = "go1.27.3";
 /// This many characters of a tool's error are shown.
 const ERROR_LETTERS: usize = 300;
 
@@ -33,8 +35,18 @@ impl Tool {
         found.ok_or_else(|| format!("there is no program `{}` (hint: {hint})", names[0]))
     }
 
+    /// The error of a command that has failed with this output. Its kind is `Unsupported` if the tool is too old.
+    pub(super) fn failure(self, output: &str) -> io::Error {
+        let reason = self.reason(output);
+        if self == Tool::Go && needs_newer_go(&reason) {
+            let hint = "install a newer Go; from 1.21 on, GOTOOLCHAIN=auto lets Go download one";
+            return io::Error::new(io::ErrorKind::Unsupported, format!("{reason} (hint: {hint})"));
+        }
+        io::Error::other(format!("{reason} (hint: check the version and the network)"))
+    }
+
     /// The line of its output that says best why it has failed.
-    pub(super) fn reason(self, output: &str) -> String {
+    fn reason(self, output: &str) -> String {
         let mut lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
         let last = lines.clone().next_back();
         let best = match self {
@@ -45,7 +57,7 @@ impl Tool {
                     .map_or(error, |(_, cause)| cause)
                     .trim_end_matches(" -> [Help 1]")
             }),
-            Tool::Go => lines.find(|line| line.contains(": reading ") || line.contains("requires go")),
+            Tool::Go => lines.find(|line| line.contains(": reading ") || needs_newer_go(line)),
             Tool::Conda => lines.find(|line| line.contains("does not exist") || line.contains("Error: ")),
             Tool::Pip => None,
         };
@@ -62,13 +74,14 @@ impl Package {
         command.current_dir(work).env("TMPDIR", work);
         let all = |separator| [vec![format!("{name}{separator}{version}")], recipe.others(version)].concat();
         match tool {
-            Tool::Go => return self.build_go(command.get_program(), work, run),
+            Tool::Go => return self.fill_with_go(command.get_program(), work, run),
             Tool::Maven => {
                 fs::write(work.join("pom.xml"), project(&all(":")))?;
                 // Without `--update-snapshots`, Maven remembers a failed download for a day.
                 command.args([
                     "--batch-mode",
                     "--quiet",
+                    "--strict-checksums",
                     "--update-snapshots",
                     COPY_JARS,
                     "-DincludeScope=runtime",
@@ -95,13 +108,33 @@ impl Package {
         run(&mut command)
     }
 
+    /// `go build` never switches to a newer Go for a dependency. So we do that, if the user's settings allow downloads of Go.
+    fn fill_with_go(&self, program: &OsStr, work: &Path, run: &Run<'_>) -> io::Result<()> {
+        let may_switch = || {
+            let setting = Command::new(program).args(["env", "GOTOOLCHAIN"]).current_dir("/").output();
+            setting.is_ok_and(|setting| setting.stdout.ends_with(b"auto\n"))
+        };
+        match self.build_go(program, None, work, run) {
+            Err(error) if error.kind() == io::ErrorKind::Unsupported && may_switch() => {
+                self.build_go(program, Some(&format!("{TESTED_GO}+auto")), work, run)
+            }
+            built => built,
+        }
+    }
+
     /// `go install` refuses a module with `replace` lines. In a dependency of our own module they are ignored.
-    fn build_go(&self, program: &OsStr, work: &Path, run: &Run<'_>) -> io::Result<()> {
+    fn build_go(
+        &self,
+        program: &OsStr,
+        toolchain: Option<&str>,
+        work: &Path,
+        run: &Run<'_>,
+    ) -> io::Result<()> {
         let Package { recipe: Recipe { name, main, .. }, version, .. } = self;
         let main = main.as_ref().map_or_else(|| name.clone(), |main| format!("{name}/{main}"));
         fs::write(work.join("go.mod"), format!("module server\n\nrequire {name} v{version}\n"))?;
         // Go ignores a `go.mod` that is directly in the temporary folder.
-        fs::create_dir(work.join("tmp"))?;
+        fs::create_dir_all(work.join("tmp"))?;
         let go = |words: &str| {
             let mut command = Command::new(program);
             command
@@ -110,8 +143,13 @@ impl Package {
                 .env("CGO_ENABLED", "0")
                 .env("GOWORK", "off");
             command.env_remove("GOOS").env_remove("GOARCH").args(words.split(' '));
+            command.envs(toolchain.map(|toolchain| ("GOTOOLCHAIN", toolchain)));
             command
         };
+        if toolchain.is_some() {
+            // It switches once more if the module is newer than the tested Go.
+            run(go("get").arg(format!("{name}@v{version}")))?;
+        }
         let mut build = go("build -mod=mod");
         if !self.edits.is_empty() {
             // `go mod vendor` copies only what our module imports. `-e` skips what only other platforms need.
@@ -158,6 +196,11 @@ impl Package {
         }
         Ok(())
     }
+}
+
+/// Whether a line of Go's output says so. Before 1.21, Go only misses packages of the standard library, or adds a note.
+fn needs_newer_go(line: &str) -> bool {
+    ["requires go", "requires Go", "is not in GOROOT"].iter().any(|words| line.contains(words))
 }
 
 /// The Python that runs in the folder `work`. `python3` may be a slow script that chooses one by the folder, as that of pyenv does.
