@@ -252,7 +252,8 @@ impl ClusterAdmin for SystemAdmin {
     fn is_up_to_date(&self, node: usize) -> Boxed<'_, bool> {
         Box::pin(async move {
             let statuses = self.statuses().await;
-            let leader = systems::leader_of(&statuses).map(|(_, status)| status.progress);
+            let leader =
+                systems::likeliest_leader(&*self.system, &statuses).map(|(_, status)| status.progress);
             let own = statuses[node].as_ref().map(|status| status.progress);
             // Without an index in the status, it is enough that the node answers while another one serves.
             if leader == Some(0) && self.counting_observer().is_none() {

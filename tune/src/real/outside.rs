@@ -23,7 +23,8 @@ async fn statuses(cluster: &TestCluster) -> Vec<Option<Status>> {
 
 /// The node that says that it leads, in the latest term.
 pub(super) async fn leader(cluster: &TestCluster) -> Option<Leadership> {
-    systems::leader_of(&statuses(cluster).await)
+    systems::leader(&*cluster.system, &cluster.layout, STATUS_TIMEOUT)
+        .await
         .map(|(leader, status)| Leadership { leader, term: status.term })
 }
 

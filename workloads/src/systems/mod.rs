@@ -91,6 +91,11 @@ pub trait System: Send + Sync {
     fn leadership(&self) -> Leadership {
         Leadership::Reported
     }
+    /// Whether clients have seen that this node carries out writes. It decides among nodes that may all lead.
+    #[doc(hidden)]
+    fn accepts_writes(&self, _node: usize) -> bool {
+        false
+    }
     /// What runs beside the cluster while it is up, such as a service that its nodes need. By default nothing.
     fn accompany(&self, _layout: Arc<Layout>) -> Boxed<'static, ()> {
         Box::pin(std::future::ready(()))
@@ -601,14 +606,25 @@ pub async fn statuses(system: &dyn System, layout: &Layout, timeout: Duration) -
 
 /// The node that leads, and its status. If several nodes believe that they lead, the one with the latest term.
 pub fn leader_of(statuses: &[Option<Status>]) -> Option<(usize, Status)> {
-    let leaders = statuses.iter().enumerate();
-    let leaders = leaders.filter_map(|(node, status)| Some((node, status.filter(|status| status.leads)?)));
-    leaders.max_by_key(|(_, status)| status.term)
+    leading(statuses).max_by_key(|(_, status)| status.term)
+}
+
+/// Like [`leader_of`]. Within one term, or without terms, a node that accepts writes comes first.
+#[doc(hidden)]
+pub fn likeliest_leader(system: &dyn System, statuses: &[Option<Status>]) -> Option<(usize, Status)> {
+    leading(statuses).max_by_key(|&(node, status)| (status.term, system.accepts_writes(node)))
+}
+
+fn leading(statuses: &[Option<Status>]) -> impl Iterator<Item = (usize, Status)> {
+    statuses
+        .iter()
+        .enumerate()
+        .filter_map(|(node, status)| Some((node, status.filter(|status| status.leads)?)))
 }
 
 /// Asks all nodes which of them leads.
 pub async fn leader(system: &dyn System, layout: &Layout, timeout: Duration) -> Option<(usize, Status)> {
-    leader_of(&statuses(system, layout, timeout).await)
+    likeliest_leader(system, &statuses(system, layout, timeout).await)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The processes that carry out operations for a description. `docs/client-process.md` has their messages.
+//! The processes that carry out operations for a description. `docs/client-protocol.md` has their messages.
 
 mod link;
 mod process;

@@ -73,7 +73,10 @@ impl Health {
                 why = why_no_leader(&mut http, page, |text| self.plan.fill_node(text, "", node)).await?;
                 status.leads = why.is_none();
             }
-            Leader::Inferred if layout.nodes.len() > 1 => status = self.accepting.status(number),
+            // A node that no client has asked may lead.
+            Leader::Inferred if layout.nodes.len() > 1 => {
+                status.leads = self.accepting.accepts(number) != Some(false);
+            }
             Leader::Inferred | Leader::BuiltIn => {}
         }
         status.term = sample.term.unwrap_or(status.term);

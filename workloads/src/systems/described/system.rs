@@ -108,6 +108,10 @@ impl System for Described {
         Box::pin(async move { Some(timeout(limit, self.health.ask(node)).await.ok()?.ok()?.0) })
     }
 
+    fn accepts_writes(&self, node: usize) -> bool {
+        self.health.accepting.accepts(node) == Some(true)
+    }
+
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
         clients::new(&self.plan, layout, route, &self.health.accepting)
     }

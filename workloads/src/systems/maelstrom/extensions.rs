@@ -1,6 +1,6 @@
 //! The messages of client processes: those of `bodies`, and more for the workloads that programs for Maelstrom do not have.
 //!
-//! `docs/client-process.md` has the table of all of them.
+//! `docs/client-protocol.md` has the table of all of them.
 
 use serde_json::{Value, json};
 

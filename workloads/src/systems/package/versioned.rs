@@ -62,6 +62,7 @@ impl System for Versioned {
         supports(operation: &Operation) -> bool;
         forgets_when_killed() -> bool;
         leadership() -> Leadership;
+        accepts_writes(node: usize) -> bool;
         accompany(layout: Arc<Layout>) -> Boxed<'static, ()>;
         before_start<'a>(layout: &'a Layout) -> Boxed<'a, Result<(), String>>;
         wait_for_node<'a>(layout: &'a Layout, node: usize) -> Boxed<'a, ()>;

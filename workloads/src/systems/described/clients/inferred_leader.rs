@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::operation::{Completion, Operation};
-use crate::systems::Status;
 use crate::systems::client::{Attempt, Protocol, Refusal};
 
 /// A node that has answered a client counts as ready for this long.
@@ -26,10 +25,9 @@ struct Seen {
 }
 
 impl Accepting {
-    /// The status of a node that is ready. One that nobody has asked may lead, but those that accept writes come before it.
-    pub(crate) fn status(&self, node: usize) -> Status {
-        let accepts = self.with(node, |seen| seen.accepts);
-        Status { term: if accepts == Some(true) { 2 } else { 1 }, leads: accepts != Some(false), progress: 0 }
+    /// Whether a node has carried out its latest write. `None` if no client has sent it one.
+    pub(crate) fn accepts(&self, node: usize) -> Option<bool> {
+        self.with(node, |seen| seen.accepts)
     }
 
     /// Whether a node has just answered a client. On a busy machine, a probe of its own would often come too late.
@@ -137,9 +135,7 @@ mod tests {
         let watched = Watched { protocol: Redirecting, accepting: accepting.clone() };
         let deadline = Instant::now() + Duration::from_secs(30);
         client::new(watched, 3, Route::Fixed(0)).invoke(&Operation::read("k"), deadline).await;
-        let statuses = [0, 1, 2].map(|node| Some(accepting.status(node)));
-        assert_eq!(crate::systems::leader_of(&statuses).map(|(node, _)| node), Some(1));
-        assert!(!accepting.status(0).leads);
+        assert_eq!([0, 1, 2].map(|node| accepting.accepts(node)), [Some(false), Some(true), None]);
     }
 
     #[tokio::test]
