@@ -31,6 +31,7 @@ pub mod node;
 mod old_names;
 pub mod run;
 mod screen;
+mod trials;
 pub mod tune;
 mod workers;
 

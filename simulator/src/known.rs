@@ -9,6 +9,9 @@ use crate::case::Case;
 use crate::switch::Switch;
 use crate::violation::Violation;
 
+/// A line that was copied from a page or from JSON can be between these.
+const QUOTES: [char; 2] = ['"', '`'];
+
 /// The findings that a file accepts.
 #[derive(Debug, Clone, Default)]
 pub struct Known(Vec<Entry>);
@@ -31,6 +34,42 @@ struct Entry {
 /// A message that begins with `line:column: `.
 pub fn signatures(text: &str) -> Result<Vec<String>, String> {
     Ok(Known::parse(text)?.0.into_iter().map(|entry| entry.signature).collect())
+}
+
+/// A line in a file of known findings or of known failures: `SIGNATURE with NEED… # comment`.
+#[derive(Debug)]
+pub struct KnownLine<'a> {
+    /// From 1.
+    pub number: usize,
+    /// The whole line.
+    pub text: &'a str,
+    /// The words before `with`. A correct line has only its signature there.
+    pub head: Vec<&'a str>,
+    /// The words after `with`.
+    pub needs: Vec<&'a str>,
+    /// What follows `#`.
+    pub comment: &'a str,
+}
+
+impl KnownLine<'_> {
+    /// The lines that have more than a comment, with any kind of line end. Words are separated by spaces and by `separators`.
+    pub fn all<'a>(text: &'a str, separators: &[char]) -> impl Iterator<Item = KnownLine<'a>> {
+        let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
+        (1..).zip(lines).filter_map(move |(number, text)| {
+            let (words, comment) = text.split_once('#').unwrap_or((text, ""));
+            let words = words.trim();
+            // A value at the end of the line can have quotes of its own.
+            let words =
+                if words.starts_with(QUOTES) { words.trim_matches(QUOTES) } else { words }.split(separators);
+            let words = Vec::from_iter(words.flat_map(str::split_whitespace));
+            let (head, needs) = match &words[..] {
+                [] => return None,
+                [signature, "with", needs @ ..] if !needs.is_empty() => (vec![*signature], needs.to_vec()),
+                _ => (words, Vec::new()),
+            };
+            Some(KnownLine { number, text, head, needs, comment: comment.trim() })
+        })
+    }
 }
 
 /// A setting as a line names it.
@@ -60,27 +99,16 @@ impl Known {
     /// A message that begins with `line:column: `.
     pub fn parse(text: &str) -> Result<Known, String> {
         let (mut all, mut library) = (Vec::new(), None);
-        for (number, line) in
-            (1..).zip(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").split(['\n', '\r']))
-        {
-            let plain = line.split('#').next().unwrap_or_default().trim().trim_matches(['"', '`']);
-            let entry = |signature: &str, needs: &[&str]| Entry {
-                signature: signature.to_owned(),
-                needs: needs.iter().map(|&need| need.to_owned()).collect(),
+        for KnownLine { number, text, head, needs, .. } in KnownLine::all(text, &[',']) {
+            if let ["library", name] = head[..] {
+                library = Some(name.to_owned());
+                continue;
+            }
+            let entry = serde_json::from_str(text).unwrap_or_else(|_| Entry {
+                signature: head.join(" "),
+                needs: needs.into_iter().map(str::to_owned).collect(),
                 library: None,
-            };
-            let words = plain.split(|letter: char| letter.is_whitespace() || letter == ',');
-            let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-            let entry = match (serde_json::from_str(line), &words[..]) {
-                (Ok(printed), _) => printed,
-                (_, []) => continue,
-                (_, ["library", name]) => {
-                    library = Some((*name).to_owned());
-                    continue;
-                }
-                (_, [signature, "with", needs @ ..]) if !needs.is_empty() => entry(signature, needs),
-                _ => entry(plain, &[]),
-            };
+            });
             let check = entry.signature.split('/').next().and_then(Switch::named);
             if check.and_then(Switch::rule).is_none() || entry.signature.contains(char::is_whitespace) {
                 let shown: String = entry.signature.chars().take(60).flat_map(char::escape_debug).collect();

@@ -52,6 +52,8 @@ use std::fmt;
 
 pub use case::Case;
 pub use diagram::diagram;
+#[doc(hidden)]
+pub use known::KnownLine;
 pub use known::{Known, signatures};
 pub use page::page;
 pub use play::{Outcome, play};

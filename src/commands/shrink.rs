@@ -23,11 +23,10 @@ use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::interrupt;
 use crate::run::{self, Finished, Plan, RunArguments, SHRUNK_FILE, flags};
+use crate::trials::{Goal, REPEATS, Trials};
 
 /// How often the whole schedule is tried at least, before the failure counts as not repeatable.
 const FIRST_TRIES: u32 = 5;
-/// How often the result is tried in total, if there is time.
-const LAST_TRIES: u32 = 3;
 
 /// Search for the smallest schedule that makes a failed run fail again
 #[derive(Debug, Args)]
@@ -66,10 +65,10 @@ struct Search<'a> {
     runs: u32,
     /// Other failures that the same checkers found.
     related: Vec<Failure>,
-    /// In how many runs they did.
+    /// The number of runs that had only these.
     related_runs: u32,
-    /// Schedules that failed, with their tries.
-    failed: Vec<(Schedule, Tally)>,
+    /// Of the latest schedule that has failed, which is the smallest.
+    best: Tally,
     /// Why no more runs can be made.
     error: Option<Error>,
 }
@@ -77,9 +76,8 @@ struct Search<'a> {
 /// How often a schedule was tried, and with which results.
 #[derive(Debug, Clone, Copy, Default)]
 struct Tally {
-    failures: u32,
+    trials: Trials,
     related: u32,
-    tries: u32,
     /// How the scheduler of an exact run was disturbed when it failed.
     disturb: Option<u64>,
 }
@@ -117,7 +115,7 @@ pub(crate) fn shrink(
         runs: 0,
         related: Vec::new(),
         related_runs: 0,
-        failed: Vec::new(),
+        best: Tally::default(),
         error: None,
     };
     tracing::info!(
@@ -127,7 +125,7 @@ pub(crate) fn shrink(
         search.describe_failures()
     );
     let is_repeatable = search.fails(&start, FIRST_TRIES.max(arguments.tries)) == Some(true);
-    if is_repeatable || search.accept_related(&start) {
+    if is_repeatable || search.accept_related() {
         let tries = arguments.tries;
         let best = reduce(&start, |candidate| search.fails(candidate, tries));
         search.confirm(&best);
@@ -213,28 +211,29 @@ fn failures(results: &Results) -> Vec<Failure> {
 impl Search<'_> {
     /// Tries a schedule until it fails, at most `tries` times. Returns whether it failed, or `None` when no more runs can be made.
     fn fails(&mut self, schedule: &Schedule, tries: u32) -> Option<bool> {
-        for number in 1..=tries {
-            if self.run(schedule, "")? {
-                self.failed.push((
-                    schedule.clone(),
-                    Tally { failures: 1, related: 0, tries: number, disturb: self.disturb() },
-                ));
-                return Some(true);
-            }
+        let mut trials = Trials::default();
+        let has_failed = self.repeat(&mut trials, Goal::Failure(tries), schedule)?;
+        if has_failed {
+            self.best = Tally { trials, related: 0, disturb: self.disturb() };
         }
-        Some(false)
+        Some(has_failed)
+    }
+
+    /// An error ends the search, but must not lose its result. So it is kept for later.
+    fn repeat(&mut self, trials: &mut Trials, goal: Goal, schedule: &Schedule) -> Option<bool> {
+        let prefix = if matches!(goal, Goal::Rate(_)) { "again: " } else { "" };
+        trials.repeat(goal, || self.run(schedule, prefix)).map_err(|error| self.error = Some(error)).ok()?
     }
 
     /// One bug can cause several anomalies. If the original failure did not come again, look for the other failures that the same
     /// checkers found. Returns false if there were none.
-    fn accept_related(&mut self, start: &Schedule) -> bool {
+    fn accept_related(&mut self) -> bool {
         let related = std::mem::take(&mut self.related);
         if related.is_empty() || self.error.is_some() {
             return false;
         }
-        let failures = std::mem::take(&mut self.related_runs);
-        self.failed
-            .push((start.clone(), Tally { failures, related: 0, tries: self.runs, disturb: self.disturb() }));
+        let trials = Trials { failed: self.related_runs, tries: self.runs };
+        self.best = Tally { trials, related: 0, disturb: self.disturb() };
         let before = self.describe_failures();
         self.failures.extend(related);
         tracing::info!("{before} did not come again; searching for any of: {}", self.describe_failures());
@@ -247,21 +246,9 @@ impl Search<'_> {
         if self.plan.arguments.exact {
             return;
         }
-        while self.tally(best).tries < LAST_TRIES {
-            let related_before = self.related_runs;
-            let Some(has_failed) = self.run(best, "again: ") else { return };
-            let related = self.related_runs - related_before;
-            if let Some((_, tally)) = self.failed.iter_mut().rev().find(|(schedule, _)| schedule == best) {
-                tally.tries += 1;
-                tally.related += if has_failed { 0 } else { related };
-                tally.failures += u32::from(has_failed);
-            }
-        }
-    }
-
-    fn tally(&self, schedule: &Schedule) -> Tally {
-        let known = self.failed.iter().rev().find(|(known, _)| known == schedule);
-        known.map(|(_, tally)| *tally).unwrap_or_default()
+        let (mut trials, related_before) = (self.best.trials, self.related_runs);
+        self.repeat(&mut trials, Goal::Rate(REPEATS), best);
+        self.best = Tally { trials, related: self.related_runs - related_before, ..self.best };
     }
 
     /// The disturbance of the latest run. An exact run repeats, so each try needs another one.
@@ -270,24 +257,23 @@ impl Search<'_> {
     }
 
     /// Makes one run. Returns whether it had one of the failures, or `None` when no more runs can be made.
-    fn run(&mut self, schedule: &Schedule, prefix: &str) -> Option<bool> {
+    fn run(&mut self, schedule: &Schedule, prefix: &str) -> Result<Option<bool>, Error> {
         let is_over = self.runs == self.arguments.runs
             || self.began.elapsed() >= self.arguments.time_limit.0
             || *self.stop.borrow()
             || self.error.is_some();
         if is_over {
-            return None;
+            return Ok(None);
         }
         self.runs += 1;
         let finished = run::run(&self.plan_for(schedule), self.rafture.clone(), self.stop.clone());
-        let results =
-            finished.and_then(Finished::into_results).map_err(|error| self.error = Some(error)).ok()?;
+        let results = finished.and_then(Finished::into_results)?;
         let found = failures(&results);
         let has_failed = found.iter().any(|failure| self.failures.contains(failure));
         let is_related =
             |failure: &&Failure| self.failures.iter().any(|known| known.checker == failure.checker);
         let related: Vec<Failure> = found.iter().filter(is_related).cloned().collect();
-        self.related_runs += u32::from(!related.is_empty());
+        self.related_runs += u32::from(!has_failed && !related.is_empty());
         for failure in related {
             if !self.related.contains(&failure) {
                 self.related.push(failure);
@@ -300,7 +286,7 @@ impl Search<'_> {
         };
         tracing::info!("run {}: {prefix}{} faults: {outcome}", self.runs, schedule.faults.len());
         // A run that was stopped early had no time to fail.
-        (has_failed || !*self.stop.borrow()).then_some(has_failed)
+        Ok((has_failed || !*self.stop.borrow()).then_some(has_failed))
     }
 
     fn plan_for(&self, schedule: &Schedule) -> Plan {
@@ -320,7 +306,7 @@ impl Search<'_> {
     fn print_schedule(&self, folder: &RunFolder, best: &Schedule) -> Result<Verdict, Error> {
         let path = folder.path().join(SHRUNK_FILE);
         let path = relative(&path);
-        let Tally { failures, related, tries, disturb } = self.tally(best);
+        let Tally { trials: Trials { failed: failures, tries }, related, disturb } = self.best;
         let arguments = RunArguments { disturb, ..self.plan.arguments.with_schedule(path) };
         let (file, command) = (path.display(), flags::command_line(&arguments));
         let (before, left) = (self.plan.schedule.faults.len(), best.faults.len());

@@ -9,8 +9,6 @@ use std::sync::OnceLock;
 
 use rafture_checker::assertions::Assertions;
 use rafture_checker::invariants::{self, FinalLog};
-use rafture_checker::samples;
-use rafture_checker::situations::Situations;
 use rafture_checker::trace::{Trace, TraceEvent, parse_line};
 use rafture_nemesis::cluster::REPLACED;
 use rafture_nemesis::process::{ASSERTIONS, DATA};
@@ -142,16 +140,6 @@ pub(super) fn final_logs(traces: &Traces, nodes: &[String]) -> BTreeMap<String, 
         Some(FinalLog { first: log.base.index.0, entries })
     };
     nodes.iter().zip(1..).map(|(name, id)| (name.clone(), read(name, id))).collect()
-}
-
-/// The situations that a run has reached, by its traces or else by its samples. `start_ns` is its start on the machine's monotonic clock.
-pub(crate) fn situations(run: &Path, nodes: usize, start_ns: u64) -> Situations {
-    let (traces, names) = (of_run(run, nodes), node_names(nodes));
-    if let Some(mut answers) = observation::answers(run).filter(|_| traces.is_empty()) {
-        return samples::situations(&mut answers, &names);
-    }
-    let number = |name: &str| names.iter().position(|node| node_of(name) == node);
-    Situations::of_traces(traces.iter().filter_map(|(name, trace)| Some((number(name)?, trace))), start_ns)
 }
 
 /// The assertions that the nodes made with the SDK of Antithesis.

@@ -1,8 +1,12 @@
 //! What a run has, as words that a night can count, and that a user can write after `with`.
 
+use std::collections::BTreeSet;
+
 use rafture_checker::verdict::Verdict;
+use rafture_nemesis::fault::FaultSpec;
 use rafture_reports::campaign::failures::{Features, POWER_LOSS};
 use rafture_reports::fault::{FaultSpan, restarts_nodes};
+use rafture_workloads::systems::System;
 use rafture_workloads::systems::package;
 
 use crate::run::{KEEP_GOING, Plan, RunArguments};
@@ -43,6 +47,24 @@ pub(super) fn of_fault(fault: &str) -> Vec<String> {
 
 pub(super) fn kind(fault: &str) -> &str {
     fault.split([':', '=', '@', '+']).next().unwrap_or_default()
+}
+
+/// Those of these faults that a situation may aim at any node.
+pub(crate) fn faults_for_situations<'f>(
+    faults: impl Iterator<Item = &'f str>,
+    system: &dyn System,
+) -> Vec<FaultSpec> {
+    let has_any_target = |fault: &&str| {
+        system
+            .avoided_faults()
+            .iter()
+            .all(|one| one != fault && !(one.contains('@') && kind(one) == kind(fault)))
+    };
+    BTreeSet::from_iter(faults.filter(has_any_target))
+        .into_iter()
+        .filter_map(|fault| fault.parse().ok())
+        .filter(|spec: &FaultSpec| spec.target.is_none() && spec.strength.is_none() && !spec.steers())
+        .collect()
 }
 
 #[cfg(test)]

@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
+use rafture_simulator::KnownLine;
 
 use crate::batch::journal::write;
 use crate::error::{Error, require};
 use crate::run::read_text;
 
 const USUAL_FILE: &str = "known-failures.txt";
+const NO_SIGNATURE: &str = "expected a signature (hint: such as `history/stale-read`; a night prints it)";
 
 /// Accept a failure, so that it no longer makes a night invalid
 #[derive(Debug, Args)]
@@ -42,33 +44,29 @@ pub(super) fn read(file: Option<&Path>) -> Result<Vec<Accepted>, Error> {
 }
 
 fn parse(file: &Path, text: &str) -> Result<Vec<Accepted>, Error> {
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-    let lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
-    let lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-    let located = |(line, number)| {
-        parse_line(line)
-            .map_err(|why| Error::InvalidFile(file.to_owned(), format!("{number}:1: {why}").into()))
+    let located = |line: KnownLine<'_>| {
+        accepted(&line)
+            .map_err(|why| Error::InvalidFile(file.to_owned(), format!("{}:1: {why}", line.number).into()))
     };
-    lines.map(located).collect()
+    // The value of an option can have commas, so they separate nothing here.
+    KnownLine::all(text, &[]).map(located).collect()
 }
 
-fn parse_line(line: &str) -> Result<Accepted, &'static str> {
-    let (words, reason) = line.split_once('#').unwrap_or((line, ""));
-    let words = Vec::from_iter(words.split_whitespace());
+fn accepted(KnownLine { head, needs, comment, .. }: &KnownLine<'_>) -> Result<Accepted, &'static str> {
     let is_letter = |letter: char| letter.is_alphanumeric() || matches!(letter, '-' | '/');
-    if !words.first().is_some_and(|first| first.contains('/') && first.chars().all(is_letter)) {
-        return Err("expected a signature (hint: such as `history/stale-read`; a night prints it)");
+    if !(head[0].contains('/') && head[0].chars().all(is_letter)) {
+        return Err(NO_SIGNATURE);
     }
-    if !matches!(words[1..], [] | ["with", _, ..]) {
+    if head.len() > 1 {
         return Err(
             "expected `with` and features, or `#` and a reason (hint: `history/lost-write with power-loss # no sync yet`)",
         );
     }
-    if reason.trim().is_empty() {
+    if comment.is_empty() {
         return Err("an accepted failure needs a reason (hint: in the file, it follows `#`)");
     }
-    let with = words.iter().skip(2).map(|word| (*word).to_owned()).collect();
-    Ok(Accepted { signature: words[0].to_owned(), with, reason: reason.trim().to_owned() })
+    let with = needs.iter().map(|word| (*word).to_owned()).collect();
+    Ok(Accepted { signature: head[0].to_owned(), with, reason: (*comment).to_owned() })
 }
 
 pub(super) fn accept(arguments: &AcceptArguments) -> Result<Verdict, Error> {
@@ -79,7 +77,8 @@ pub(super) fn accept(arguments: &AcceptArguments) -> Result<Verdict, Error> {
         !line.contains(['\n', '\r']),
         "an accepted failure is one line (hint: leave out the line break)",
     )?;
-    let new = parse_line(&line).map_err(|why| Error::Argument(why.into()))?;
+    let new = KnownLine::all(&line, &[]).next().map_or(Err(NO_SIGNATURE), |line| accepted(&line));
+    let new = new.map_err(|why| Error::Argument(why.into()))?;
     let text = if known.exists() { read_text(known, "")? } else { String::new() };
     if Accepted::find(&parse(known, &text)?, &new.signature, &[], &new.with).is_some() {
         println!("`{}` accepts {signature} already", known.display());

@@ -5,6 +5,7 @@
 //! | module | content |
 //! |---|---|
 //! | `campaign_file` | the file, and the matrix of its runs |
+//! | `canary` | the run that must fail |
 //! | `explore` | a night that chooses its own runs |
 //! | `features`, `known` | what a run has, and which failures the user accepts |
 //! | `night_folder` | what is stored of a night |
@@ -12,6 +13,7 @@
 //! | `merge` | the stores of several machines in one |
 
 pub(crate) mod campaign_file;
+mod canary;
 mod explore;
 mod features;
 mod known;
@@ -29,13 +31,13 @@ use nix::sys::signal::Signal;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
 use rafture_reports::campaign::verdict::Meaning;
-use rafture_reports::campaign::{Canary, Entry, StoredEntry, StoredNight};
+use rafture_reports::campaign::{Entry, StoredEntry, StoredNight};
 use rafture_reports::text_drawing::plain;
 use rafture_reports::{RunFolder, Store};
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::journal::{Journal, unwritable};
+use super::journal::Journal;
 use super::runner::{Done, Runner, Shard, child};
 use crate::command_line::as_started;
 use crate::duration::{Span, time_limit};
@@ -46,6 +48,7 @@ use crate::workers::{self, NO_PANIC};
 use campaign_file::{Campaign, Cell, Kind};
 use night_folder::{CANARY, NightFolder};
 
+pub(super) use features::faults_for_situations;
 pub use merge::MergeArguments;
 pub(super) use night_folder::{night_of, runs_of_nights};
 
@@ -313,35 +316,6 @@ impl Night<'_> {
         self.folder.record.ended = is_complete || !self.runner.is_interrupted();
         self.folder.save(self.runner.spent())?;
         night_folder::write_summaries(&self.folder.path)
-    }
-
-    /// Looks for the planted bug, unless that was done before an interruption.
-    fn find_canary(&self) -> Result<(), Error> {
-        let (wanted, kind) = (&self.campaign.canary, self.campaign.kind);
-        if night_folder::canaries(&self.folder.path).iter().any(|canary| canary.defect == wanted.defect) {
-            return Ok(());
-        }
-        let mut canary = Canary { defect: wanted.defect.clone(), ..Canary::default() };
-        let base = self.folder.seed(self.campaign);
-        while !canary.is_found && canary.tries < wanted.tries && !self.runner.is_interrupted() {
-            canary.tries += 1;
-            let seed = 1 + campaign_file::mix_bits(base ^ canary.tries as u64) % 999_999_999;
-            let arguments = kind.words(&wanted.flags(kind, seed));
-            let entry = self.run(&Cell { seed, arguments, ..Cell::default() }, CANARY)?.entry;
-            canary.is_found = entry.verdict == Verdict::Invalid;
-            (canary.sentence, canary.command) = (entry.sentence, entry.command);
-            // Keep only runs that did not find the bug, because someone has to look into them. The command of a search needs its case.
-            if let Some(run) = entry.run.filter(|_| canary.is_found && kind == Kind::Runs) {
-                let path = self.folder.store.join(run);
-                std::fs::remove_dir_all(&path).map_err(unwritable(&path))?;
-            }
-            let found = if canary.is_found { "found" } else { "not found" };
-            tracing::info!("canary {}: {found} in run {}", canary.defect, canary.tries);
-        }
-        if self.runner.is_interrupted() && !canary.is_found {
-            return Ok(());
-        }
-        night_folder::put_canaries(&self.folder.path, &[canary])
     }
 
     fn make_cell(&self, cell: &Cell, journal: &Journal<StoredEntry>) -> Done<()> {

@@ -48,13 +48,9 @@ pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     let ended = runner.run(repeat(()), |()| {
         let (results, _) = search.run_next(Duration::MAX)?;
         let (seed, verdict, seconds) = (results.seed, results.verdict, results.seconds);
-        let coverage = match search.situations() {
-            0 => String::new(),
-            count => format!(", {count} abstract states so far"),
-        };
         let failure = (verdict == Verdict::Invalid).then_some(results);
         runner.count(failure.is_some());
-        Ok(((verdict, failure), format!("seed {seed}: {verdict} in {seconds:.1} s{coverage}")))
+        Ok(((verdict, failure), format!("seed {seed}: {verdict} in {seconds:.1} s")))
     })?;
     let (verdicts, failures): (Vec<_>, Vec<_>) = ended.into_iter().unzip();
     let (runs, seconds) = (verdicts.len(), runner.spent().as_secs_f64());

@@ -44,13 +44,6 @@ fn declare_faults(system: &dyn System) -> Result<Vec<String>, Error> {
     Ok(own.into_iter().map(|(name, _)| name).collect())
 }
 
-impl super::Plan {
-    /// See [`declare_faults`]. For a thread that only reads plans.
-    pub(crate) fn declare_faults(arguments: &RunArguments) -> Result<(), Error> {
-        declare_faults(&*arguments.configured_system()?).map(drop)
-    }
-}
-
 /// The faults of a run without `--faults`: those that the machine allows and the system does not avoid.
 pub(super) fn choose_faults(arguments: &RunArguments, system: &dyn System) -> Result<String, Error> {
     let own = declare_faults(system)?;

@@ -11,7 +11,6 @@ use rafture_reports::results::violations::{Kind, LOST_WRITE, Violation};
 
 use super::draw::time;
 use super::{Explorer, Made, Purpose};
-use crate::batch::campaign::night_folder;
 use crate::error::Error;
 use crate::run::KEEP_GOING;
 
@@ -33,56 +32,51 @@ enum Sight {
 
 impl Explorer<'_> {
     pub(super) fn has_own_canary(&self) -> bool {
-        let is_own = |canary: &Canary| FAULTS.iter().any(|(fault, _)| canary.defect == *fault);
-        night_folder::canaries(&self.night.folder.path).iter().any(is_own)
+        self.night.has_canary(&FAULTS.map(|(fault, _)| fault))
     }
 
     /// Returns the line for the user.
     pub(super) fn find_own_canary(&self) -> Result<String, Error> {
+        let mut faults = VecDeque::from(FAULTS);
+        // One run that cannot tell is replaced.
+        let runs = (1..=TRIES + 1).filter_map(|number| self.run_canary(&mut faults, number).transpose());
+        self.night.try_canary(TRIES, runs)
+    }
+
+    /// Tries the first of these faults. `None` if the run cannot tell.
+    fn run_canary(
+        &self,
+        faults: &mut VecDeque<(&str, &str)>,
+        number: usize,
+    ) -> Result<Option<Canary>, Error> {
+        let Some((fault, effect)) = faults.pop_front().filter(|_| !self.is_over()) else { return Ok(None) };
         // The load must go on after the restart, or nobody reads what is lost.
         let limit = time(4.0 + self.state().measured.restart_s);
         let run = self.light().with("time-limit", limit).with("interval", "1s").with(KEEP_GOING, true);
-        let (mut judged, mut faults) = (None::<Canary>, VecDeque::from(FAULTS));
-        for tries in 1..=TRIES + 1 {
-            let is_decided = judged.as_ref().is_some_and(|canary| canary.is_found || canary.tries >= TRIES);
-            let Some((fault, effect)) = faults.pop_front().filter(|_| !is_decided && !self.is_over()) else {
-                break;
-            };
-            let settings = run.clone().with("faults", fault).with("seed", self.seed(tries));
-            if let Err(error) = self.space.plan(&settings) {
-                self.state().canary_obstacle = Some(error.to_string());
-                break;
-            }
-            let made = self.make(&settings, Purpose::Canary)?;
-            let command = made.stored.entry.command.clone();
-            match self.end_canary(made)? {
-                Sight::Obstacle(why) => {
-                    self.state().canary_obstacle =
-                        Some(format!("the run with `{fault}` did not work. {why}"));
-                    // A rollback can fail by chance, so it gets another try.
-                    faults.extend(Some((fault, effect)).filter(|one| *one == FAULTS[0]));
-                }
-                sight => {
-                    faults.push_back((fault, effect));
-                    let sentence =
-                        format!("This fault {effect}, so a working set-up must report a lost write.");
-                    let tries = 1 + judged.map_or(0, |canary| canary.tries);
-                    judged = Some(Canary {
-                        defect: fault.into(),
-                        is_found: matches!(sight, Sight::Loss),
-                        tries,
-                        sentence,
-                        command,
-                    });
-                }
-            }
+        let settings = run.with("faults", fault).with("seed", self.seed(number));
+        if let Err(error) = self.space.plan(&settings) {
+            self.state().canary_obstacle = Some(error.to_string());
+            faults.clear();
+            return Ok(None);
         }
-        let Some(canary) = judged else { return Ok("no canary; the summary says why".into()) };
-        let line =
-            format!("canary {}: {}", canary.defect, if canary.is_found { "found" } else { "not found" });
-        let path = &self.night.folder.path;
-        night_folder::put_canaries(path, &[night_folder::canaries(path), vec![canary]].concat())
-            .map(|()| line)
+        let made = self.make(&settings, Purpose::Canary)?;
+        let command = made.stored.entry.command.clone();
+        let sight = self.end_canary(made)?;
+        if let Sight::Obstacle(why) = sight {
+            self.state().canary_obstacle = Some(format!("the run with `{fault}` did not work. {why}"));
+            // A rollback can fail by chance, so it gets another try.
+            faults.extend(Some((fault, effect)).filter(|one| *one == FAULTS[0]));
+            return Ok(None);
+        }
+        faults.push_back((fault, effect));
+        let sentence = format!("This fault {effect}, so a working set-up must report a lost write.");
+        Ok(Some(Canary {
+            defect: fault.into(),
+            is_found: matches!(sight, Sight::Loss),
+            tries: 1,
+            sentence,
+            command,
+        }))
     }
 
     /// A violation from before the fault counts like any other. After the fault, the system guarantees nothing.

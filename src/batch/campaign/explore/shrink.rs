@@ -14,9 +14,8 @@ use super::{Explorer, Purpose};
 use crate::batch::campaign::features;
 use crate::batch::gate::Gate;
 use crate::error::Error;
+use crate::trials::{Goal, REPEATS, Trials};
 
-/// How often the first run is tried, and the last one.
-const REPEATS: u32 = 3;
 /// The most trials of smaller runs for one failure.
 const TRIALS_MAX: u32 = 12;
 /// The most trials of the last run, if it fails only sometimes.
@@ -39,44 +38,41 @@ impl Explorer<'_> {
             ..Shrunk::default()
         };
         let key = self.key(signature, first);
-        let repeat = |settings: &Settings, tally: &mut Shrunk, is_done: &dyn Fn(&Shrunk) -> bool| {
-            while !is_done(tally) && !self.is_over() && self.space.plan(settings).is_ok() {
-                let _permit = gate.enter(1.0);
-                if self.is_over() {
-                    break;
-                }
-                let made = self.make(settings, Purpose::Trial)?;
-                tally.tries += 1;
-                if self.keys(&made.stored).contains(&key) {
-                    tally.failed += 1;
-                    (tally.example, tally.command) =
-                        (made.stored.facts.example.clone(), made.stored.entry.command.clone());
-                }
-                self.end_trial(made)?;
+        // The latest trial that has failed is always one of the best settings so far.
+        let mut trial = |settings: &Settings| {
+            let permit = (!self.is_over() && self.space.plan(settings).is_ok()).then(|| gate.enter(1.0));
+            if permit.is_none() || self.is_over() {
+                return Ok(None);
             }
-            Ok::<(), Error>(())
+            let made = self.make(settings, Purpose::Trial)?;
+            let has_failed = self.keys(&made.stored).contains(&key);
+            if has_failed {
+                (shrunk.example, shrunk.command) =
+                    (made.stored.facts.example.clone(), made.stored.entry.command.clone());
+            }
+            self.end_trial(made).map(|()| Some(has_failed))
         };
-        repeat(&best, &mut shrunk, &|tally| tally.failed > 0 || tally.tries == REPEATS)?;
+        let mut of_best = Trials::default();
+        of_best.repeat(Goal::Failure(REPEATS), || trial(&best))?;
         // A failure that needed several tries needs as many in a smaller run.
-        let (patience, mut trials, mut tried) = (shrunk.tries, 0, BTreeSet::new());
+        let (patience, mut trials, mut tried) = (of_best.tries, 0, BTreeSet::new());
         let mut needs_power_loss = false;
-        while shrunk.failed > 0 && trials < TRIALS_MAX {
+        while of_best.failed > 0 && trials < TRIALS_MAX {
             let mut steps = smaller(&self.space, &best).into_iter();
             let Some((step, candidate)) = steps.find(|(step, _)| tried.insert(step.clone())) else { break };
-            let mut tally = Shrunk::default();
+            let mut tally = Trials::default();
             // The page proposes `--with power-loss` on the result of this step, so one lucky trial is not enough.
             let patience = if step == KILLS { REPEATS } else { patience };
-            repeat(&candidate, &mut tally, &|tally| tally.failed > 0 || tally.tries == patience)?;
+            tally.repeat(Goal::Failure(patience), || trial(&candidate))?;
             needs_power_loss |= step == KILLS && (tally.failed, tally.tries) == (0, REPEATS);
             trials += tally.tries;
             if tally.failed > 0 {
-                (best, shrunk) = (candidate, tally);
+                (best, of_best) = (candidate, tally);
             }
         }
         // Later nights can call a failure gone only if they know its rate, and that needs several failures.
-        repeat(&best, &mut shrunk, &|tally| {
-            tally.tries >= if (1..REPEATS).contains(&tally.failed) { RATE_TRIALS_MAX } else { REPEATS }
-        })?;
+        of_best.repeat(Goal::Rate(RATE_TRIALS_MAX), || trial(&best))?;
+        (shrunk.failed, shrunk.tries) = (of_best.failed, of_best.tries);
         shrunk.needs_power_loss = needs_power_loss && shrunk.failed > 1;
         let named = ["workload", "nodes", "faults", "files"]
             .iter()

@@ -1,6 +1,6 @@
 //! All runs that a night may make: what the system supports and guarantees, within what the campaign file fixes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use rafture_checker::consistency::Consistency;
 use rafture_nemesis::fault::FaultSpec;
@@ -201,21 +201,10 @@ impl Space {
 
     /// A situation chooses targets and strengths by itself. So it cannot use a fault for which the user has limited those.
     pub(super) fn faults_for_situations(&self) -> Vec<FaultSpec> {
-        let avoided = self.system.avoided_faults();
-        let has_any_target = |fault: &&str| {
-            avoided.iter().all(|one| {
-                one != fault && !(one.contains('@') && features::kind(one) == features::kind(fault))
-            })
-        };
         // Lossy links need the same network namespaces.
         let clients = (self.has_fault("loss") && self.faults.contains(&"partition".into()))
             .then_some("partition:clients");
-        let all = self.faults.iter().map(String::as_str).chain(clients).filter(has_any_target);
-        BTreeSet::from_iter(all)
-            .into_iter()
-            .filter_map(|fault| fault.parse().ok())
-            .filter(|spec: &FaultSpec| spec.target.is_none() && spec.strength.is_none() && !spec.steers())
-            .collect()
+        features::faults_for_situations(self.faults.iter().map(String::as_str).chain(clients), &*self.system)
     }
 
     /// Those for which the night has the nodes and the faults.

@@ -1,0 +1,66 @@
+//! A canary is a run that must fail. If it passes, the night would miss real bugs too.
+
+use rafture_checker::verdict::Verdict;
+use rafture_reports::campaign::Canary;
+
+use super::Night;
+use super::campaign_file::{Cell, Kind, mix_bits};
+use super::night_folder::{self, CANARY};
+use crate::batch::journal::unwritable;
+use crate::error::Error;
+
+impl Night<'_> {
+    /// Takes tries until one finds its canary, but at most `most`. Stores the result, and returns the line for the user.
+    pub(super) fn try_canary(
+        &self,
+        most: usize,
+        tries: impl Iterator<Item = Result<Canary, Error>>,
+    ) -> Result<String, Error> {
+        let mut last = None;
+        for (tries, canary) in (1..=most).zip(tries) {
+            if last.insert(Canary { tries, ..canary? }).is_found {
+                break;
+            }
+        }
+        // The night gets all its tries again when it continues.
+        let Some(canary) = last.filter(|canary| canary.is_found || !self.runner.is_interrupted()) else {
+            return Ok("no canary; the summary says why".into());
+        };
+        let found = if canary.is_found { "found" } else { "not found" };
+        let line = format!("canary {}: {found} in run {}", canary.defect, canary.tries);
+        let path = &self.folder.path;
+        night_folder::put_canaries(path, &[night_folder::canaries(path), vec![canary]].concat())
+            .map(|()| line)
+    }
+
+    /// Whether the night has tried one of these canaries before an interruption.
+    pub(super) fn has_canary(&self, names: &[&str]) -> bool {
+        night_folder::canaries(&self.folder.path).iter().any(|canary| names.contains(&&*canary.defect))
+    }
+
+    /// Looks for the planted bug of the campaign file.
+    pub(super) fn find_canary(&self) -> Result<(), Error> {
+        let wanted = &self.campaign.canary;
+        if !self.has_canary(&[&wanted.defect]) {
+            let numbers = (1..).take_while(|_| !self.runner.is_interrupted());
+            let line = self.try_canary(wanted.tries, numbers.map(|number| self.run_planted_bug(number)))?;
+            tracing::info!("{line}");
+        }
+        Ok(())
+    }
+
+    fn run_planted_bug(&self, number: u64) -> Result<Canary, Error> {
+        let (wanted, kind) = (&self.campaign.canary, self.campaign.kind);
+        let seed = 1 + mix_bits(self.folder.seed(self.campaign) ^ number) % 999_999_999;
+        let arguments = kind.words(&wanted.flags(kind, seed));
+        let entry = self.run(&Cell { seed, arguments, ..Cell::default() }, CANARY)?.entry;
+        let is_found = entry.verdict == Verdict::Invalid;
+        // Keep only runs that did not find the bug, because someone has to look into them. The command of a search needs its case.
+        if let Some(run) = entry.run.filter(|_| is_found && kind == Kind::Runs) {
+            let path = self.folder.store.join(run);
+            std::fs::remove_dir_all(&path).map_err(unwritable(&path))?;
+        }
+        let (sentence, command) = (entry.sentence, entry.command);
+        Ok(Canary { defect: wanted.defect.clone(), is_found, tries: 1, sentence, command })
+    }
+}
