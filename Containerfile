@@ -3,8 +3,7 @@
 FROM docker.io/library/rust:1.95 AS build
 WORKDIR /rafture
 COPY . .
-RUN RUSTFLAGS="-C target-feature=+crt-static" cargo build --release --locked --target "$(rustc --print host-tuple)"
-RUN cp target/*/release/rafture /usr/local/bin/
+RUN cp "$(.ci/build-static)" /usr/local/bin/
 
 FROM docker.io/library/debian:stable-slim
 COPY --from=build /usr/local/bin/rafture /usr/local/bin/

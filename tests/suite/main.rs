@@ -20,6 +20,7 @@ mod fault_cases;
 mod faults;
 mod go;
 mod hosts;
+mod installation;
 mod libraries;
 mod maelstrom;
 mod misbehaviour;

@@ -69,7 +69,8 @@ fn three_nights_are_red_then_green_then_red_with_one_new_entry() {
     assert_eq!(first["canaries"][0]["is_found"], true);
     let runs = fs::read_dir(folder.join("runs/n")).expect("runs").flatten();
     let runs = runs.filter(|run| !run.path().is_symlink() && run.path().join("description.toml").exists());
-    assert_eq!(Some(runs.count()), first["entries"].as_array().map(Vec::len), "no trial is left");
+    let kept = first["entries"].as_array().expect("a list").iter().filter(|run| run["verdict"] != "valid");
+    assert_eq!(runs.count(), kept.count(), "no trial and no valid run is left");
 
     for signature in both {
         assert_eq!(
@@ -186,12 +187,12 @@ fn the_workflows_of_the_manual_pass_actionlint() {
         .and_then(|()| fs::create_dir(folder.path().join(".git")))
         .expect("folders");
     std::os::unix::fs::symlink(ROOT, folder.path().join("rafture")).expect("a link");
-    let manual = fs::read_to_string(format!("{ROOT}/docs/ci.md")).expect("a page");
+    let manual = concat!(include_str!("../../docs/ci.md"), include_str!("../../docs/campaign-reference.md"));
     let blocks = manual
         .split("```")
         .filter_map(|block| block.strip_prefix("yaml\n"))
         .filter(|text| text.contains("\njobs:"));
-    for (number, text) in blocks.enumerate() {
+    for (number, text) in blocks.chain([include_str!("../../.github/workflows/release.yml")]).enumerate() {
         fs::write(workflows.join(format!("{number}.yml")), text).expect("a file");
     }
     let ended = end(Command::new("actionlint").current_dir(folder.path()));

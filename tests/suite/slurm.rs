@@ -95,12 +95,13 @@ impl Slurm {
 }
 
 /// The script from the documentation, with the path of the binary under test.
-fn documented_script() -> String {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/campaigns.md");
+fn documented_script(number: usize) -> String {
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/campaign-reference.md");
     let page = fs::read_to_string(page).expect("a page");
-    let script = page.split("```bash\n").nth(1).and_then(|rest| rest.split("```").next()).expect("a script");
-    assert!(script.contains("exec rafture campaign"), "{script}");
-    script.replace("exec rafture", &format!("exec {}", env!("CARGO_BIN_EXE_rafture")))
+    let script =
+        page.split("```bash\n").nth(number).and_then(|rest| rest.split("```").next()).expect("a script");
+    assert!(script.contains("shard.sh"), "{script}");
+    script.replace("\nrafture", &format!("\n{}", env!("CARGO_BIN_EXE_rafture")))
 }
 
 #[test]
@@ -115,7 +116,8 @@ fn an_array_job_of_slurm_divides_a_campaign() {
     let night = "name = \"night\"\n[matrix]\nseeds = 4\n[run]\nfaults = \"none\"\ntime-limit = \"1s\"\nrecovery-time = \"100ms\"\nnodes = 3\n\
                  [canary]\ndefect = \"mem-log\"\nfaults = \"kill@all\"\ntime-limit = \"4s\"\ninterval = \"500ms\"\n";
     fs::write(folder.path().join("night.toml"), night).expect("a file");
-    fs::write(folder.path().join("night.sh"), documented_script()).expect("a script");
+    fs::write(folder.path().join("shard.sh"), documented_script(1)).expect("a script");
+    fs::write(folder.path().join("night.sh"), documented_script(2)).expect("a script");
     let mut submit = slurm.command("sbatch");
     let script = ["--array=1-2", "--output=output-%a.txt", "night.sh", "night.toml"];
     let submitted = submit.current_dir(folder.path()).args(script).output().expect("it runs");

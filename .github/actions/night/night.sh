@@ -5,19 +5,34 @@ set -euo pipefail
 memory=.rafture-memory
 night=$(date -u +%Y%m%dT%H%M%S)
 commit=${GITHUB_SHA:-${CI_COMMIT_SHA:-}}
+PATH=$PWD/.rafture-program:$PATH
+command -v rafture >/dev/null || "$(dirname "$0")/install.sh"
+# Runs from before this script are not ours to delete.
+[ -e runs ] && is_new_store=false || is_new_store=true
 mkdir -p runs "$memory"
 cp -R "$memory/." runs
+# `actions/setup-go` and the images of Go forbid other versions of Go. A server such as `etcd@3.7.4` may need a newer one than the job has.
+[ "$(go env GOTOOLCHAIN 2>/dev/null)" != local ] || export GOTOOLCHAIN=auto
 
 command=(rafture campaign ${FILE:+"$FILE"} ${SYSTEM:+"--system=$SYSTEM"} ${PROGRAM:+"--program=$PROGRAM"})
 command+=(${TIME_BUDGET:+"--time-budget=$TIME_BUDGET"} ${commit:+"--label=commit=$commit"} --night "$night")
-# As root, every fault is possible. The files belong to the user of the job nevertheless.
-if [ "$(id -u)" != 0 ] && sudo -n true 2>/dev/null; then
-    command=(sudo env "PATH=$PATH" "${command[@]}")
-fi
-# A cancelled job signals only this script. The night needs the signal to end its runs, and this script must still store its summary.
-"${command[@]}" &
+as_root=()
+# As root, every fault is possible.
+[ "$(id -u)" = 0 ] || ! sudo -n true 2>/dev/null || as_root=(sudo)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+# Even `sudo -E` drops variables such as PYTHONPATH and LD_LIBRARY_PATH. Arguments would show the job's secrets in sudo's log, so a file has them.
+(unset "${!SUDO_@}" USER LOGNAME && export -p) >"$work/environment"
+# shellcheck disable=SC2016
+"${as_root[@]}" bash -c 'echo $$ >"$0/pid"; . "$0/environment" 2>/dev/null; exec "$@"' "$work" "${command[@]}" &
 campaign=$!
-trap 'kill -TERM "$campaign" 2>/dev/null || true' INT TERM
+# A cancelled job signals only this script. The night needs the signal to end its runs, and this script must still store its summary.
+# Not every version of sudo passes a signal on.
+stop() {
+    until [ -s "$work/pid" ] || [ ! -e "/proc/$campaign" ]; do sleep 0.05; done
+    "${as_root[@]}" bash -c "kill -TERM $(cat "$work/pid")" 2>/dev/null || true
+}
+trap stop INT TERM
 # A signal ends `wait` early.
 while [ -e "/proc/$campaign" ]; do wait "$campaign" || true; done
 status=0
@@ -32,4 +47,14 @@ for folder in runs/*/nights/"$night"; do
     cp "$folder/night.json" "$folder/summary.json" "$kept"
     cat "$folder/summary.md" >>"${GITHUB_STEP_SUMMARY:-/dev/null}"
 done
+# rafture gives its runs to the user of the job. But package managers and compilers have run as root too, with that user's folders.
+if [ ${#as_root[@]} -gt 0 ]; then
+    folders=("${XDG_CACHE_HOME:-$HOME/.cache}" "${GOPATH:-$HOME/go}" "${CARGO_HOME:-$HOME/.cargo}" ${GOCACHE:+"$GOCACHE"} ${GOMODCACHE:+"$GOMODCACHE"})
+    folders+=("$HOME"/{.config,.conda,.local,.m2,.mamba,.rustup,micromamba})
+    [ ! -O . ] || folders+=(.)
+    sudo find -H "${folders[@]}" -xdev -user 0 -cnewer "$work/environment" -exec chown -h "$(id -u):$(id -g)" {} + 2>/dev/null || true
+fi
+# CI services limit the size of artifacts. The summary keeps the results of these runs.
+# If the night proves nothing, a valid run such as its canary may show why.
+if $is_new_store && [ "$status" -le 1 ]; then rafture prune --verdict valid >/dev/null || true; fi
 exit "$status"
