@@ -147,7 +147,10 @@ fn the_count_of_findings_follows_from_their_tables() {
     let searched = unreported.iter().filter(|cells| cells[3] == "run").count();
     let claims = [
         format!("**{} bugs** in {} implementations", worst.len(), systems.len()),
-        format!("no report of {} of them, and rafture's runs discovered {searched} of", unreported.len()),
+        format!(
+            "For {} of these bugs, we know of no earlier report. rafture discovered {searched} of",
+            unreported.len()
+        ),
     ];
     for page in ["README.md", "docs/findings/README.md"] {
         assert!(claims.iter().all(|claim| words(page).contains(claim)), "{page}: {claims:?}");

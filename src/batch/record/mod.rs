@@ -1,4 +1,4 @@
-//! `rafture record`: finds known bugs of real systems again, and writes the page `docs/track-record.md`.
+//! `rafture record`: finds known bugs of real systems again, and writes a page with the results.
 //!
 //! | module | content |
 //! |---|---|
@@ -181,10 +181,10 @@ mod tests {
 
     #[test]
     fn a_measurement_replaces_the_results_in_the_manual_and_keeps_the_method() {
-        let manual = include_str!("../../../docs/track-record.md");
-        let new = page(&[Some("one\n".into()), Some("two\n".into())], manual);
+        let manual = include_str!("../../../docs/known-failures.md");
+        let new = page(&[None, Some("two\n".into())], manual);
         let headings = |page: &str| page.matches("\n## ").count();
         assert_eq!(headings(&new), headings(manual));
-        assert!(!new.contains("### etcd-leases") && !new.contains("**found**"), "{new}");
+        assert!(!new.contains("### etcd-leases") && new.contains("`rafture record ID"), "{new}");
     }
 }

@@ -235,44 +235,30 @@ mod tests {
     use super::super::bugs;
     use super::*;
 
-    /// The store behind the page is not in the repository. So the results are read from the page, and all else must follow from them.
+    /// The store behind the page is not in the repository. So the results are read from its tables, and the counts must follow from them.
     #[test]
-    fn the_page_and_the_readme_count_as_the_program_does() {
+    fn the_track_record_has_every_bug_and_its_counts_follow_from_its_rows() {
         let (page, systems) =
             (include_str!("../../../docs/track-record.md"), bugs::systems(&[]).expect("the files"));
-        let outcome = |row: Row<'_>| {
-            let cells = page.split_once(&format!("\n{} | ", first_cells(row))).expect(&row.bug.id).1;
-            [
-                ("**found**", Outcome::Found),
-                ("reproduced", Outcome::Reproduced),
-                ("not confirmed", Outcome::Unconfirmed),
-                ("missed", Outcome::Missed),
-                ("not searched", Outcome::NotSearched),
-            ]
-            .into_iter()
-            .find_map(|(word, outcome)| cells.starts_with(word).then_some(outcome))
-            .expect("a result")
-        };
-        let (fixed, open): (Vec<_>, Vec<_>) = bugs::rows(&systems)
-            .into_iter()
-            .filter(|row| !row.bug.is_regression())
-            .map(|row| (row, outcome(row)))
-            .partition(|(row, _)| row.bug.good.is_some());
-        for text in [head(true, &fixed), head(false, &open)] {
-            assert!(page.contains(&text), "{text}");
+        let (mut nights, mut aimed, mut simulated) = (Vec::new(), Vec::new(), Vec::new());
+        for Row { bug, .. } in bugs::rows(&systems).into_iter().filter(|row| !row.bug.is_regression()) {
+            let command = format!("`rafture record {}` |", bug.id);
+            let line = page.lines().find(|line| line.ends_with(&command)).expect(&command);
+            assert!(line.contains(&bug.source), "{line}");
+            let if_fixed = |result| bug.good.as_ref().map(|_| result);
+            match Vec::from_iter(line.split(" | "))[2..] {
+                [night, runs, _] => {
+                    nights.extend((night != "–").then_some(night));
+                    aimed.extend(if_fixed(runs));
+                }
+                [result, _] => simulated.extend(if_fixed(result)),
+                _ => panic!("{line}"),
+            }
         }
-
-        let readme = Vec::from_iter(include_str!("../../../README.md").split_whitespace()).join(" ");
-        let aimed =
-            fixed.iter().filter(|(row, outcome)| *outcome == Outcome::Found && row.aim() == Aim::Aimed);
-        // `benches/defaults.py` measures this figure, so the table does not have it.
-        let (_, unmasked) = page.split_once("the simulator finds **").expect("a figure for default flags");
-        for claim in [
-            format!("{} bugs in older versions", fixed.len()),
-            format!("**{} with default flags**", unmasked.split(' ').next().expect("a number")),
-            format!("real processes find {} of them", aimed.count()),
-        ] {
-            assert!(readme.contains(&claim), "{claim}");
+        for results in [nights, aimed, simulated] {
+            let found = results.iter().filter(|result| result.starts_with("**found**")).count();
+            let claim = format!("**{found} of the {}**", results.len());
+            assert!(page.contains(&claim) && include_str!("../../../README.md").contains(&claim), "{claim}");
         }
     }
 
