@@ -12,8 +12,8 @@
 
 use crate::fault::steering::{
     BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, FRESH_VOTE, LATE_MESSAGES, MEMBERS_CHANGE,
-    MEMBERS_MISSED, MEMBERS_RESTART, NEW_LEADER_WAITS, OLD_LEADER, OLD_LOG, PARTIAL, RESTART, RIVALS,
-    SECOND_TERM, SHORT_LOG, Situation, TRANSFER, UNSYNCED,
+    MEMBERS_MISSED, MEMBERS_RESTART, MINORITY, NEW_LEADER_WAITS, OLD_LEADER, OLD_LOG, PARTIAL, RESTART,
+    RIVALS, SECOND_TERM, SHORT_LOG, SPLIT_VOTE, Situation, TRANSFER, UNSYNCED,
 };
 use crate::fault::{FaultSpec, NodeNumber, Target};
 use crate::trigger::RaftEvent;
@@ -406,9 +406,9 @@ pub(super) const SEQUENCES: &[Sequence] = &[
         step(50, 900, "partition@n3-n2"), step(50, 51, "kill@n1"), wait(51, "new-leader"),
     ]),
     // Both followers sleep beyond their election timeouts, so they campaign at the same moment. Their requests cross on slow links.
-    Sequence(RIVALS, &[
-        step(0, 502, "kill|partition:isolate@n1"), step(0, 502, "delay=35ms@all"), step(10, 500, "pause@n2"), step(10, 500, "pause@n3"),
-        wait(501, "new-leader"), wait(501, "burst"), wait(501, "writes"),
+    Sequence(SPLIT_VOTE, &[
+        step(0, 652, "kill|partition:isolate@n1"), step(10, 550, "pause@n2"), step(10, 550, "pause@n3"), step(500, 650, "delay=70ms@all"),
+        wait(651, "burst"), wait(651, "writes"),
     ]),
     // All nodes campaign alone, and then meet on slow links. Votes of earlier rounds arrive late.
     Sequence(RIVALS, &[step(0, 900, "delay=70ms|none@all"), step(0, 400, "partition:isolate@all"), wait(900, "writes")]),
@@ -476,6 +476,11 @@ pub(super) const SEQUENCES: &[Sequence] = &[
     Sequence(DISK_FAILS, &[
         step(0, 1, "crash-point|crash-point:kill@n2"), wait(0, "writes=100ops"), wait(1, "recovery"),
         step(1, 2, "transfer|none@n2"), wait(2, "writes=10ops"),
+    ]),
+    // Two of five nodes have the latest entries. The other three go on without them, so nobody may have committed those.
+    Sequence(MINORITY, &[
+        step(0, 51, "partition:isolate@n3"), step(0, 51, "partition:isolate@n4"), step(0, 51, "partition:isolate@n5"), wait(0, "burst"),
+        step(50, 52, "partition:isolate@n1"), step(50, 52, "partition:isolate@n2"), wait(51, "new-leader"), wait(51, "writes=10ops"),
     ]),
 ];
 
