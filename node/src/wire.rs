@@ -149,14 +149,19 @@ pub fn decode(buffer: &mut BytesMut, hello: Hello) -> Result<Option<Frame>, Wire
     if crc32c::crc32c(&body) != sum {
         return Err(WireError::Checksum);
     }
-    take_frame(body, hello).ok_or(WireError::Content).map(Some)
+    take_frame(&mut body, hello).filter(|_| body.is_empty()).ok_or(WireError::Content).map(Some)
 }
 
-fn take_frame(mut bytes: Bytes, hello: Hello) -> Option<Frame> {
-    let kind = u8::read_from(&mut bytes)?;
+/// Whether an incomplete frame already has a whole message. Then its length is damaged, which the checksum does not cover.
+pub(crate) fn has_wrong_length(incomplete: &[u8], hello: Hello) -> bool {
+    incomplete.get(8..).is_some_and(|body| take_frame(&mut Bytes::copy_from_slice(body), hello).is_some())
+}
+
+fn take_frame(bytes: &mut Bytes, hello: Hello) -> Option<Frame> {
+    let kind = u8::read_from(bytes)?;
     let can_wait = kind == APPEND_ENTRIES | CAN_WAIT;
-    let term = Term::read_from(&mut bytes)?;
-    let mut body = take_fields(if can_wait { APPEND_ENTRIES } else { kind }, &mut bytes)?;
+    let term = Term::read_from(bytes)?;
+    let mut body = take_fields(if can_wait { APPEND_ENTRIES } else { kind }, bytes)?;
     if let Body::AppendEntries { previous, entries, .. } = &mut body {
         let mut index = previous.index;
         for entry in entries {
@@ -165,7 +170,7 @@ fn take_frame(mut bytes: Bytes, hello: Hello) -> Option<Frame> {
         }
     }
     let message = Message { from: hello.from, to: hello.to, term, body };
-    bytes.is_empty().then_some(Frame { message, can_wait })
+    Some(Frame { message, can_wait })
 }
 
 /// The index is not encoded: entries follow `previous` without a gap, so `take_frame` can compute it.
@@ -261,6 +266,12 @@ mod tests {
             encode(&message, can_wait, &mut whole);
             for cut in 0..whole.len() {
                 assert_eq!(decode(&mut BytesMut::from(&whole[..cut]), HELLO), Ok(None));
+                assert!(!has_wrong_length(&whole[..cut], HELLO));
+            }
+            for bit in 0..64 {
+                let mut flipped = whole.clone();
+                flipped[bit / 8] ^= 1 << (bit % 8);
+                assert!(decode(&mut flipped, HELLO).is_err() || has_wrong_length(&flipped, HELLO));
             }
             for bit in 64..whole.len() * 8 {
                 let mut flipped = whole.clone();

@@ -184,14 +184,24 @@ pub(super) async fn receive(
         return Err(format!("refused: {} expects {} here, but this is {}", hello.from, hello.to, gate.me));
     }
     let mut buffer = BytesMut::with_capacity(64 << 10);
+    let mut reads_without_frame = 0_u64;
     loop {
         while let Some(frame) =
             wire::decode(&mut buffer, hello).map_err(|error| format!("closed: {error}"))?
         {
+            reads_without_frame = 0;
             if events.send(Event::Message(frame)).await.is_err() {
                 return Ok(());
             }
         }
+        // A length that is too large would swallow megabytes of later messages. The check copies the buffer, so it is made ever more rarely.
+        if reads_without_frame > 2
+            && reads_without_frame.is_power_of_two()
+            && wire::has_wrong_length(&buffer, hello)
+        {
+            return Err("closed: a frame has a wrong length".into());
+        }
+        reads_without_frame += 1;
         match stream.read_buf(&mut buffer).await {
             Ok(0) | Err(_) => return Ok(()),
             Ok(_) => {}
