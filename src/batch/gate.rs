@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
+use procfs::process::Process;
 use procfs::{Current, CurrentSI, KernelStats, Meminfo};
 
 use crate::run::quiet;
@@ -100,7 +101,9 @@ impl Gate {
 fn busy_s() -> Option<f64> {
     let time = KernelStats::current().ok()?.total;
     let others: u64 = [time.iowait, time.irq, time.softirq, time.steal].into_iter().flatten().sum();
-    Some((time.user + time.system + others) as f64 / procfs::ticks_per_second() as f64)
+    // Unless the night itself was started with `nice`. Then that time includes its own clusters.
+    let nice = if Process::myself().ok()?.stat().ok()?.nice > 0 { time.nice } else { 0 };
+    Some((time.user + time.system + nice + others) as f64 / procfs::ticks_per_second() as f64)
 }
 
 impl Drop for Permit<'_> {
