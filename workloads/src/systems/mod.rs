@@ -567,10 +567,12 @@ fn is_program(file: &Path) -> bool {
     file.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
 }
 
-/// A script for [`Launch::setup`] that does not run as root, because the program refuses that. It keeps the rights of root on files: only
+/// A script for [`Launch::setup`] that does not run as root, because the program refuses that. It keeps the files of root: only
 /// its user number is another one.
 fn as_ordinary_user(script: &str) -> String {
-    let with_program = quoted(&format!("{script}\nexec \"$0\" \"$@\""));
+    // Without this check, `initdb` would go on in the folder of its own program.
+    let check = r#"cd "$(pwd -P)" || { echo "this server gives up root, and then cannot enter the private folder of another user (hint: --store /tmp/runs)" >&2; exit 1; }"#;
+    let with_program = quoted(&format!("{check}\n{script}\nexec \"$0\" \"$@\""));
     let as_user = format!(r#"unshare --map-user=1000 --map-group=1000 -- sh -c {with_program} "$0" "$@""#);
     format!("[ \"$(id -u)\" != 0 ] || exec {as_user}\n{script}")
 }
