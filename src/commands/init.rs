@@ -26,10 +26,10 @@ pub(crate) struct InitArguments {
     /// Copy the description of a real server: consul, nomad, dqlite, ovsdb, mongodb, vault, kafka, ratis, or rafture for the built-in node
     #[arg(long, value_name = "NAME")]
     like: Option<String>,
-    /// Write a small adaptor in this language that works, to put your library into
+    /// Write a working adaptor in this language, as a template for your library
     #[arg(long, value_name = "LANGUAGE", conflicts_with = "like")]
     adaptor: Option<Language>,
-    /// Write a client process in this language that works, and its description, to put your driver into
+    /// Write a working client process in this language and its description, as a template for your driver
     #[arg(long, value_name = "LANGUAGE", conflicts_with_all = ["like", "adaptor"], value_parser = KITS.map(|kit| kit.language))]
     client: Option<String>,
     /// Write the folder `examples`, which has the files of the tutorial and the manual

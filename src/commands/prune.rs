@@ -17,7 +17,7 @@ use crate::error::{Error, require};
 /// A run is deleted if it exceeds any of the limits. Runs that are still active are kept, and so are the summaries of campaigns.
 #[derive(Debug, Args)]
 pub(crate) struct PruneArguments {
-    /// Delete runs that started longer ago, such as `14d`
+    /// Delete runs that are older than this, such as `14d`
     #[arg(long, value_name = "DURATION")]
     older_than: Option<Span>,
     /// Keep only this many runs of each name, the latest

@@ -4,7 +4,7 @@ inputs:
   system:
     description: The system, such as `etcd@3.7.4` or `mine.toml`.
   program:
-    description: Another program of that system.
+    description: The path of a different build of that system.
   file:
     description: A campaign file, in place of `system`.
   time-budget:

@@ -261,7 +261,8 @@ mod tests {
     fn each_situation_can_be_recorded_and_read_again() {
         for (situation, seed) in SITUATIONS.iter().flat_map(|one| (0..40).map(move |seed| (one.spec(), seed)))
         {
-            let nodes = if situation.to_string().ends_with("missed") { 5 } else { 3 + seed as usize % 3 };
+            let needs_five = ["missed", "minority"].iter().any(|name| situation.to_string().ends_with(name));
+            let nodes = if needs_five { 5 } else { 3 + seed as usize % 3 };
             let tour = tour(&format!("{situation},{FAULTS}"), nodes, seed).expect("a list");
             let schedule = tour.schedule(tour.needs().expect("it is possible").0).expect("it fits");
             let again = read(&record::write(&schedule, ""), Settings::new(nodes, 1, Duration::from_secs(1)));

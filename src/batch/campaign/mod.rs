@@ -76,7 +76,7 @@ pub struct CampaignArguments {
     /// System to search without a file, such as `etcd@3.7.4` or `mine.toml`
     #[arg(long, value_name = "NAME", conflicts_with = "file")]
     system: Option<String>,
-    /// Another program of that system
+    /// The path of a different build of that system
     #[arg(long, value_name = "PATH", conflicts_with = "file")]
     program: Option<PathBuf>,
     /// Start no run after this time [default: from the file; 1h with --system]
@@ -293,7 +293,7 @@ impl Night<'_> {
         let missing = || share.iter().filter(|cell| journal.get(&cell.key()).is_none()).count();
         let (name, night) = (&self.folder.record.name, &self.folder.record.night);
         let (count, total, jobs) = (missing(), share.len(), self.runner.jobs);
-        tracing::info!("{name} {night}: {count} of {total} runs to make, {jobs} at the same time");
+        tracing::info!("{name} {night}: {count} of {total} runs to make, {jobs} at a time");
         self.sum_up(true)?;
         if count > 0 && self.runner.reason_to_stop().is_none() {
             // First, because without the canary the night proves nothing, and the user should know that soon.

@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_measurement_replaces_the_results_in_the_manual_and_keeps_the_method() {
-        let manual = include_str!("../../../docs/known-failures.md");
+        let manual = include_str!("../../../docs/server-failures.md");
         let new = page(&[None, Some("two\n".into())], manual);
         let headings = |page: &str| page.matches("\n## ").count();
         assert_eq!(headings(&new), headings(manual));

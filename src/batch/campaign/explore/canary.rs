@@ -17,7 +17,7 @@ use crate::run::KEEP_GOING;
 /// Each with what it does. They take turns. An empty cluster shows its loss most surely, but may lack the tables that its first start has
 /// made, and then its run waits for a minute in vain.
 const FAULTS: [(&str, &str); 2] = [
-    ("rollback@all", "takes the latest writes from all nodes"),
+    ("rollback@all", "removes the latest writes from all nodes"),
     ("amnesia@all", "erases the data of all nodes"),
 ];
 const TRIES: usize = 3;
