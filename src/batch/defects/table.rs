@@ -216,7 +216,7 @@ mod tests {
             let summary = format!("| `{method}` | **{found} of {bugs}** | {searches} |");
             assert!(manual.contains(&summary), "{summary}");
             if method != "general" {
-                assert!(readme.contains(&format!("Of {bugs} bugs that we planted")), "{summary}");
+                assert!(readme.contains(&format!("We planted {bugs} bugs")), "{summary}");
                 assert!(readme.contains(&format!("find **{found}**")), "{summary}");
             }
         }
