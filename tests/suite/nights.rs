@@ -18,6 +18,7 @@ fn night_in_ci(folder: &Path, budget: &str) -> (i32, Value) {
     let programs = Path::new(env!("CARGO_BIN_EXE_rafture")).parent().expect("a folder").display();
     let mut script = Command::new(format!("{ROOT}/.github/actions/night/night.sh"));
     script.env("PATH", format!("{programs}:{}", std::env::var("PATH").expect("a path")));
+    script.env("PRUNE_VALID_RUNS", "true");
     reserve(Load::Alone);
     let ended = end(script.current_dir(folder).envs([("FILE", "night.toml"), ("TIME_BUDGET", budget)]));
     println!("{}{}", ended.err, ended.out);

@@ -7,8 +7,6 @@ night=$(date -u +%Y%m%dT%H%M%S)
 commit=${GITHUB_SHA:-${CI_COMMIT_SHA:-}}
 PATH=$PWD/.rafture-program:$PATH
 command -v rafture >/dev/null || "$(dirname "$0")/install.sh"
-# Runs from before this script are not ours to delete.
-[ -e runs ] && is_new_store=false || is_new_store=true
 mkdir -p runs "$memory"
 cp -R "$memory/." runs
 # `actions/setup-go` and the images of Go forbid other versions of Go. A server such as `etcd@3.7.4` may need a newer one than the job has.
@@ -54,7 +52,7 @@ if [ ${#as_root[@]} -gt 0 ]; then
     [ ! -O . ] || folders+=(.)
     sudo find -H "${folders[@]}" -xdev -user 0 -cnewer "$work/environment" -exec chown -h "$(id -u):$(id -g)" {} + 2>/dev/null || true
 fi
-# CI services limit the size of artifacts. The summary keeps the results of these runs.
+# CI services limit the size of artifacts. The summary keeps the results of the deleted runs.
 # If the night proves nothing, a valid run such as its canary may show why.
-if $is_new_store && [ "$status" -le 1 ]; then rafture prune --verdict valid >/dev/null || true; fi
+if [ "${PRUNE_VALID_RUNS:-}" = true ] && [ "$status" -le 1 ]; then rafture prune --verdict valid >/dev/null || true; fi
 exit "$status"

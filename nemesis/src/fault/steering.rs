@@ -60,7 +60,7 @@ situations! {
     NEW_LEADER_WAITS "new-leader" "A new leader has not committed an entry yet" ["fresh-read", "own-term"];
     CONFLICT "conflict" "An old leader must replace the end of its log" ["log-matching", "committed-immutable", "once"];
     RESTART "restart" "All nodes restart from their disks" ["persistent-state", "once", "commit"];
-    MINORITY "minority" "A leader reaches one follower too few for a majority" ["quorum"];
+    MINORITY "minority" "A leader and one follower are partitioned from the majority" ["quorum"];
     SHORT_LOG "short-log" "A candidate lacks committed entries" ["leader-completeness"];
     FIGURE_8 "figure-8" "Several leaders in a row fail before they commit, as in Figure 8 of the paper" ["own-term", "log-matching"];
     SPLIT_VOTE "split-vote" "Two candidates ask each other for votes in the same term" ["election-safety"];
