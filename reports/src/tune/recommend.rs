@@ -163,11 +163,14 @@ fn rate_unmet(settings: &[Setting], target: f64) -> String {
     )
 }
 
-/// What would prove that a setting meets a target for false elections. If none is seen, the bound falls as the time grows.
+/// What would prove that a setting meets a target for false elections.
+///
+/// If none was seen, the upper bound falls in proportion to the time. Otherwise it approaches the measured rate only with the square root.
 fn more_trials(setting: &Setting, target: f64) -> String {
-    let factor = (rate_bound(setting) / target).ceil();
+    let rate = setting.false_elections_per_hour;
+    let factor = ((rate_bound(setting) - rate) / (target - rate)).powi(if rate > 0.0 { 2 } else { 1 }).ceil();
     if !factor.is_finite() {
-        "a target above 0".into()
+        "a higher target".into()
     } else if setting.simulated.is_empty() && !setting.real.is_empty() {
         format!("a --steady that is {factor} times as long")
     } else {
@@ -292,13 +295,13 @@ mod tests {
         let outage = text(Target::OutageMs(100.0));
         assert!(outage.contains("election timeout 50–100 ms, heartbeat 10 ms with 121 ms"), "{outage}");
         assert!(outage.contains("--target-outage 122ms"), "{outage}");
-        let rate = text(Target::FalseElectionsPerHour(0.001));
+        let rate = text(Target::FalseElectionsPerHour(0.001_2));
         assert!(
             rate.contains("too short to prove it; the nearest is election timeout 500–1000 ms"),
             "{rate}"
         );
         assert!(
-            rate.contains("(hint: --sim with 2 times as many --trials, or --target-false-elections 14/year)"),
+            rate.contains("(hint: --sim with 7 times as many --trials, or --target-false-elections 14/year)"),
             "{rate}"
         );
         let longer = text(Target::FalseElectionsPerHour(0.6));
@@ -308,6 +311,19 @@ mod tests {
         );
         let rate = text(Target::FalseElectionsPerHour(0.000_9));
         assert!(rate.contains("stalls and late packets cause more"), "{rate}");
+    }
+
+    #[test]
+    fn a_rate_close_to_the_target_needs_many_more_trials() {
+        let hint = |rate| {
+            let false_elections_per_hour_interval = Some([0.0, 2.0]);
+            more_trials(&Setting { false_elections_per_hour_interval, ..setting(50.0, 120.0, rate) }, 1.0)
+        };
+        for (rate, words) in
+            [(0.0, " 2 times"), (0.5, " 9 times"), (0.75, " 25 times"), (1.0, "higher target")]
+        {
+            assert!(hint(rate).contains(words), "{rate}: {}", hint(rate));
+        }
     }
 
     #[test]
