@@ -195,18 +195,22 @@ impl Coverage {
     }
 
     pub(super) fn sentence(&self) -> String {
-        let share = |counts: Vec<u64>| {
-            format!("{} of {}", counts.iter().filter(|count| **count > 0).count(), counts.len())
-        };
-        let situations = Vec::from_iter(self.situations.values().map(|visits| visits.reached));
-        let situations =
-            if situations.is_empty() { String::new() } else { share(situations) + " situations, " };
-        format!(
-            "All nights so far have reached {situations}{} kinds of faults, {} settings, and {} known crash points.",
-            share(self.faults.values().map(|met| met.values().sum()).collect()),
-            share(self.settings.values().copied().collect()),
-            share(self.crash_points.values().flat_map(BTreeMap::values).copied().collect()),
-        )
+        let shares: [(&str, Vec<u64>); 4] = [
+            ("situations", self.situations.values().map(|visits| visits.reached).collect()),
+            ("kinds of faults", self.faults.values().map(|met| met.values().sum()).collect()),
+            ("settings", self.settings.values().copied().collect()),
+            ("known crash points", self.crash_points.values().flat_map(BTreeMap::values).copied().collect()),
+        ];
+        let shares = shares.iter().filter(|(_, counts)| !counts.is_empty()).map(|(name, counts)| {
+            format!("{} of {} {name}", counts.iter().filter(|count| **count > 0).count(), counts.len())
+        });
+        match Vec::from_iter(shares).as_slice() {
+            [] => "No night has made a run yet.".into(),
+            [only] => format!("All nights so far have reached {only}."),
+            [others @ .., last] => {
+                format!("All nights so far have reached {}, and {last}.", others.join(", "))
+            }
+        }
     }
 
     /// The situations that were reached least come first, after the heading.

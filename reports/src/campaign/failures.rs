@@ -352,6 +352,8 @@ mod tests {
         let second = night(&["a/lost kill power-loss"], setup(), Some(&first));
         assert_eq!(result(&second), (Verdict::Valid, vec![Status::Accepted]));
         assert!(!second.junit().contains("<failure"));
+        let junit = night(&["a/lost power-loss"], Setup { is_exploring: true, ..setup() }, None).junit();
+        assert!(junit.contains(r#"name="a/lost (accepted)""#) && !junit.contains("<failure"), "{junit}");
         let third = night(&["a/lost kill power-loss", "a/lost kill"], setup(), Some(&second));
         assert_eq!(result(&third), (Verdict::Invalid, vec![Status::New, Status::Accepted]));
         assert_eq!(

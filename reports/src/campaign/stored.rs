@@ -228,9 +228,12 @@ impl StoredNight {
             true => Verdict::Valid,
             false => Verdict::worst(open.chain([Verdict::Vacuous])),
         };
-        let failures = self.failures.iter().filter(|one| one.status != Status::Accepted);
-        let failures =
-            failures.map(|one| test(&one.signature, Verdict::Invalid, &one.sentence, &one.command));
+        let failures = self.failures.iter().map(|one| match one.status {
+            Status::Accepted => {
+                test(&format!("{} (accepted)", one.signature), Verdict::Valid, &one.sentence, &one.command)
+            }
+            _ => test(&one.signature, Verdict::Invalid, &one.sentence, &one.command),
+        });
         let conclusive =
             test("most runs were conclusive", verdict, &super::text::sentence(&self.night, true), "");
         Night { entries: failures.chain(gaps).chain([conclusive]).collect(), ..night }
