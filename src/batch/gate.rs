@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-use procfs::process::Process;
 use procfs::{Current, CurrentSI, KernelStats, Meminfo};
 
 use crate::run::quiet;
@@ -97,13 +96,12 @@ impl Gate {
     }
 }
 
-/// The time that the CPUs of this machine have worked or waited for a disk. Programs of low priority give way, so they do not count.
+/// The time that the CPUs of this machine have worked or waited for a disk.
+/// Programs of low priority count too, because they give way only within their own scheduling group.
 fn busy_s() -> Option<f64> {
     let time = KernelStats::current().ok()?.total;
     let others: u64 = [time.iowait, time.irq, time.softirq, time.steal].into_iter().flatten().sum();
-    // Unless the night itself was started with `nice`. Then that time includes its own clusters.
-    let nice = if Process::myself().ok()?.stat().ok()?.nice > 0 { time.nice } else { 0 };
-    Some((time.user + time.system + nice + others) as f64 / procfs::ticks_per_second() as f64)
+    Some((time.user + time.system + time.nice + others) as f64 / procfs::ticks_per_second() as f64)
 }
 
 impl Drop for Permit<'_> {
