@@ -174,7 +174,8 @@ fn effect(fault: &FaultSpan, time_ns: u64) -> Option<String> {
         return None;
     }
     let [lasted, ended] = [lasted_ns, ended_ns].map(|ns| duration(ns as f64 / 1e6));
-    let until = if ended_ns > 0 { format!(", until {ended} earlier") } else { String::new() };
+    let until =
+        if ended_ns > 0 { format!(" (this ended {ended} before the request)") } else { String::new() };
     Some(match CUT_OFF.iter().any(|shape| fault.label.starts_with(shape)) {
         true => format!("it had been partitioned for {lasted}{until}"),
         false => format!("`{}` had affected it for {lasted}{until}", fault.label),
@@ -255,7 +256,7 @@ mod tests {
         let over = fault("partition:isolate@n3", 1_120, Some(2_000));
         assert_eq!(
             said(&[over], &[]),
-            "n3 answered; it had been partitioned for 880 ms, until 20.0 ms earlier"
+            "n3 answered; it had been partitioned for 880 ms (this ended 20.0 ms before the request)"
         );
         // A fault without proof, one that ended long before and one that came later explain nothing.
         let unproven = FaultSpan { proven_ns: None, ..cut_off };

@@ -221,7 +221,12 @@ fn rounded(value: f64) -> String {
 /// At most `characters_max` characters of `text`, then an ellipsis if something is missing.
 pub(crate) fn shortened(text: &str, characters_max: usize) -> Cow<'_, str> {
     match text.char_indices().nth(characters_max) {
-        Some((end, _)) => Cow::Owned(format!("{}…", &text[..end])),
+        Some((end, _)) => {
+            // Pages show backticks as code only if each has its partner.
+            let is_in_code =
+                [&text[..end], &text[end..]].iter().all(|part| part.matches('`').count() % 2 == 1);
+            Cow::Owned(format!("{}…{}", &text[..end], if is_in_code { "`" } else { "" }))
+        }
         None => Cow::Borrowed(text),
     }
 }
@@ -313,5 +318,11 @@ mod tests {
     #[test]
     fn a_long_text_is_cut_between_characters() {
         assert_eq!([shortened("çç漢", 2), shortened("çç", 2)], ["çç…", "çç"]);
+    }
+
+    #[test]
+    fn a_cut_inside_of_code_closes_the_code() {
+        let texts = ["`a` `bcd` e", "`abcde`", "`a` bcd `e`", "it`s a text"];
+        assert_eq!(texts.map(|text| shortened(text, 6)), ["`a` `b…`", "`abcde…`", "`a` bc…", "it`s a…"]);
     }
 }

@@ -178,10 +178,11 @@ impl Failure {
     /// What it needs, how often it repeats, and how to accept it.
     pub(super) fn notes(&self) -> Vec<String> {
         let repeats = self.shrunk.as_ref().map(|Shrunk { needs, failed, tries, .. }| match failed {
-            0 => format!("It came again in 0 of {tries} trials."),
+            0 => format!("It did not happen again in {}.", counted((*tries).into(), "trial")),
             _ => format!(
-                "The smallest run found has {}, and failed in {failed} of {tries} trials.",
-                needs.join(", ")
+                "The smallest run found has {}, and failed in {failed} of {}.",
+                needs.join(", "),
+                counted((*tries).into(), "trial")
             ),
         });
         // A missing sync is often accepted. The same loss after a mere kill is another bug.

@@ -187,7 +187,7 @@ impl Comparison {
         reason
             + &self
                 .new_violation()
-                .map(|signature| format!(", but the new build has the violation `{signature}`"))
+                .map(|signature| format!("; a run of the new build also had the violation `{signature}`"))
                 .unwrap_or_default()
     }
 

@@ -136,6 +136,7 @@ impl Comparison {
             }
             @if !self.violations.is_empty() { section {
                 h2 { "Violations" }
+                p.note { "This list counts all runs. The table above counts only complete pairs of runs, so its numbers can be lower." }
                 ul { @for one in &self.violations { li { (prose(&one.line())) " " a href={ (one.example) "/report.html" } { "Report" } } } }
             } }
             section {
