@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::future::OptionFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use rafture_checker::consistency::Consistency;
 use rafture_checker::online::OnlineChecker;
 use rafture_checker::samples::Promise;
@@ -308,7 +309,7 @@ async fn execute_load(
             halt.send_replace(true);
         };
         let self_checks = async {
-            if fails_fast {
+            if fails_fast && system.writes_traces() {
                 await_failed_self_check(&folders).await;
                 halt.send_replace(true);
             }
@@ -367,6 +368,8 @@ async fn execute_load(
         stopped_ns.set(stop.borrow().then(|| clock.now()));
         injected
     };
+    // The set gives these tasks a waker of their own. Otherwise each of the injector's many short waits would poll them all.
+    let background = async { FuturesUnordered::from_iter([background]).next().await };
     let injected = tokio::select! {
         ended = load => ended,
         _ = background => unreachable!("the background tasks never end"),
