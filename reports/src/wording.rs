@@ -221,14 +221,16 @@ fn rounded(value: f64) -> String {
 /// At most `characters_max` characters of `text`, then an ellipsis if something is missing.
 pub(crate) fn shortened(text: &str, characters_max: usize) -> Cow<'_, str> {
     match text.char_indices().nth(characters_max) {
-        Some((end, _)) => {
-            // Pages show backticks as code only if each has its partner.
-            let is_in_code =
-                [&text[..end], &text[end..]].iter().all(|part| part.matches('`').count() % 2 == 1);
-            Cow::Owned(format!("{}…{}", &text[..end], if is_in_code { "`" } else { "" }))
-        }
+        Some((end, _)) => Cow::Owned(format!("{}…", &text[..end])),
         None => Cow::Borrowed(text),
     }
+}
+
+/// Like [`shortened`], for our own sentences. It closes a code span that was cut, because pages need backticks in pairs.
+pub(crate) fn shortened_prose(text: &str, characters_max: usize) -> String {
+    let is_open = |text: &str| text.matches('`').count() % 2 == 1;
+    let short = shortened(text, characters_max).into_owned();
+    if is_open(&short) && !is_open(text) { short + "`" } else { short }
 }
 
 /// `text` without the sequences that set the colours of a terminal.
@@ -321,8 +323,12 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_inside_of_code_closes_the_code() {
+    fn a_cut_code_span_is_closed_only_in_prose() {
         let texts = ["`a` `bcd` e", "`abcde`", "`a` bcd `e`", "it`s a text"];
-        assert_eq!(texts.map(|text| shortened(text, 6)), ["`a` `b…`", "`abcde…`", "`a` bc…", "it`s a…"]);
+        assert_eq!(
+            texts.map(|text| shortened_prose(text, 6)),
+            ["`a` `b…`", "`abcde…`", "`a` bc…", "it`s a…"]
+        );
+        assert_eq!(shortened("`abcde`", 6), "`abcde…");
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::failures::Accepted;
 use super::signature::Symptom;
 use super::{Facts, Setup, StoredEntry};
-use crate::wording::{counted, ended, shortened};
+use crate::wording::{counted, ended, shortened_prose};
 
 /// A fault is broken if this many runs with it are `harness`, and no run has tested it.
 const BROKEN_RUNS: usize = 2;
@@ -82,7 +82,7 @@ impl Facts {
 
 /// A reason as the first screen of a page has it.
 pub(super) fn brief(reason: &str) -> String {
-    shortened(&ended(reason), REASON_CHARACTERS).into_owned()
+    shortened_prose(&ended(reason), REASON_CHARACTERS)
 }
 
 /// All gaps of a night, the worst first.

@@ -11,7 +11,7 @@ use crate::measure::quantile;
 use crate::page::{self, SCRIPT, STYLE, markdown, prose};
 use crate::plot::{Chart, Line, LineStyle, draw_charts};
 use crate::text_drawing::plain;
-use crate::wording::{capitalized, counted, duration, ended, shortened};
+use crate::wording::{capitalized, counted, duration, ended, shortened_prose};
 
 const PLOT_TITLE: &str = "Distributions of both builds. A line further to the right is slower";
 const FOR_FAILURE: &str =
@@ -180,7 +180,7 @@ impl Sighting {
             "The {} build had `{}` in {runs}{doubt}. {}",
             self.side.name(),
             self.signature,
-            shortened(&sentence, SENTENCE_MAX)
+            shortened_prose(&sentence, SENTENCE_MAX)
         )
     }
 }
