@@ -47,8 +47,6 @@ finish() {
 # For `start`: the job gets only the CPU time that the tests leave. Most tests wait for a cluster, which must not wait for a compiler.
 when_idle() {
     local pid=$BASHPID
-    # A night counts the CPU time of other programs as free only if they have a nice value.
-    renice 19 -p "$pid" >/dev/null
     chrt --idle --pid 0 "$pid"
     "$@"
 }
