@@ -1,12 +1,16 @@
 //! `rafture sim --adaptor`, `doctor --adaptor` and `init --adaptor`: the templates, the built-in adaptor, and adaptors that break.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 
 use crate::command::{Ended, end, rafture, skip};
+use crate::programs::write_script;
 
 pub(crate) fn shipped(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("adaptors").join(name)
@@ -555,4 +559,33 @@ fn a_warning_fails_a_night_only_on_request() {
         let night = format!("campaign night.toml --store {is_strict}");
         assert_ends(&end(rafture(&night).current_dir(&folder)), code, text);
     }
+}
+
+/// rafture gives up on an adaptor that is silent for 20 s. Here each call of `go` or `cargo` hangs, as during the download of a
+/// toolchain, and another job holds the lock for the installation of PySyncObj.
+#[test]
+#[ignore = "second tier: an adaptor"]
+fn shipped_adaptors_report_progress_while_they_wait() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    assert!(Command::new("cp").arg("-R").arg(shipped("")).arg(folder).status().expect("cp").success());
+    for tool in ["go", "cargo"] {
+        write_script(&folder.join(tool), "exec sleep 60");
+    }
+    fs::create_dir_all(folder.join("target/adaptors")).expect("a folder");
+    let lock = fs::File::create(folder.join("target/adaptors/pysyncobj-0.7.0.lock")).expect("a file");
+    lock.lock().expect("a lock");
+    let path = format!("{}:{}", folder.display(), std::env::var("PATH").expect("a path"));
+    let first_words = ["hashicorp-raft", "raft-rs", "pysyncobj"].map(|name| {
+        let mut command = Command::new("timeout");
+        command.arg("20").arg(folder.join("adaptors").join(name).join("run"));
+        command.env("PATH", &path).env("VERSION", "0.7.0").stdin(Stdio::null()).stderr(Stdio::piped());
+        let mut adaptor = command.spawn().expect("`timeout` starts");
+        let line = BufReader::new(adaptor.stderr.take().expect("a pipe")).lines().next();
+        // `timeout` passes the signal on to all processes of the script.
+        kill(Pid::from_raw(adaptor.id().cast_signed()), Signal::SIGTERM).expect("a process");
+        adaptor.wait().expect("an end");
+        line.and_then(Result::ok).unwrap_or_default()
+    });
+    assert_eq!(first_words, ["building", "building raft-rs-0-7-0", "installing pysyncobj 0.7.0"]);
 }
