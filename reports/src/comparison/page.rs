@@ -4,7 +4,7 @@ use maud::html;
 use rafture_checker::sorting::SharedSort;
 
 use super::times::{Measure, change};
-use super::{Build, Comparison, Sighting};
+use super::{Answer, Build, Comparison, Sighting};
 use crate::figures::Row;
 use crate::junit::{self, Case};
 use crate::measure::quantile;
@@ -68,7 +68,11 @@ impl Comparison {
                 duration(one.new_ms),
                 change(one.ratio),
                 one.interval_text(),
-                one.answer().words().into(),
+                // Beside a large change with a wide interval, "no difference" would claim too much.
+                match one.answer() {
+                    Answer::Same => "no proven change".into(),
+                    answer => answer.words().into(),
+                },
             ]
         });
         let table = |heading: &[&str], rows| {

@@ -143,3 +143,12 @@ fn a_failure_on_an_overloaded_machine_leaves_the_answer_open() {
     both.conclude();
     assert!(both.answer == Answer::Unknown && both.sentence.contains("overloaded"), "{}", both.sentence);
 }
+
+#[test]
+fn the_row_of_a_figure_does_not_claim_that_the_builds_are_equal() {
+    let mut both = of_times(&mut ChaCha8Rng::seed_from_u64(1), 1.0, 1.0);
+    both.conclude();
+    let (_, summary) = both.files().into_iter().find(|(name, _)| *name == "summary.md").expect("a summary");
+    let row = summary.lines().find(|line| line.contains("after a pause |")).expect("a row");
+    assert!(row.contains("no proven change"), "{summary}");
+}
