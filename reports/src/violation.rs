@@ -1,6 +1,6 @@
 //! When a violation happened on the time axis of a run, which node answered, and which nodes crashed.
 
-use rafture_checker::failure::Failure;
+use rafture_checker::failure::{Failure, FailureOperation};
 use rafture_checker::verdict::Verdict;
 use serde_json::Value;
 
@@ -103,27 +103,65 @@ pub fn answer_after_losses(
         Some((only, [])) => format!("{node} answered; {only}"),
         Some((last, others)) => format!("{node} answered; {}, and {last}", others.join(", ")),
     };
+    Some(match restart_sentence(failure, culprit, faults, losses) {
+        Some(restart) => format!("{sentence}. {restart}"),
+        None => sentence,
+    })
+}
+
+/// Names the restart that has most probably taken the write which `culprit` misses.
+fn restart_sentence(
+    failure: &Failure,
+    culprit: &FailureOperation,
+    faults: &[FaultSpan],
+    losses: &[LostFiles],
+) -> Option<String> {
+    let (node, between) = (culprit.node.as_ref()?, last_write_ns(failure)?..culprit.completed_ns?);
     let loss_in = |fault: &FaultSpan| {
         let time = fault.planned_ns..=fault.undone_ns.unwrap_or(u64::MAX);
         let during =
             losses.iter().filter(|lost| time.contains(&lost.time_ns) && fault.nodes.contains(&lost.node));
-        during.min_by_key(|lost| lost.node != *node)
+        // One fault can also have caused crashes before the write, or after the operation. What they took explains nothing.
+        during
+            .filter(|lost| !kills_later(fault) || between.contains(&lost.time_ns))
+            .min_by_key(|lost| lost.node != *node)
     };
     // A fault that takes data comes before a kill. Among those, a fault at the node that has answered comes first.
     let rank = |fault: &&FaultSpan| (loss_in(fault).is_none(), !fault.nodes.contains(node), fault.planned_ns);
-    let Some(restart) = restarts_before(failure, faults).into_iter().min_by_key(rank) else {
-        return Some(sentence);
+    let restart = restarts_before(failure, faults).into_iter().min_by_key(rank)?;
+    let (label, targets, loss) = (&restart.label, restart.nodes.join(" "), loss_in(restart));
+    let (nodes, stopped_ns) = match (kills_later(restart), loss) {
+        (false, _) => (&targets, restart.planned_ns),
+        (true, Some(loss)) => (&loss.node, loss.time_ns),
+        (true, None) => {
+            return Some(format!(
+                "Between the write and the end of this operation, `{label}` was active at {targets}"
+            ));
+        }
     };
-    let (nodes, earlier) = (restart.nodes.join(" "), began_ns.saturating_sub(restart.planned_ns));
-    let loss = loss_in(restart).map(|LostFiles { node, files, .. }| {
+    let when = match culprit.invoked_ns.checked_sub(stopped_ns) {
+        Some(earlier_ns) => format!("{} before", duration(earlier_ns as f64 / 1e6)),
+        None => "during".into(),
+    };
+    let files = loss.map(|LostFiles { node, files, .. }| {
         format!(" ({node} had not synced: `{}`)", files[..files.len().min(3)].join("` `"))
     });
     Some(format!(
-        "{sentence}. After the write, and {} before this operation, `{}` had stopped {nodes}{}",
-        duration(earlier as f64 / 1e6),
-        restart.label,
-        loss.unwrap_or_default()
+        "After the write, and {when} this operation, `{label}` had stopped {nodes}{}",
+        files.unwrap_or_default()
     ))
+}
+
+/// Whether a fault kills again and again, or at a moment that it waits for. Then its start is not the time of the kill.
+fn kills_later(fault: &FaultSpan) -> bool {
+    ["crash-point", "torn-write", "kill:"].iter().any(|name| fault.label.starts_with(name))
+}
+
+/// When the last acknowledged write of a counterexample began. If it has no such write, its first read counts.
+fn last_write_ns(failure: &Failure) -> Option<u64> {
+    let others = || failure.operations.iter().filter(|one| !one.culprit && one.completed_ns.is_some());
+    let last_write = others().filter(|one| one.f != "read").map(|one| one.invoked_ns).max();
+    last_write.or_else(|| others().map(|one| one.invoked_ns).min())
 }
 
 /// The faults that have restarted nodes between the last acknowledged write of a counterexample and the operation that misses it.
@@ -134,15 +172,9 @@ pub(crate) fn restarts_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) ->
         .iter()
         .find(|operation| operation.culprit)
         .filter(|_| !was_cut_off(failure, faults));
-    let others = || failure.operations.iter().filter(|one| !one.culprit && one.completed_ns.is_some());
-    let last_write = others().filter(|one| one.f != "read").map(|one| one.invoked_ns).max();
-    let written_ns = last_write.or_else(|| others().map(|one| one.invoked_ns).min());
-    let Some((culprit, written_ns)) = culprit.zip(written_ns) else { return Vec::new() };
+    let Some((culprit, written_ns)) = culprit.zip(last_write_ns(failure)) else { return Vec::new() };
     let restarts = faults.iter().filter(|fault| {
-        // These kill again and again, or at a moment that they wait for.
-        let is_lasting =
-            ["crash-point", "torn-write", "kill:"].iter().any(|name| fault.label.starts_with(name));
-        let last_kill_ns = if is_lasting { fault.undone_ns } else { fault.applied_ns };
+        let last_kill_ns = if kills_later(fault) { fault.undone_ns } else { fault.applied_ns };
         fault.proven()
             && restarts_nodes(&fault.kind)
             && last_kill_ns > Some(written_ns)
@@ -290,6 +322,49 @@ mod tests {
             let partition =
                 FaultSpan { kind, label, affected: vec!["n2".into()], ..power_loss(&["n2"], from_ns) };
             assert_eq!(!restarts_before(&failure, &[faults[1].clone(), partition]).is_empty(), is_lost);
+        }
+    }
+
+    /// The write begins at 2,000 ms, and the read takes from 2,020 to 2,030 ms.
+    #[test]
+    fn only_a_crash_between_the_write_and_the_read_explains_a_loss() {
+        let mut failure = sample::invalid_results().failures()[0].1.clone();
+        failure.operations[2].node = Some("n2".into());
+        let ns = |ms: u64| ms * MS as u64;
+        for (label, from_ms, losses_ms, end) in [
+            ("crash-point", 1_000, &[1_500][..], "`crash-point` was active at n1 n2"),
+            ("crash-point", 1_000, &[2_500], "`crash-point` was active at n1 n2"),
+            ("kill:storm", 1_000, &[], "`kill:storm` was active at n1 n2"),
+            (
+                "crash-point",
+                1_000,
+                &[1_500, 2_010],
+                " 10.0 ms before this operation, `crash-point` had stopped n2 (n2 had not synced: `2010`)",
+            ),
+            (
+                "torn-write",
+                1_000,
+                &[2_025],
+                " during this operation, `torn-write` had stopped n2 (n2 had not synced: `2025`)",
+            ),
+            ("kill", 2_010, &[], " 10.0 ms before this operation, `kill` had stopped n1 n2"),
+            ("kill", 2_025, &[], " during this operation, `kill` had stopped n1 n2"),
+        ] {
+            let fault = FaultSpan {
+                kind: label.trim_end_matches(":storm").into(),
+                label: label.into(),
+                nodes: vec!["n1".into(), "n2".into()],
+                planned_ns: ns(from_ms),
+                applied_ns: Some(ns(from_ms)),
+                proven_ns: Some(ns(2_900)),
+                undone_ns: Some(ns(3_000)),
+                ..FaultSpan::default()
+            };
+            let loss =
+                |&ms: &u64| LostFiles { node: "n2".into(), time_ns: ns(ms), files: vec![ms.to_string()] };
+            let losses = Vec::from_iter(losses_ms.iter().map(loss));
+            let sentence = answer_after_losses(&failure, &[fault], &[], &losses).expect("a node");
+            assert!(sentence.ends_with(end), "{sentence}");
         }
     }
 
