@@ -233,6 +233,14 @@ impl Results {
         is_starved.unwrap_or_else(|| self.lateness.is_some_and(Lateness::is_overload))
     }
 
+    /// The seconds of the time limit in which clients sent operations. A run can end early: at a violation, or after its last situation.
+    pub(crate) fn driven_s(&self) -> f64 {
+        let successes: f64 = self.operations.values().map(|counts| counts.ok as f64).sum();
+        // Without a success, the results have only the duration of the whole run.
+        let active_s = if successes > 0.0 { successes / self.throughput } else { self.seconds };
+        active_s.min(self.time_limit_s)
+    }
+
     /// How far the run came, if it was stopped: `stopped after 8.0 s of 60.0 s`.
     pub(crate) fn interruption(&self) -> Option<&str> {
         self.checkers.get(INTERRUPTION)?.details.get("reason")?.as_str()
@@ -275,6 +283,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_run_that_ends_early_was_not_driven_for_its_whole_time_limit() {
+        // The clients of the sample are active for about 4 s, and the whole run takes 5.5 s.
+        let run = |time_limit_s| Results { time_limit_s, ..crate::sample::results() };
+        assert_eq!([3.0, 60.0].map(|limit_s| run(limit_s).driven_s().round()), [3.0, 4.0]);
+        assert_eq!(Results { operations: BTreeMap::new(), throughput: 0.0, ..run(60.0) }.driven_s(), 5.5);
+    }
 
     #[test]
     fn sentences_of_a_checker_come_from_its_violations_and_its_reason() {

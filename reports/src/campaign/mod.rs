@@ -168,7 +168,7 @@ impl Entry {
             sentence: wording::verdict_sentence(results),
             command: results.command.clone(),
             seconds: results.seconds,
-            driven_s: results.time_limit_s,
+            driven_s: results.driven_s(),
             throughput: results.throughput,
             recovery: results.recovery.all,
             is_overloaded: results.is_overloaded(),
