@@ -164,9 +164,21 @@ impl Task<'_> {
         parts.chain(bug.without.clone()).chain(edits).chain(night).collect::<Vec<_>>().join(" | ")
     }
 
-    /// What the store has of it.
+    /// What the store has of it, unless that is out of date.
     pub(super) fn stored(&self) -> Option<Attempt> {
-        self.attempts.journal.get(&self.key()).filter(|attempt| attempt.setup == self.setup())
+        let attempt = self.attempts.journal.get(&self.key()).filter(|one| one.setup == self.setup())?;
+        // The unchanged server can turn out to have the same failure. The night has ended at that failure, so it is not a miss either.
+        let is_refuted = self.is_night()
+            && self.switch().is_some()
+            && attempt.find.as_ref().is_some_and(|find| !self.unchanged_server_lacks(&find.check));
+        (!is_refuted).then_some(attempt)
+    }
+
+    /// Whether the server without regressions has had its night, and neither that night nor `known` has this signature.
+    pub(super) fn unchanged_server_lacks(&self, signature: &str) -> bool {
+        let control = self.attempts.task(self.row, Kind::GoodNight).and_then(|task| task.stored());
+        self.row.system.known.iter().all(|known| known != signature)
+            && control.is_some_and(|control| !control.signatures.contains(signature))
     }
 
     pub(super) fn save(&self, attempt: Attempt) -> Result<(), Error> {
@@ -188,5 +200,38 @@ impl Attempt {
     /// Whether it says something about its version. Runs without a verdict do not.
     pub(super) fn counts(&self) -> bool {
         self.find.is_some() || 2 * self.verdicts >= self.runs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::record::bugs::{rows, systems};
+
+    #[test]
+    fn a_stored_find_stops_counting_when_the_unchanged_server_has_its_signature() {
+        let (store, mut systems) = (tempfile::tempdir().expect("a folder"), systems(&[]).expect("the bugs"));
+        for (number, (known, in_control, nights)) in
+            [("a/b", "a/b", 1), ("a/found", "a/b", 0), ("a/b", "a/found", 0), ("a/b", "a/b", 1)]
+                .into_iter()
+                .enumerate()
+        {
+            systems.iter_mut().for_each(|system| system.known = vec![known.into()]);
+            let row = rows(&systems).into_iter().find(|row| row.bug.is_regression()).expect("a regression");
+            let attempts = Attempts::open(store.path()).expect("a store");
+            let save =
+                |kind, attempt| attempts.task(row, kind).expect("a task").save(attempt).expect("a file");
+            save(Kind::GoodNight, Attempt { signatures: [in_control.into()].into(), ..Attempt::default() });
+            if number == 0 {
+                let find = Find {
+                    check: "a/found".into(),
+                    sentence: String::new(),
+                    command: String::new(),
+                    case: None,
+                };
+                save(Kind::Night(1), Attempt { find: Some(find), ..Attempt::default() });
+            }
+            assert_eq!(attempts.series(row, Kind::Night).len(), nights, "{known}, {in_control}");
+        }
     }
 }

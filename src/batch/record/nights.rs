@@ -12,7 +12,7 @@ use rafture_reports::campaign::signature::Symptom;
 
 use super::attempts::{Attempt, Find, Kind, Task};
 use super::benchmark::Made;
-use super::bugs::{Row, Words};
+use super::bugs::Words;
 use super::packages::prepare;
 use crate::batch::campaign::runs_of_nights;
 use crate::batch::journal::unwritable;
@@ -89,13 +89,10 @@ fn attempts(group: &[Task<'_>], store: &Path, budget: f64) -> Result<Vec<Attempt
 
 /// Whether a failure counts for the bug of `task`.
 fn shows(task: &Task<'_>, run: &StoredEntry, symptom: &Symptom) -> bool {
-    let Row { system, bug } = task.row;
+    let bug = task.row.bug;
     if bug.is_regression() {
         // The edit is the only difference. So each failure counts that the unchanged server does not have.
-        let control = || task.attempts.task(task.row, Kind::GoodNight)?.stored();
-        return task.kind != Kind::GoodNight
-            && !system.known.contains(&symptom.signature)
-            && control().is_some_and(|control| !control.signatures.contains(&symptom.signature));
+        return task.kind != Kind::GoodNight && task.unchanged_server_lacks(&symptom.signature);
     }
     let pattern = bug.night.signature.as_ref().map_or(task.signature, |pattern| &pattern.0);
     // The sentence of a night begins with a capital letter, and the reason of a run does not.
