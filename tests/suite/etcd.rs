@@ -101,3 +101,16 @@ fn etcd_can_be_described_by_its_proto_files() {
         assert_eq!(results["checkers"]["linearizability"]["verdict"], verdict);
     }
 }
+
+/// The partition keeps n3 from learning of its removal before the restart.
+#[test]
+#[ignore = "second tier: another system"]
+fn a_removed_member_that_exits_after_a_restart_has_not_crashed() {
+    let store = tempfile::tempdir().expect("a folder");
+    let faults = "partition:isolate@n3+0s..7s,membership@n3+5s..11s,kill@n3+6s..7s";
+    let flags =
+        format!("--system etcd@3.7.4 --nodes 3 --rate 50 --interval 1s --time-limit 14s --faults {faults}");
+    let Some(results) = run(store.path(), &flags) else { return };
+    assert_eq!(results["checkers"]["crashes"]["verdict"], "valid", "{}", results["reasons"]);
+    assert_eq!(results["faults"]["kill"]["proven"], 1, "{}", results["faults"]);
+}

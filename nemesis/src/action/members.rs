@@ -31,7 +31,10 @@ pub(super) async fn ask(
     let mut within = context.admin.command_time();
     if command == AdminCommand::Remove {
         // It may not notice, and go on. It must not disturb the others.
-        injection.nodes.iter().for_each(|&node| context.cluster.expect_end(node, true));
+        for &node in &injection.nodes {
+            context.cluster.expect_end(node, true);
+            context.cluster.set_removed(node, true);
+        }
         within = within.max(REMOVE_TIMEOUT);
     }
     execute(context, injection.id, command, &injection.nodes, within).await
@@ -101,12 +104,16 @@ impl Joining {
     async fn take(self, id: u64, node: usize, context: &mut Context<'_>) -> Result<(), InjectionError> {
         let within = if context.is_healing { HEAL_TIMEOUT } else { COMMAND_TIMEOUT };
         match self {
-            Joining::Leave => drop(execute(context, id, AdminCommand::Remove, &[node], within).await?),
+            Joining::Leave => {
+                context.cluster.set_removed(node, true);
+                execute(context, id, AdminCommand::Remove, &[node], within).await?;
+            }
             Joining::Wipe => {
                 if !context.cluster.is_wiped(node) {
                     context.cluster.kill(&[node])?;
                     context.cluster.wipe(node)?;
                 }
+                context.cluster.set_removed(node, false);
                 if context.admin.adds_running_nodes() {
                     context.cluster.allow_start(node);
                     context.cluster.start(node)?;

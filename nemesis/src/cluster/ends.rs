@@ -75,6 +75,8 @@ pub(super) struct Ends {
 struct Excuse {
     /// It was asked to end, or it leaves the cluster or joins it.
     is_expected: bool,
+    /// It may have been removed from the cluster, and still has its old data. Each new process may notice that, and exit.
+    is_removed: bool,
     /// An active fault may end it, or one that was just undone.
     may_end: bool,
     /// Its process has met an error of its disk, and may exit until then.
@@ -120,7 +122,8 @@ impl Ends {
 
     /// A node has a new process, or the cluster itself has ended the old one. Only what faults allow still holds.
     pub(super) fn reset(&mut self, node: usize) {
-        self.excuses[node] = Excuse { may_end: self.excuses[node].may_end, ..Excuse::default() };
+        let Excuse { may_end, is_removed, .. } = self.excuses[node];
+        self.excuses[node] = Excuse { may_end, is_removed, ..Excuse::default() };
     }
 
     /// Notes how long the logs of a node are, and whether their new lines are excused.
@@ -149,6 +152,12 @@ impl Ends {
             self.disturb(format!("{name} {reason}"));
         } else {
             let LastWords { lines, fatal, last } = process.last_words();
+            // A shell reports a signal as an exit code above 128.
+            let is_orderly =
+                matches!(status.code(), Some(0..=128)) && !fatal.as_ref().is_some_and(|cause| cause.is_panic);
+            if excuse.is_removed && is_orderly {
+                return;
+            }
             let how = if process.is_daemon {
                 "an unknown status, in the background".into()
             } else {
@@ -263,6 +272,12 @@ impl Cluster {
         self.ends.excuses[node].is_expected = is_expected;
     }
 
+    /// Says whether a node may exit because it is no longer a member. Unlike [`Cluster::expect_end`], this lasts across restarts.
+    /// A panic or a signal is still a crash.
+    pub(crate) fn set_removed(&mut self, node: usize, is_removed: bool) {
+        self.ends.excuses[node].is_removed = is_removed;
+    }
+
     /// The nodes that ended because of a fault and are still down.
     pub fn ended_by_fault(&self) -> Vec<usize> {
         (0..self.len()).filter(|&node| self.ends.excuses[node].ended_by_fault).collect()
@@ -304,5 +319,49 @@ impl Cluster {
     /// The nodes that ended although no fault ended them, in one line.
     pub fn unexpected_end(&self) -> Option<&str> {
         self.disturbance().or(self.ends.summary.as_deref())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hosts::{Hosts, NetworkChoice};
+
+    #[test]
+    fn a_removed_node_may_exit_after_a_restart_but_not_panic() {
+        for (script, is_removed, crashes) in [
+            ("exit 0", true, 0),
+            ("echo 'FATAL this node is not a member' >&2; exit 1", true, 0),
+            ("echo \"thread 'main' panicked at src/log.rs:7:1:\nbad entry\" >&2; exit 101", true, 1),
+            ("exit 139", true, 1),
+            ("exit 3", false, 1),
+        ] {
+            let folder = tempfile::tempdir().expect("a folder");
+            let spec = NodeSpec {
+                name: "n1".into(),
+                program: "/bin/sh".into(),
+                arguments: vec!["-c".into(), format!("[ -e restarted ] || exec sleep 60; {script}").into()],
+                joining: Vec::new(),
+                environment: Vec::new(),
+                folder: folder.path().join("n1"),
+                files: Vec::new(),
+                setup: String::new(),
+                runs_in_data: false,
+            };
+            let hosts = Hosts::open(NetworkChoice::Proxy, 1).expect("proxies need nothing");
+            let mut cluster = Cluster::new(hosts, vec![spec]).expect("a cluster");
+            cluster.start(0).expect("a start");
+            cluster.set_removed(0, is_removed);
+            cluster.kill(&[0]).expect("a kill");
+            std::fs::write(folder.path().join("n1/restarted"), "").expect("a file");
+            cluster.start(0).expect("a restart");
+            let deadline = Instant::now() + Duration::from_secs(10);
+            while cluster.process(0).is_some() {
+                assert!(Instant::now() < deadline, "the node does not end: {script}");
+                std::thread::sleep(Duration::from_millis(1));
+                cluster.notice_crashes();
+            }
+            assert_eq!(cluster.crashes().len(), crashes, "{script}");
+        }
     }
 }
