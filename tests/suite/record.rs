@@ -163,6 +163,7 @@ fn a_night_finds_a_regression_only_by_a_failure_that_the_unchanged_server_lacks(
             && row(&nights, "harmless").contains("**missed**")
     );
     assert_eq!(record(&text, "--nights").err, "", "nothing runs again");
+    assert_ends(&record(&format!("known = ['crash/newerror']\n{text}"), "--nights"), 2, "find **0 of 2**");
     assert_ends(
         &record(&text.replace("syscall.Exec", "os."), "harmful"),
         3,
