@@ -9,6 +9,7 @@ use skipped_tests::skip;
 
 use crate::command::{Load, end, rafture, reserve};
 use crate::own_system::has_python;
+use crate::programs::write_script;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -86,6 +87,42 @@ fn three_nights_are_red_then_green_then_red_with_one_new_entry() {
     fs::write(folder.join("third-bug"), "").expect("a file");
     let (code, third) = night_in_ci(folder, "8s");
     assert_eq!((code, signatures(&third, "new")), (1, vec!["history/stale-read"]));
+}
+
+/// Makes a night on the small store, in which each run fails. The first three runs end at the violation, and the sixth does not.
+fn assert_later_runs_keep_going(folder: &Path, more_flags: &str) {
+    let file = "name = 'n'\nexplore = true\nseed = 1\njobs = 1\nstop-after = 6\n[run]\nsystem = 'store.toml'\n\
+                option = 'index=large'\nfaults = 'none'\ntime-limit = '3s'\nrate = 200\n";
+    fs::write(folder.join("night.toml"), format!("{file}{more_flags}")).expect("a file");
+    let ended = end(rafture("campaign night.toml --time-budget 5m --json").current_dir(folder));
+    let night: Value = serde_json::from_str(&ended.out).expect(&ended.err);
+    let runs = night["night"]["entries"].as_array().expect("entries");
+    let failed = Vec::from_iter(runs.iter().filter(|run| run["verdict"] == "invalid"));
+    let keeps_going = |run: &Value| run["command"].as_str().expect("a command").contains("--keep-going");
+    assert!(!keeps_going(failed[2]), "{night}");
+    assert!(keeps_going(failed[5]) && failed[5]["driven_s"].as_f64() >= Some(3.0), "{night}");
+}
+
+#[test]
+#[ignore = "second tier: a server in Python"]
+fn runs_continue_past_a_frequent_wrong_answer() {
+    if !has_python() {
+        return;
+    }
+    let folder = small_store();
+    fs::write(folder.path().join("third-bug"), "").expect("a file");
+    assert_later_runs_keep_going(folder.path(), "");
+}
+
+#[test]
+#[ignore = "second tier: a server in Python"]
+fn runs_continue_past_a_check_that_fails_frequently() {
+    if !has_python() {
+        return;
+    }
+    let (folder, checks) = (small_store(), tempfile::tempdir().expect("a folder"));
+    write_script(&checks.path().join("anytime_sum"), "sleep 1\necho the sum is 7, not 8\nexit 1");
+    assert_later_runs_keep_going(folder.path(), &format!("checks = '{}'", checks.path().display()));
 }
 
 #[test]

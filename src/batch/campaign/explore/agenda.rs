@@ -216,12 +216,8 @@ impl Explorer<'_> {
         for one in situations.iter().chain(wanted.first().filter(|first| !situations.contains(first))) {
             *agenda.visits.entry(one.name.into()).or_default() += MISSED_VISIT;
         }
-        // A run that ends at a well-known wrong answer would not test what comes after it.
-        Ok(if tally.has_frequent_wrong_answer() {
-            settings.clone().with(KEEP_GOING, true)
-        } else {
-            settings.clone()
-        })
+        // A run that ends at a well-known violation would not test what comes after it.
+        Ok(if tally.should_keep_going() { settings.clone().with(KEEP_GOING, true) } else { settings.clone() })
     }
 
     /// Each seed belongs to one shard. Two runs with the same seed in the same second have one name, and could not be merged.

@@ -24,6 +24,9 @@ const PRIOR_RUNS: f64 = 2.5;
 /// How often the night aims at one file. Some points exist only once in the life of a node.
 const AIMS_MAX: u32 = 4;
 
+/// The violations that end a run although its cluster still works. A crash is not among them: a run could then only wait for the dead node.
+const PASSABLE: [Kind; 3] = [Kind::History, Kind::Rule, Kind::Checks];
+
 /// A signature, and the line of the known failures that accepts it.
 pub(super) type Key = (String, Option<usize>);
 
@@ -32,8 +35,8 @@ pub(super) struct Tally {
     /// The number of its runs, and the features that all of them have.
     failures: BTreeMap<Key, (usize, Features)>,
     features: BTreeMap<String, Feature>,
-    /// The runs in which a client got a wrong answer.
-    wrong_answers: usize,
+    /// The runs with a [`PASSABLE`] violation.
+    passable_runs: usize,
     /// By [`workload`]: its runs, and those of them that did not only repeat failures.
     workloads: BTreeMap<String, (f64, f64)>,
     /// Also of earlier nights.
@@ -83,14 +86,16 @@ impl Tally {
         self.failures.get(key).map_or(0, |(runs, _)| *runs)
     }
 
-    pub(super) fn has_frequent_wrong_answer(&self) -> bool {
-        self.wrong_answers >= EXAMPLES
+    /// Whether further runs should continue past a violation, because the night has enough runs that end at one.
+    pub(super) fn should_keep_going(&self) -> bool {
+        self.passable_runs >= EXAMPLES
     }
 
     /// `keys` are the failures of the run.
     pub(super) fn add(&mut self, run: &StoredEntry, keys: &[Key]) {
         let features = &run.facts.example.features;
-        self.wrong_answers += usize::from(run.facts.symptoms.iter().any(|symptom| symptom.is(Kind::History)));
+        let has = |kind| run.facts.symptoms.iter().any(|symptom| symptom.is(kind));
+        self.passable_runs += usize::from(PASSABLE.into_iter().any(has));
         let is_repetition = !keys.is_empty() && keys.iter().all(|key| self.runs_with(key) >= EXAMPLES);
         for key in keys {
             let (runs, common) = self.failures.entry(key.clone()).or_insert_with(|| (0, features.clone()));
@@ -191,6 +196,8 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use rafture_reports::campaign::Entry;
+    use rafture_reports::campaign::signature::Symptom;
+    use rafture_reports::results::violations::Violation;
 
     use super::*;
 
@@ -218,6 +225,24 @@ mod tests {
                 && worth(&tally, "hold") < 0.1
                 && worth(&tally, "pause loss") > 0.99
         );
+    }
+
+    #[test]
+    fn runs_keep_going_after_three_violations_that_ended_a_working_cluster() {
+        let after_each_run = |kind| {
+            let (mut tally, mut failed) = (Tally::default(), run(Verdict::Invalid, "kill"));
+            failed.facts.symptoms = Symptom::each(vec![Violation::new(kind, "name", "evidence")]);
+            [(); 3].map(|()| {
+                tally.add(&failed, &[]);
+                tally.should_keep_going()
+            })
+        };
+        for kind in [Kind::History, Kind::Rule, Kind::Checks] {
+            assert_eq!(after_each_run(kind), [false, false, true], "{kind:?}");
+        }
+        for kind in [Kind::Crash, Kind::Start, Kind::Assertions, Kind::Liveness] {
+            assert_eq!(after_each_run(kind), [false; 3], "{kind:?}");
+        }
     }
 
     #[test]
