@@ -17,7 +17,6 @@ use super::{Explorer, State, aim, draw, random_faults, tour};
 use crate::batch::campaign::features;
 use crate::batch::gate::Gate;
 use crate::error::Error;
-use crate::run::KEEP_GOING;
 
 /// The shares of the night for earlier failures, for second tries, for shrinking, and for crash points that were never hit.
 const EARLIER_SHARE: f64 = 0.3;
@@ -216,8 +215,7 @@ impl Explorer<'_> {
         for one in situations.iter().chain(wanted.first().filter(|first| !situations.contains(first))) {
             *agenda.visits.entry(one.name.into()).or_default() += MISSED_VISIT;
         }
-        // A run that ends at a well-known violation would not test what comes after it.
-        Ok(if tally.should_keep_going() { settings.clone().with(KEEP_GOING, true) } else { settings.clone() })
+        Ok(settings.clone())
     }
 
     /// Each seed belongs to one shard. Two runs with the same seed in the same second have one name, and could not be merged.

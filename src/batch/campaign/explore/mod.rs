@@ -48,7 +48,7 @@ use crate::batch::gate::Gate;
 use crate::batch::journal::{Journal, read_json, write_json};
 use crate::batch::runner::Shard;
 use crate::error::Error;
-use crate::run::{flags, quiet};
+use crate::run::{KEEP_GOING, flags, quiet};
 use crate::workers::{self, NO_PANIC};
 use agenda::{Agenda, Retry, Task};
 use measure::Measured;
@@ -321,6 +321,8 @@ impl Explorer<'_> {
     /// Returns the line for the user.
     fn work(&self, task: Task, gate: &Gate) -> Result<String, Error> {
         let settings = match task {
+            // A run that ends at a well-known violation would not test what comes after it.
+            Task::Run(settings) if self.state().tally.should_keep_going() => settings.with(KEEP_GOING, true),
             Task::Run(settings) => settings,
             Task::Alone(retry) => {
                 self.state().agenda.waiting.take_if(|other| other.cell == retry.cell);
