@@ -127,6 +127,11 @@ impl Machine {
         Some(format!("a sleeping thread woke up {:.0} ms late in 1 % of the cases", lateness.p99_ms))
     }
 
+    /// What the machine did to the cluster, if it starved it for much of the whole measurement.
+    pub(super) fn overload(&self) -> Option<String> {
+        self.excuse(&(self.readings.first()?.time.start..u64::MAX), Duration::MAX)
+    }
+
     /// The share of `time` in which the cluster was starved in any way.
     pub(super) fn starved(&self, time: &Range<u64>) -> f64 {
         self.mean(time, |reading| f64::from(WANTS.iter().any(|&(want, _)| self.lacks(want, reading))))

@@ -19,6 +19,7 @@ use super::cluster::TestCluster;
 use super::cluster_admin::{control_runtime, start_operator};
 use super::deaths::Deaths;
 use super::flags::{self, Flag};
+use super::machine_monitor::MachineMonitor;
 use super::{Plan, check_requirements, process, traces};
 use crate::command_line::{as_started, quoted};
 use crate::error::Error;
@@ -48,17 +49,21 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
         let (rafture, handle) = (std::env::current_exe()?, control.handle().clone());
         let mut cluster = TestCluster::new(&plan, folder.path(), hosts, trial.system(), rafture, handle)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let nodes = cluster.cluster.cpu_times().clone();
+        let monitor = MachineMonitor::start(nodes, folder.path(), RunClock::start())?;
         let examined = runtime.block_on(async {
             tokio::select! {
                 examined = examination.try_all(&mut cluster, folder.path()) => examined,
                 Ok(_) = stop.wait_for(|stop| *stop) => Err(Error::Interrupted),
             }
         });
+        let machine = monitor.stop();
         cluster.cluster.stop()?;
-        examined
+        examined.map(|()| machine)
     };
     // A thread of its own, because the hosts may move it to another network namespace.
-    std::thread::scope(|scope| scope.spawn(examine).join().unwrap_or_else(|panic| resume_unwind(panic)))?;
+    let machine =
+        std::thread::scope(|scope| scope.spawn(examine).join().unwrap_or_else(|panic| resume_unwind(panic)))?;
     // After a failed start, this list would only hide the reason.
     let missing = if examination.operator.is_some() { trial.missing() } else { Vec::new() };
     if !missing.is_empty() {
@@ -72,6 +77,10 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
             "\nsome parts do not work; the logs of the nodes are in {}",
             folder.keep().join("nodes").display()
         );
+        if let Some(cause) = machine.overload() {
+            let hint = "if a part was only too slow, first repeat this on a quieter machine";
+            println!("the machine was overloaded during this test: {cause} (hint: {hint})");
+        }
         println!(
             "next: correct the first of them, `{part}`, and repeat: {}",
             as_started(&format!("rafture doctor {}", quoted(name)))

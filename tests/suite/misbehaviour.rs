@@ -1,6 +1,7 @@
 //! A small server misbehaves in twelve ways. No circumstance may give its night a green verdict, or hide the cause.
 
 use std::fs;
+use std::panic::UnwindSafe;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -11,6 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::command::{Load, at_once, end, rafture, reserve};
+use crate::descriptions::doctor;
 use crate::node::wait_for;
 use crate::own_system::has_python;
 
@@ -136,9 +138,8 @@ fn no_bug_gives_a_green_night() {
     }
 }
 
-#[test]
-#[ignore = "second tier: 12 nights, and all CPUs"]
-fn no_bug_gives_a_green_night_on_a_starved_machine() {
+/// Runs `check` beside four busy threads for each CPU.
+fn on_a_starved_machine(check: impl FnOnce() + UnwindSafe) {
     reserve(Load::Alone);
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -149,10 +150,43 @@ fn no_bug_gives_a_green_night_on_a_starved_machine() {
                 }
             });
         }
-        let checked =
-            std::panic::catch_unwind(|| BUGS.iter().for_each(|bug| check(&[*bug], Circumstance::Starved)));
+        let checked = std::panic::catch_unwind(check);
         is_over.store(true, Relaxed);
         assert!(checked.is_ok());
+    });
+}
+
+#[test]
+#[ignore = "second tier: 12 nights, and all CPUs"]
+fn no_bug_gives_a_green_night_on_a_starved_machine() {
+    on_a_starved_machine(|| BUGS.iter().for_each(|bug| check(&[*bug], Circumstance::Starved)));
+}
+
+#[test]
+#[ignore = "second tier: all CPUs"]
+fn the_doctor_names_a_starved_machine_but_does_not_excuse_nodes_that_spin() {
+    // Its nodes always want a CPU, and never serve.
+    const SPINS: &str = r#"
+        client = "resp"
+        node.command = ["sh", "-c", "while :; do :; done", "{client}", "{peer}", "{members}", "{folder}"]
+        start.timeout = "4s"
+    "#;
+    let said = || {
+        let ended = doctor(SPINS)?;
+        assert!(
+            ended.code == 4 && ended.out.contains("first of them, `start`"),
+            "{}{}",
+            ended.out,
+            ended.err
+        );
+        Some(ended.out)
+    };
+    reserve(Load::Alone);
+    let Some(alone) = said() else { return };
+    assert!(!alone.contains("wait for a CPU"), "{alone}");
+    on_a_starved_machine(|| {
+        let starved = said().expect("it has run here before");
+        assert!(starved.contains("the machine was overloaded"), "{starved}");
     });
 }
 
