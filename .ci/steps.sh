@@ -45,7 +45,7 @@ finish() {
 }
 
 # For `start`: the job gets only the CPU time that the tests leave. Most tests wait for a cluster, which must not wait for a compiler.
-# So the job itself must start no cluster. `doctor` starts one for a description, such as Kafka's; it only installs a built-in system.
+# So the job itself must start no cluster. `doctor` starts one if the system has a description, as Kafka does. Otherwise it only installs the system.
 when_idle() {
     local pid=$BASHPID
     chrt --idle --pid 0 "$pid"

@@ -127,7 +127,7 @@ impl Machine {
         Some(format!("a sleeping thread woke up {:.0} ms late in 1 % of the cases", lateness.p99_ms))
     }
 
-    /// What the machine did to the cluster, if it starved it for much of the whole measurement.
+    /// Says what the cluster lacked, if it was starved for a large share of the whole measurement.
     pub(super) fn overload(&self) -> Option<String> {
         self.excuse(&(self.readings.first()?.time.start..u64::MAX), Duration::MAX)
     }

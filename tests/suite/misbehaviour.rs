@@ -1,4 +1,5 @@
 //! A small server misbehaves in twelve ways. No circumstance may give its night a green verdict, or hide the cause.
+//! The test of `doctor` on an overloaded machine is here too, because it needs the same load.
 
 use std::fs;
 use std::panic::UnwindSafe;
