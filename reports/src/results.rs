@@ -3,6 +3,8 @@
 //! A plain record. [`crate::measure`] computes the figures. Scripts rely on the field names: add fields, but do not
 //! rename them. The name of a duration ends with its unit.
 
+#[doc(hidden)]
+pub mod findings;
 mod json;
 #[doc(hidden)]
 pub mod violations;

@@ -5,6 +5,7 @@ use rafture_checker::verdict::Verdict;
 use super::signature::{field, signature, stable_words};
 use crate::fault::FaultSpan;
 use crate::results::CheckerResult;
+use crate::results::findings::{Hindrance, Obstacle};
 use crate::results::violations::{Kind, Violation};
 
 /// How the message of a crash begins. Without one, a sentence quotes the last lines of the log.
@@ -24,6 +25,17 @@ pub(crate) fn found(name: &str, checker: &CheckerResult, faults: &[FaultSpan]) -
         all.push(rule.map_or_else(|| of_sentence(name, sentence), |rule| Violation::of_rule(rule, sentence)));
     }
     if all.is_empty() { vec![of_sentence(name, "")] } else { all }
+}
+
+/// Why a checker without a stored [`Obstacle`] could not judge, if so.
+pub(crate) fn obstacle(checker: &CheckerResult) -> Option<Obstacle> {
+    let kind = match checker.verdict {
+        Verdict::Valid | Verdict::Invalid => return None,
+        Verdict::Vacuous => Hindrance::TooLittle,
+        Verdict::Unknown => Hindrance::GaveUp,
+        Verdict::Harness => Hindrance::Harness,
+    };
+    Some(Obstacle::new(kind, checker.sentences().join("; ")))
 }
 
 fn of_sentence(checker: &str, sentence: &str) -> Violation {

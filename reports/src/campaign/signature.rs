@@ -24,13 +24,22 @@ pub struct Symptom {
     /// It is a missed time limit, and the machine may be the cause.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_starved: bool,
+    /// The name of the checker that has found it. It is empty in the nights of release 0.4.0 and before.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub check: String,
+    /// The signature that release 0.4.0 gave it wrongly. A line with that signature does not accept it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub corrected: Option<String>,
 }
 
 impl Symptom {
     /// All that is wrong in a run, causes before their consequences.
     pub fn all(results: &Results, faults: &[FaultSpan]) -> Vec<Symptom> {
-        let mut found =
-            Vec::from_iter(results.checkers.iter().flat_map(|(name, one)| earlier::found(name, one, faults)));
+        let mut found = Vec::new();
+        for (name, checker) in &results.checkers {
+            let own = earlier::found(name, checker, faults).into_iter();
+            found.extend(own.map(|one| Violation { check: name.clone(), ..one }));
+        }
         if let Some((first, answer)) =
             found.iter_mut().find(|one| one.kind == Kind::History).zip(results.answer.as_ref())
         {
@@ -43,13 +52,15 @@ impl Symptom {
     pub fn each(mut found: Vec<Violation>) -> Vec<Symptom> {
         found.sort_by_key(|one| (one.excuse.is_some(), one.kind));
         let mut all: Vec<Symptom> = Vec::new();
-        for Violation { kind, name, evidence, excuse, earlier_signatures, .. } in found {
+        for Violation { kind, name, evidence, excuse, earlier_signatures, check, corrected, .. } in found {
             let signature = signature(kind, &name);
             let mut earlier =
                 Vec::from_iter(earlier_signatures.into_iter().filter(|other| *other != signature));
             match all.iter_mut().find(|known| known.signature == signature) {
                 Some(known) => known.earlier.append(&mut earlier),
                 None => all.push(Symptom {
+                    corrected: corrected.filter(|other| *other != signature),
+                    check,
                     signature,
                     sentence: capitalized(&evidence),
                     earlier,

@@ -48,6 +48,12 @@ pub struct Violation {
     /// What release 0.3.0 called it. Users still have these signatures in their files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_signatures: Vec<String>,
+    /// The signature that release 0.4.0 would have given it, if that rule was wrong.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub corrected: Option<String>,
+    /// The name of its checker. Files have the violation below that name.
+    #[serde(skip)]
+    pub check: String,
 }
 
 /// What was violated. A later kind is often the consequence of an earlier one.
@@ -73,7 +79,7 @@ pub enum Kind {
 impl Violation {
     /// One without a node and a time.
     pub fn new(kind: Kind, name: &str, evidence: impl Into<String>) -> Violation {
-        let (node, time_ns, excuse, earlier_signatures) = Default::default();
+        let (node, time_ns, excuse, earlier_signatures, corrected, check) = Default::default();
         Violation {
             kind,
             name: name.into(),
@@ -82,6 +88,8 @@ impl Violation {
             evidence: evidence.into(),
             excuse,
             earlier_signatures,
+            corrected,
+            check,
         }
     }
 
