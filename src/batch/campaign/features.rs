@@ -12,7 +12,7 @@ use rafture_workloads::systems::package;
 use crate::run::{KEEP_GOING, Plan, RunArguments};
 
 /// The features of a run with these faults.
-pub(super) fn of_run(arguments: &RunArguments, faults: impl Iterator<Item = String>) -> Features {
+pub(crate) fn of_run(arguments: &RunArguments, faults: impl Iterator<Item = String>) -> Features {
     let cluster =
         [format!("system={}", package::split(&arguments.system).0), format!("nodes={}", arguments.nodes)];
     let workloads = arguments.workload.split(',').map(|name| format!("workload={name}"));
@@ -22,7 +22,7 @@ pub(super) fn of_run(arguments: &RunArguments, faults: impl Iterator<Item = Stri
 }
 
 /// The labels of the faults that may have had an effect. A command that the cluster has not completed can still cause a failure.
-pub(super) fn effective(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator<Item = String> {
+pub(crate) fn effective(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator<Item = String> {
     let counts = move |fault: &&FaultSpan| {
         fault.applied_ns.is_some() || fault.is_declined && verdict == Verdict::Invalid
     };

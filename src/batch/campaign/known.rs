@@ -13,7 +13,7 @@ use crate::batch::journal::write;
 use crate::error::{Error, require};
 use crate::run::read_text;
 
-const USUAL_FILE: &str = "known-failures.txt";
+pub(crate) const USUAL_FILE: &str = "known-failures.txt";
 const NO_SIGNATURE: &str = "expected a signature (hint: such as `history/stale-read`; a night prints it)";
 
 /// Accept a failure, so that it no longer makes a night invalid
@@ -33,7 +33,7 @@ pub(super) struct AcceptArguments {
 }
 
 /// The lines of this file, or of the usual one if that exists.
-pub(super) fn read(file: Option<&Path>) -> Result<Vec<Accepted>, Error> {
+pub(crate) fn read(file: Option<&Path>) -> Result<Vec<Accepted>, Error> {
     match file.or(Some(Path::new(USUAL_FILE)).filter(|file| file.exists())) {
         Some(file) => parse(
             file,

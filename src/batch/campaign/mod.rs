@@ -15,8 +15,8 @@
 pub(crate) mod campaign_file;
 mod canary;
 mod explore;
-mod features;
-mod known;
+pub(super) mod features;
+pub(super) mod known;
 mod merge;
 mod night_folder;
 mod searches;
