@@ -111,7 +111,7 @@ pub(crate) fn faults(results: &Results, times: &RecoveryTimes) -> Vec<Row> {
 /// The verdict of each checker, and how much it has seen. The first row is the heading.
 fn checkers(results: &Results) -> Vec<Row> {
     let rows = results.checkers.iter().map(|(name, checker)| {
-        let seen = checker.details.get(SEEN).and_then(|seen| seen.as_str());
+        let seen = checker.typed().seen();
         row([name, &checker.verdict.to_string(), seen.unwrap_or(NONE)])
     });
     table(row(["checker", "verdict", SEEN]), rows.collect())

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 use rafture_checker::verdict::Verdict;
-use serde_json::Value;
 
 use crate::results::{CheckerResult, Results};
 use crate::wording::{self, visible};
@@ -80,7 +79,7 @@ fn checker_case(results: &Results, name: &str, checker: &CheckerResult) -> Case 
     Case {
         name: name.to_owned(),
         seed: Some(results.seed),
-        seconds: checker.details.get("seconds").and_then(Value::as_f64).unwrap_or(0.0),
+        seconds: checker.typed().seconds().unwrap_or(0.0),
         verdict: checker.verdict,
         reasons: failure.into_iter().chain(checker.sentences()).collect(),
         command: results.command.clone(),

@@ -4,6 +4,8 @@
 //! rename them. The name of a duration ends with its unit.
 
 #[doc(hidden)]
+pub mod details;
+#[doc(hidden)]
 pub mod findings;
 mod json;
 #[doc(hidden)]
@@ -17,6 +19,8 @@ use rafture_checker::statistics::Counts;
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+
+use details::{Details, Listed};
 
 /// The content of `results.json`.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -220,18 +224,14 @@ impl Results {
 
     /// What the history had to satisfy: what the run asked for, or the strongest consistency model for the workload.
     pub(crate) fn consistency(&self) -> Consistency {
-        let details = |name: &'static str| {
-            self.checkers.values().filter_map(move |checker| checker.details.get(name)?.as_str())
-        };
-        let asked = details("consistency").find_map(|name| name.parse().ok());
-        let model = details("model").find_map(|name| name.parse().ok());
+        let asked = self.all_details().find_map(|details| details.consistency()?.parse().ok());
+        let model = self.all_details().find_map(|details| details.model()?.parse().ok());
         asked.or(model.map(Consistency::strongest)).unwrap_or(Consistency::Linearizable)
     }
 
     /// Whether the machine was overloaded, so that recovery times and latencies are not those of the system.
     pub(crate) fn is_overloaded(&self) -> bool {
-        let is_starved =
-            self.checkers.get("machine").and_then(|machine| machine.details.get("overloaded")?.as_bool());
+        let is_starved = self.details_of("machine").and_then(Details::overloaded);
         is_starved.unwrap_or_else(|| self.lateness.is_some_and(Lateness::is_overload))
     }
 
@@ -245,38 +245,20 @@ impl Results {
 
     /// How far the run came, if it was stopped: `stopped after 8.0 s of 60.0 s`.
     pub(crate) fn interruption(&self) -> Option<&str> {
-        self.checkers.get(INTERRUPTION)?.details.get("reason")?.as_str()
+        self.details_of(INTERRUPTION)?.reason()
     }
 }
 
 impl CheckerResult {
     /// The violation in a client history that this checker found, if any.
     pub fn failure(&self) -> Option<Failure> {
-        Failure::deserialize(self.details.get("failure")?).ok()
+        self.typed().failure()
     }
 
     /// One sentence for each violation, then the reason of a checker that could not decide.
     pub fn sentences(&self) -> Vec<String> {
-        let violations = self
-            .details
-            .get("violations")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
-            .map(violation_sentence);
-        let reason = self.details.get("reason").and_then(Value::as_str).map(str::to_owned);
-        violations.chain(reason).collect()
-    }
-}
-
-/// A violation is a sentence or an object with a sentence. Anything else is shown as JSON, so that nothing gets lost.
-fn violation_sentence(violation: &Value) -> String {
-    let sentence = violation.as_str().or_else(|| violation.get("sentence")?.as_str());
-    let name = violation.get("name").and_then(Value::as_str);
-    match (name, sentence) {
-        (Some(name), Some(sentence)) => format!("{name}: {sentence}"),
-        (None, Some(sentence)) => sentence.to_owned(),
-        (_, None) => violation.to_string(),
+        let violations = self.typed().violations().into_iter().flatten().map(Listed::sentence);
+        violations.chain(self.typed().reason().map(str::to_owned)).collect()
     }
 }
 

@@ -6,7 +6,8 @@ use rafture_checker::consistency::Consistency;
 use rafture_checker::failure::Failure;
 use rafture_checker::verdict::Verdict;
 
-use crate::results::{CheckerResult, REMARKS, Results, SHORTFALL};
+use crate::results::details::Details;
+use crate::results::{CheckerResult, Results};
 
 const DAY_H: f64 = 24.0;
 const YEAR_H: f64 = 8_766.0;
@@ -16,7 +17,7 @@ const YEARS_MAX: f64 = 1_000.0;
 /// One sentence that says why the run has its verdict.
 pub(crate) fn verdict_sentence(results: &Results) -> String {
     let sentence = main_sentence(results);
-    let shortfall = results.checkers.values().find_map(|checker| checker.details.get(SHORTFALL)?.as_str());
+    let shortfall = results.all_details().find_map(Details::shortfall);
     // A violation stands, however little the run did.
     match shortfall
         .map(capitalized)
@@ -43,8 +44,7 @@ fn main_sentence(results: &Results) -> String {
 
 /// The warning for a run whose nodes have spent time on self-checks.
 pub(crate) fn self_checks(results: &Results) -> Option<&'static str> {
-    let has_them =
-        results.checkers.values().any(|checker| checker.details.get("self_checks") == Some(&true.into()));
+    let has_them = results.all_details().any(|details| details.self_checks() == Some(true));
     has_them.then_some("The latencies include the self-checks of the nodes.")
 }
 
@@ -53,8 +53,7 @@ pub(crate) fn further_reasons(results: &Results) -> Vec<&str> {
     let sentence = main_sentence(results);
     let mut reasons: Vec<&str> = results.reasons.iter().map(String::as_str).collect();
     reasons.extend(results.interruption().filter(|reason| !reasons.contains(reason)));
-    let remarks = results.checkers.values().filter_map(|checker| checker.details.get(REMARKS)?.as_array());
-    reasons.extend(remarks.flatten().filter_map(serde_json::Value::as_str));
+    reasons.extend(results.all_details().filter_map(Details::remarks).flatten());
     reasons.retain(|reason| capitalized(reason) != sentence);
     reasons
 }

@@ -14,8 +14,9 @@ use rafture_nemesis::schedule::window::latest_ms;
 use rafture_nemesis::schedule::{Schedule, record};
 use rafture_reports::RunFolder;
 use rafture_reports::results::Results;
+use rafture_reports::results::details::Details;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::sync::watch;
 
 use crate::command_line::as_started;
@@ -165,9 +166,7 @@ fn read_failed_run(folder: &RunFolder) -> Result<(Plan, Schedule, Vec<Failure>),
         if planned.fault.steers() { planned.at_ms > end_ms } else { !injected.contains(&planned.id) }
     });
     // The time after the violation is not needed either. If its time is not known, it was found at the end of the run.
-    let mut found =
-        results.checkers.values().filter_map(|checker| checker.details.get("found_at_s")?.as_f64());
-    if let Some(found_s) = found.next() {
+    if let Some(found_s) = results.all_details().find_map(Details::found_at_s) {
         let short = cut_short(&start);
         if latest_ms(&short) as f64 > found_s * 1e3 {
             start = short;
@@ -189,9 +188,7 @@ fn failures(results: &Results) -> Vec<Failure> {
         if result.verdict != Verdict::Invalid {
             continue;
         }
-        let violations = result.details.get("violations").and_then(Value::as_array).into_iter().flatten();
-        let invariants =
-            violations.filter_map(|violation| violation.get("invariant")?.as_str().map(str::to_owned));
+        let invariants = result.typed().broken_rules().filter_map(|rule| rule.invariant);
         let mut anomalies: Vec<String> =
             result.failure().map(|failure| failure.anomaly).into_iter().chain(invariants).collect();
         if anomalies.is_empty() {

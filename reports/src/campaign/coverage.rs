@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::signature::stable_words;
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
-use crate::results::{CRASH_POINTS, Results, SITUATIONS};
+use crate::results::Results;
+use crate::results::details::Details;
 use crate::terminal::Row;
 
 /// The role of a fault's target, and what the cluster was doing.
@@ -59,27 +60,15 @@ impl Coverage {
     /// What the run in `folder` has reached.
     pub fn of(folder: &Path, results: &Results, faults: &[FaultSpan], leaders: &[LeaderChange]) -> Coverage {
         let mut reached = Coverage::default();
-        let list = |name| {
-            results
-                .checkers
-                .get("faults")
-                .and_then(|faults| faults.details.get(name)?.as_array())
-                .into_iter()
-                .flatten()
-        };
-        for visit in list(SITUATIONS) {
-            let visits =
-                reached.situations.entry(visit["name"].as_str().unwrap_or_default().into()).or_default();
-            (visits.tried, visits.reached) =
-                (visits.tried + 1, visits.reached + u64::from(visit["reached"] == true));
+        for visit in results.all_details().filter_map(Details::situations).flatten() {
+            let visits = reached.situations.entry(visit.name).or_default();
+            (visits.tried, visits.reached) = (visits.tried + 1, visits.reached + u64::from(visit.reached));
         }
-        for point in list(CRASH_POINTS) {
-            let operation = point["operation"].as_str().unwrap_or_default();
-            let follows =
-                point["follows"].as_str().map(|other| format!(" after {other}")).unwrap_or_default();
-            let file = operation.rsplit(' ').next().unwrap_or_default().to_owned();
-            let hits = ["hit_before", "hit_after"].iter().filter_map(|key| point[key].as_u64()).sum();
-            reached.crash_points.entry(file).or_default().insert(format!("{operation}{follows}"), hits);
+        for point in results.all_details().filter_map(Details::crash_points).flatten() {
+            let follows = point.follows.as_ref().map(|other| format!(" after {other}")).unwrap_or_default();
+            let file = point.operation.rsplit(' ').next().unwrap_or_default().to_owned();
+            let name = format!("{}{follows}", point.operation);
+            reached.crash_points.entry(file).or_default().insert(name, point.hits());
         }
         let mut activities = Vec::new();
         node_log::for_each_line(folder, results, |node, line| {

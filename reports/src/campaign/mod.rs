@@ -257,10 +257,9 @@ fn violation(results: &Results) -> (String, String, Option<u64>) {
     let Some((oracle, checker)) = worst else {
         return (results.verdict.to_string(), results.reasons.first().cloned().unwrap_or_default(), None);
     };
-    let violation = checker.details.get("violations").and_then(|violations| violations.get(0));
-    let name = violation.and_then(|violation| violation.get("name")?.as_str());
+    let name = checker.typed().broken_rules().next().and_then(|rule| rule.name);
     // A sentence without a name has numbers that differ from run to run, so the checker alone identifies the cause.
-    (oracle.clone(), name.unwrap_or("").to_owned(), None)
+    (oracle.clone(), name.unwrap_or_default(), None)
 }
 
 /// The start of an error message. Its numbers differ from run to run, but the rest identifies the cause.

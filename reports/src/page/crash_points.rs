@@ -1,30 +1,16 @@
 //! The section of `report.html` on crash points: which operations of the nodes were seen, and at which a fault ended a node.
 
 use maud::{Markup, html};
-use serde::Deserialize;
 
 use super::Column::{Number, Text};
 use super::table;
-use crate::results::{CRASH_POINTS, Results};
+use crate::results::Results;
+use crate::results::details::{CrashPoint, Details};
 use crate::wording::counted;
-
-#[derive(Deserialize)]
-struct Point {
-    operation: String,
-    follows: Option<String>,
-    seen: u64,
-    rare: bool,
-    hit_before: u64,
-    hit_after: u64,
-}
 
 /// Empty if the run had no such fault.
 pub(super) fn section(results: &Results) -> Markup {
-    let listed = results.checkers.values().find_map(|checker| checker.details.get(CRASH_POINTS));
-    let Some(points) = listed.and_then(|points| Vec::<Point>::deserialize(points).ok()) else {
-        return html! {};
-    };
-    let hits = |point: &Point| point.hit_before + point.hit_after;
+    let Some(points) = results.all_details().find_map(Details::crash_points) else { return html! {} };
     let count = |number: u64| if number == 0 { "–".to_owned() } else { number.to_string() };
     let columns = [
         Text("operation"),
@@ -51,8 +37,8 @@ pub(super) fn section(results: &Results) -> Markup {
             h2 { "Crash points" }
             p {
                 "The nodes reached " (counted(points.len() as u64, "point")) ". Faults hit "
-                (points.iter().filter(|point| hits(point) > 0).count()) " of them, and ended a node "
-                (counted(points.iter().map(hits).sum(), "time")) "."
+                (points.iter().filter(|point| point.hits() > 0).count()) " of them, and ended a node "
+                (counted(points.iter().map(CrashPoint::hits).sum(), "time")) "."
             }
             (table("Crash points", &columns, &rows))
             p.note {

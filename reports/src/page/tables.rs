@@ -8,6 +8,7 @@ use super::{overview, prose, table};
 use crate::fault::FaultSpan;
 use crate::figures;
 use crate::recovery_time::{Phases, RecoveryTimes, TIMES};
+use crate::results::findings::{OBSTACLE, WORK};
 use crate::results::violations::FOUND;
 use crate::results::{CRASH_POINTS, CheckerResult, Results, SEEN};
 use crate::wording::{duration, duration_or_dash, seconds, self_checks};
@@ -147,7 +148,7 @@ pub(super) fn checkers(results: &Results) -> Markup {
             tr {
                 th scope="row" { (name) }
                 td { span class=(format!("verdict {}", checker.verdict)) { (checker.verdict) } }
-                td { (checker.details.get(SEEN).and_then(Value::as_str).unwrap_or("–")) }
+                td { (checker.typed().seen().unwrap_or("–")) }
                 td { (details(checker)) }
             }
         }
@@ -163,9 +164,12 @@ pub(super) fn checkers(results: &Results) -> Markup {
 /// All details, without those that the page shows elsewhere.
 fn details(checker: &CheckerResult) -> Markup {
     let is_explained = checker.failure().is_some();
+    let obstacle = checker.typed().obstacle().filter(|one| Some(&*one.reason) != checker.typed().reason());
     html! {
+        @if let Some(obstacle) = obstacle { span { "could not judge: " (prose(&obstacle.reason)) } (PreEscaped(" &nbsp; ")) }
+        @if let Some(work) = checker.typed().work() { span { (format!("{:.0} % of the planned work", 100.0 * work)) } (PreEscaped(" &nbsp; ")) }
         @for (name, value) in &checker.details {
-            @if !value.is_null() && ![CRASH_POINTS, FOUND, SEEN, TIMES].contains(&name.as_str()) && (name != "failure" || !is_explained) {
+            @if !value.is_null() && ![CRASH_POINTS, FOUND, OBSTACLE, SEEN, TIMES, WORK].contains(&name.as_str()) && (name != "failure" || !is_explained) {
                 @match value {
                     Value::String(text) => span { (name) ": " (prose(text)) },
                     other => span.time { (name) ": " code { (other) } },

@@ -11,12 +11,12 @@ use rafture_nemesis::schedule::PlannedFault;
 use rafture_node::rules::{Defect, Rules};
 use rafture_reports::Results;
 use rafture_reports::results::CheckerResult;
+use rafture_reports::results::details::BrokenRule;
 use rafture_reports::store::UtcTime;
 use rafture_sim::adaptor::{BuiltIn, SELF_CHECKS};
 use rafture_sim::{Finding, Plan, Strategy, shrink};
 use rafture_simulator::{ProtocolError, Subject};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::outside;
 use crate::batch::hunt::Search;
@@ -285,24 +285,25 @@ fn cpu_time() -> Duration {
 /// without a time counts at the end of the run.
 fn first_violation(results: &Results) -> Option<(f64, String, String)> {
     let end = results.time_limit_s.min(results.seconds);
-    let of_node = |checker: &str, violation: &Value| {
-        let seconds = violation["times_ns"][0].as_u64()?.saturating_sub(results.clock_start_ns) as f64 / 1e9;
-        let (seconds, oracle) = match violation["invariant"].as_str()? {
+    let of_node = |checker: &str, rule: BrokenRule| {
+        let seconds = rule.times_ns.first()?.saturating_sub(results.clock_start_ns) as f64 / 1e9;
+        let (seconds, oracle) = match rule.invariant.as_deref()? {
             _ if checker == "observer" => (seconds, checker),
             "correct-steps" => (seconds, "steps"),
             "progress" => (seconds, "liveness"),
             "final-logs" => (end, "final logs"),
             _ => (seconds, "invariants"),
         };
-        Some((seconds, oracle.to_owned(), violation["sentence"].as_str()?.to_owned()))
+        Some((seconds, oracle.to_owned(), rule.sentence))
     };
     let first = |(name, checker): (&String, &CheckerResult)| {
-        let violations = checker.details.get("violations").and_then(Value::as_array).into_iter().flatten();
-        violations
+        checker
+            .typed()
+            .broken_rules()
             .filter_map(|one| of_node(name, one))
             .min_by(|one, other| one.0.total_cmp(&other.0))
             .unwrap_or_else(|| {
-                let seconds = checker.details.get("found_at_s").and_then(Value::as_f64).unwrap_or(end);
+                let seconds = checker.typed().found_at_s().unwrap_or(end);
                 let oracle = if name.starts_with("linearizability") { "history" } else { name };
                 let sentence = checker
                     .failure()

@@ -196,8 +196,7 @@ impl Explorer<'_> {
         let has_recovered = matches!(made.stored.entry.verdict, Verdict::Valid | Verdict::Vacuous);
         let outages = made.results.iter().flat_map(|results| &results.recovery.each);
         let outage_ms = upper_median(outages.map(|one| one.outage_ms).collect()).filter(|_| has_recovered);
-        let machine = made.results.as_ref().and_then(|results| results.checkers.get("machine"));
-        let waited = machine.and_then(|machine| machine.details.get("node_cpu_wait")?.as_f64());
+        let waited = made.results.as_ref().and_then(|results| results.details_of("machine")?.node_cpu_wait());
         self.count(made).map(|()| (outage_ms.map(|ms| ms / 1e3), waited > Some(BUSY_WAIT_SHARE)))
     }
 }

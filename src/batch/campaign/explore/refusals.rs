@@ -43,11 +43,8 @@ impl Made {
         self.results
             .as_ref()
             .filter(|results| results.verdict == Verdict::Vacuous)?
-            .checkers
-            .get("faults")?
-            .details
-            .get("refused")?
-            .as_str()
+            .details_of("faults")?
+            .refused()
     }
 }
 
