@@ -1,17 +1,21 @@
 //! Real node processes without a suite: the requests of clients and operators, and invalid connections.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use rafture_nemesis::hosts::ports;
 
-use crate::command::{Load, end, rafture, reserve, skip};
+use crate::command::{end, rafture, skip};
 
 /// Timeout for everything that a test waits for.
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// For a test that needs one leader for a while. With the usual timeout, a slow sync or a busy machine causes an election.
+const STEADY: &str = "--election-timeout 1500ms..2s";
 
 /// A process that is killed at the end of its test.
 pub(crate) struct Running(pub(crate) Child);
@@ -30,10 +34,13 @@ impl Drop for Running {
     }
 }
 
-/// Free addresses on this machine.
-fn addresses(count: usize) -> Vec<SocketAddr> {
+/// Free ports of a loopback address that no other test has. So none can take them while a node is down.
+pub(crate) fn addresses(count: usize) -> Vec<SocketAddr> {
+    static CALLS: AtomicU8 = AtomicU8::new(1);
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let host = Ipv4Addr::new(127, high.max(1), low, CALLS.fetch_add(1, Ordering::Relaxed));
     let held = ports::hold(count).expect("ports");
-    held.iter().map(|listener| listener.local_addr().expect("an address")).collect()
+    held.iter().map(|listener| (host, listener.local_addr().expect("an address").port()).into()).collect()
 }
 
 struct Cluster {
@@ -57,6 +64,7 @@ impl Cluster {
         cluster
     }
 
+    /// Starts a node, and waits until it answers.
     fn up(&mut self, node: usize, more: &str) {
         let (peer, client) = self.places[node];
         let known = self.members.max(node + 1);
@@ -74,7 +82,13 @@ impl Cluster {
         );
         let output = std::fs::File::options().append(true).create(true).open(&log).expect("a file");
         let process = rafture(&words).stdout(Stdio::null()).stderr(output).spawn().expect("a process");
-        self.nodes[node] = Some(Node { _process: Running(process), client, peer, log });
+        let mut process = Running(process);
+        wait_for("the start of a node", || {
+            let exit = process.0.try_wait().expect("a process");
+            assert_eq!(exit, None, "{}", std::fs::read_to_string(&log).expect("a log"));
+            Connection::open(client)?.info()
+        });
+        self.nodes[node] = Some(Node { _process: process, client, peer, log });
     }
 
     fn down(&mut self, node: usize) {
@@ -186,8 +200,8 @@ impl Connection {
 
 #[test]
 fn members_are_added_and_removed_and_leadership_is_transferred() {
-    // A transfer only starts an election. With the usual timeout, a slow sync of its target lets another node win.
-    let mut cluster = Cluster::start(3, 1, "--election-timeout 1500ms..2s");
+    // A transfer only starts an election, which another node could win.
+    let mut cluster = Cluster::start(3, 1, STEADY);
     assert_eq!(cluster.ask("SET a 1"), "+OK");
     cluster.up(3, "--join");
     let (peer, client) = cluster.places[3];
@@ -212,7 +226,7 @@ fn members_are_added_and_removed_and_leadership_is_transferred() {
 
 #[test]
 fn transactions_and_sessions_survive_a_change_of_the_leader() {
-    let mut cluster = Cluster::start(3, 0, "");
+    let mut cluster = Cluster::start(3, 0, STEADY);
     let leader = cluster.leader();
     let mut connection = Connection::open(cluster.places[leader].1).expect("a connection");
     for (asked, replied) in [
@@ -236,9 +250,7 @@ fn transactions_and_sessions_survive_a_change_of_the_leader() {
 
 #[test]
 fn a_node_that_was_down_receives_a_snapshot() {
-    // One leader must take all writes.
-    reserve(Load::Alone);
-    let mut cluster = Cluster::start(3, 0, "--snapshot-bytes 20000");
+    let mut cluster = Cluster::start(3, 0, &format!("{STEADY} --snapshot-bytes 20000"));
     let away = (cluster.leader() + 1) % 3;
     cluster.down(away);
     let leader = cluster.leader();
@@ -248,11 +260,12 @@ fn a_node_that_was_down_receives_a_snapshot() {
         assert_eq!(connection.ask(&format!("SET k{} {value}", number % 20)).as_deref(), Some("+OK"));
     }
     assert_eq!(connection.ask("RAFT.SNAPSHOT").as_deref(), Some("+OK"));
-    assert!(cluster.number(leader, "snapshot") > 200);
+    wait_for("a snapshot", || (cluster.number(leader, "snapshot") > 200).then_some(()));
     cluster.up(away, "");
     let goal = cluster.number(leader, "commit");
-    wait_for("the node has caught up", || (cluster.number(away, "commit") >= goal).then_some(()));
-    assert_eq!(cluster.number(away, "keys"), 20);
+    // A node knows what is committed before it has applied that.
+    let has_caught_up = || cluster.number(away, "commit") >= goal && cluster.number(away, "keys") == 20;
+    wait_for("the node has caught up", || has_caught_up().then_some(()));
     // All nodes restart from snapshots.
     (0..3).for_each(|node| cluster.down(node));
     (0..3).for_each(|node| cluster.up(node, ""));
@@ -261,14 +274,14 @@ fn a_node_that_was_down_receives_a_snapshot() {
 
 #[test]
 fn reads_at_followers_and_from_leases_are_linearizable() {
-    let cluster = Cluster::start(3, 0, "--lease 0.05");
+    let cluster = Cluster::start(3, 0, &format!("{STEADY} --lease 0.05"));
     assert_eq!(cluster.ask("SET a 1"), "+OK");
     let follower = (cluster.leader() + 1) % 3;
     let mut connection = Connection::open(cluster.places[follower].1).expect("a connection");
     // The other follower is enough for a commit, so this one may not know its leader yet.
     let moved =
         wait_for("a leader", || connection.ask("GET a").filter(|reply| !reply.starts_with("-NOLEADER")));
-    assert!(moved.starts_with("-MOVED 0 127.0.0.1:"), "{moved}");
+    assert_eq!(moved, format!("-MOVED 0 {}", cluster.places[cluster.leader()].1));
     assert_eq!(connection.ask("READONLY").as_deref(), Some("+OK"));
     for number in 2..50 {
         assert_eq!(cluster.ask(&format!("SET a {number}")), "+OK");
@@ -281,7 +294,7 @@ fn prometheus_can_scrape_a_node() {
     let metrics = addresses(1)[0];
     let cluster = Cluster::start(1, 0, &format!("--metrics {metrics}"));
     cluster.ask("SET a 1");
-    let mut stream = TcpStream::connect(metrics).expect("a connection");
+    let mut stream = wait_for("the port for metrics", || TcpStream::connect(metrics).ok());
     stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("a request");
     let mut page = String::new();
     stream.read_to_string(&mut page).expect("a page");
@@ -338,8 +351,6 @@ fn invalid_connections_are_refused_and_reported_once() {
         }
     }
     assert_eq!(cluster.ask("GET a"), "1");
-    let log = std::fs::read_to_string(&node.log).expect("a log");
-    let count = |words: &str| log.lines().filter(|line| line.contains(words)).count();
     let expected = [
         "belongs to another cluster (7)",
         "expects n3 here",
@@ -349,8 +360,12 @@ fn invalid_connections_are_refused_and_reported_once() {
         "has a wrong checksum",
         "too many arguments",
     ];
+    // A node may close a connection before it reports that.
+    let log = wait_for("all reports", || {
+        std::fs::read_to_string(&node.log).ok().filter(|log| expected.iter().all(|words| log.contains(words)))
+    });
     for words in expected {
-        assert_eq!(count(words), 1, "`{words}` in: {log}");
+        assert_eq!(log.lines().filter(|line| line.contains(words)).count(), 1, "`{words}` in: {log}");
     }
 }
 
@@ -383,8 +398,7 @@ fn a_full_disk_refuses_writes_and_recovers() {
     let mut cluster = Cluster::start(1, 0, "--snapshot-bytes 8000000000");
     cluster.down(0);
     let data = cluster.folder.path().join("n1");
-    // The node may have crashed before it created the folder.
-    let _ = std::fs::remove_dir_all(&data);
+    std::fs::remove_dir_all(&data).expect("a folder");
     std::os::unix::fs::symlink(disk.path(), &data).expect("a link");
     cluster.up(0, "");
     cluster.leader();

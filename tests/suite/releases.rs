@@ -14,15 +14,15 @@ use flate2::read::GzDecoder;
 use rafture::run::Plan;
 use rafture_checker::ModelKind;
 use rafture_checker::consistency::Consistency;
+use rafture_nemesis::fault;
 use rafture_nemesis::schedule::file::{self, Settings};
-use rafture_nemesis::{fault, hosts::ports};
 use rafture_reports::RunFolder;
 use rafture_workloads::{systems, workload};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::command::{Ended, at_once, end, rafture, skip};
-use crate::node::{Connection, Running, wait_for};
+use crate::node::{Connection, Running, addresses, wait_for};
 
 const FIRST: &str = "4b444a4";
 const SECOND: &str = "3367b60";
@@ -392,9 +392,7 @@ fn every_route_shows_the_old_store() {
 fn a_node_starts_on_old_data() {
     at_once(&RELEASES, |release| {
         let stored = Stored::by(release);
-        let held = ports::hold(2).expect("ports");
-        let [client, peer] = [0, 1].map(|at| held[at].local_addr().expect("an address"));
-        drop(held);
+        let [client, peer] = addresses(2)[..] else { panic!("two addresses") };
         let mut node = stored.command(&format!(
             "node --id n1 --client {client} --peer {peer} --members n1={peer}/{client} --data node"
         ));

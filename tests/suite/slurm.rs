@@ -1,12 +1,12 @@
 //! Slurm divides a campaign into shards, with the script from the documentation. Its daemons run on this machine only.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::command::{end, rafture, skip};
+use crate::node::addresses;
 
 /// How long Slurm may take to find its only node.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,10 +28,6 @@ impl Drop for Slurm {
     }
 }
 
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port").port()
-}
-
 impl Slurm {
     fn start(folder: &Path) -> Slurm {
         let output = Command::new("hostname").output().expect("a name").stdout;
@@ -39,10 +35,11 @@ impl Slurm {
         let (state, spool) = (folder.join("state"), folder.join("spool"));
         [&state, &spool].into_iter().try_for_each(fs::create_dir).expect("folders");
         let at = |name: &str| folder.join(name).display().to_string();
+        let free = addresses(2);
         let lines = [
             "ClusterName=rafture".to_owned(),
             format!("SlurmctldHost={host}(127.0.0.1)"),
-            format!("SlurmctldPort={}\nSlurmdPort={}", free_port(), free_port()),
+            format!("SlurmctldPort={}\nSlurmdPort={}", free[0].port(), free[1].port()),
             "AuthType=auth/none\nCredType=cred/none\nSlurmUser=root\nSlurmdUser=root".to_owned(),
             format!("StateSaveLocation={}\nSlurmdSpoolDir={}", state.display(), spool.display()),
             format!("SlurmctldPidFile={}\nSlurmdPidFile={}", at("slurmctld.pid"), at("slurmd.pid")),

@@ -55,9 +55,13 @@ mod tests {
 
     #[test]
     fn a_sleeping_thread_is_late_and_its_p99_is_at_most_its_maximum() {
-        let monitor = LatenessMonitor::start().expect("a thread");
-        thread::sleep(SLEEP * 20);
-        let lateness = monitor.stop().expect("it slept");
+        let measure = |_| {
+            let monitor = LatenessMonitor::start().expect("a thread");
+            thread::sleep(SLEEP * 20);
+            monitor.stop()
+        };
+        // On a busy machine, the thread may not have begun when it is stopped.
+        let lateness = (0..100).find_map(measure).expect("it slept");
         assert!(lateness.max_ms > 0.0 && lateness.p99_ms <= lateness.max_ms, "{lateness:?}");
     }
 }

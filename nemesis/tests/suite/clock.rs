@@ -14,7 +14,7 @@ use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::clocks::{ClockChange, Deviation, EXACT_NS, ProcessClocks};
 use rafture_nemesis::cluster::Cluster;
 use rafture_nemesis::fault::parse;
-use rafture_nemesis::hosts::{Hosts, NetworkChoice};
+use rafture_nemesis::hosts::{Hosts, NetworkChoice, ports};
 use rafture_nemesis::injector::Injector;
 use rafture_nemesis::ledger::{Ledger, LedgerLine, State};
 use rafture_nemesis::process::NodeSpec;
@@ -515,11 +515,8 @@ fn the_clocks_of_a_running_etcd_are_changed() {
 }
 
 fn etcd(program: PathBuf, folder: &Path) -> NodeSpec {
-    let port = || {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        format!("http://{}", listener.local_addr().expect("an address"))
-    };
-    let (clients, peers) = (port(), port());
+    let held = ports::hold(2).expect("ports");
+    let [clients, peers] = [0, 1].map(|at| format!("http://{}", held[at].local_addr().expect("an address")));
     let arguments = format!(
         "--name n1 --data-dir data --logger zap --listen-client-urls {clients} --advertise-client-urls {clients} \
          --listen-peer-urls {peers} --initial-advertise-peer-urls {peers} --initial-cluster n1={peers}"

@@ -6,6 +6,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use flate2::read::GzDecoder;
 use rafture_reports::web::{self, ServeError, Settings};
@@ -473,7 +474,12 @@ fn trends_mark_a_slower_recovery_and_comparisons_give_ratios() {
         run["system"] = json!("trending");
         put(served.store.path(), &format!("trend/20260801T000000-{number}"), "results.json", run.to_string());
     }
-    std::thread::sleep(std::time::Duration::from_millis(1_100));
+    // The server looks for new runs at most once a second.
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while !served.get("/?commit=commit59").text().contains("/run/trend/20260801T000000-59/") {
+        assert!(Instant::now() < deadline, "the server has not found the last run");
+        std::thread::sleep(Duration::from_millis(20));
+    }
     let page = served.get("/trends?system=trending").text();
     assert!(page.contains("Worse") && page.contains("commit30") && page.contains("commit29"), "{page}");
     assert_eq!(page.matches("No significant change").count(), 5, "{page}");

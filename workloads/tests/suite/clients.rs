@@ -155,7 +155,9 @@ fn an_operation_in_a_session_is_repeated_until_it_is_acknowledged() {
 
 #[test]
 fn an_operation_that_was_never_sent_is_a_certain_failure() {
-    let free = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address");
+    // It keeps the port from other tests, and does not listen.
+    let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+    let free = socket.bind(([127, 0, 0, 1], 0).into()).and_then(|()| socket.local_addr()).expect("a port");
     assert_eq!(outcome_at(&layout(&[free]), &write()).0, "fail");
     assert_eq!(outcome(&[Behavior::IsPaused], &write()).0, "fail");
 }
@@ -165,7 +167,7 @@ fn redirections_are_followed() {
     assert_eq!(outcome(&[Behavior::Redirects, Behavior::Replies("+OK")], &write()), ("ok 5".into(), 1));
 }
 
-/// Sends load to one node for half a second, and returns the recorded events.
+/// Sends load to one node until 200 operations have started, and returns the recorded events.
 fn events(workload: &str, concurrency: usize, rate: Option<f64>, behavior: Behavior) -> Vec<Event> {
     let address = node(behavior, Arc::default());
     let (system, workload) = (systems::find("rafture"), workload::find(workload));
@@ -176,40 +178,56 @@ fn events(workload: &str, concurrency: usize, rate: Option<f64>, behavior: Behav
     let clock = move || start.elapsed().as_nanos() as u64 + ticks.fetch_add(1, Ordering::Relaxed);
     let recorder = Recorder::new(Arc::new(clock));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let mut lines = Vec::new();
+    let parse = |lines: &[u8]| parse_jsonl(lines).expect("lines of events");
     runtime.block_on(async {
         let (stop, stopped) = watch::channel(false);
         let layout = layout(&[address]);
         let driving = drive(&load, &*system, &layout, std::slice::from_ref(&workload), &recorder, stopped);
         let stopping = async {
-            tokio::time::sleep(Duration::from_millis(500)).await;
+            let mut started = 0;
+            while started < 200 {
+                assert!(start.elapsed() < Duration::from_secs(30), "only {started} operations have started");
+                tokio::time::sleep(Duration::from_millis(10)).await;
+                let more = recorder.take();
+                if !more.is_empty() {
+                    started += parse(&more).iter().filter(|event| event.kind == EventKind::Invoke).count();
+                    lines.extend(more);
+                }
+            }
             stop.send_replace(true);
         };
         tokio::join!(driving, stopping);
     });
-    parse_jsonl(&recorder.take()).expect("lines of events")
+    parse(&[lines, recorder.take()].concat())
+}
+
+/// The most operations that were open at the same time. Each must have ended.
+fn most_open(events: &[Event]) -> i64 {
+    let (mut open, mut most) = (0, 0);
+    for event in events {
+        open += if event.kind == EventKind::Invoke { 1 } else { -1 };
+        most = most.max(open);
+    }
+    assert_eq!(open, 0, "operations are left");
+    most
 }
 
 #[test]
 fn a_closed_loop_has_as_many_open_operations_as_clients() {
     let events = events("register", 4, None, Behavior::Replies("$-1"));
-    let (mut open, mut most) = (0_i64, 0);
-    for event in &events {
-        open += if event.kind == EventKind::Invoke { 1 } else { -1 };
-        most = most.max(open);
-    }
-    assert!(
-        most == 4 && open == 0 && events.len() > 40,
-        "{most} at most, {open} left, {} events",
-        events.len()
-    );
+    assert_eq!(most_open(&events), 4);
     History::of(&events).expect("operations of one process do not overlap");
 }
 
 #[test]
 fn an_open_loop_does_not_wait_for_a_system_that_stalls() {
+    let began = Instant::now();
     let events = events("register", 1, Some(200.0), Behavior::IsSilent);
     let started = events.iter().filter(|event| event.kind == EventKind::Invoke).count();
-    assert!((60..200).contains(&started), "{started} started in half a second at 200 per second");
+    // About 20 operations start during one timeout. A slow machine starts them in bursts, but never too early.
+    assert!(most_open(&events) >= 12, "{} were open", most_open(&events));
+    assert!((started as f64) < 400.0 * began.elapsed().as_secs_f64(), "{started} in {:?}", began.elapsed());
     History::of(&events).expect("operations of one process do not overlap");
     let processes: BTreeSet<Process> = events.iter().map(|event| event.process).collect();
     assert_eq!(processes.len(), started, "after an unknown outcome, a process does nothing else");

@@ -6,6 +6,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -106,9 +107,12 @@ fn respond_with(mut respond: SendResponse<Bytes>, fields: Option<&[u8]>, error: 
     stream.send_trailers(trailers).expect("an open stream");
 }
 
-/// A node on a port of its own, or on that one.
-async fn node(behavior: Behavior, port: u16) -> (SocketAddr, Requests, JoinHandle<()>) {
-    let listener = TcpListener::bind(("127.0.0.1", port)).await.expect("a port");
+/// A node at a new address, or at that one.
+async fn node(behavior: Behavior, address: Option<SocketAddr>) -> (SocketAddr, Requests, JoinHandle<()>) {
+    // Each node has its own address, so no other test takes its port while it is down.
+    static NODES: AtomicU8 = AtomicU8::new(2);
+    let new = || ([127, 0, 1, NODES.fetch_add(1, Ordering::Relaxed)], 0).into();
+    let listener = TcpListener::bind(address.unwrap_or_else(new)).await.expect("a port");
     let (address, asked) = (listener.local_addr().expect("an address"), Requests::default());
     (address, Arc::clone(&asked), tokio::spawn(serve(listener, behavior, asked)))
 }
@@ -150,7 +154,7 @@ async fn invoke(client: &mut dyn Client, operation: Operation) -> (String, usize
 
 /// The outcome of one operation at a single node, and how many requests for it the node received.
 async fn outcome(behavior: Behavior, operation: Operation) -> (String, usize) {
-    let (address, requests, _) = node(behavior, 0).await;
+    let (address, requests, _) = node(behavior, None).await;
     let (text, _) = invoke(&mut *client(&[address], &[]), operation).await;
     let requests = requests.lock().expect("no panic");
     (text, requests.iter().filter(|path| path.contains(".KV/")).count())
@@ -220,7 +224,7 @@ async fn a_node_that_does_not_answer_yet_is_sent_no_operation() {
 
 #[tokio::test]
 async fn an_operation_that_was_never_sent_is_a_certain_failure() {
-    let (address, _, server) = node(healthy(1, Reply::Silence), 0).await;
+    let (address, _, server) = node(healthy(1, Reply::Silence), None).await;
     server.abort();
     assert!(server.await.is_err_and(|end| end.is_cancelled()));
     assert_eq!(invoke(&mut *client(&[address], &[]), write()).await, ("fail".into(), 0));
@@ -229,7 +233,7 @@ async fn an_operation_that_was_never_sent_is_a_certain_failure() {
 #[tokio::test]
 async fn a_node_that_comes_back_is_found_again() {
     let behavior = healthy(1, Reply::Message(b""));
-    let (address, _, server) = node(behavior, 0).await;
+    let (address, _, server) = node(behavior, None).await;
     let mut client = client(&[address], &[]);
     assert_eq!(invoke(&mut *client, write()).await.0, "ok 5");
     server.abort();
@@ -238,21 +242,21 @@ async fn a_node_that_comes_back_is_found_again() {
     let gone = invoke(&mut *client, write()).await.0;
     assert!(gone == "fail" || gone == "info", "{gone}");
     assert_eq!(invoke(&mut *client, write()).await.0, "fail");
-    let _server = node(behavior, address.port()).await;
+    let _server = node(behavior, Some(address)).await;
     assert_eq!(invoke(&mut *client, write()).await.0, "ok 5");
 }
 
 #[tokio::test]
 async fn operations_go_to_the_leader() {
-    let one = node(healthy(2, Reply::Silence), 0).await;
-    let other = node(healthy(2, Reply::Message(b"")), 0).await;
+    let one = node(healthy(2, Reply::Silence), None).await;
+    let other = node(healthy(2, Reply::Message(b"")), None).await;
     let mut client = client(&[one.0, other.0], &[]);
     assert_eq!(invoke(&mut *client, write()).await, ("ok 5".into(), 1));
 }
 
 #[tokio::test]
 async fn serializable_reads_do_not_need_a_leader() {
-    let (address, ..) = node(healthy(0, Reply::Leaderless(b"\x12\x03\x2a\x017")), 0).await;
+    let (address, ..) = node(healthy(0, Reply::Leaderless(b"\x12\x03\x2a\x017")), None).await;
     let read = async |options| invoke(&mut *client(&[address], options), read()).await.0;
     assert_eq!(read(&[("read", "serializable")]).await, "ok 7");
     assert_eq!(read(&[("read", "linearizable")]).await, "fail");
