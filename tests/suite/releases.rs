@@ -1,6 +1,7 @@
 //! The two promises of `docs/compatibility.md`, held against what the releases really printed and stored. `tests/releases/README.md` says how
 //! that data was made. The test of their command lines is `tests/releases/command_lines.rs`.
 
+mod comparisons;
 mod nights;
 
 use std::collections::BTreeSet;
@@ -28,7 +29,8 @@ const FIRST: &str = "4b444a4";
 const SECOND: &str = "3367b60";
 const THIRD: &str = "d5153fe";
 const FOURTH: &str = "0fb9686c";
-const RELEASES: [&str; 4] = [FIRST, SECOND, THIRD, FOURTH];
+const FIFTH: &str = "08d8ff00";
+const RELEASES: [&str; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
 
 /// A copy of what one release has written.
 struct Stored(TempDir);
@@ -208,6 +210,8 @@ fn a_run_opens_with_all_operations_and_faults() {
         (THIRD, "invalid", 1),
         (FOURTH, "valid", 0),
         (FOURTH, "invalid", 1),
+        (FIFTH, "valid", 0),
+        (FIFTH, "invalid", 1),
     ];
     at_once(&runs, |&(release, name, code)| {
         let (stored, run) = (Stored::by(release), format!("runs/{name}/latest"));
@@ -437,9 +441,11 @@ fn run_http_store(stored: &Stored, flags: &str) -> Option<Ended> {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_description_still_describes_its_system() {
-    let copies = ["consul", "nomad", "dqlite", "ovsdb", "mongodb", "rafture", "vault", "kafka"]
+    let copies = ["consul", "nomad", "dqlite", "ovsdb", "mongodb", "rafture", "vault", "kafka", "ratis"]
         .map(|name| format!("like/{name}.toml"));
-    for (release, more) in [(SECOND, &[][..]), (THIRD, &copies[..6]), (FOURTH, &copies[..])] {
+    for (release, more) in
+        [(SECOND, &[][..]), (THIRD, &copies[..6]), (FOURTH, &copies[..8]), (FIFTH, &copies[..])]
+    {
         let stored = Stored::by(release);
         let files = ["init.toml", "store.toml", "stale-store.toml", "own-client.toml"];
         for file in files.into_iter().chain(more.iter().map(String::as_str)) {
@@ -448,6 +454,29 @@ fn a_description_still_describes_its_system() {
         }
         run_http_store(&stored, "--nodes 3");
     }
+}
+
+/// Each kit has its own copy of the protocol. The one for Python needs no build.
+#[test]
+#[ignore = "second tier: needs Python"]
+fn an_old_kit_is_understood() {
+    if !has_python() {
+        return;
+    }
+    let stored = Stored::by(FIFTH);
+    for language in ["python", "go", "java", "rust"] {
+        let file = stored.path(&format!("kits/{language}/store.toml"));
+        systems::named(&file.to_string_lossy()).unwrap_or_else(|error| panic!("{language}: {error}"));
+    }
+    let ended = stored.run(
+        "run --system kits/python/store.toml --workload cas-register --faults kill@n1 --interval 1s --time-limit 3s --rate 100 --seed 1 --json",
+    );
+    if ended.code == 4 && ended.err.contains("cannot run here") {
+        return skip(ended.err.trim_end());
+    }
+    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let operations = &lines(&ended.out)[0]["operations"];
+    assert!(["read", "write", "cas"].iter().all(|f| operations[f]["ok"].as_u64() > Some(0)), "{operations}");
 }
 
 /// 3367b60 made this run, and d5153fe refused it.

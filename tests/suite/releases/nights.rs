@@ -5,10 +5,11 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{FOURTH, Stored, assert_keys_stay, has_python, lines};
-use crate::command::{Ended, end, rafture, skip};
+use super::{FIFTH, FOURTH, Stored, assert_keys_stay, has_python, lines};
+use crate::command::{Ended, at_once, end, rafture, skip};
 
-const NIGHT: &str = "20270101T170213";
+/// Each release with the name of its night.
+const NIGHTS: [(&str, &str); 2] = [(FOURTH, "20270101T170213"), (FIFTH, "20270104T113501")];
 const SIGNATURES: [&str; 2] = ["crash/the-index-is-full-at-value", "history/lost-write"];
 
 fn campaign(stored: &Stored, arguments: &str) -> Ended {
@@ -17,6 +18,10 @@ fn campaign(stored: &Stored, arguments: &str) -> Ended {
 
 fn column<'v>(list: &'v Value, key: &str) -> Vec<&'v Value> {
     list.as_array().expect("a list").iter().map(|item| &item[key]).collect()
+}
+
+fn signatures(list: &Value) -> BTreeSet<&str> {
+    column(list, "signature").into_iter().filter_map(Value::as_str).collect()
 }
 
 /// The night has spent its budget, so it makes no further run.
@@ -28,20 +33,22 @@ fn a_night_opens_with_all_failures_and_the_old_file_accepts_them() {
     if !has_python() {
         return;
     }
-    let stored = Stored::by(FOURTH);
-    let again = || campaign(&stored, &format!("night.toml --night {NIGHT} --time-budget 45s"));
-    let ended = again();
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
-    assert_keys_stay("the night", &stored.read("night/accepted.json"), &ended.out);
-    let (old, today) = (stored.json("night/accepted.json"), &lines(&ended.out)[0]);
-    assert_eq!(column(&today["failures"], "signature"), SIGNATURES);
-    for key in ["status", "reason", "runs", "first_after_s", "command"] {
-        assert_eq!(column(&today["failures"], key), column(&old["failures"], key), "{key}");
-    }
-    assert_eq!(column(&today["night"]["entries"], "seed"), column(&old["night"]["entries"], "seed"));
+    at_once(&NIGHTS, |(release, night)| {
+        let stored = Stored::by(release);
+        let again = || campaign(&stored, &format!("night.toml --night {night} --time-budget 45s"));
+        let ended = again();
+        assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+        assert_keys_stay("the night", &stored.read("night/accepted.json"), &ended.out);
+        let (old, today) = (stored.json("night/accepted.json"), &lines(&ended.out)[0]);
+        assert_eq!(signatures(&today["failures"]), SIGNATURES.into());
+        for key in ["signature", "status", "reason", "runs", "first_after_s", "command"] {
+            assert_eq!(column(&today["failures"], key), column(&old["failures"], key), "{key}");
+        }
+        assert_eq!(column(&today["night"]["entries"], "seed"), column(&old["night"]["entries"], "seed"));
 
-    fs::remove_file(stored.path("night/known-failures.txt")).expect("a file");
-    assert_eq!(again().code, 1);
+        fs::remove_file(stored.path("night/known-failures.txt")).expect("a file");
+        assert_eq!(again().code, 1);
+    });
 }
 
 /// Makes a night with these keys of a campaign file. As in a CI job, only the memory is left of the old one. Returns its summary.
@@ -57,15 +64,17 @@ fn next_night(stored: &Stored, keys: &str, code: i32) -> Value {
 
 #[test]
 fn the_next_night_has_the_whole_memory() {
-    let stored = Stored::by(FOURTH);
-    let old = stored.json(&format!("night/.rafture-memory/n/nights/{NIGHT}/summary.json"));
-    let keys = "[run]\nnodes = 1\nfaults = 'none'\nrate = 50\ntime-limit = '1s'\nrecovery-time = '200ms'";
-    let today = next_night(&stored, keys, 0);
-    assert_eq!(column(&today["remembered"], "signature"), SIGNATURES);
-    for key in ["system", "example", "shrunk"] {
-        assert_eq!(column(&today["remembered"], key), column(&old["remembered"], key), "{key}");
-    }
-    assert_keys_stay("the coverage", &old["coverage"].to_string(), &today["coverage"].to_string());
+    at_once(&NIGHTS, |(release, night)| {
+        let stored = Stored::by(release);
+        let old = stored.json(&format!("night/.rafture-memory/n/nights/{night}/summary.json"));
+        let keys = "[run]\nnodes = 1\nfaults = 'none'\nrate = 50\ntime-limit = '1s'\nrecovery-time = '200ms'";
+        let today = next_night(&stored, keys, 0);
+        assert_eq!(signatures(&today["remembered"]), SIGNATURES.into());
+        for key in ["signature", "system", "example", "shrunk"] {
+            assert_eq!(column(&today["remembered"], key), column(&old["remembered"], key), "{key}");
+        }
+        assert_keys_stay("the coverage", &old["coverage"].to_string(), &today["coverage"].to_string());
+    });
 }
 
 #[test]
@@ -79,7 +88,6 @@ fn new_runs_with_the_same_bugs_have_the_accepted_signatures() {
     }
     let keys = "[matrix]\noption = ['index=small', 'index=large']\n\
                 [run]\nsystem = 'store.toml'\nfaults = 'power-loss=100ms'\ninterval = '2s'\ntime-limit = '20s'\nrate = 200\nfail-fast = true";
-    let today = next_night(&Stored::by(FOURTH), keys, 0);
-    let found = column(&today["failures"], "signature").into_iter().filter_map(Value::as_str);
-    assert_eq!(BTreeSet::from_iter(found), SIGNATURES.into());
+    // Both releases have written the same `known-failures.txt`.
+    assert_eq!(signatures(&next_night(&Stored::by(FOURTH), keys, 0)["failures"]), SIGNATURES.into());
 }
