@@ -1,8 +1,14 @@
 //! The result of `rafture compare`: what the runs of two builds have shown, and the answer that follows from it.
 //!
-//! `statistics` has the tests, `times` the recovery times and latencies, and `page` all formats for people.
+//! The question is whether a failure is gone, or whether the times differ. A build passes only if nothing else speaks against it.
+//!
+//! `runs` says which runs count, and `statistics` has the tests. `times` has the recovery times and latencies, `shares` the operations
+//! that succeed, and `objections` what else speaks against the new build. `page` has all formats for people.
 
+mod objections;
 mod page;
+mod runs;
+mod shares;
 mod statistics;
 #[cfg(test)]
 mod tests;
@@ -12,6 +18,10 @@ use rafture_checker::verdict::Verdict;
 use serde::Serialize;
 
 use crate::wording::counted;
+use runs::Charges;
+pub use runs::{Observation, Reference};
+pub use shares::Service;
+use shares::Shares;
 pub use statistics::Repeats;
 pub use times::{Samples, Times};
 
@@ -36,6 +46,18 @@ pub enum Side {
     New,
 }
 
+/// What a violation is to a comparison.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// The failure that is looked for, even if it is accepted.
+    Failure,
+    /// A line of the known failures accepts it.
+    Accepted,
+    /// Any other one.
+    Open,
+}
+
 /// The content of `comparison.json`.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Comparison {
@@ -46,14 +68,23 @@ pub struct Comparison {
     pub signature: Option<String>,
     pub old: Build,
     pub new: Build,
-    /// Whether only the new build has run. Then `old` has the earlier runs with the failure.
+    /// Whether it is a step of a bisection. With a failure, only the new build runs, and `old` has the earlier runs with that failure.
     pub is_bisecting: bool,
     #[serde(flatten)]
     pub times: Times,
+    #[serde(flatten)]
+    shares: Shares,
     /// All violations that any run had.
     pub violations: Vec<Sighting>,
     pub seconds: f64,
     pub folder: String,
+    /// The file of the known failures as a word for a shell, unless it is the usual one.
+    #[serde(skip)]
+    pub known: Option<String>,
+    #[serde(skip)]
+    pub reference: Reference,
+    #[serde(skip)]
+    charges: Charges,
 }
 
 /// One side of a comparison.
@@ -79,6 +110,7 @@ pub struct Sighting {
     pub sentence: String,
     /// Whether it is a missed time limit that an overloaded machine may explain.
     pub is_starved: bool,
+    pub role: Role,
     pub runs: u64,
     /// The folder of the first one, inside of the folder of the comparison.
     pub example: String,
@@ -119,76 +151,78 @@ impl Comparison {
         if side == Side::Old { &mut self.old } else { &mut self.new }
     }
 
-    /// Whether the evidence suffices, so that no more runs are needed.
-    pub fn is_decided(&self) -> bool {
-        if self.signature.is_some() {
-            self.answer_for_failure() != Answer::Unknown
-        } else {
-            self.times.is_decided()
-        }
+    /// Whether only the new build runs.
+    pub fn is_alone(&self) -> bool {
+        self.is_bisecting && self.signature.is_some()
     }
 
     /// Sets the answer and its sentence.
     pub fn conclude(&mut self) {
-        self.answer = if self.signature.is_some() { self.answer_for_failure() } else { self.times.answer() };
-        // A build that is quicker because it is wrong must not pass.
-        if self.answer.verdict() == Verdict::Valid
-            && self.signature.is_none()
-            && self.new_violation().is_some()
-        {
-            self.answer = Answer::Unknown;
+        if self.charges.times.answer() == Answer::Worse {
+            self.times = self.charges.times.clone();
         }
-        if self.answer == Answer::Fixed && self.has_doubt() {
-            self.answer = Answer::Unknown;
-        }
+        self.answer = self.current_answer();
         self.sentence = format!("{}: {}", self.answer.words(), self.reason());
     }
 
-    fn answer_for_failure(&self) -> Answer {
+    fn current_answer(&self) -> Answer {
+        match self.answer_to_question() {
+            Answer::StillThere => Answer::StillThere,
+            _ if self.regression().is_some() => Answer::Worse,
+            Answer::Fixed if self.was_starved() => Answer::Unknown,
+            Answer::Fixed | Answer::Better | Answer::Same if self.doubt().is_some() => Answer::Unknown,
+            answer => answer,
+        }
+    }
+
+    fn answer_to_question(&self) -> Answer {
         match self.new.repeats {
+            _ if self.charges.times.answer() == Answer::Worse => Answer::Worse,
+            _ if self.signature.is_none() => self.times.answer(),
             Repeats { failed: 1.., .. } => Answer::StillThere,
             Repeats { runs, .. } if self.old.repeats.is_gone_after(runs) => Answer::Fixed,
             _ => Answer::Unknown,
         }
     }
 
-    /// Whether the new build had the failure in a run that an overloaded machine may explain.
-    fn has_doubt(&self) -> bool {
-        self.violations.iter().any(|one| {
-            one.side == Side::New && one.is_starved && self.signature.as_ref() == Some(&one.signature)
-        })
+    fn is_question_decided(&self) -> bool {
+        if self.signature.is_some() {
+            self.answer_to_question() != Answer::Unknown
+        } else {
+            self.times.is_decided()
+        }
     }
 
-    /// Another violation, which only the new build has shown.
-    fn new_violation(&self) -> Option<&str> {
-        let is_old = |one: &Sighting| {
-            self.violations.iter().any(|other| other.side == Side::Old && other.signature == one.signature)
-        };
-        let is_other = |one: &Sighting| self.signature.as_ref() != Some(&one.signature);
-        self.violations
-            .iter()
-            .find(|one| !one.is_starved && !is_old(one) && is_other(one))
-            .map(|one| &*one.signature)
+    /// Whether the new build had the failure in a run that an overloaded machine may explain.
+    fn was_starved(&self) -> bool {
+        self.violations.iter().any(|one| one.side == Side::New && one.is_starved && one.role == Role::Failure)
     }
 
     fn reason(&self) -> String {
-        let broken = [("new", &self.new), ("old", &self.old)].into_iter().find_map(|(side, build)| {
-            let obstacle = build.obstacle.as_ref().filter(|_| build.inconclusive > self.new.repeats.runs)?;
-            Some(format!(
-                "{} of the {side} build proved nothing. {obstacle}",
-                counted(build.inconclusive, "run")
-            ))
-        });
-        let reason = match broken {
-            Some(reason) if self.answer == Answer::Unknown => return reason,
-            _ if self.signature.is_some() => self.counts(),
-            _ => self.times.reason(self.seconds),
+        let broken = || {
+            [("new", &self.new), ("old", &self.old)].into_iter().find_map(|(side, build)| {
+                let obstacle =
+                    build.obstacle.as_ref().filter(|_| build.inconclusive > self.new.repeats.runs)?;
+                Some(format!(
+                    "{} of the {side} build proved nothing. {obstacle}",
+                    counted(build.inconclusive, "run")
+                ))
+            })
         };
-        reason
-            + &self
-                .new_violation()
-                .map(|signature| format!("; a run of the new build also had the violation `{signature}`"))
-                .unwrap_or_default()
+        let objection = match self.answer {
+            Answer::Worse => self.regression(),
+            Answer::Unknown => self
+                .doubtful_violation()
+                .or_else(|| self.hindering_violation())
+                .or_else(broken)
+                .or_else(|| self.doubt()),
+            Answer::Fixed | Answer::StillThere | Answer::Better | Answer::Same => None,
+        };
+        objection.unwrap_or_else(|| {
+            let reason =
+                if self.signature.is_some() { self.counts() } else { self.times.reason(self.seconds) };
+            reason + &self.other_violations()
+        })
     }
 
     fn counts(&self) -> String {
@@ -204,7 +238,7 @@ impl Comparison {
         let seconds_for = |runs: u64| self.seconds * runs as f64 / new.runs as f64;
         let outlook = match old.passes_needed() {
             _ if self.answer != Answer::Unknown => return counts,
-            _ if self.has_doubt() => "but the new build had the failure while the machine was overloaded (hint: --jobs 1)".into(),
+            _ if self.was_starved() => "but the new build had the failure while the machine was overloaded (hint: --jobs 1)".into(),
             _ if new.runs == 0 => return "no run was complete in this time (hint: a longer --time-budget)".into(),
             Some(runs) if self.is_bisecting && old.failed > 1 => time_needed(seconds_for(runs)),
             _ if self.is_bisecting => "it is not known how often the failure repeats (hint: first run this command on a build that has the bug)".into(),

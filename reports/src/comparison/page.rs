@@ -3,8 +3,9 @@
 use maud::html;
 use rafture_checker::sorting::SharedSort;
 
+use super::shares::percent;
 use super::times::{Measure, change};
-use super::{Answer, Build, Comparison, Sighting};
+use super::{Answer, Build, Comparison, Role, Sighting};
 use crate::figures::Row;
 use crate::junit::{self, Case};
 use crate::measure::quantile;
@@ -16,7 +17,8 @@ use crate::wording::{capitalized, counted, duration, ended, shortened_prose};
 const PLOT_TITLE: &str = "Distributions of both builds. A line further to the right is slower";
 const FOR_FAILURE: &str =
     "If the new build fails as often as the old one, the chance of the answer \"fixed\" is at most 1 %.";
-const FOR_TIMES: &str = "The chance that any interval misses the true change is at most 1 %. The times are typical ones, without the slowest and the quickest quarter of each run.";
+const FOR_TIMES: &str = "If both builds behave the same, the chance of the answer \"worse\" or \"better\" is at most 1 %. The times are typical ones, without the slowest and the quickest quarter of each run.";
+const FOR_CALM_SHARES: &str = "The shares leave out the operations that a fault may have hit, because a correct build may have to refuse those.";
 /// The report of the example has the whole sentence of a violation.
 const SENTENCE_MAX: usize = 300;
 
@@ -52,7 +54,7 @@ impl Comparison {
     }
 
     fn builds(&self) -> impl Iterator<Item = (&'static str, &Build)> {
-        [("old", &self.old), ("new", &self.new)].into_iter().skip(self.is_bisecting.into())
+        [("old", &self.old), ("new", &self.new)].into_iter().skip(self.is_alone().into())
     }
 
     /// The first row of each table is its heading.
@@ -75,12 +77,21 @@ impl Comparison {
                 },
             ]
         });
+        let shares = self.shares.kinds.iter().map(|(kind, share)| {
+            let result = match (share.is_worse(), share.is_suspect()) {
+                (true, _) => Answer::Worse.words(),
+                (false, true) => Answer::Unknown.words(),
+                (false, false) => "no proven fall",
+            };
+            vec![plain(kind), percent(share.old), percent(share.new), result.into()]
+        });
         let table = |heading: &[&str], rows| {
             crate::figures::table(heading.iter().map(|&name| name.into()).collect(), rows)
         };
         let all = [
             table(&["build", "runs", "failed"], builds.collect()),
             table(&["figure", "old", "new", "change", "interval", "result"], figures.collect()),
+            table(&["operation", "succeed in old", "succeed in new", "result"], shares.collect()),
         ];
         all.into_iter().filter(|rows| rows.len() > 1).collect()
     }
@@ -94,7 +105,13 @@ impl Comparison {
                 ended(obstacle)
             ))
         });
-        obstacles.chain([if self.signature.is_some() { FOR_FAILURE } else { FOR_TIMES }.into()])
+        let is_calm = self.signature.is_some() && !self.shares.kinds.is_empty();
+        obstacles.chain(is_calm.then(|| FOR_CALM_SHARES.into())).chain([if self.signature.is_some() {
+            FOR_FAILURE
+        } else {
+            FOR_TIMES
+        }
+        .into()])
     }
 
     fn markdown(&self) -> String {
@@ -140,7 +157,7 @@ impl Comparison {
             }
             @if !self.violations.is_empty() { section {
                 h2 { "Violations" }
-                p.note { "This list counts all runs. The table above counts only complete pairs of runs, so its numbers can be lower." }
+                p.note { "This list counts all runs. The first table counts only the pairs of runs that prove something, so its numbers can be lower." }
                 ul { @for one in &self.violations { li { (prose(&one.line())) " " a href={ (one.example) "/report.html" } { "Report" } } } }
             } }
             section {
@@ -180,8 +197,9 @@ impl Sighting {
     fn line(&self) -> String {
         let (runs, sentence) = (counted(self.runs, "run"), ended(&self.sentence));
         let doubt = if self.is_starved { ", perhaps because the machine was overloaded" } else { "" };
+        let accepted = if self.role == Role::Accepted { " (accepted)" } else { "" };
         format!(
-            "The {} build had `{}` in {runs}{doubt}. {}",
+            "The {} build had `{}` in {runs}{doubt}{accepted}. {}",
             self.side.name(),
             self.signature,
             shortened_prose(&sentence, SENTENCE_MAX)

@@ -1,11 +1,22 @@
-//! The two sequential tests of a comparison. Both may be asked after each run, and the tests below measure their error rates.
+//! The sequential tests of a comparison. All may be asked after each run, and `tests.rs` measures their error rates.
+//!
+//! The chance that one command reports a difference between two equal builds is at most 1 %. Its three parts are the constants below.
 
 use serde::{Deserialize, Serialize};
 
-/// The highest chance that one command reports a difference between two equal builds.
-pub(crate) const ERROR_RATE: f64 = 0.01;
-/// Fisher's test is made for a fixed number of runs. Stopping at a failure adds to its error rate, so it gets only half of it.
-const CHANCE_MAX: f64 = ERROR_RATE / 2.0;
+/// The part for the question itself: the failure, or the times.
+pub(super) const QUESTION_ERROR_RATE: f64 = 0.006;
+/// The part for all other violations together.
+pub(super) const VIOLATIONS_ERROR_RATE: f64 = 0.002;
+/// The part for the shares of all kinds of operations together.
+pub(super) const SHARES_ERROR_RATE: f64 = 0.002;
+/// Fisher's test is made for a fixed number of runs. Stopping at a failure adds to its error rate, so it gets less than its part.
+const CHANCE_MAX: f64 = 0.005;
+/// A difference of this many standard errors proves nothing, but it keeps a build from passing.
+pub(super) const SUSPECT_ERRORS: f64 = 2.0;
+/// Rates of the old and the new build that a [`Duel`] bets on. It needs the fewest runs if one of them is near the truth.
+const BETS: [[f64; 2]; 8] =
+    [[0.0, 1.0], [0.0, 0.6], [0.0, 0.2], [0.1, 0.9], [0.05, 0.3], [0.2, 0.6], [0.45, 0.75], [0.6, 1.0]];
 /// No comparison makes more runs than this, so no more are searched for.
 const RUNS_MAX: u64 = 100_000;
 /// The precision of the prior in [`interval`]. This one is best for differences of about the size of the noise between two runs.
@@ -52,6 +63,66 @@ impl Repeats {
     /// The least number of such runs. `None` if no number is enough.
     pub fn passes_needed(self) -> Option<u64> {
         (1..RUNS_MAX).find(|&passes| self.is_gone_after(passes))
+    }
+}
+
+/// Tests whether pairs of runs show something more often in the new build than in the old one.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Duel {
+    pub(super) old: Repeats,
+    pub(super) new: Repeats,
+    /// With zero, it never proves anything.
+    error_rate: f64,
+}
+
+impl Duel {
+    /// One after this many `pairs` in which neither build has shown it.
+    pub(super) fn new(error_rate: f64, pairs: u64) -> Duel {
+        let none = Repeats { failed: 0, runs: pairs };
+        Duel { old: none, new: none, error_rate }
+    }
+
+    pub(super) fn count(&mut self, [old, new]: [bool; 2]) {
+        self.old.count(old);
+        self.new.count(new);
+    }
+
+    /// Each bet is the likelihood of its two rates, divided by that of their mean `m` for both builds.
+    ///
+    /// A pair multiplies it by `(1 - k (old - m)) (1 + k (new - m))`, where `k` is a constant. If both builds have the rate `r`, the mean
+    /// of that factor is `1 - k² (r - m)²`, which is at most 1. So the chance that the mean of the bets ever reaches `1 / error_rate` is
+    /// at most `error_rate` (Ville's inequality). `r` may change from pair to pair.
+    pub(super) fn is_proved(&self) -> bool {
+        let power = |ratio: f64, count: u64| if count == 0 { 0.0 } else { count as f64 * ratio.ln() };
+        let bets = BETS.map(|[old, new]| {
+            let middle = f64::midpoint(old, new);
+            let logarithm = |rate: f64, Repeats { failed, runs }: Repeats| {
+                power(rate / middle, failed) + power((1.0 - rate) / (1.0 - middle), runs - failed)
+            };
+            (logarithm(old, self.old) + logarithm(new, self.new)).exp()
+        });
+        mean(&bets) * self.error_rate >= 1.0
+    }
+
+    /// Whether more runs may well prove it.
+    pub(super) fn is_suspect(&self) -> bool {
+        let (old, new, runs) = (self.old.failed as f64, self.new.failed as f64, self.new.runs as f64);
+        new > old && new - old > SUSPECT_ERRORS * ((old + new) * (1.0 - (old + new) / (2.0 * runs))).sqrt()
+    }
+}
+
+/// Divides an error rate among tests whose number is not known at the start.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Batches(u32);
+
+impl Batches {
+    /// The error rate for each of that many new `tests`. The batches get 1/2, 1/6, 1/12, … of the `whole`, which adds up to 1.
+    pub(super) fn part(&mut self, whole: f64, tests: usize) -> f64 {
+        if tests == 0 {
+            return 0.0;
+        }
+        self.0 += 1;
+        whole / (f64::from(self.0) * f64::from(self.0 + 1) * tests as f64)
     }
 }
 

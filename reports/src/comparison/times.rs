@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use rafture_checker::sorting::SharedSort;
 use serde::Serialize;
 
-use super::statistics::{ERROR_RATE, interval, mean};
+use super::statistics::{QUESTION_ERROR_RATE, interval, mean};
 use super::{Answer, time_needed};
 use crate::measure::RunHistory;
 use crate::recovery_time::RecoveryTimes;
@@ -37,7 +37,7 @@ pub(super) enum Measure {
 }
 
 /// The times of one run, in milliseconds.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Samples(pub(super) BTreeMap<Measure, Vec<f64>>);
 
 /// The times of all pairs of runs.
@@ -142,6 +142,11 @@ impl Times {
         }
     }
 
+    /// Whether more runs may well prove a figure worse.
+    pub(super) fn is_suspect(&self) -> bool {
+        self.figures.iter().any(|(measure, figure)| figure.ratio > measure.tolerance())
+    }
+
     pub(super) fn answer(&self) -> Answer {
         let has = |answer: &Answer| self.figures.values().any(|figure| figure.answer() == *answer);
         [Answer::Worse, Answer::Unknown, Answer::Better, Answer::Same]
@@ -188,8 +193,8 @@ impl Figure {
         (self.old_ms, self.ratio) =
             (((earlier + old) / self.pairs as f64).exp(), mean(&self.log_ratios).exp());
         self.new_ms = self.old_ms * self.ratio;
-        self.interval =
-            interval(&self.log_ratios, ERROR_RATE / Measure::ALL.len() as f64).map(|ends| ends.map(f64::exp));
+        self.interval = interval(&self.log_ratios, QUESTION_ERROR_RATE / Measure::ALL.len() as f64)
+            .map(|ends| ends.map(f64::exp));
         self.samples.iter_mut().zip(runs).for_each(|(all, times)| all.extend(times));
     }
 

@@ -35,7 +35,9 @@ pub(super) fn of(
     }
     let (sides, mut launches) =
         ([changed(&both, changes[0].as_slice())?, changed(&both, changes[1].as_slice())?], Vec::new());
-    for (side, change) in sides.iter().zip(&changes).skip(arguments.bisect.into()) {
+    for ((side, change), is_new) in
+        sides.iter().zip(&changes).zip([false, true]).skip((arguments.bisect && recipe.is_some()).into())
+    {
         if let Some(program) = side
             .program
             .as_ref()
@@ -46,7 +48,7 @@ pub(super) fn of(
                 program.display()
             );
             // For `git bisect`, that is a commit which does not build.
-            return Err(if arguments.bisect {
+            return Err(if arguments.bisect && is_new {
                 Error::MissingRequirement(message)
             } else {
                 Error::Argument(message)

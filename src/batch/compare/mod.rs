@@ -1,9 +1,10 @@
 //! `rafture compare`: is a failure fixed, and did recovery get worse?
 //!
-//! `recipe` says which run both builds make, and `builds` how they differ. `pairs` makes the runs. [`rafture_reports::comparison`]
-//! decides and has the pages.
+//! `recipe` says which run both builds make, and `builds` how they differ. `pairs` makes the runs, and `observe` reads one.
+//! [`rafture_reports::comparison`] decides and has the pages.
 
 mod builds;
+mod observe;
 mod pairs;
 mod recipe;
 
@@ -13,14 +14,17 @@ use std::time::SystemTime;
 use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::Store;
-use rafture_reports::comparison::{Build, Comparison, Repeats};
+use rafture_reports::campaign::failures::Accepted;
+use rafture_reports::comparison::{Build, Comparison};
 
+use super::campaign::known;
 use super::journal::write;
 use super::runner::Runner;
+use crate::command_line::quoted;
 use crate::duration::{Span, time_limit};
-use crate::error::Error;
+use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
-use crate::run::{RunArguments, hand_over};
+use crate::run::{KEEP_GOING, RunArguments, hand_over, warn};
 use crate::{interrupt, workers};
 use recipe::Failure;
 
@@ -44,9 +48,12 @@ pub(crate) struct CompareArguments {
     /// The failure of RUN that counts [default: its first]
     #[arg(long, requires = "failed")]
     signature: Option<String>,
-    /// Run only the new build; exit with 0 (good), 1 (bad) or 125 (skip)
-    #[arg(long, requires = "failed", conflicts_with = "old")]
+    /// For `git bisect run`, with RUN or --old: exit with 0 (good), 1 (bad) or 125 (skip)
+    #[arg(long)]
     pub(crate) bisect: bool,
+    /// File of the accepted failures [default: known-failures.txt, if it exists]
+    #[arg(long, value_name = "FILE")]
+    known: Option<PathBuf>,
     /// Start no run after this time
     #[arg(long, default_value = "30m", value_name = "DURATION", value_parser = time_limit)]
     time_budget: Span,
@@ -59,6 +66,11 @@ pub(crate) struct CompareArguments {
 
 /// Makes the comparison and prints it. `typed` are the flags of `run` on the command line.
 pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Verdict, Error> {
+    require(
+        !arguments.bisect || arguments.failed.is_some() != arguments.old.is_some(),
+        "`--bisect` needs either a failed run or `--old` (hint: RUN to look for its failure, --old to compare times)",
+    )?;
+    let accepted = accepted(arguments)?;
     let failure = arguments
         .failed
         .as_deref()
@@ -73,6 +85,13 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
         write(&file, &text)?;
         sides = sides.map(|side| side.with_schedule(&file));
     }
+    let is_alone = arguments.bisect && failure.is_some();
+    // No violation may end a run before the wanted one can show. And two runs of different lengths cannot be compared.
+    if !is_alone || !accepted.is_empty() {
+        for side in &mut sides {
+            *side = builds::changed(side, &[Flag::new(KEEP_GOING, "on")])?;
+        }
+    }
     let build = |name: Option<&String>, run: &RunArguments| Build {
         name: name
             .cloned()
@@ -81,16 +100,21 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
         command: flags::command_line(run),
         ..Build::default()
     };
-    let known =
-        failure.as_ref().filter(|_| arguments.bisect).map_or_else(Repeats::default, |failure| failure.known);
-    let start = Comparison {
-        signature: failure.as_ref().map(|failure| failure.signature.clone()),
-        old: Build { repeats: known, ..build(arguments.old.as_ref(), &sides[0]) },
-        new: build(Some(&arguments.new), &sides[1]),
-        is_bisecting: arguments.bisect,
-        folder: folder.display().to_string(),
-        ..Comparison::default()
-    };
+    let mut start = Comparison::default();
+    (start.old, start.new) =
+        (build(arguments.old.as_ref(), &sides[0]), build(Some(&arguments.new), &sides[1]));
+    (start.is_bisecting, start.folder) = (arguments.bisect, folder.display().to_string());
+    start.known = arguments.known.as_ref().map(|file| quoted(&file.to_string_lossy()));
+    if let Some(failure) = &failure {
+        start.signature = Some(failure.signature.clone());
+        // With `--old`, another build has made the failed run.
+        if arguments.old.is_none() {
+            start.reference = failure.reference.clone();
+        }
+        if is_alone {
+            start.old.repeats = failure.known;
+        }
+    }
     // The load of other machines is not known here.
     let jobs = if sides[1].hosts.is_some() {
         1
@@ -113,6 +137,7 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
         start,
         &pairs::Setup {
             sides,
+            question: observe::Question { failure: failure.as_ref(), accepted: &accepted },
             folder: &folder,
             runner,
             has_fixed_jobs: arguments.jobs.is_some(),
@@ -130,4 +155,15 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
         print!("page: {}\n{}", folder.join("comparison.html").display(), comparison.terminal());
     }
     Ok(comparison.answer.verdict())
+}
+
+fn accepted(arguments: &CompareArguments) -> Result<Vec<Accepted>, Error> {
+    match known::read(arguments.known.as_deref()) {
+        // Release 0.4.0 did not read the usual file here, so one with that name may have another purpose.
+        Err(error) if arguments.known.is_none() => {
+            warn([format!("no failure is accepted: {error}")]);
+            Ok(Vec::new())
+        }
+        read => read,
+    }
 }

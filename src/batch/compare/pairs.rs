@@ -1,6 +1,4 @@
 //! Makes pairs of runs, one of each build with the same plan, until the evidence suffices.
-//!
-//! A pair counts only if both of its runs prove something. The exception is a failure of the new build, which decides by itself.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,31 +8,24 @@ use std::sync::{Mutex, MutexGuard};
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::Entry;
-use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::comparison::{Comparison, Repeats, Samples, Side, Sighting};
-use rafture_reports::results::INTERRUPTION;
-use rafture_reports::results::violations::Kind;
-use rafture_reports::{Results, RunFolder, Store};
+use rafture_reports::comparison::{Comparison, Observation, Role, Side};
+use rafture_reports::{RunFolder, Store};
 
 use super::builds::changed;
+use super::observe::{Question, Run};
 use crate::batch::gate::Gate;
 use crate::batch::journal::unwritable;
 use crate::batch::runner::{Runner, child};
 use crate::error::Error;
 use crate::run::flags::{self, Flag};
-use crate::run::history::read_history;
 use crate::run::process::RunProcess;
-use crate::run::{KEEP_GOING, RunArguments, quiet, retention};
+use crate::run::{KEEP_GOING, RunArguments, retention};
 use crate::workers::{self, NO_PANIC};
-
-/// A comparison ends if this many runs of one build prove nothing before any pair counts.
-const BROKEN_RUNS: u64 = 6;
-/// If the rate of a failure is not known, passed runs prove nothing. A bisection gives up after this many.
-const BLIND_RUNS: u64 = 30;
 
 pub(super) struct Setup<'a> {
     /// The runs of the old build and of the new one.
     pub(super) sides: [RunArguments; 2],
+    pub(super) question: Question<'a>,
     /// It is also the store of the runs, so they change neither the trends nor the link `latest` of the user's store.
     pub(super) folder: &'a Path,
     pub(super) runner: Runner,
@@ -52,14 +43,8 @@ struct Pairs<'a> {
     is_decided: AtomicBool,
 }
 
-/// The runs of the old build and of the new one.
-type Pair = [Option<Outcome>; 2];
-
-/// A run that proves something.
-struct Outcome {
-    has_failed: bool,
-    samples: Samples,
-}
+/// The runs of the old build and of the new one. `None` for a run that was not made to its end.
+type Pair = [Option<Observation>; 2];
 
 /// Adds runs to `comparison`, and gives it its answer.
 pub(super) fn make(comparison: Comparison, setup: &Setup<'_>) -> Result<Comparison, Error> {
@@ -73,26 +58,20 @@ pub(super) fn make(comparison: Comparison, setup: &Setup<'_>) -> Result<Comparis
         ended: Mutex::default(),
         is_decided: false.into(),
     };
-    let numbers = (0..).map(|number| (number, pairs.gate.enter(1.0))).take_while(|_| !pairs.must_stop());
-    setup.runner.run(numbers, |(number, _permit)| Ok(((), pairs.pair(number)?)))?;
+    // A run that was under way at the decision can show a violation that opens the answer again.
+    while setup.runner.reason_to_stop().is_none() && pairs.comparison().needs_more_runs() {
+        pairs.is_decided.store(false, Relaxed);
+        let first = pairs.ended.lock().expect(NO_PANIC).0;
+        let numbers =
+            (first..).map(|number| (number, pairs.gate.enter(1.0))).take_while(|_| !pairs.must_stop());
+        setup.runner.run(numbers, |(number, _permit)| Ok(((), pairs.pair(number)?)))?;
+    }
     // This repairs the links to deleted runs.
     Store::open(setup.folder)?.delete_runs(&[])?;
     let mut comparison = pairs.comparison.into_inner().expect(NO_PANIC);
     comparison.seconds = setup.runner.spent().as_secs_f64().round();
     comparison.conclude();
     Ok(comparison)
-}
-
-fn needs_more_runs(comparison: &Comparison) -> bool {
-    let Comparison { old, new, is_bisecting, .. } = comparison;
-    let failures = old.repeats.failed + new.repeats.failed;
-    match new.repeats {
-        Repeats { runs: 0, .. } => old.inconclusive.max(new.inconclusive) < BROKEN_RUNS,
-        // The later steps of the bisection need the rate, and only a build with the bug can show it.
-        Repeats { failed: 1.., .. } if *is_bisecting => failures < Repeats::ENOUGH_FAILURES,
-        Repeats { runs, .. } if *is_bisecting && failures <= 1 => runs < BLIND_RUNS,
-        _ => !comparison.is_decided(),
-    }
 }
 
 impl Pairs<'_> {
@@ -106,20 +85,21 @@ impl Pairs<'_> {
 
     /// Returns the line for the user.
     fn pair(&self, number: u64) -> Result<String, Error> {
-        let (is_bisecting, changes) = (self.is_bisecting(), self.changes(number));
+        let is_alone = self.comparison().is_alone();
+        let changes = self.changes(number);
         // The first run of a pair may meet other noise than the second, so the builds take turns.
         let order = if number.is_multiple_of(2) { [Side::New, Side::Old] } else { [Side::Old, Side::New] };
-        let (mut outcomes, mut line) = ([None, None], Vec::new());
-        for side in order.into_iter().filter(|&side| !is_bisecting || side == Side::New) {
-            let is_settled =
-                self.must_stop() || matches!(outcomes[1], Some(Outcome { has_failed: true, .. }));
+        let (mut outcomes, mut line): (Pair, _) = ([None, None], Vec::new());
+        for side in order.into_iter().filter(|&side| !is_alone || side == Side::New) {
+            let is_settled = self.must_stop() || outcomes[1].as_ref().is_some_and(Observation::has_failed);
             let outcome = if is_settled { None } else { self.run(side, number, &changes)? };
             let result = match &outcome {
-                Some(Outcome { has_failed: true, .. }) => "failed",
-                Some(_) if self.comparison().signature.is_some() => "passed",
+                None => "not needed",
+                Some(run) if run.has_failed() => "failed",
+                Some(run) if run.obstacle.is_some() => "proved nothing",
+                Some(run) if !run.has_passed() => "had another violation",
+                Some(_) if self.setup.question.failure.is_some() => "passed",
                 Some(_) => "measured",
-                None if is_settled || self.must_stop() => "not needed",
-                None => "proved nothing",
             };
             line.push(format!("{} {result}", side.name()));
             outcomes[side as usize] = outcome;
@@ -134,22 +114,14 @@ impl Pairs<'_> {
         ended.insert(number, pair);
         while let Some([old, new]) = ended.remove(next) {
             *next += 1;
-            let is_wanted = !self.is_decided.load(Relaxed) && (comparison.is_bisecting || old.is_some());
-            if let Some(new) =
-                new.filter(|new| is_wanted || new.has_failed && comparison.new.repeats.failed == 0)
-            {
-                comparison.new.repeats.count(new.has_failed);
-                if let Some(old) = old {
-                    comparison.old.repeats.count(old.has_failed);
-                    comparison.times.add(old.samples, new.samples);
-                }
+            let is_wanted = |new: &Observation| {
+                !self.is_decided.load(Relaxed) || new.has_failed() && comparison.new.repeats.failed == 0
+            };
+            if let Some(new) = new.filter(is_wanted) {
+                comparison.add_pair(old, new);
             }
-            self.is_decided.fetch_or(!needs_more_runs(comparison), Relaxed);
+            self.is_decided.fetch_or(!comparison.needs_more_runs(), Relaxed);
         }
-    }
-
-    fn is_bisecting(&self) -> bool {
-        self.comparison().is_bisecting
     }
 
     /// The flags that both runs of a pair get. A failure keeps its seed, which chooses its faults.
@@ -158,16 +130,16 @@ impl Pairs<'_> {
         let change = match signature {
             None => Some(Flag::new("seed", self.setup.sides[1].seed.wrapping_add(number))),
             // Another violation must not end a run before the wanted one can show.
-            Some(wanted) => {
-                violations.iter().any(|one| one.signature != *wanted).then(|| Flag::new(KEEP_GOING, "on"))
+            Some(_) => {
+                violations.iter().any(|one| one.role != Role::Failure).then(|| Flag::new(KEEP_GOING, "on"))
             }
         };
         change.into_iter().chain([Flag::new("store", self.setup.folder.display())]).collect()
     }
 
-    /// `None` if the run proves nothing.
-    fn run(&self, side: Side, number: u64, changes: &[Flag]) -> Result<Option<Outcome>, Error> {
-        let Setup { sides, folder: store, keeps_runs, .. } = self.setup;
+    /// `None` if we have stopped the run.
+    fn run(&self, side: Side, number: u64, changes: &[Flag]) -> Result<Option<Observation>, Error> {
+        let Setup { sides, question, folder: store, keeps_runs, .. } = self.setup;
         // The history is read after the run.
         let run = changed(
             &sides[side as usize],
@@ -181,29 +153,33 @@ impl Pairs<'_> {
         };
         let (results, _) = process.run_until(&|| self.must_stop())?;
         let _ = fs::remove_file(&process.log);
+        let is_stopped = self.must_stop();
         let results = match results {
             Ok(results) => results,
+            Err(_) if is_stopped => return Ok(None),
             Err(message) => {
-                self.note_obstacle(side, message);
-                return Ok(None);
+                let seen = Observation { obstacle: Some(message), ..Observation::default() };
+                self.comparison().note_obstacle(side, &seen);
+                return Ok(Some(seen));
             }
         };
         let folder = RunFolder::open(store.join(&results.name).join(&results.run))?;
         let faults = folder.faults()?;
-        let (mut symptoms, entry) =
-            (Symptom::all(&results, &faults), Entry::of(0, String::new(), &results, &faults));
-        if side == Side::New && entry.is_overloaded && self.setup.runner.jobs > 1 {
-            quiet::doubt_time_limits(&results, &mut symptoms);
-        }
-        let outcome = self.judge(&run, &results, &symptoms, &folder)?;
-        self.gate.note(entry.is_overloaded && outcome.is_none());
-        // The next runs go on after such a violation.
-        let has_ended_early = results.verdict == Verdict::Invalid
-            && run.oracles().keep_going != Some(true)
-            && symptoms.iter().any(|one| !one.is_starved);
-        let is_first_obstacle =
-            outcome.is_none() && !has_ended_early && self.note_obstacle(side, entry.sentence);
-        let is_example = self.note_violations(side, symptoms, &results) || is_first_obstacle;
+        let Entry { is_overloaded, sentence, .. } = Entry::of(0, String::new(), &results, &faults);
+        let was_crowded = is_overloaded && self.setup.runner.jobs > 1;
+        let ended = Run {
+            side,
+            arguments: &run,
+            results: &results,
+            faults: &faults,
+            sentence: &sentence,
+            was_crowded,
+            is_stopped,
+        };
+        let seen = question.observe(&ended, &folder)?;
+        self.gate.note(is_overloaded && !seen.has_failed() && seen.obstacle.is_some());
+        let is_first_obstacle = !is_stopped && self.comparison().note_obstacle(side, &seen);
+        let is_example = self.comparison().note_violations(&seen) || is_first_obstacle;
         match (keeps_runs, is_example) {
             (true, _) if results.verdict == Verdict::Valid => {
                 retention::apply(&Store::open(store)?, &folder, side.name(), sides[1].keep)?;
@@ -212,72 +188,6 @@ impl Pairs<'_> {
             (false, true) => retention::delete_node_data(&folder)?,
             (false, false) => fs::remove_dir_all(folder.path()).map_err(unwritable(folder.path()))?,
         }
-        Ok(outcome)
-    }
-
-    fn judge(
-        &self,
-        run: &RunArguments,
-        results: &Results,
-        symptoms: &[Symptom],
-        folder: &RunFolder,
-    ) -> Result<Option<Outcome>, Error> {
-        let went_on = results.verdict == Verdict::Invalid
-            && run.oracles().keep_going == Some(true)
-            && !results.checkers.contains_key(INTERRUPTION);
-        let Some(wanted) = self.comparison().signature.clone() else {
-            let samples = || {
-                Ok(Outcome {
-                    has_failed: false,
-                    samples: Samples::of(results, &read_history(&folder.path().join("history.jsonl"))?),
-                })
-            };
-            return (results.verdict == Verdict::Valid || went_on && results.throughput > 0.0)
-                .then(samples)
-                .transpose();
-        };
-        let has_failed = symptoms.iter().any(|one| one.signature == wanted && !one.is_starved);
-        // A cluster that has crashed or stalled for another reason may never have come to the failure.
-        let hides_it = |one: &Symptom| {
-            one.signature == wanted
-                || [Kind::Start, Kind::Crash, Kind::Liveness].iter().any(|&kind| one.is(kind))
-        };
-        let has_passed = results.verdict == Verdict::Valid || went_on && !symptoms.iter().any(hides_it);
-        Ok((has_failed || has_passed).then(|| Outcome { has_failed, samples: Samples::default() }))
-    }
-
-    /// Returns whether it is the first one of this build. A run that we have stopped has none.
-    fn note_obstacle(&self, side: Side, sentence: String) -> bool {
-        if self.must_stop() {
-            return false;
-        }
-        let mut comparison = self.comparison();
-        let build = comparison.build(side);
-        build.inconclusive += 1;
-        build.obstacle.get_or_insert(sentence);
-        build.inconclusive == 1
-    }
-
-    /// Returns whether one of them is new for this build.
-    fn note_violations(&self, side: Side, symptoms: Vec<Symptom>, results: &Results) -> bool {
-        let all = &mut self.comparison().violations;
-        let known = all.len();
-        for Symptom { signature, sentence, is_starved, .. } in symptoms {
-            match all
-                .iter_mut()
-                .find(|one| (one.side, &one.signature, one.is_starved) == (side, &signature, is_starved))
-            {
-                Some(one) => one.runs += 1,
-                None => all.push(Sighting {
-                    side,
-                    signature,
-                    sentence,
-                    is_starved,
-                    runs: 1,
-                    example: format!("{}/{}", results.name, results.run),
-                }),
-            }
-        }
-        all.len() > known
+        Ok((!is_stopped || side == Side::New && seen.has_failed()).then_some(seen))
     }
 }

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::comparison::Repeats;
+use rafture_reports::comparison::{Reference, Repeats, Service};
+use rafture_reports::results::findings::Proof;
 use rafture_workloads::systems::Leadership;
 use rafture_workloads::systems::guarantees::Guarantees;
 
@@ -14,6 +15,7 @@ use crate::batch::campaign::{campaign_file, night_of};
 use crate::batch::journal::{read_json, write_json};
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
+use crate::run::history::read_history;
 use crate::run::{KEEP_GOING, Plan, RunArguments, SCHEDULE_FILE, SHRUNK_FILE};
 
 /// In the folder of a failed run: how often each recipe has repeated its failure.
@@ -31,6 +33,11 @@ const REST_MS: u128 = 300;
 /// The failure of a stored run.
 pub(super) struct Failure {
     pub(super) signature: String,
+    /// The checker that has found it.
+    pub(super) check: String,
+    /// Whether release 0.4.0 or an earlier one has named it. Today it may have another signature.
+    pub(super) has_earlier_name: bool,
+    pub(super) reference: Reference,
     pub(super) recipe: RunArguments,
     /// How often the recipe has failed on builds with the bug.
     pub(super) known: Repeats,
@@ -42,9 +49,9 @@ impl Failure {
     pub(super) fn read(run: &Path, signature: Option<&str>, typed: &[Flag]) -> Result<Failure, Error> {
         let folder = RunFolder::open(run)?;
         let (path, results) = (folder.path(), folder.results()?);
-        let all = Vec::from_iter(
-            Symptom::all(&results, &folder.faults()?).into_iter().map(|symptom| symptom.signature),
-        );
+        let faults = folder.faults()?;
+        let symptoms = Symptom::all(&results, &faults);
+        let all = Vec::from_iter(symptoms.iter().map(|symptom| symptom.signature.clone()));
         let (shown, verdict) = (run.display(), results.verdict);
         require(
             !all.is_empty(),
@@ -53,10 +60,15 @@ impl Failure {
             ),
         )?;
         let signature = signature.unwrap_or(&all[0]).to_owned();
-        require(
-            all.contains(&signature),
-            &format!("the run `{shown}` has no `{signature}` (hint: it has {})", all.join(", ")),
-        )?;
+        let Some(Symptom { check, .. }) = symptoms.into_iter().find(|one| one.signature == signature) else {
+            let message = format!("the run `{shown}` has no `{signature}` (hint: it has {})", all.join(", "));
+            return Err(Error::Argument(message));
+        };
+        let has_earlier_name = Proof::of(&results).work.is_none();
+        // The history only adds to what is known of the old build, and it may have been deleted.
+        let service = read_history(&path.join("history.jsonl")).map(|history| Service::of(&history, &faults));
+        let reference =
+            Reference { signatures: all.iter().cloned().collect(), service: service.unwrap_or_default() };
 
         let own: RunArguments = read_json(&path.join("plan.json"))?;
         let shrunk = night_of(path, &results)
@@ -88,7 +100,15 @@ impl Failure {
             kernel: None,
             ..recipe
         };
-        let mut failure = Failure { signature, recipe, known, file: path.join(REPEATS_FILE) };
+        let mut failure = Failure {
+            signature,
+            check,
+            has_earlier_name,
+            reference,
+            recipe,
+            known,
+            file: path.join(REPEATS_FILE),
+        };
         let usual_key = failure.key();
         failure.recipe = changed(&failure.recipe, typed)?;
         let of_night = (failure.key() == usual_key).then_some(known);
