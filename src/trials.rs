@@ -4,7 +4,18 @@
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Trials {
     pub(crate) failed: u32,
+    /// Those that have failed or passed.
     pub(crate) tries: u32,
+    pub(crate) futile: u32,
+}
+
+/// What one trial has shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Failed,
+    Passed,
+    /// It proves nothing. It takes the place of a trial, and counts in no rate.
+    Futile,
 }
 
 /// What the trials of one run must show.
@@ -20,26 +31,34 @@ pub(crate) enum Goal {
 pub(crate) const REPEATS: u32 = 3;
 
 impl Trials {
-    /// Makes trials until the goal is reached. A trial says whether it had the failure, or `None` if no more runs can be made.
+    /// Makes trials until the goal is reached. A trial returns `None` if no more runs can be made.
     /// Returns whether one has failed so far, or `None` if they were cut short.
     pub(crate) fn repeat<E>(
         &mut self,
         goal: Goal,
-        mut trial: impl FnMut() -> Result<Option<bool>, E>,
+        mut trial: impl FnMut() -> Result<Option<Outcome>, E>,
     ) -> Result<Option<bool>, E> {
         while !self.has_reached(goal) {
-            let Some(has_failed) = trial()? else { return Ok(None) };
-            self.tries += 1;
-            self.failed += u32::from(has_failed);
+            match trial()? {
+                None => return Ok(None),
+                Some(Outcome::Failed) => (self.failed, self.tries) = (self.failed + 1, self.tries + 1),
+                Some(Outcome::Passed) => self.tries += 1,
+                Some(Outcome::Futile) => self.futile += 1,
+            }
         }
         Ok(Some(self.failed > 0))
     }
 
+    /// All that were made.
+    pub(crate) fn runs(self) -> u32 {
+        self.tries + self.futile
+    }
+
     fn has_reached(self, goal: Goal) -> bool {
         match goal {
-            Goal::Failure(most) => self.failed > 0 || self.tries >= most,
+            Goal::Failure(most) => self.failed > 0 || self.runs() >= most,
             Goal::Rate(most) => {
-                self.tries >= if (1..REPEATS).contains(&self.failed) { most } else { REPEATS }
+                self.runs() >= if (1..REPEATS).contains(&self.failed) { most } else { REPEATS }
             }
         }
     }
@@ -57,11 +76,18 @@ mod tests {
             (Goal::Failure(3), "..", None, 0, 2),
             (Goal::Rate(7), "x.x.xxx", Some(true), 3, 5),
             (Goal::Rate(4), "x......", Some(true), 1, 4),
+            (Goal::Failure(3), "?.?x", Some(false), 0, 1),
+            (Goal::Rate(4), "x?x?x", Some(true), 2, 2),
             (Goal::Rate(7), "...x", Some(false), 0, 3),
         ] {
             let (mut trials, mut rest) = (Trials::default(), outcomes.chars());
-            let ended = trials.repeat(goal, || Ok::<_, ()>(rest.next().map(|one| one == 'x')));
-            assert_eq!((ended, trials), (Ok(answer), Trials { failed, tries }), "{outcomes}");
+            let outcome = |letter| match letter {
+                'x' => Outcome::Failed,
+                '.' => Outcome::Passed,
+                _ => Outcome::Futile,
+            };
+            let ended = trials.repeat(goal, || Ok::<_, ()>(rest.next().map(outcome)));
+            assert_eq!((ended, trials.failed, trials.tries), (Ok(answer), failed, tries), "{outcomes}");
         }
     }
 }

@@ -13,6 +13,7 @@ use rafture_nemesis::schedule::reduce::{cut_short, reduce};
 use rafture_nemesis::schedule::window::latest_ms;
 use rafture_nemesis::schedule::{Schedule, record};
 use rafture_reports::RunFolder;
+use rafture_reports::campaign::verdict::is_conclusive;
 use rafture_reports::results::Results;
 use rafture_reports::results::details::Details;
 use serde::Serialize;
@@ -24,7 +25,7 @@ use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::interrupt;
 use crate::run::{self, Finished, Plan, RunArguments, SHRUNK_FILE, flags};
-use crate::trials::{Goal, REPEATS, Trials};
+use crate::trials::{Goal, Outcome, REPEATS, Trials};
 
 /// How often the whole schedule is tried at least, before the failure counts as not repeatable.
 const FIRST_TRIES: u32 = 5;
@@ -64,6 +65,8 @@ struct Search<'a> {
     stop: watch::Receiver<bool>,
     began: Instant,
     runs: u32,
+    /// Those of them that have proved nothing.
+    futile_runs: u32,
     /// Other failures that the same checkers found.
     related: Vec<Failure>,
     /// The number of runs that had only these.
@@ -114,6 +117,7 @@ pub(crate) fn shrink(
         stop: stop()?,
         began: Instant::now(),
         runs: 0,
+        futile_runs: 0,
         related: Vec::new(),
         related_runs: 0,
         best: Tally::default(),
@@ -229,7 +233,11 @@ impl Search<'_> {
         if related.is_empty() || self.error.is_some() {
             return false;
         }
-        let trials = Trials { failed: self.related_runs, tries: self.runs };
+        let trials = Trials {
+            failed: self.related_runs,
+            tries: self.runs - self.futile_runs,
+            futile: self.futile_runs,
+        };
         self.best = Tally { trials, related: 0, disturb: self.disturb() };
         let before = self.describe_failures();
         self.failures.extend(related);
@@ -253,8 +261,8 @@ impl Search<'_> {
         self.plan.arguments.exact.then_some(u64::from(self.runs))
     }
 
-    /// Makes one run. Returns whether it had one of the failures, or `None` when no more runs can be made.
-    fn run(&mut self, schedule: &Schedule, prefix: &str) -> Result<Option<bool>, Error> {
+    /// Makes one run. Returns `None` when no more runs can be made.
+    fn run(&mut self, schedule: &Schedule, prefix: &str) -> Result<Option<Outcome>, Error> {
         let is_over = self.runs == self.arguments.runs
             || self.began.elapsed() >= self.arguments.time_limit.0
             || *self.stop.borrow()
@@ -282,8 +290,14 @@ impl Search<'_> {
             (false, None) => results.verdict.to_string(),
         };
         tracing::info!("run {}: {prefix}{} faults: {outcome}", self.runs, schedule.faults.len());
+        let outcome = match has_failed {
+            true => Outcome::Failed,
+            false if is_conclusive(results.verdict) => Outcome::Passed,
+            false => Outcome::Futile,
+        };
+        self.futile_runs += u32::from(outcome == Outcome::Futile);
         // A run that was stopped early had no time to fail.
-        Ok((has_failed || !*self.stop.borrow()).then_some(has_failed))
+        Ok((has_failed || !*self.stop.borrow()).then_some(outcome))
     }
 
     fn plan_for(&self, schedule: &Schedule) -> Plan {
@@ -303,7 +317,7 @@ impl Search<'_> {
     fn print_schedule(&self, folder: &RunFolder, best: &Schedule) -> Result<Verdict, Error> {
         let path = folder.path().join(SHRUNK_FILE);
         let path = relative(&path);
-        let Tally { trials: Trials { failed: failures, tries }, related, disturb } = self.best;
+        let Tally { trials: Trials { failed: failures, tries, .. }, related, disturb } = self.best;
         let arguments = RunArguments { disturb, ..self.plan.arguments.with_schedule(path) };
         let (file, command) = (path.display(), flags::command_line(&arguments));
         let (before, left) = (self.plan.schedule.faults.len(), best.faults.len());
@@ -347,9 +361,10 @@ impl Search<'_> {
 
     fn print_not_repeatable(&self) {
         let (runs, seconds) = (self.runs, self.began.elapsed().as_secs_f64());
+        let tries = runs - self.futile_runs;
         if self.arguments.json {
             let (verdict, failures) = (Verdict::Unknown, &self.failures);
-            let object = json!({ "verdict": verdict, "failures": failures, "failed": 0, "tries": runs, "runs": runs, "seconds": seconds });
+            let object = json!({ "verdict": verdict, "failures": failures, "failed": 0, "tries": tries, "runs": runs, "seconds": seconds });
             println!("{object}");
             return;
         }
@@ -357,8 +372,13 @@ impl Search<'_> {
             true => "`rafture replay` repeats the whole run",
             false => "more `--tries`, or shrink a run with a higher `--concurrency`",
         };
+        let futile = if tries < runs {
+            format!(", but {} of them proved nothing", runs - tries)
+        } else {
+            String::new()
+        };
         println!(
-            "unknown: the failure ({}) did not come again in {runs} runs of the same schedule (hint: {hint})",
+            "unknown: the failure ({}) did not come again in {runs} runs of the same schedule{futile} (hint: {hint})",
             self.describe_failures()
         );
     }

@@ -212,6 +212,15 @@ fn shards_are_merged_into_one_night() {
     let again = merge();
     assert!(!part.exists(), "the rest of a killed merge is deleted");
     assert!(again.out.starts_with("0 runs copied, 3 were there already"), "{}", again.out);
+
+    // The canary of one shard does not answer for another.
+    let (answer, aside) =
+        (stores[1].join("night/nights/tonight/canaries.json"), campaign.folder.path().join("aside"));
+    fs::rename(&answer, &aside).expect("a file");
+    let lacking = merge();
+    assert!(lacking.code == 3 && lacking.out.contains("lack it: 2/2"), "{}", lacking.out);
+    fs::rename(&aside, &answer).expect("a file");
+    assert_eq!(merge().code, 0);
 }
 
 #[test]
@@ -243,4 +252,65 @@ fn each_combination_gets_a_run_before_any_gets_its_second() {
     let (ended, _) = TestCampaign::new(file).run("");
     let place = |title: &str| ended.err.find(title).unwrap_or_else(|| panic!("{title}: {}", ended.err));
     assert!(["3 · run 1", "5 · run 1", "3 · run 2", "5 · run 2"].map(place).is_sorted(), "{}", ended.err);
+}
+
+/// One short run of one node.
+const BRIEF: &str =
+    "[run]\nfaults = 'none'\ntime-limit = '1s'\nrecovery-time = '100ms'\nrate = 100\nnodes = 1\n";
+
+#[test]
+fn a_night_whose_canary_is_turned_off_is_valid_and_says_so() {
+    let campaign = TestCampaign::new(&format!("name = 'night'\ncanary = false\n{BRIEF}"));
+    let known = campaign.folder.path().join("known.txt");
+    fs::write(&known, "history/lost-update # long ago").expect("a file");
+    let (ended, results) = campaign.run(&format!("--known {}", known.display()));
+    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    assert_eq!(results["night"]["canaries"], Value::Array(Vec::new()));
+    assert_eq!(results["unmatched"][0]["signature"], "history/lost-update", "{results}");
+    let page = Path::new(results["folder"].as_str().expect("a folder")).join("night.html");
+    let page = fs::read_to_string(page).expect("a page");
+    let first_screen = page.split_once("What to do now").expect("an overview").0;
+    assert!(first_screen.contains("turns it off") && first_screen.contains("history/lost-update"));
+    assert_eq!(end(&mut TestCampaign::new("name = 'night'\ncanary = true").command("")).code, 254);
+}
+
+#[test]
+fn accept_warns_of_a_name_that_cannot_exist_and_adds_the_line() {
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::write(folder.path().join("mine.toml"), "[faults.seal]").expect("a file");
+    for (line, right) in [
+        ("history/lost-write --with powerloss", Some("`power-loss`")),
+        ("history/lost-writes", Some("`history/lost-write`")),
+        ("history/lost-write --with power-loss --with seal", None),
+    ] {
+        let ended = end(rafture(&format!("campaign accept {line} --reason later")).current_dir(&folder));
+        assert!(ended.code == 0 && ended.out.contains("added"), "{}{}", ended.out, ended.err);
+        assert!(
+            right.map_or(ended.err.is_empty(), |right| ended.err.contains(right)),
+            "{line}: {}",
+            ended.err
+        );
+    }
+}
+
+/// The checkers name most anomalies where they find them. A name that `accept` lacks would get a false warning.
+#[test]
+fn accept_knows_each_anomaly_in_the_source_of_the_checkers() {
+    let known = rafture_reports::campaign::names::fixed();
+    for (file, pattern) in [
+        ("integrity/findings.rs", r#"Anomaly::\w+ => "(.+)""#),
+        ("revisions/findings.rs", r#"Anomaly::\w+ => "(.+)""#),
+        ("transactions/anomaly.rs", r#"\("([^"]+)", "[^"]+", \w+\)"#),
+        ("linearizability/explain/mod.rs", r"(?m)^//! \|.*\| `([^`]+)`.*\|"),
+        ("sessions/explain.rs", r"(?m)^//! \| `([^`]+)`"),
+    ] {
+        let source =
+            fs::read_to_string(format!("{}/checker/src/{file}", env!("CARGO_MANIFEST_DIR"))).expect(file);
+        let pattern = regex::Regex::new(pattern).expect("a pattern");
+        let names = Vec::from_iter(pattern.captures_iter(&source).map(|found| found[1].to_lowercase()));
+        assert!(names.len() >= 10, "{file}: {names:?}");
+        for name in names {
+            assert!(known.contains(&format!("history/{}", name.replace([' ', '_'], "-"))), "{name}");
+        }
+    }
 }

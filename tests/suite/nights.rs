@@ -200,6 +200,7 @@ fn a_night_keeps_the_history_that_its_checker_could_not_decide() {
     fs::write(folder.path().join("night.toml"), file).expect("a file");
     let night = end(rafture("campaign night.toml --time-budget 1s").current_dir(folder.path()));
     assert!(night.out.contains("1 run: 1 unknown"), "{}{}", night.err, night.out);
+    assert!(night.out.contains("canary gave no answer"), "{}", night.out);
     let again = end(rafture("check runs/n/latest/history.jsonl").current_dir(folder.path()));
     assert_eq!(again.code, 0, "{}{}", again.err, again.out);
 }

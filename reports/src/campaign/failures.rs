@@ -69,7 +69,7 @@ pub struct Failure {
     pub(super) sentence: String,
     /// Why it is accepted.
     reason: Option<String>,
-    /// What to change, if a signature of release 0.3.0 accepts it.
+    /// What to change, if a line has the signature that an earlier release gave it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
     /// The command that asks whether another build has it.
@@ -129,16 +129,40 @@ impl Accepted {
         find(signature).or_else(|| earlier.iter().find_map(|signature| find(signature)))
     }
 
+    /// Whether it accepts a violation in one of these runs, also if an earlier line does.
+    pub(super) fn matches_any(&self, entries: &[StoredEntry]) -> bool {
+        let alone = std::slice::from_ref(self);
+        entries.iter().any(|run| run.facts.failures(alone).any(|(_, line)| line.is_some()))
+    }
+
+    /// The line without its reason.
+    pub(super) fn head(&self) -> String {
+        let with = Vec::from_iter(self.with.iter().map(String::as_str)).join(" ");
+        if with.is_empty() { self.signature.clone() } else { format!("{} with {with}", self.signature) }
+    }
+
+    /// The whole line with another signature.
+    fn renamed(&self, signature: &str) -> String {
+        format!("{}  # {}", Accepted { signature: signature.into(), ..self.clone() }.head(), self.reason)
+    }
+
     fn warning(&self, signature: &str) -> Option<String> {
-        let Accepted { signature: old, with, reason } = self;
-        let with = if with.is_empty() {
-            String::new()
-        } else {
-            with.iter().fold(" with".to_owned(), |all, one| all + " " + one)
-        };
+        let (old, line) = (&self.signature, self.renamed(signature));
         (old != signature).then(|| {
-            format!("`{old}` is a signature of release 0.3.0, and can accept several bugs (hint: write `{signature}{with}  # {reason}`)")
+            format!(
+                "`{old}` is a signature of release 0.3.0, and can accept several bugs (hint: write `{line}`)"
+            )
         })
+    }
+
+    /// The warning for an open failure that one of these lines has accepted under a wrong signature.
+    fn correction(all: &[Accepted], symptom: &Symptom, run: &Example) -> Option<String> {
+        let old = &all[Accepted::find(all, symptom.corrected.as_ref()?, &[], &run.features)?];
+        let (new, head) = (&symptom.signature, old.head());
+        Some(format!(
+            "the line `{head}` no longer accepts `{new}`, to which release 0.4.0 gave that signature wrongly (hint: if it is the bug that you know, add `{}`)",
+            old.renamed(new)
+        ))
     }
 }
 
@@ -248,7 +272,12 @@ pub(super) fn sum_up(
             system: system.clone(),
             sentence: symptom.sentence.clone(),
             reason: line.map(|line| accepted[line].reason.clone()),
-            warning: line.and_then(|line| accepted[line].warning(&signature)),
+            warning: match line {
+                Some(line) => accepted[line].warning(&signature),
+                None => runs.iter().find_map(|(run, symptom, _)| {
+                    Accepted::correction(accepted, symptom, &run.facts.example)
+                }),
+            },
             compare: None,
             shrunk: shrunk.clone(),
             needs_power_loss: shrunk.as_ref().is_some_and(|shrunk| shrunk.needs_power_loss)
@@ -256,7 +285,7 @@ pub(super) fn sum_up(
             cells: runs.iter().map(|(run, ..)| run.entry.cell).collect(),
         });
         let same = old.filter(|old| old.example.is_repeated_by(&example));
-        let of_runs = repeats_among(entries, &signature, &example);
+        let of_runs = repeats_among(entries, accepted, &signature, &example);
         let repeats = match (tonight, same) {
             (Some(shrunk), _) => shrunk.repeats(),
             (None, Some(old)) => {
@@ -277,7 +306,7 @@ pub(super) fn sum_up(
         });
     }
     for old in earlier.into_values().filter(|old| old.nights_without < NIGHTS_MAX) {
-        let Repeats { failed, runs } = repeats_among(entries, &old.signature, &old.example);
+        let Repeats { failed, runs } = repeats_among(entries, accepted, &old.signature, &old.example);
         let (passed, passed_since) = ((runs - failed) as usize, old.passed_since + runs - failed);
         memory.push(Remembered {
             nights_without: old.nights_without + 1,
@@ -290,13 +319,19 @@ pub(super) fn sum_up(
     (failures, memory)
 }
 
-/// The runs that repeat the example, and either have this failure or are valid.
-fn repeats_among(entries: &[StoredEntry], signature: &str, example: &Example) -> Repeats {
+/// The runs that repeat the example, and either have this failure or are valid without their accepted violations.
+fn repeats_among(
+    entries: &[StoredEntry],
+    accepted: &[Accepted],
+    signature: &str,
+    example: &Example,
+) -> Repeats {
     let mut all = Repeats::default();
     for run in entries.iter().filter(|run| example.is_repeated_by(&run.facts.example)) {
-        let has_failed = run.facts.symptoms.iter().any(|one| one.signature == signature && !one.is_starved);
-        if has_failed || run.entry.verdict == Verdict::Valid {
-            all.count(has_failed);
+        match run.facts.symptoms.iter().find(|one| one.signature == signature) {
+            Some(symptom) if !symptom.is_starved => all.count(true),
+            None if run.verdict(accepted) == Verdict::Valid => all.count(false),
+            _ => {}
         }
     }
     all
@@ -308,7 +343,7 @@ mod tests {
     use super::*;
     use crate::sample;
 
-    /// Each run is its verdict or its signatures with `+` between them, and then its features. `<` adds an earlier signature.
+    /// Each run is its verdict or its signatures with `+` between them, and then its features. `<` adds an earlier signature, `>` a corrected one.
     /// `?` marks a starved symptom, and `!` one whose run has passed alone.
     fn night(runs: &[&str], setup: Setup, before: Option<&StoredNight>) -> StoredNight {
         let run = |(cell, text): (usize, &&str)| {
@@ -320,9 +355,11 @@ mod tests {
                 None,
             );
             let symptom = |text: &str| {
+                let (text, corrected) =
+                    text.split_once('>').map_or((text, None), |(new, old)| (new, Some(old.into())));
                 let mut names = text.trim_end_matches(['?', '!']).split('<').map(str::to_owned);
                 let (signature, is_starved) = (names.next().expect("a name"), text.ends_with(['?', '!']));
-                Symptom { signature, earlier: names.collect(), is_starved, ..Symptom::default() }
+                Symptom { signature, earlier: names.collect(), is_starved, corrected, ..Symptom::default() }
             };
             run.facts
                 .symptoms
@@ -391,6 +428,36 @@ mod tests {
         assert_eq!((today.failures[0].status, today.remembered.len()), (Status::Seen, 1));
         let today = night(&["crash/new<crash/old"], accepting("crash/old"), Some(&before));
         assert!(today.verdict() == Verdict::Valid && today.terminal().contains("write `crash/new  # why`"));
+    }
+
+    #[test]
+    fn a_line_that_matches_nothing_is_named() {
+        let mut setup = accepting("a/gone");
+        setup.accepted.extend([accepting("a/known").accepted, accepting("a/known").accepted].concat());
+        setup.accepted.push(Accepted { with: ["pause".into()].into(), ..setup.accepted[1].clone() });
+        let today = night(&["a/known kill"], setup, None);
+        assert_eq!(
+            Vec::from_iter(today.unmatched.iter().map(Accepted::head)),
+            ["a/gone", "a/known with pause"]
+        );
+        for text in [today.terminal(), today.markdown(), today.html(&str::to_owned)] {
+            assert!(text.contains("matched nothing") && text.contains("a/gone"), "{text}");
+        }
+        assert!(!night(&["a/known"], accepting("a/known"), None).terminal().contains("matched nothing"));
+    }
+
+    #[test]
+    fn a_line_with_a_corrected_signature_no_longer_accepts_and_the_night_prints_the_new_one() {
+        let today = night(&["a/lost>a/stale kill"], accepting("a/stale"), None);
+        assert_eq!(today.verdict(), Verdict::Invalid);
+        let text = today.terminal();
+        assert!(
+            text.contains("`a/stale` no longer accepts") && text.contains("add `a/lost  # why`"),
+            "{text}"
+        );
+        for other in [accepting("a/other"), accepting("a/lost")] {
+            assert!(!night(&["a/lost>a/stale kill"], other, None).terminal().contains("no longer"));
+        }
     }
 
     #[test]

@@ -8,9 +8,15 @@ pub mod coverage;
 #[doc(hidden)]
 pub mod earlier;
 #[doc(hidden)]
+pub mod earlier_wording;
+#[doc(hidden)]
 pub mod failures;
+#[doc(hidden)]
+pub mod names;
 mod overview;
 mod page;
+#[cfg(test)]
+mod properties;
 #[doc(hidden)]
 pub mod signature;
 mod stored;
@@ -28,6 +34,7 @@ use crate::fault::FaultSpan;
 use crate::measure;
 use crate::results::{OutageQuantiles, Results};
 use crate::wording;
+use earlier_wording::error_name;
 use failures::Status;
 
 pub use page::html;
@@ -146,6 +153,7 @@ pub struct Figures {
 pub(crate) struct Group<'a> {
     pub(crate) title: String,
     pub(crate) entries: Vec<&'a Entry>,
+    pub(crate) verdict: Verdict,
     pub(crate) status: Option<Status>,
     /// Otherwise these runs prove nothing.
     pub(crate) is_failure: bool,
@@ -184,7 +192,7 @@ impl Entry {
         command: String,
         seconds: f64,
     ) -> Entry {
-        let (anomaly, fault) = (without_numbers(&message), String::new());
+        let (anomaly, fault) = (error_name(&message), String::new());
         let cause = Cause { system: system.into(), oracle: Verdict::Harness.to_string(), anomaly, fault };
         Entry {
             cell,
@@ -208,18 +216,10 @@ impl Entry {
         self.verdict == Verdict::Valid && !self.is_overloaded && self.driven_s > 0.0
     }
 
-    /// Whether the run says something about the system.
+    /// Whether the run says something about the system, if none of its violations is accepted.
     #[doc(hidden)]
     pub fn is_conclusive(&self) -> bool {
-        matches!(self.verdict, Verdict::Valid | Verdict::Invalid)
-    }
-
-    /// What the runs have in common that prove nothing for one reason. A [`Cause`] is too short to tell two failed starts apart.
-    #[doc(hidden)]
-    pub fn obstacle(&self) -> Option<String> {
-        const WORDS_MAX: usize = 24;
-        let words = self.sentence.split_whitespace().filter(|word| !word.contains(char::is_numeric));
-        (!self.is_conclusive()).then(|| words.take(WORDS_MAX).collect())
+        verdict::is_conclusive(self.verdict)
     }
 
     /// Whether the run counts as a failure.
@@ -251,7 +251,7 @@ fn violation(results: &Results) -> (String, String, Option<u64>) {
         return (oracle.into(), failure.anomaly.clone(), ends.max());
     }
     if results.verdict == Verdict::Harness {
-        return (results.verdict.to_string(), without_numbers(&wording::verdict_sentence(results)), None);
+        return (results.verdict.to_string(), error_name(&wording::verdict_sentence(results)), None);
     }
     let worst = results.checkers.iter().find(|(_, checker)| checker.verdict == results.verdict);
     let Some((oracle, checker)) = worst else {
@@ -260,13 +260,6 @@ fn violation(results: &Results) -> (String, String, Option<u64>) {
     let name = checker.typed().broken_rules().next().and_then(|rule| rule.name);
     // A sentence without a name has numbers that differ from run to run, so the checker alone identifies the cause.
     (oracle.clone(), name.unwrap_or_default(), None)
-}
-
-/// The start of an error message. Its numbers differ from run to run, but the rest identifies the cause.
-fn without_numbers(message: &str) -> String {
-    // Stored nights have the wording of 0.1.0. With another one, a known cause would be reported as new.
-    let message = message.replace("exited unexpectedly", "ended by itself");
-    message.chars().filter(|c| !c.is_ascii_digit()).take(80).collect()
 }
 
 impl std::fmt::Display for Cause {
@@ -293,7 +286,7 @@ impl Night {
         let mut groups: BTreeMap<_, Vec<&Entry>> = BTreeMap::new();
         for entry in self.entries.iter().filter(|entry| is_wanted(entry)) {
             if let Some(cause) = &entry.cause {
-                groups.entry((cause, entry.obstacle())).or_default().push(entry);
+                groups.entry((cause, entry.verdict)).or_default().push(entry);
             }
         }
         let status = |cause: &Cause| {
@@ -307,6 +300,7 @@ impl Night {
                     Verdict::Harness => format!("the test did not work ({})", cause.system),
                     _ => cause.to_string(),
                 },
+                verdict: entries[0].verdict,
                 is_failure: entries[0].is_conclusive(),
                 status: status(cause),
                 sentence: &entries[0].sentence,
@@ -315,10 +309,8 @@ impl Night {
                 entries,
             })
             .collect();
-        groups.order_by_key(|group| {
-            let worst = Verdict::worst(group.entries.iter().map(|entry| entry.verdict));
-            (std::cmp::Reverse(worst), std::cmp::Reverse(group.entries.len()))
-        });
+        groups
+            .order_by_key(|group| (std::cmp::Reverse(group.verdict), std::cmp::Reverse(group.entries.len())));
         groups
     }
 
@@ -556,11 +548,5 @@ mod tests {
         assert!(!outside.contains("<img"), "{outside}");
         let fences = text.lines().filter(|line| line.trim_start().starts_with("```")).count();
         assert_eq!(fences, 2, "{text}");
-    }
-
-    #[test]
-    fn the_cause_of_an_unexpected_exit_has_its_released_spelling() {
-        let cause = without_numbers("n1 exited unexpectedly with exit code 7");
-        assert_eq!(cause, "n ended by itself with exit code ");
     }
 }

@@ -2,12 +2,13 @@
 
 use rafture_checker::verdict::Verdict;
 
+use super::StoredNight;
 use super::failures::Status;
 use super::verdict::brief;
-use super::{Entry, StoredNight};
-use crate::wording::counted;
+use crate::wording::{capitalized, counted};
 
 pub(super) const UNTESTED: &str = "What could not be tested";
+pub(super) const LINES: &str = "Known failures";
 pub(super) const ADVICE: &str = "What to do now";
 /// The most causes of inconclusive runs that the overview names.
 const CAUSES_MAX: usize = 2;
@@ -37,7 +38,8 @@ impl StoredNight {
         });
         all.extend(groups.iter().take(CAUSES_MAX).map(|group| {
             let runs = counted(group.entries.len() as u64, "run");
-            format!("{runs} proved nothing. {}", brief(group.sentence))
+            let example = if group.entries.len() > 1 { " The first:" } else { "" };
+            format!("{runs} proved nothing.{example} {}", brief(group.sentence))
         }));
         let others: u64 = groups.iter().skip(CAUSES_MAX).map(|group| group.entries.len() as u64).sum();
         all.extend(
@@ -45,6 +47,21 @@ impl StoredNight {
                 .then(|| format!("{} proved nothing for other reasons.", counted(others, "more run"))),
         );
         all
+    }
+
+    /// One sentence for each thing that has changed about the lines of the known failures.
+    pub(super) fn about_lines(&self) -> Vec<String> {
+        let open = self.failures.iter().filter(|failure| failure.status != Status::Accepted);
+        let corrections = open.filter_map(|failure| failure.warning.as_deref().map(capitalized));
+        let heads = Vec::from_iter(self.unmatched.iter().map(|line| format!("`{}`", line.head())));
+        let unmatched = (!heads.is_empty()).then(|| {
+            format!(
+                "{} of the known failures matched nothing: {}.",
+                counted(heads.len() as u64, "line"),
+                heads.join(", ")
+            )
+        });
+        corrections.chain(unmatched).collect()
     }
 
     /// What the user should do, the most urgent first. Each sentence comes with a command, which may be empty.
@@ -63,7 +80,7 @@ impl StoredNight {
         } else if !matches!(verdict, Verdict::Valid | Verdict::Invalid)
             && self.gaps.iter().all(|gap| gap.verdict != verdict)
         {
-            all.push(match self.night.entries.iter().all(Entry::is_conclusive) {
+            all.push(match self.groups().iter().all(|group| group.is_failure) {
                 true => "If the night was too short for its runs, give it a longer `--time-budget`.",
                 false => "Read the reports of the runs that proved nothing. The first of each cause has kept its logs.",
             });

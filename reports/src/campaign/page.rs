@@ -5,7 +5,6 @@ use rafture_checker::verdict::Verdict;
 
 use super::failures::Status;
 use super::overview::{ADVICE, UNTESTED};
-use super::stored::NightTimes;
 use super::text::{figures, overload_note, previous, sentence};
 use super::verdict::brief;
 use super::{Entry, Group, Night, StoredNight};
@@ -66,7 +65,7 @@ impl StoredNight {
                 @else { p { "There are no figures: no run was valid on a machine that was not overloaded." } }
                 @if let Some(note) = overload_note(&self.comparable()) { p.note { (prose(&note)) } }
             } }
-            (runs(night, &self.recovery_times, link))
+            (runs(self, link))
         }
     }
 }
@@ -90,6 +89,7 @@ fn overview(stored: &StoredNight) -> Markup {
                 } }
                 @if failed.len() > LISTED_MAX { li { "See below for " (counted((failed.len() - LISTED_MAX) as u64, "more failure")) "." } }
                 @if !accepted.is_empty() { li { (counted(accepted.len() as u64, "accepted failure")) " came again." } }
+                @for line in stored.about_lines() { li { (prose(&line)) } }
             }
             h2 { (UNTESTED) }
             @if untested.is_empty() { p { "Each run had a result." } }
@@ -110,7 +110,7 @@ fn failures(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
         @for (title, groups) in [("Each failure", failed), ("Runs that prove nothing", open)] {
             @if !groups.is_empty() { section {
                 h2 { (title) }
-                @for (number, group) in groups { (card(number, group, &stored.night, link)) }
+                @for (number, group) in groups { (card(number, group, stored, link)) }
             } }
         }
         @if !gone.is_empty() { section {
@@ -120,12 +120,17 @@ fn failures(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
     }
 }
 
-fn card(number: usize, group: &Group<'_>, night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
-    let (first, count) = (group.entries[0], group.entries.len());
+fn card(number: usize, group: &Group<'_>, stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
+    let (night, count) = (&stored.night, group.entries.len());
+    // Runs that prove nothing can have one cause and different reasons.
+    let reason = |entry: &Entry| {
+        let own = stored.remainder(entry).map_or_else(|| entry.sentence.clone(), |rest| rest.sentence);
+        (!group.is_failure && own != group.sentence).then(|| brief(&own))
+    };
     html! {
         article id={ "cause-" (number) } {
             h3 {
-                span class=(format!("verdict {}", first.verdict)) { (first.verdict) } ", "
+                span class=(format!("verdict {}", group.verdict)) { (group.verdict) } ", "
                 (counted(count as u64, "run")) ": " (prose(&group.title))
                 @match group.status {
                     Some(Status::New) => { " – " strong { "new" } }
@@ -138,7 +143,9 @@ fn card(number: usize, group: &Group<'_>, night: &Night, link: &dyn Fn(&str) -> 
             (command(&format!("command-{number}"), group.command))
             @for note in &group.notes { p { (prose(note)) } }
             p.note {
-                @for entry in group.entries.iter().take(LISTED_MAX) { (name(entry, link)) br; }
+                @for entry in group.entries.iter().take(LISTED_MAX) {
+                    (name(entry, link)) @if let Some(reason) = reason(entry) { ". " (prose(&reason)) } br;
+                }
                 @if count > LISTED_MAX { "and " (count - LISTED_MAX) " more" }
             }
         }
@@ -154,7 +161,8 @@ fn name(entry: &Entry, link: &dyn Fn(&str) -> String) -> Markup {
     }
 }
 
-fn runs(night: &Night, times: &NightTimes, link: &dyn Fn(&str) -> String) -> Markup {
+fn runs(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
+    let (night, times) = (&stored.night, &stored.recovery_times);
     let columns = [
         Text("run"),
         Text("verdict"),
@@ -171,6 +179,7 @@ fn runs(night: &Night, times: &NightTimes, link: &dyn Fn(&str) -> String) -> Mar
                 td { (name(entry, link)) @if let Some(seed) = entry.seed { small { "seed " (seed) } } }
                 td {
                     span class=(format!("verdict {}", entry.verdict)) { (entry.verdict) }
+                    @if let Some(rest) = stored.remainder(entry) { small { "counts as " (rest.verdict) } }
                     @if entry.is_overloaded { small { "machine overloaded" } }
                 }
                 td.number { (duration(entry.seconds * 1e3)) }

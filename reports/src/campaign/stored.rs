@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::coverage::Coverage;
 use super::failures::{self, Accepted, Example, Failure, Features, Remembered, Shrunk, Status};
 use super::signature::Symptom;
-use super::verdict::{self, Gap, Meaning};
+use super::verdict::{self, Gap, Meaning, PlannedCanary, Remainder, is_conclusive};
 use super::{Entry, Group, Night};
 use crate::recovery_time::{FaultTime, RecoveryTimes, Summary, Time};
 use crate::results::Results;
+use crate::results::findings::Proof;
 use crate::wording::counted;
 
 /// The file of one run in the folder of a night.
@@ -32,6 +33,10 @@ pub struct StoredEntry {
 #[serde(default)]
 pub struct Facts {
     pub symptoms: Vec<Symptom>,
+    /// What else decides its verdict. Release 0.4.0 and earlier ones have kept none.
+    pub proof: Option<Proof>,
+    /// Its time limit.
+    pub planned_s: f64,
     pub example: Example,
     /// The part of the budget that was spent when it ended.
     pub after_s: f64,
@@ -39,7 +44,7 @@ pub struct Facts {
     pub is_drawn: bool,
     /// Whether it was the second try of a starved run, without other runs beside it.
     pub was_alone: bool,
-    /// Whether it was starved, and its second try was not.
+    /// Whether it was starved, and its second try has proved what it had violated.
     pub has_passed_alone: bool,
     pub reached: Coverage,
     /// By signature.
@@ -62,6 +67,10 @@ pub struct Setup {
     pub possible: Coverage,
     /// What it could not test, apart from what its runs show.
     pub gaps: Vec<Gap>,
+    pub planned_canaries: Vec<PlannedCanary>,
+    /// In a merged night: the shards whose canary gave no answer. Each has a set-up of its own.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shards_without_canary: Vec<String>,
     /// A checksum of the descriptions of its systems. Release 0.3.0 has stored none.
     pub descriptions: Option<String>,
     /// The settings with which a cluster has served since these descriptions were written, such as `nodes=5`.
@@ -82,6 +91,12 @@ pub struct StoredNight {
     pub(super) gaps: Vec<Gap>,
     #[serde(default)]
     pub failures: Vec<Failure>,
+    /// The lines of the known failures that match no violation of this night.
+    #[serde(default)]
+    pub unmatched: Vec<Accepted>,
+    /// By cell: the runs that have another verdict without their accepted and refuted violations. Release 0.4.0 has not stored them.
+    #[serde(default)]
+    pub(super) remainders: Option<BTreeMap<usize, Remainder>>,
     #[serde(default)]
     pub remembered: Vec<Remembered>,
     /// Of this night and all earlier ones.
@@ -102,12 +117,16 @@ pub(super) struct NightTimes {
 }
 
 impl StoredEntry {
-    /// An entry, with the recovery times of its run if that has results.
+    /// An entry, with the proof and the recovery times of its run if that has results.
     pub fn new(entry: Entry, results: Option<&Results>) -> StoredEntry {
         let times = results.and_then(RecoveryTimes::of);
         StoredEntry {
             entry,
-            facts: Facts::default(),
+            facts: Facts {
+                proof: results.map(Proof::of),
+                planned_s: results.map_or(0.0, |results| results.time_limit_s),
+                ..Facts::default()
+            },
             recovery_times: times.map(|times| times.counted().map(FaultTime::time).collect()),
         }
     }
@@ -132,7 +151,11 @@ impl StoredNight {
         let by_system = pooled.into_iter().map(|(system, times)| (system, Summary::of(&times))).collect();
         let (failures, remembered) =
             failures::sum_up(entries, &setup.accepted, before.map_or(&[], |before| &before.remembered));
-        let gaps = verdict::gaps(entries, &setup);
+        let gaps = verdict::gaps(entries, &night.canaries, &setup);
+        let unmatched = setup.accepted.iter().filter(|line| !line.matches_any(entries)).cloned().collect();
+        let remainders =
+            entries.iter().filter_map(|run| Some((run.entry.cell, run.remainder(&setup.accepted)?)));
+        let remainders = Some(remainders.collect());
         let refuted = entries
             .iter()
             .filter(|run| run.facts.with(Meaning::Refuted, &setup.accepted).count() > 0)
@@ -152,7 +175,18 @@ impl StoredNight {
         let drawn_cells = entries.iter().filter(|run| run.facts.is_drawn).map(|run| run.entry.cell).collect();
         let before = before.map(|before| before.recovery_times.by_system.clone()).unwrap_or_default();
         let recovery_times = NightTimes { by_system, before, by_cell };
-        StoredNight { night, recovery_times, setup, gaps, failures, remembered, coverage, drawn_cells }
+        StoredNight {
+            night,
+            recovery_times,
+            setup,
+            gaps,
+            failures,
+            unmatched,
+            remainders,
+            remembered,
+            coverage,
+            drawn_cells,
+        }
     }
 
     /// Gives each failure its command `rafture compare`. `word` returns a run's folder in the store as a word for a shell.
@@ -195,25 +229,43 @@ impl StoredNight {
 
     /// `junit.xml`.
     pub fn junit(&self) -> String {
-        super::junit(&self.judged())
+        let mut night = self.judged();
+        let groups = self.unproved_groups();
+        if self.setup.is_exploring && !groups.is_empty() {
+            let sentence = |group: &Group<'_>| {
+                format!("{}: {}", counted(group.entries.len() as u64, "run"), group.sentence)
+            };
+            let sentences = Vec::from_iter(groups.iter().map(sentence)).join("\n");
+            // This makes a skipped test. Whether there are too many such runs is the matter of another one.
+            night.entries.push(test(
+                "runs with accepted failures were conclusive",
+                Verdict::Vacuous,
+                &sentences,
+                groups[0].command,
+            ));
+        }
+        super::junit(&night)
     }
 
-    /// The night as a CI server should see it: accepted failures pass, and each test has the same name in each night.
+    /// What a run is without its accepted and refuted violations, if that is something else.
+    pub(super) fn remainder(&self, run: &Entry) -> Option<Remainder> {
+        if let Some(all) = &self.remainders {
+            return all.get(&run.cell).cloned();
+        }
+        let mut own = self.failures.iter().filter(|one| one.cells.contains(&run.cell)).peekable();
+        let are_all_accepted = own.peek().is_some() && own.all(|one| one.status == Status::Accepted);
+        let verdict = verdict::without_proof(run.verdict, are_all_accepted);
+        (verdict != run.verdict).then(|| Remainder { verdict, sentence: String::new() })
+    }
+
+    /// The night as a CI server should see it: accepted failures are left out, and each test has the same name in each night.
     fn judged(&self) -> Night {
-        let cells = |is_accepted: bool| -> BTreeSet<usize> {
-            let failures = self.failures.iter().filter(|one| (one.status == Status::Accepted) == is_accepted);
-            failures.flat_map(|one| one.cells.clone()).collect()
-        };
-        let (passed, mut night) = (&cells(true) - &cells(false), self.night.clone());
-        night
-            .entries
-            .iter_mut()
-            .filter(|run| passed.contains(&run.cell) && run.verdict == Verdict::Invalid)
-            .for_each(|run| run.verdict = Verdict::Valid);
-        let test = |title: &str, verdict, sentence: &str, command: &str| Entry {
-            verdict,
-            ..Entry::broken(0, title.into(), "", sentence.into(), command.into(), 0.0)
-        };
+        let mut night = self.night.clone();
+        for run in &mut night.entries {
+            if let Some(Remainder { verdict, sentence }) = self.remainder(run) {
+                (run.verdict, run.sentence) = (verdict, sentence);
+            }
+        }
         let gaps = self.gaps.iter().filter(|gap| gap.verdict != Verdict::Valid);
         let gaps = gaps.map(|gap| test(&gap.name, gap.verdict, &gap.sentence, &gap.command));
         if !self.setup.is_exploring {
@@ -246,17 +298,47 @@ impl StoredNight {
             title: format!("{} ({})", failure.signature, failure.system),
             entries: failure.cells.iter().filter_map(|cell| by_cell.get(cell).copied()).collect(),
             status: Some(failure.status),
+            verdict: Verdict::Invalid,
             is_failure: true,
             sentence: &failure.sentence,
             command: &failure.command,
             notes: failure.notes(),
         });
         let signed = BTreeSet::from_iter(self.failures.iter().flat_map(|failure| &failure.cells));
-        let others = self.night.groups(|entry| !signed.contains(&entry.cell));
+        let others =
+            self.night.groups(|entry| !signed.contains(&entry.cell) && self.remainder(entry).is_none());
         let others = others
             .into_iter()
             .map(|group| Group { status: group.status.filter(|_| !self.setup.is_exploring), ..group });
-        failures.filter(|group| !group.entries.is_empty()).chain(others).collect()
+        failures
+            .filter(|group| !group.entries.is_empty())
+            .chain(self.unproved_groups())
+            .chain(others)
+            .collect()
+    }
+
+    /// The runs that prove nothing once their accepted violations are left out, by their verdict. The worst comes first.
+    fn unproved_groups(&self) -> Vec<Group<'_>> {
+        let mut groups = BTreeMap::new();
+        for entry in &self.night.entries {
+            let rest = self.remainders.as_ref().and_then(|all| all.get(&entry.cell));
+            let Some(Remainder { verdict, sentence }) = rest.filter(|rest| !is_conclusive(rest.verdict))
+            else {
+                continue;
+            };
+            let group = groups.entry(*verdict).or_insert_with(|| Group {
+                title: format!("behind an accepted or refuted violation ({})", entry.system),
+                entries: Vec::new(),
+                verdict: *verdict,
+                status: None,
+                is_failure: false,
+                sentence,
+                command: &entry.command,
+                notes: Vec::new(),
+            });
+            group.entries.push(entry);
+        }
+        groups.into_values().rev().collect()
     }
 
     /// One line for each earlier failure that this night lacks.
@@ -280,4 +362,9 @@ impl StoredNight {
         let coverage = self.setup.is_exploring.then(|| self.coverage.sentence());
         canaries.chain(self.setup.notes.clone()).chain(coverage).collect()
     }
+}
+
+/// A test in `junit.xml` that is no run.
+fn test(title: &str, verdict: Verdict, sentence: &str, command: &str) -> Entry {
+    Entry { verdict, ..Entry::broken(0, title.into(), "", sentence.into(), command.into(), 0.0) }
 }

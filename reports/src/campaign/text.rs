@@ -5,7 +5,7 @@ use std::fmt::Write;
 use rafture_checker::verdict::Verdict;
 
 use super::failures::Status;
-use super::overview::{ADVICE, UNTESTED};
+use super::overview::{ADVICE, LINES, UNTESTED};
 use super::{Canary, Entry, Group, Night, StoredNight};
 use crate::junit::{self, Case};
 use crate::page::markdown;
@@ -74,11 +74,15 @@ impl StoredNight {
 
     /// The lists of the overview that are not empty, with their titles. An item is a sentence and perhaps a command.
     fn open_points(&self) -> impl Iterator<Item = (&str, Vec<(String, String)>)> {
-        let untested =
-            Vec::from_iter(self.untested().iter().map(|sentence| (plain(sentence), String::new())));
+        let without_commands = |sentences: Vec<String>| {
+            Vec::from_iter(sentences.iter().map(|sentence| (plain(sentence), String::new())))
+        };
+        let (lines, untested) = (without_commands(self.about_lines()), without_commands(self.untested()));
         let advice =
             self.advice().into_iter().map(|(sentence, command)| (plain(sentence), plain(command))).collect();
-        [(UNTESTED, untested), (ADVICE, advice)].into_iter().filter(|(_, lines)| !lines.is_empty())
+        [(LINES, lines), (UNTESTED, untested), (ADVICE, advice)]
+            .into_iter()
+            .filter(|(_, lines)| !lines.is_empty())
     }
 
     /// The night for the terminal.

@@ -1,6 +1,7 @@
 //! What a violation means for a night, and what the night was not able to test.
 //!
-//! [`Meaning::of`] is the only place that decides about a violation. The search, the limit of failures, the pages and the exit code ask it.
+//! [`Meaning::of`] is the only place that decides about a violation, and [`StoredEntry::verdict`] hands those that stay open to
+//! [`Proof::verdict`]. The search, the limit of failures, the pages and the exit code ask these two.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::failures::Accepted;
 use super::signature::Symptom;
-use super::{Facts, Setup, StoredEntry};
-use crate::wording::{counted, ended, shortened_prose};
+use super::{Canary, Facts, Setup, StoredEntry};
+use crate::results::findings::{Proof, RECOVERY, State, WORK_MIN};
+use crate::wording::{capitalized, counted, ended, shortened_prose};
 
+/// The name of the gap of a night that needs no canary.
+pub const NO_CANARY: &str = "canary";
 /// A fault is broken if this many runs with it are `harness`, and no run has tested it.
 const BROKEN_RUNS: usize = 2;
 /// The first screen of a page quotes this much of a reason.
@@ -43,6 +47,90 @@ pub struct Gap {
     pub command: String,
     /// The night is at best this.
     pub verdict: Verdict,
+}
+
+/// A canary that a night must find.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct PlannedCanary {
+    /// Any of these may answer. See [`Canary::defect`].
+    pub defects: Vec<String>,
+    /// Why its last run could not tell.
+    pub obstacle: Option<String>,
+}
+
+/// What a run is without its accepted and refuted violations.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Remainder {
+    pub(super) verdict: Verdict,
+    /// Why it proves nothing, if so.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) sentence: String,
+}
+
+impl PlannedCanary {
+    /// One that has had no run yet.
+    pub fn new(defects: &[&str]) -> PlannedCanary {
+        PlannedCanary { defects: defects.iter().map(|name| (*name).to_owned()).collect(), obstacle: None }
+    }
+
+    /// Whether a run has found it or missed it.
+    pub fn is_answered(&self, canaries: &[Canary]) -> bool {
+        canaries.iter().any(|canary| self.defects.contains(&canary.defect))
+    }
+}
+
+impl Gap {
+    /// One without a command.
+    pub fn new(name: &str, verdict: Verdict, sentence: String, advice: &str) -> Gap {
+        Gap { name: name.into(), sentence, advice: advice.into(), command: String::new(), verdict }
+    }
+
+    /// That of a night which has no canary for a good reason.
+    pub fn without_canary(why: &str) -> Gap {
+        let sentence =
+            format!("No canary has shown that this set-up can see a failure. {}", brief(&capitalized(why)));
+        Gap::new(NO_CANARY, Verdict::Valid, sentence, "")
+    }
+}
+
+impl StoredEntry {
+    /// The verdict of the run without its accepted and refuted violations.
+    pub fn verdict(&self, accepted: &[Accepted]) -> Verdict {
+        let with = |meaning| self.facts.with(meaning, accepted);
+        match &self.facts.proof {
+            Some(proof) => proof.verdict(with(Meaning::Failure).chain(with(Meaning::Doubt))),
+            None => without_proof(
+                self.entry.verdict,
+                self.facts.failures(accepted).count() > 0 && with(Meaning::Failure).count() == 0,
+            ),
+        }
+    }
+
+    /// Whether the run says something about the system.
+    pub fn is_conclusive(&self, accepted: &[Accepted]) -> bool {
+        is_conclusive(self.verdict(accepted))
+    }
+
+    /// Replaces its violations with what the night knows about them.
+    pub fn set_symptoms(&mut self, symptoms: Vec<Symptom>) {
+        self.facts.symptoms = symptoms;
+        self.entry.verdict = self.verdict(&[]);
+    }
+
+    /// `None` if that is its own verdict.
+    pub(super) fn remainder(&self, accepted: &[Accepted]) -> Option<Remainder> {
+        let verdict = Some(self.verdict(accepted)).filter(|verdict| *verdict != self.entry.verdict)?;
+        let obstacle = self.facts.proof.as_ref().and_then(Proof::obstacle).map(|one| &one.reason);
+        let doubt = self.facts.with(Meaning::Doubt, accepted).next().map(|one| &one.sentence);
+        let reason = doubt.or(obstacle).map_or("no check has proved anything", String::as_str);
+        let sentence = (!is_conclusive(verdict)).then(|| {
+            format!(
+                "Without its accepted or refuted violations, the run is `{verdict}`. {}",
+                capitalized(reason)
+            )
+        });
+        Some(Remainder { verdict, sentence: sentence.unwrap_or_default() })
+    }
 }
 
 impl Meaning {
@@ -80,17 +168,81 @@ impl Facts {
     }
 }
 
+/// Whether a run with this verdict says something about the system.
+pub fn is_conclusive(verdict: Verdict) -> bool {
+    matches!(verdict, Verdict::Valid | Verdict::Invalid)
+}
+
+/// Release 0.4.0 and earlier ones have kept no [`Proof`]. Their nights keep the verdicts that they had.
+pub(super) fn without_proof(own: Verdict, are_all_accepted: bool) -> Verdict {
+    if own == Verdict::Invalid && are_all_accepted { Verdict::Valid } else { own }
+}
+
 /// A reason as the first screen of a page has it.
 pub(super) fn brief(reason: &str) -> String {
     shortened_prose(&ended(reason), REASON_CHARACTERS)
 }
 
 /// All gaps of a night, the worst first.
-pub(super) fn gaps(entries: &[StoredEntry], setup: &Setup) -> Vec<Gap> {
+pub(super) fn gaps(entries: &[StoredEntry], canaries: &[Canary], setup: &Setup) -> Vec<Gap> {
     let mut all =
         [setup.gaps.clone(), doubts(entries, &setup.accepted), untested_faults(entries, setup)].concat();
+    all.extend(
+        [too_little_work(entries), unproved_service(entries), silent_canary(canaries, setup)]
+            .into_iter()
+            .flatten(),
+    );
     all.sort_by_key(|gap| std::cmp::Reverse(gap.verdict));
     all
+}
+
+/// An accepted crash can end each run at its start.
+fn too_little_work(entries: &[StoredEntry]) -> Option<Gap> {
+    let measured =
+        entries.iter().filter_map(|run| Some((run.facts.proof.as_ref()?.work?, run.facts.planned_s)));
+    let (done_s, planned_s) = measured.fold((0.0, 0.0), |(done_s, all_s), (work, planned_s)| {
+        (done_s + work.min(1.0) * planned_s, all_s + planned_s)
+    });
+    (done_s < WORK_MIN * planned_s).then(|| {
+        let percent = (100.0 * done_s / planned_s).floor();
+        Gap::new(
+            "the runs did their work",
+            Verdict::Vacuous,
+            format!("The runs did only {percent} % of their planned work, and a night needs {:.0} %.", 100.0 * WORK_MIN),
+            "Find out what ends the runs early or slows them down. If it is an accepted failure, fix it, or leave out what causes it.",
+        )
+    })
+}
+
+/// An accepted crash can also end each run before it asks whether the cluster serves.
+fn unproved_service(entries: &[StoredEntry]) -> Option<Gap> {
+    let has_judged = |run: &StoredEntry| match &run.facts.proof {
+        Some(proof) => proof.checks.get(RECOVERY).is_some_and(|state| *state != State::Unjudged),
+        None => run.entry.is_conclusive(),
+    };
+    (entries.iter().any(|run| run.facts.proof.is_some()) && !entries.iter().any(has_judged)).then(|| {
+        Gap::new(
+            "a run has reached its end",
+            Verdict::Vacuous,
+            "No run has shown whether the cluster serves at its end.".into(),
+            "",
+        )
+    })
+}
+
+/// A canary that a run has missed is no gap. The night has that among its canaries.
+fn silent_canary(canaries: &[Canary], setup: &Setup) -> Option<Gap> {
+    let why = match setup.planned_canaries.iter().find(|planned| !planned.is_answered(canaries)) {
+        Some(planned) => planned.obstacle.clone().unwrap_or_else(|| "the night has not come to it".into()),
+        None if setup.shards_without_canary.is_empty() => return None,
+        None => format!("these shards lack it: {}", setup.shards_without_canary.join(", ")),
+    };
+    Some(Gap::new(
+        "the canary gave an answer",
+        Verdict::Vacuous,
+        format!("The canary gave no answer, so this set-up may be blind. {}", brief(&capitalized(&why))),
+        "Give the canary enough time and a run that works. If your system cannot have one, write `canary = false` in a campaign file.",
+    ))
 }
 
 /// One gap for each time limit that only starved runs have missed.
@@ -123,7 +275,7 @@ fn untested_faults(entries: &[StoredEntry], setup: &Setup) -> Vec<Gap> {
     let mut gaps: Vec<(Vec<&str>, Vec<&StoredEntry>)> = Vec::new();
     for kind in setup.possible.faults.keys() {
         let runs = Vec::from_iter(entries.iter().filter(|run| run.facts.example.features.contains(kind)));
-        if runs.is_empty() || runs.iter().any(|run| run.entry.is_conclusive()) {
+        if runs.is_empty() || runs.iter().any(|run| run.is_conclusive(&setup.accepted)) {
             continue;
         }
         match gaps
@@ -135,9 +287,13 @@ fn untested_faults(entries: &[StoredEntry], setup: &Setup) -> Vec<Gap> {
         }
     }
     let gap = |(kinds, runs): (Vec<&str>, Vec<&StoredEntry>)| {
-        let broken = Vec::from_iter(runs.iter().filter(|run| run.entry.verdict == Verdict::Harness));
-        let (first, kinds) = (&broken.first().unwrap_or(&&runs[0]).entry, kinds.join("`, `"));
-        let (count, reason) = (counted(runs.len() as u64, "run"), brief(&first.sentence));
+        let is_broken = |run: &&&StoredEntry| run.verdict(&setup.accepted) == Verdict::Harness;
+        let broken = Vec::from_iter(runs.iter().filter(is_broken));
+        let (first, kinds) = (broken.first().map_or(runs[0], |run| **run), kinds.join("`, `"));
+        let reason = first
+            .remainder(&setup.accepted)
+            .map_or_else(|| first.entry.sentence.clone(), |rest| rest.sentence);
+        let (count, reason) = (counted(runs.len() as u64, "run"), brief(&reason));
         Gap {
             name: format!("a run has tested `{kinds}`"),
             sentence: format!("No run has tested `{kinds}`: {count} tried, and proved nothing. {reason}"),

@@ -48,6 +48,8 @@ pub(crate) struct Campaign {
     pub(super) is_exploring: bool,
     /// Whether it looks for a planted bug in the built-in node.
     pub(super) has_canary: bool,
+    /// Whether the file says `canary = false`.
+    pub(super) is_canary_off: bool,
     /// No run starts after this time.
     pub(super) time_budget: Option<Duration>,
     /// No run starts after so many failures.
@@ -179,11 +181,13 @@ pub(crate) fn parse(text: &str) -> Result<Campaign, TomlError> {
     let run = top.entries("run")?.into_iter().map(|(key, value)| parse_settings(kind, "run", key, value));
     let fixed: Vec<Vec<Setting>> = run.collect::<Result<_, TomlError>>()?;
     let is_exploring = parse_explore(&top)?;
+    let is_canary_off = top.get("canary").is_some_and(is_false);
     let mut campaign = Campaign {
         name,
         kind,
         is_exploring,
-        has_canary: !is_exploring || top.get("canary").is_some(),
+        has_canary: !is_canary_off && (!is_exploring || top.get("canary").is_some()),
+        is_canary_off,
         time_budget: top.time("time-budget")?.map(Duration::from_millis),
         stop_after: top.get("stop-after").map(as_count).transpose()?,
         jobs: top.get("jobs").map(as_count).transpose()?,
@@ -324,7 +328,10 @@ fn parse_retention(kind: Kind, top: &Keys<'_>) -> Result<Option<Setting>, TomlEr
 
 fn parse_canary(kind: Kind, top: &Keys<'_>) -> Result<Canary, TomlError> {
     let mut canary = Canary { defect: CANARY_DEFECT.into(), tries: 3, flags: Vec::new() };
-    let Some(value) = top.get("canary") else { return Ok(canary) };
+    let Some(value) = top.get("canary").filter(|value| !is_false(value)) else { return Ok(canary) };
+    if value.get_ref().as_table().is_none() {
+        return Err(toml_file::expected(value, "a table, or `false` for no canary"));
+    }
     for (key, value) in top.entries("canary")? {
         match &**key.get_ref() {
             "tries" => canary.tries = as_count(value)?,
@@ -545,6 +552,10 @@ pub(super) fn hash(text: &str) -> u64 {
 
 fn problem(value: Value<'_>, message: &impl ToString) -> TomlError {
     TomlError::new(toml_file::start(value), message.to_string())
+}
+
+fn is_false(value: Value<'_>) -> bool {
+    matches!(value.get_ref(), DeValue::Boolean(false))
 }
 
 fn as_count(value: Value<'_>) -> Result<usize, TomlError> {

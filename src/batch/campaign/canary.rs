@@ -2,14 +2,26 @@
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::Canary;
+use rafture_reports::campaign::verdict::{Gap, PlannedCanary};
 
-use super::Night;
 use super::campaign_file::{Cell, Kind, mix_bits};
 use super::night_folder::{self, CANARY};
+use super::{Night, explore};
 use crate::batch::journal::unwritable;
 use crate::error::Error;
 
 impl Night<'_> {
+    /// Writes down which canaries the night must find. It is not `valid` until each has given an answer, whatever ends it.
+    pub(super) fn plan_canaries(&mut self) {
+        let (campaign, setup) = (self.campaign, &mut self.folder.record.setup);
+        let planted = campaign.has_canary.then(|| PlannedCanary::new(&[&campaign.canary.defect]));
+        let own = (campaign.is_exploring && !campaign.is_canary_off).then(explore::own_canary);
+        setup.planned_canaries = planted.into_iter().chain(own).collect();
+        setup.gaps = Vec::from_iter(
+            campaign.is_canary_off.then(|| Gap::without_canary("the campaign file turns it off")),
+        );
+    }
+
     /// Takes tries until one finds its canary, but at most `most`. Stores the result, and returns the line for the user.
     pub(super) fn try_canary(
         &self,
@@ -33,15 +45,15 @@ impl Night<'_> {
             .map(|()| line)
     }
 
-    /// Whether the night has tried one of these canaries before an interruption.
-    pub(super) fn has_canary(&self, names: &[&str]) -> bool {
-        night_folder::canaries(&self.folder.path).iter().any(|canary| names.contains(&&*canary.defect))
+    /// Whether this canary has given an answer, perhaps before an interruption.
+    pub(super) fn has_answer(&self, canary: &PlannedCanary) -> bool {
+        canary.is_answered(&night_folder::canaries(&self.folder.path))
     }
 
-    /// Looks for the planted bug of the campaign file.
+    /// Looks for the planted bug of the campaign file, if it has one.
     pub(super) fn find_canary(&self) -> Result<(), Error> {
         let wanted = &self.campaign.canary;
-        if !self.has_canary(&[&wanted.defect]) {
+        if self.campaign.has_canary && !self.has_answer(&PlannedCanary::new(&[&wanted.defect])) {
             let numbers = (1..).take_while(|_| !self.runner.is_interrupted());
             let line = self.try_canary(wanted.tries, numbers.map(|number| self.run_planted_bug(number)))?;
             tracing::info!("{line}");
@@ -53,8 +65,8 @@ impl Night<'_> {
         let (wanted, kind) = (&self.campaign.canary, self.campaign.kind);
         let seed = 1 + mix_bits(self.folder.seed(self.campaign) ^ number) % 999_999_999;
         let arguments = kind.words(&wanted.flags(kind, seed));
-        let entry = self.run(&Cell { seed, arguments, ..Cell::default() }, CANARY)?.entry;
-        let is_found = entry.verdict == Verdict::Invalid;
+        let stored = self.run(&Cell { seed, arguments, ..Cell::default() }, CANARY)?;
+        let (is_found, entry) = (stored.verdict(&[]) == Verdict::Invalid, stored.entry);
         // Keep only runs that did not find the bug, because someone has to look into them. The command of a search needs its case.
         if let Some(run) = entry.run.filter(|_| is_found && kind == Kind::Runs) {
             let path = self.folder.store.join(run);

@@ -9,9 +9,10 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
 use rafture_simulator::KnownLine;
 
+use super::spelling;
 use crate::batch::journal::write;
 use crate::error::{Error, require};
-use crate::run::read_text;
+use crate::run::{read_text, warn};
 
 pub(crate) const USUAL_FILE: &str = "known-failures.txt";
 const NO_SIGNATURE: &str = "expected a signature (hint: such as `history/stale-read`; a night prints it)";
@@ -79,6 +80,7 @@ pub(super) fn accept(arguments: &AcceptArguments) -> Result<Verdict, Error> {
     )?;
     let new = KnownLine::all(&line, &[]).next().map_or(Err(NO_SIGNATURE), |line| accepted(&line));
     let new = new.map_err(|why| Error::Argument(why.into()))?;
+    warn(spelling::warnings(&new, &spelling::described_faults));
     let text = if known.exists() { read_text(known, "")? } else { String::new() };
     if Accepted::find(&parse(known, &text)?, &new.signature, &[], &new.with).is_some() {
         println!("`{}` accepts {signature} already", known.display());

@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
+use rafture_reports::campaign::verdict::NO_CANARY;
 use rafture_reports::{RunFolder, Store};
 
-use super::night_folder::{canaries, journal, put_canaries, record, write_summaries};
+use super::night_folder::{Record, canaries, journal, put_canaries, record, write_summaries};
 use crate::adaptor::findings;
 use crate::batch::journal::{names, write_json};
 use crate::batch::record::ATTEMPTS;
@@ -165,11 +166,10 @@ fn merge_night(from: &Path, to: &Path) -> Result<(), Error> {
     merged.unfinished.retain(|shard| !new.shards.contains(shard));
     merged.unfinished.extend(new.shards.iter().filter(|_| !new.ended));
     merged.ended = merged.unfinished.is_empty();
-    let gaps = new
-        .setup
-        .gaps
-        .into_iter()
-        .filter(|gap| gap.verdict != Verdict::Valid && !merged.setup.gaps.contains(gap));
+    merge_canaries(&mut merged, &new, from, to)?;
+    let gaps = new.setup.gaps.into_iter().filter(|gap| {
+        (gap.verdict != Verdict::Valid || gap.name == NO_CANARY) && !merged.setup.gaps.contains(gap)
+    });
     merged.setup.gaps.extend(Vec::from_iter(gaps));
     if !new.shards.iter().all(|shard| merged.shards.contains(shard)) {
         merged.shards.extend(new.shards);
@@ -177,8 +177,17 @@ fn merge_night(from: &Path, to: &Path) -> Result<(), Error> {
     }
     merged.stopped = merged.stopped.or(new.stopped);
     journal(to)?.merge(&journal(from)?)?;
-    let (known, mut more) = (canaries(to), canaries(from));
-    more.retain(|canary| !known.contains(canary));
-    put_canaries(to, &[known, more].concat())?;
     write_json(&to.join("night.json"), &merged)
+}
+
+/// Each shard has a machine of its own, so the canary of one does not answer for another.
+fn merge_canaries(merged: &mut Record, new: &Record, from: &Path, to: &Path) -> Result<(), Error> {
+    let (known, mut more) = (canaries(to), canaries(from));
+    let shards = Vec::from_iter(new.shards.iter().map(ToString::to_string));
+    let has_answers = new.setup.planned_canaries.iter().all(|planned| planned.is_answered(&more));
+    let lacking = &mut merged.setup.shards_without_canary;
+    lacking.retain(|shard| !shards.contains(shard));
+    lacking.extend(if has_answers { new.setup.shards_without_canary.clone() } else { shards });
+    more.retain(|canary| !known.contains(canary));
+    put_canaries(to, &[known, more].concat())
 }

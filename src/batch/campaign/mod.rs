@@ -8,6 +8,7 @@
 //! | `canary` | the run that must fail |
 //! | `explore` | a night that chooses its own runs |
 //! | `features`, `known` | what a run has, and which failures the user accepts |
+//! | `spelling` | names in the known failures that cannot exist |
 //! | `night_folder` | what is stored of a night |
 //! | `searches` | runs that are searches in the simulator |
 //! | `merge` | the stores of several machines in one |
@@ -20,6 +21,7 @@ pub(super) mod known;
 mod merge;
 mod night_folder;
 mod searches;
+mod spelling;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,7 +32,7 @@ use clap::{Args, Subcommand};
 use nix::sys::signal::Signal;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
-use rafture_reports::campaign::verdict::Meaning;
+use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::{Entry, StoredEntry, StoredNight};
 use rafture_reports::text_drawing::plain;
 use rafture_reports::{RunFolder, Store};
@@ -192,7 +194,7 @@ pub fn campaign(
     if arguments.json {
         println!(
             "{}",
-            json!({ "verdict": verdict, "folder": folder, "failures": stored.failures, "night": stored })
+            json!({ "verdict": verdict, "folder": folder, "failures": stored.failures, "unmatched": stored.unmatched, "night": stored })
         );
     } else {
         print_summary(folder, stored);
@@ -217,7 +219,7 @@ fn print_summary(folder: &Path, mut stored: StoredNight) {
 }
 
 /// The line that tells the user about a finished run.
-fn progress_line(stored: &StoredEntry) -> String {
+fn progress_line(stored: &StoredEntry, accepted: &[Accepted]) -> String {
     let Entry { verdict, title, seconds, cause, .. } = &stored.entry;
     let signatures = stored
         .facts
@@ -231,8 +233,10 @@ fn progress_line(stored: &StoredEntry) -> String {
             if stored.entry.is_conclusive() { cause.to_string() } else { stored.entry.sentence.clone() }
         })
     });
+    let rest = Some(stored.verdict(accepted)).filter(|rest| rest != verdict && *rest != Verdict::Valid);
+    let rest = rest.map(|rest| format!("; {rest} without what is accepted")).unwrap_or_default();
     format!(
-        "{verdict} {title} in {seconds:.1} s{}",
+        "{verdict} {title} in {seconds:.1} s{}{rest}",
         why.map(|why| format!(": {}", plain(&why))).unwrap_or_default()
     )
 }
@@ -247,20 +251,18 @@ impl Night<'_> {
         let (name, night) = (&self.folder.record.name, &self.folder.record.night);
         tracing::info!("{name} {night}: searching for {}", Span(Duration::from_secs(left.as_secs())));
         self.folder.record.setup.started = explore::started_before(&self.folder);
+        self.plan_canaries();
         self.sum_up(true)?;
-        if self.campaign.has_canary {
-            until_interrupt(self.find_canary())?;
-        }
+        until_interrupt(self.find_canary())?;
         self.folder.record.setup = explore::explore(self, shard, &journal, has_fixed_jobs)?;
         let is_complete = Some(self.runner.spent()) >= self.runner.budget;
         self.finish(is_complete)
     }
 
     /// Whether a run counts for `--stop-after`.
-    fn is_failure(&self, StoredEntry { entry, facts, .. }: &StoredEntry) -> bool {
-        let accepted = &self.folder.record.setup.accepted;
-        facts.with(Meaning::Failure, accepted).count() > 0
-            || entry.is_failure() && !self.campaign.is_exploring && facts.failures(accepted).count() == 0
+    fn is_failure(&self, stored: &StoredEntry) -> bool {
+        let verdict = stored.verdict(&self.folder.record.setup.accepted);
+        verdict == Verdict::Invalid || verdict == Verdict::Harness && !self.campaign.is_exploring
     }
 
     /// Makes a run part of the night.
@@ -294,8 +296,12 @@ impl Night<'_> {
         let (name, night) = (&self.folder.record.name, &self.folder.record.night);
         let (count, total, jobs) = (missing(), share.len(), self.runner.jobs);
         tracing::info!("{name} {night}: {count} of {total} runs to make, {jobs} at a time");
+        // A shard without runs has nothing that a canary could vouch for.
+        if total > 0 {
+            self.plan_canaries();
+        }
         self.sum_up(true)?;
-        if count > 0 && self.runner.reason_to_stop().is_none() {
+        if total > 0 && self.runner.reason_to_stop().is_none() {
             // First, because without the canary the night proves nothing, and the user should know that soon.
             until_interrupt(self.find_canary())?;
         }
@@ -305,8 +311,9 @@ impl Night<'_> {
         let is_foreign = |cell: &Cell| cell.system != "rafture" && self.campaign.kind == Kind::Runs;
         let remark =
             "The canary is a bug in the built-in node. It does not test the set-up of another system.";
-        self.folder.record.setup.notes =
-            Vec::from_iter(cells.iter().any(is_foreign).then(|| remark.to_owned()));
+        self.folder.record.setup.notes = Vec::from_iter(
+            (self.campaign.has_canary && cells.iter().any(is_foreign)).then(|| remark.to_owned()),
+        );
         self.finish(missing() == 0)
     }
 
@@ -324,7 +331,7 @@ impl Night<'_> {
             let _ = std::fs::remove_file(self.folder.log(&cell.key()));
         }
         self.count(journal, &stored)?;
-        Ok(((), progress_line(&stored)))
+        Ok(((), progress_line(&stored, &self.folder.record.setup.accepted)))
     }
 
     /// Makes one run or search. `key` is that of the cell, or [`CANARY`]. A run that an interruption has cut short is [`Error::Interrupted`].

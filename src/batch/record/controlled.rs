@@ -7,6 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rafture_checker::verdict::Verdict;
+use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::measure::median;
 use rafture_reports::{Results, Store};
 use serde::Deserialize;
@@ -136,8 +137,7 @@ impl Finding {
         text += &format!("```sh\nrafture run {run}\n```\n\nFound in {} of {}", found.len(), runs.len());
         let seconds: Vec<f64> = found.iter().map(|run| run.seconds).collect();
         text.extend(median(&seconds).map(|seconds| format!(", {seconds:.0} s")));
-        // The sentence begins with the name of the anomaly.
-        let anomaly = found.last().and_then(|run| run.reasons.first()?.split(':').next());
+        let anomaly = found.last().and_then(|run| name_of_violation(run));
         text.extend(anomaly.map(|anomaly| format!(": {anomaly}")));
         let controls = self.results(Kind::Control, store);
         let controls_with = |verdict| controls.iter().filter(|run| run.verdict == verdict).count();
@@ -145,12 +145,18 @@ impl Finding {
         text += &format!(". Control `{control}`, {valid}: {control_is}.\n");
         text.extend(self.drawing(store).map(|_| format!("\n![The violation]({IMAGES}/{id}.svg)\n")));
         let verdict = match controls_with(Verdict::Invalid) {
-            0 if found.is_empty() => Verdict::Unknown,
+            0 if found.is_empty() || controls_with(Verdict::Valid) == 0 => Verdict::Unknown,
             0 => Verdict::Valid,
             _ => Verdict::Invalid,
         };
         Some((text, verdict))
     }
+}
+
+/// The anomaly in the history of a run, or else the signature of its first violation.
+fn name_of_violation(run: &Results) -> Option<String> {
+    let anomaly = run.failures().into_iter().next().map(|(_, failure)| failure.anomaly);
+    anomaly.or_else(|| Some(format!("`{}`", Symptom::all(run, &[]).first()?.signature)))
 }
 
 fn all() -> Vec<Finding> {

@@ -73,7 +73,7 @@ fn attempts(group: &[Task<'_>], store: &Path, budget: f64) -> Result<Vec<Attempt
         Attempt {
             seconds: found.map_or(budget, |(run, _)| run.facts.after_s),
             runs: runs.len() as u64,
-            verdicts: runs.iter().filter(|run| run.entry.is_conclusive()).count() as u64,
+            verdicts: runs.iter().filter(|run| run.is_conclusive(&[])).count() as u64,
             signatures: failures().map(|(_, symptom)| symptom.signature.clone()).collect(),
             find: found.map(|(run, symptom)| Find {
                 check: symptom.signature.clone(),

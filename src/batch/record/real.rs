@@ -7,6 +7,8 @@ use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::Results;
+use rafture_reports::campaign::earlier_wording::of_first_releases;
+use rafture_reports::campaign::verdict::is_conclusive;
 
 use super::attempts::{Find, Task};
 use super::benchmark::Made;
@@ -50,7 +52,7 @@ pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
         let Some(results) = results else { continue };
         for (task, mut attempt) in open().filter(|(_, attempt)| attempt.runs == number) {
             attempt.runs += 1;
-            attempt.verdicts += u64::from(matches!(results.verdict, Verdict::Valid | Verdict::Invalid));
+            attempt.verdicts += u64::from(is_conclusive(results.verdict));
             attempt.seconds += began.elapsed().as_secs_f64();
             attempt.processor_seconds += processor_seconds;
             attempt.find = find(task, &results);
@@ -78,10 +80,8 @@ fn run(process: &RunProcess, prepared: &Prepared) -> io::Result<(Option<Results>
 fn find(task: &Task<'_>, results: &Results) -> Option<Find> {
     let reasons = results.reasons.iter().filter(|_| results.verdict == Verdict::Invalid);
     // A user's file of bugs may have the words that 0.2.0 had for a crash.
-    let matches = |reason: &str| {
-        task.signature.is_match(reason)
-            || task.signature.is_match(&reason.replace("exited unexpectedly", "ended by itself"))
-    };
+    let matches =
+        |reason: &str| task.signature.is_match(reason) || task.signature.is_match(&of_first_releases(reason));
     let sentence = reasons.into_iter().find(|reason| matches(reason))?.clone();
     let checks = results.checkers.iter().filter(|(_, checker)| checker.verdict == Verdict::Invalid);
     let check = checks.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");

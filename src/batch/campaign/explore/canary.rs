@@ -4,12 +4,15 @@
 use std::collections::VecDeque;
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::Results;
+use rafture_nemesis::disk;
 use rafture_reports::campaign::Canary;
+use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::results::violations::{Kind, LOST_WRITE, Violation};
+use rafture_reports::campaign::verdict::PlannedCanary;
+use rafture_reports::results::violations::{Kind, Violation};
 
 use super::draw::time;
+use super::space::Settings;
 use super::{Explorer, Made, Purpose};
 use crate::error::Error;
 use crate::run::KEEP_GOING;
@@ -21,26 +24,79 @@ const FAULTS: [(&str, &str); 2] = [
     ("amnesia@all", "erases the data of all nodes"),
 ];
 const TRIES: usize = 3;
+/// The load of a try lasts this long, and the time of a restart.
+const LOAD_S: f64 = 4.0;
 
-/// What one try has shown.
-enum Sight {
-    Loss,
-    Nothing,
-    /// Why the run cannot tell.
-    Obstacle(String),
+const LOST_WRITE: &str = "history/lost-write";
+const LOST_OR_STALE: &str = "history/lost-or-stale";
+const STALE_READ: &str = "history/stale-read";
+
+/// Why the canary has given no answer.
+pub(super) enum NoAnswer {
+    /// The machine or the system allows none of its faults.
+    Impossible(String),
+    /// Its run could not tell.
+    Failed(String),
+}
+
+/// The canary of a night that draws its runs.
+pub(in crate::batch::campaign) fn own_canary() -> PlannedCanary {
+    PlannedCanary::new(&FAULTS.map(|(fault, _)| fault))
 }
 
 impl Explorer<'_> {
-    pub(super) fn has_own_canary(&self) -> bool {
-        self.night.has_canary(&FAULTS.map(|(fault, _)| fault))
+    pub(super) fn needs_own_canary(&self) -> bool {
+        !self.night.campaign.is_canary_off && !self.night.has_answer(&own_canary())
     }
 
     /// Returns the line for the user.
     pub(super) fn find_own_canary(&self) -> Result<String, Error> {
-        let mut faults = VecDeque::from(FAULTS);
+        let mut faults = match self.canary_faults() {
+            Ok(faults) => faults,
+            Err(why) => {
+                self.state().canary_obstacle = Some(NoAnswer::Impossible(why));
+                VecDeque::new()
+            }
+        };
         // One run that cannot tell is replaced.
         let runs = (1..=TRIES + 1).filter_map(|number| self.run_canary(&mut faults, number).transpose());
         self.night.try_canary(TRIES, runs)
+    }
+
+    /// Those that are possible, or why none is.
+    fn canary_faults(&self) -> Result<VecDeque<(&'static str, &'static str)>, String> {
+        if let Some(missing) = disk::missing_requirement() {
+            return Err(format!("it needs faults of disks: {missing}"));
+        }
+        let refusal = |fault: &str| self.space.plan(&self.canary_run(fault)).err();
+        let possible = VecDeque::from_iter(FAULTS.into_iter().filter(|(fault, _)| refusal(fault).is_none()));
+        refusal(FAULTS[0].0).filter(|_| possible.is_empty()).map_or(Ok(possible), |why| Err(why.to_string()))
+    }
+
+    fn canary_run(&self, fault: &str) -> Settings {
+        // The load must go on after the restart, or nobody reads what is lost.
+        let limit = time(LOAD_S + self.state().measured.restart_s);
+        self.light()
+            .with("time-limit", limit)
+            .with("interval", "1s")
+            .with(KEEP_GOING, true)
+            .with("faults", fault)
+    }
+
+    /// A run waits for a lost write until `--serve-within`, and the canary always has one. `None` for the usual limit.
+    fn short_wait_s(&self) -> Option<f64> {
+        let (state, usual) = (self.state(), &self.space.usual);
+        let is_open = usual.serve_within.is_none() && !self.space.is_given("serve-within");
+        let wait_s = 1.0 + 2.0 * state.measured.restart_s;
+        // The short limit may be why an earlier try could not tell.
+        (is_open && state.canary_obstacle.is_none() && wait_s < usual.longest_outage().as_secs_f64())
+            .then_some(wait_s)
+    }
+
+    /// Without its canary the whole night is in vain, so a try may begin after the budget if it ends as soon as any run could.
+    fn has_time_for_canary(&self) -> bool {
+        let length_s = LOAD_S + self.state().measured.restart_s;
+        !self.is_over() || self.left_s() <= 0.0 && self.has_time_for(length_s)
     }
 
     /// Tries the first of these faults. `None` if the run cannot tell.
@@ -49,55 +105,48 @@ impl Explorer<'_> {
         faults: &mut VecDeque<(&str, &str)>,
         number: usize,
     ) -> Result<Option<Canary>, Error> {
-        let Some((fault, effect)) = faults.pop_front().filter(|_| !self.is_over()) else { return Ok(None) };
-        // The load must go on after the restart, or nobody reads what is lost.
-        let limit = time(4.0 + self.state().measured.restart_s);
-        let run = self.light().with("time-limit", limit).with("interval", "1s").with(KEEP_GOING, true);
-        let settings = run.with("faults", fault).with("seed", self.seed(number));
-        if let Err(error) = self.space.plan(&settings) {
-            self.state().canary_obstacle = Some(error.to_string());
-            faults.clear();
+        let Some((fault, effect)) = faults.pop_front().filter(|_| self.has_time_for_canary()) else {
             return Ok(None);
-        }
-        let made = self.make(&settings, Purpose::Canary)?;
-        let command = made.stored.entry.command.clone();
-        let sight = self.end_canary(made)?;
-        if let Sight::Obstacle(why) = sight {
-            self.state().canary_obstacle = Some(format!("the run with `{fault}` did not work. {why}"));
+        };
+        let (mut settings, wait_s) =
+            (self.canary_run(fault).with("seed", self.seed(number)), self.short_wait_s());
+        wait_s.into_iter().for_each(|wait_s| settings.set("serve-within", time(wait_s)));
+        let mut made = self.make(&settings, Purpose::Canary)?;
+        let (verdict, entry) = (made.stored.verdict(self.accepted()), made.stored.entry.clone());
+        let reason =
+            made.stored.facts.proof.as_ref().and_then(|proof| Some(proof.obstacle()?.reason.clone()));
+        let is_found = self.judge_canary(&mut made, wait_s.is_some())?;
+        self.end_trial(made)?;
+        if !is_found && verdict != Verdict::Valid {
+            let why = reason.filter(|_| verdict != Verdict::Invalid).unwrap_or(entry.sentence);
+            self.state().canary_obstacle =
+                Some(NoAnswer::Failed(format!("the run with `{fault}` could not tell: {why}")));
             // A rollback can fail by chance, so it gets another try.
             faults.extend(Some((fault, effect)).filter(|one| *one == FAULTS[0]));
             return Ok(None);
         }
         faults.push_back((fault, effect));
         let sentence = format!("This fault {effect}, so a working set-up must report a lost write.");
-        Ok(Some(Canary {
-            defect: fault.into(),
-            is_found: matches!(sight, Sight::Loss),
-            tries: 1,
-            sentence,
-            command,
-        }))
+        Ok(Some(Canary { defect: fault.into(), is_found, tries: 1, sentence, command: entry.command }))
     }
 
-    /// A violation from before the fault counts like any other. After the fault, the system guarantees nothing.
-    fn end_canary(&self, mut made: Made) -> Result<Sight, Error> {
+    /// Returns whether the run has seen the loss, and leaves it only the violations that are not the canary's doing.
+    fn judge_canary(&self, made: &mut Made, has_short_wait: bool) -> Result<bool, Error> {
         let faults =
             self.folder(&made.stored)?.map(|folder| folder.faults()).transpose()?.unwrap_or_default();
-        let first_ns = faults.iter().map(|fault| fault.planned_ns).filter(|&ns| ns > 0).min();
-        let is_early =
-            |found: &Violation| first_ns.is_none() || found.time_ns.is_some() && found.time_ns < first_ns;
-        let (early, late): (Vec<_>, Vec<_>) =
-            made.results.iter().flat_map(Results::found).partition(is_early);
-        let sight = if early.iter().any(|found| found.kind == Kind::History) {
-            Sight::Obstacle("Clients got wrong answers even before the fault".into())
-        } else if late.iter().any(|found| found.kind == Kind::History && found.name == LOST_WRITE) {
-            Sight::Loss
-        } else if made.stored.entry.verdict == Verdict::Valid {
-            Sight::Nothing
-        } else {
-            Sight::Obstacle(made.stored.entry.sentence.clone())
+        let fault_ns = faults.iter().map(|fault| fault.planned_ns).filter(|&ns| ns > 0).min();
+        let checkers = made.results.iter().flat_map(|results| &results.checkers);
+        let found = checkers.flat_map(|(name, checker)| {
+            checker.found().into_iter().map(|one| Violation { check: name.clone(), ..one })
+        });
+        let is_accepted = |one: &Symptom| {
+            Accepted::find(self.accepted(), &one.signature, &one.earlier, &made.stored.facts.example.features)
+                .is_some()
         };
-        made.stored.facts.symptoms = Symptom::each(early);
+        let (is_found, mut own) = sight(found.collect(), fault_ns, is_accepted);
+        // The user has not asked for so short a limit.
+        own.retain(|one| !(has_short_wait && one.is(Kind::Liveness)));
+        made.stored.set_symptoms(own);
         // A later run of this example would have the violations after the fault, too.
         let example = &mut made.stored.facts.example;
         example
@@ -106,6 +155,57 @@ impl Explorer<'_> {
             .filter(|(name, _)| name == "faults")
             .for_each(|(_, list)| *list = "none".into());
         example.features.retain(|feature| feature.contains('='));
-        self.end_trial(made).map(|()| sight)
+        Ok(is_found)
+    }
+}
+
+/// Whether these violations show a loss, and those that count like the violations of any run. After the fault, the system guarantees nothing.
+fn sight(
+    found: Vec<Violation>,
+    fault_ns: Option<u64>,
+    is_accepted: impl Fn(&Symptom) -> bool,
+) -> (bool, Vec<Symptom>) {
+    let is_early = |one: &Violation| fault_ns.is_none() || one.time_ns.is_some() && one.time_ns < fault_ns;
+    let (early, late): (Vec<_>, Vec<_>) = found.into_iter().partition(is_early);
+    let (mut early, late) = (Symptom::each(early), Symptom::each(late));
+    let has_lost = early.iter().chain(&late).any(|one| one.signature == LOST_WRITE);
+    // Some workloads show a loss in another way, such as an id that comes twice. That is enough if it would make a night invalid.
+    let is_other_loss = |one: &Symptom| {
+        one.is(Kind::History)
+            && one.signature != STALE_READ
+            && !is_accepted(one)
+            && early.iter().all(|other| other.signature != one.signature)
+    };
+    let is_found = has_lost || late.iter().any(is_other_loss);
+    // Only the end of a run decides that a write is lost. So the fault may have taken one that was merely late before.
+    early.retain(|one| fault_ns.is_none() || ![LOST_WRITE, LOST_OR_STALE].contains(&&*one.signature));
+    (is_found, early)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_canary_is_found_beside_other_failures_and_its_own_loss_is_no_failure() {
+        // The fault comes at 5. Stale reads and phantom reads are accepted.
+        for (violations, is_found, own) in [
+            (&[("stale read", 1), ("lost write", 7)][..], true, &[STALE_READ][..]),
+            (&[("lost update", 1), ("lost write", 7)], true, &["history/lost-update"]),
+            (&[("lost write", 4)], true, &[]),
+            (&[("duplicated id", 7)], true, &[]),
+            (&[("duplicated id", 1)], false, &["history/duplicated-id"]),
+            (&[("stale read", 7), ("phantom read", 7)], false, &[]),
+            (&[], false, &[]),
+        ] {
+            let found = violations
+                .iter()
+                .map(|(name, at)| Violation::new(Kind::History, name, "").at(None, Some(*at)));
+            let seen = sight(found.collect(), Some(5), |one| one.signature.ends_with("-read"));
+            let signatures = Vec::from_iter(seen.1.iter().map(|one| &*one.signature));
+            assert_eq!((seen.0, &signatures[..]), (is_found, own), "{violations:?}");
+        }
+        let without_fault = sight(vec![Violation::new(Kind::History, "lost write", "")], None, |_| false);
+        assert!(without_fault.0 && without_fault.1[0].signature == LOST_WRITE);
     }
 }

@@ -4,6 +4,7 @@
 
 use std::fs;
 
+use rafture_checker::verdict::Verdict;
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::coverage::Coverage;
 use rafture_reports::campaign::{Facts, StoredEntry};
@@ -16,13 +17,15 @@ use crate::batch::journal::unwritable;
 use crate::error::Error;
 use crate::run::{retention, seen_leaders, traces};
 
-/// At most this many reasons for inconclusive runs get examples. A reason that quotes a log can be new each time.
+/// At most this many causes of inconclusive runs get examples. A cause that quotes a log can be new each time.
 const OBSTACLES_MAX: usize = 50;
+/// Runs that did not work get more examples, because two different failed starts can have one cause.
+const BROKEN_EXAMPLES: usize = 10;
 
 impl Explorer<'_> {
     /// Counts a run, and returns its line for the user.
     pub(super) fn announce(&self, made: Made) -> Result<String, Error> {
-        let line = progress_line(&made.stored);
+        let line = progress_line(&made.stored, self.accepted());
         self.count(made).map(|()| format!("{:5.0} s  {line}", self.night.runner.spent().as_secs_f64()))
     }
 
@@ -33,11 +36,12 @@ impl Explorer<'_> {
                 traces::leader_changes(&traces::of_run(folder.path(), results.nodes), results.clock_start_ns);
             let leaders = seen_leaders::shown(folder.path(), traced);
             // A run that proves nothing has covered nothing.
-            if stored.entry.is_conclusive() {
+            let obstacle = self.obstacle(&stored);
+            if obstacle.is_none() {
                 stored.facts.reached = Coverage::of(folder.path(), &results, &folder.faults()?, &leaders);
             }
             let is_setting = |feature: &&String| {
-                feature.contains('=') && !feature.starts_with("system=") && stored.entry.is_conclusive()
+                feature.contains('=') && !feature.starts_with("system=") && obstacle.is_none()
             };
             stored
                 .facts
@@ -47,11 +51,12 @@ impl Explorer<'_> {
             let state = self.state();
             stored.facts.reached.reduce(&state.tally.coverage);
             let examples = self.keys(&stored).iter().map(|key| state.tally.runs_with(key)).min();
-            let is_early = stored.entry.obstacle().is_some_and(|obstacle| {
+            let is_early = obstacle.is_some_and(|obstacle| {
+                let most = if obstacle.0 == Verdict::Harness { BROKEN_EXAMPLES } else { EXAMPLES };
                 state
                     .obstacles
                     .get(&obstacle)
-                    .map_or(state.obstacles.len() < OBSTACLES_MAX, |runs| *runs < EXAMPLES)
+                    .map_or(state.obstacles.len() < OBSTACLES_MAX, |runs| *runs < most)
             });
             drop(state);
             match examples {

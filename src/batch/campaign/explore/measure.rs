@@ -155,7 +155,12 @@ impl Explorer<'_> {
         }
         let rate = self.space.usual.rate.filter(|_| !self.space.is_given("rate"));
         let higher = rate.map(|rate| settings.clone().with("rate", (RATE_FACTOR * rate).min(100_000.0)));
-        if let Some(settings) = higher.or(has_stalled.then_some(settings)).filter(|_| !self.is_over()) {
+        // In a short night, the canary and the drawn runs need the time more.
+        let fits = |settings: &Settings| {
+            let length_s = self.space.plan(settings).map_or(0.0, |(plan, _)| plan.time_limit().as_secs_f64());
+            !self.is_over() && 2.0 * length_s <= self.left_s()
+        };
+        if let Some(settings) = higher.or(has_stalled.then_some(settings)).filter(fits) {
             let made = self.make(&settings, Purpose::Trial)?;
             best = made.results.clone().filter(|other| other.throughput > best.throughput).unwrap_or(best);
             self.end_trial(made)?;
@@ -193,7 +198,7 @@ impl Explorer<'_> {
         }
         let made = self.make(&settings, Purpose::Reference)?;
         // A long outage leaves so short a run `vacuous`.
-        let has_recovered = matches!(made.stored.entry.verdict, Verdict::Valid | Verdict::Vacuous);
+        let has_recovered = matches!(made.stored.verdict(self.accepted()), Verdict::Valid | Verdict::Vacuous);
         let outages = made.results.iter().flat_map(|results| &results.recovery.each);
         let outage_ms = upper_median(outages.map(|one| one.outage_ms).collect()).filter(|_| has_recovered);
         let waited = made.results.as_ref().and_then(|results| results.details_of("machine")?.node_cpu_wait());

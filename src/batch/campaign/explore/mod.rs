@@ -37,7 +37,7 @@ use std::sync::{Mutex, MutexGuard};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::verdict::{Gap, Meaning};
-use rafture_reports::campaign::{Setup, StoredEntry};
+use rafture_reports::campaign::{Cause, Setup, StoredEntry};
 use rafture_reports::results::violations::Kind;
 use rafture_reports::{Results, RunFolder, counted};
 
@@ -51,6 +51,8 @@ use crate::error::Error;
 use crate::run::{KEEP_GOING, flags, quiet};
 use crate::workers::{self, NO_PANIC};
 use agenda::{Agenda, Retry, Task};
+use canary::NoAnswer;
+pub(super) use canary::own_canary;
 use measure::Measured;
 pub(super) use refusals::started_before;
 use space::{Settings, Space};
@@ -68,6 +70,9 @@ const PASSES_MAX: u64 = 150;
 const QUIET_SHARE: f64 = 0.2;
 /// It does not change while drawn runs are made, so it also serves as the lock for a [`quiet`] machine.
 const MEASURED_FILE: &str = "measured.json";
+
+/// What runs have in common that prove nothing.
+type Obstacle = (Verdict, Option<Cause>);
 
 struct Explorer<'a> {
     night: &'a Night<'a>,
@@ -90,8 +95,8 @@ struct State {
     tried_alone: BTreeSet<String>,
     /// The processes of this shard so far.
     started: usize,
-    /// The runs that prove nothing, by their reason.
-    obstacles: BTreeMap<String, usize>,
+    /// The runs that prove nothing, by their cause.
+    obstacles: BTreeMap<Obstacle, usize>,
     /// The settings that have started in an earlier night, and have failed to start in this one.
     unstarted: BTreeSet<String>,
     /// About the time for which stuck clusters have kept other runs from starting.
@@ -99,7 +104,7 @@ struct State {
     gaps: Vec<Gap>,
     /// The lowest number of clusters at once to which starved runs have brought the night.
     fewest_clusters: Option<usize>,
-    canary_obstacle: Option<String>,
+    canary_obstacle: Option<NoAnswer>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -159,7 +164,7 @@ impl Explorer<'_> {
         self.state().measured = measured.clone();
         self.try_options()?;
 
-        self.state().agenda.needs_canary = !self.has_own_canary();
+        self.state().agenda.needs_canary = self.needs_own_canary();
         self.state().agenda.situations = self.space.situations();
         let mut random = self.random();
         let tasks = std::iter::from_fn(|| {
@@ -170,6 +175,10 @@ impl Explorer<'_> {
             Some((task, permit))
         });
         self.night.runner.run(tasks, |(task, _permit)| Ok(((), self.work(task?, &gate)?)))?;
+        // It is the first task, but the runs before it may have spent the budget.
+        if std::mem::take(&mut self.state().agenda.needs_canary) {
+            tracing::info!("{}", self.find_own_canary()?);
+        }
         let waiting = self.state().agenda.waiting.take();
         let open = std::mem::take(&mut self.state().agenda.alone);
         for retry in waiting.iter().chain(&open).filter(|retry| self.has_time_for(retry.seconds)) {
@@ -184,25 +193,22 @@ impl Explorer<'_> {
     fn setup(&self) -> Setup {
         let State { measured, mut gaps, canary_obstacle, unstarted, tally, fewest_clusters, .. } =
             std::mem::take(&mut *self.state());
-        let (Measured { mut notes, refused, .. }, has_worked) = (measured, gaps.is_empty());
-        let mut add = |name: &str, verdict, sentence, advice: &str| {
-            gaps.push(Gap {
-                name: name.into(),
-                sentence,
-                advice: advice.into(),
-                command: String::new(),
-                verdict,
-            });
-        };
-        if has_worked && !self.has_own_canary() {
-            let why = canary_obstacle.unwrap_or_else(|| "the night was too short".into());
-            add(
-                "canary",
-                Verdict::Valid,
-                format!("No canary has shown that this set-up can see a lost write: {why:.300}."),
-                "",
-            );
+        let (Measured { mut notes, refused, .. }, mut setup) =
+            (measured, self.night.folder.record.setup.clone());
+        gaps.append(&mut setup.gaps);
+        // The night's own canary is the last one.
+        match canary_obstacle.filter(|_| self.needs_own_canary()) {
+            Some(NoAnswer::Impossible(why)) => {
+                gaps.extend(setup.planned_canaries.pop().map(|_| Gap::without_canary(&why)))
+            }
+            Some(NoAnswer::Failed(why)) => {
+                setup.planned_canaries.last_mut().into_iter().for_each(|own| own.obstacle = Some(why.clone()))
+            }
+            None => {}
         }
+        let mut add = |name: &str, verdict, sentence, advice: &str| {
+            gaps.push(Gap::new(name, verdict, sentence, advice))
+        };
         for feature in
             unstarted.iter().filter(|one| !tally.working.contains(*one) && !refused.contains_key(*one))
         {
@@ -224,7 +230,7 @@ impl Explorer<'_> {
                 counted(count as u64, "cluster")
             )
         }));
-        Setup { notes, gaps, possible: self.space.possible(), ..self.night.folder.record.setup.clone() }
+        Setup { notes, gaps, possible: self.space.possible(), ..setup }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -233,6 +239,17 @@ impl Explorer<'_> {
 
     fn is_over(&self) -> bool {
         self.night.runner.reason_to_stop().is_some()
+    }
+
+    /// The rest of the budget. It is negative after its end.
+    fn left_s(&self) -> f64 {
+        let runner = &self.night.runner;
+        runner.budget.unwrap_or_default().as_secs_f64() - runner.spent().as_secs_f64()
+    }
+
+    /// `None` if the run is conclusive.
+    fn obstacle(&self, run: &StoredEntry) -> Option<Obstacle> {
+        (!run.is_conclusive(self.accepted())).then(|| (run.verdict(self.accepted()), run.entry.cause.clone()))
     }
 
     fn accepted(&self) -> &[Accepted] {
@@ -289,10 +306,9 @@ impl Explorer<'_> {
 
     fn learn(&self, state: &mut State, run: &StoredEntry) {
         let keys = self.keys(run);
-        state.tally.add(run, &keys);
+        state.tally.add(run, run.verdict(self.accepted()), &keys);
         state.agenda.note_visits(&run.facts.reached);
-        run.entry
-            .obstacle()
+        self.obstacle(run)
             .into_iter()
             .for_each(|obstacle| *state.obstacles.entry(obstacle).or_default() += 1);
         state.agenda.longest_s = state.agenda.longest_s.max(run.entry.seconds);
@@ -333,10 +349,12 @@ impl Explorer<'_> {
             Task::Shrink(signature, cell) => {
                 let run = self.stored(cell)?;
                 let shrunk = self.shrink(&signature, &run, gate)?;
-                let needs = shrunk.as_ref().map_or_else(|| "no time".into(), |shrunk| shrunk.needs.join(" "));
+                let needs = shrunk
+                    .as_ref()
+                    .map_or_else(|| "no trial had a result".into(), |shrunk| shrunk.needs.join(" "));
                 self.state().agenda.shrinking -= 1;
                 // This example has failed by a rare chance. The next one may repeat better.
-                if shrunk.as_ref().is_some_and(|shrunk| shrunk.failed == 0) {
+                if shrunk.as_ref().is_none_or(|shrunk| shrunk.failed == 0) {
                     self.state().explained.remove(&self.key(&signature, &run));
                 }
                 self.amend(cell, |facts| {
@@ -346,7 +364,8 @@ impl Explorer<'_> {
             }
         };
         let made = self.make(&settings, Purpose::Drawn)?;
-        if let Some(fewer) = gate.note(made.stored.entry.is_overloaded && !made.stored.entry.is_conclusive())
+        if let Some(fewer) =
+            gate.note(made.stored.entry.is_overloaded && !made.stored.is_conclusive(self.accepted()))
         {
             let fewest = &mut self.state().fewest_clusters;
             *fewest = Some(fewest.map_or(fewer, |fewest| fewest.min(fewer)));
@@ -387,9 +406,17 @@ impl Explorer<'_> {
         self.state().quiet_s +=
             results.as_ref().and_then(quiet::outcome).map_or(0.0, |_| stored.entry.seconds / 2.0);
         if let Some(results) = results.as_ref().filter(|_| had_company && stored.entry.is_overloaded) {
-            doubt_time_limits(&mut stored, results);
+            let mut symptoms = stored.facts.symptoms.clone();
+            quiet::doubt_time_limits(results, &mut symptoms);
+            stored.set_symptoms(symptoms);
+            if stored.entry.verdict != results.verdict {
+                stored
+                    .entry
+                    .sentence
+                    .insert_str(0, "The clusters of this night had overloaded the machine. ");
+            }
         }
-        if !stored.entry.is_conclusive() {
+        if !stored.is_conclusive(self.accepted()) {
             // A fault that never took effect is not in the ledger, but it may be why the run proves nothing.
             stored.facts.example.features = features::of_plan(&plan);
         }
@@ -407,17 +434,5 @@ impl Explorer<'_> {
             .as_ref()
             .map(|name| RunFolder::open(self.night.folder.store.join(name)))
             .transpose()?)
-    }
-}
-
-/// A run is no longer invalid if all of its violations are in doubt.
-fn doubt_time_limits(StoredEntry { entry, facts, .. }: &mut StoredEntry, results: &Results) {
-    quiet::doubt_time_limits(results, &mut facts.symptoms);
-    if entry.verdict == Verdict::Invalid && facts.symptoms.iter().all(|symptom| symptom.is_starved) {
-        entry.verdict = Verdict::Harness;
-        entry.sentence = format!(
-            "{}, but the clusters of this night had overloaded the machine",
-            entry.sentence.trim_end_matches('.')
-        );
     }
 }

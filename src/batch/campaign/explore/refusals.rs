@@ -3,7 +3,7 @@
 //! A setting that has started in an earlier night is not lacking. If it no longer starts, that is a violation.
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::failures::Features;
+use rafture_reports::campaign::failures::{Accepted, Features};
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::results::violations::{Kind, Violation};
 
@@ -32,19 +32,14 @@ pub(in crate::batch::campaign) fn started_before(folder: &NightFolder) -> Featur
 impl Made {
     /// Makes its failed start a violation. `name` is that of a setting, or `cluster`.
     pub(super) fn blame_start(&mut self, name: &str) {
-        let entry = &mut self.stored.entry;
-        let evidence = format!("this has started in an earlier night. {}", entry.sentence);
-        entry.verdict = Verdict::Invalid;
-        self.stored.facts.symptoms = Symptom::each(vec![Violation::new(Kind::Start, name, evidence)]);
+        let evidence = format!("this has started in an earlier night. {}", self.stored.entry.sentence);
+        self.stored.set_symptoms(Symptom::each(vec![Violation::new(Kind::Start, name, evidence)]));
     }
 
     /// The kind of fault that the system has refused each time, if the run proves nothing.
-    fn refused_fault(&self) -> Option<&str> {
-        self.results
-            .as_ref()
-            .filter(|results| results.verdict == Verdict::Vacuous)?
-            .details_of("faults")?
-            .refused()
+    fn refused_fault(&self, accepted: &[Accepted]) -> Option<&str> {
+        let results = self.results.as_ref().filter(|_| self.stored.verdict(accepted) == Verdict::Vacuous)?;
+        results.details_of("faults")?.refused()
     }
 }
 
@@ -64,7 +59,7 @@ impl Explorer<'_> {
 
     /// Returns a line for the user if this run has failed for something that the program lacks.
     pub(super) fn find_refused(&self, made: &Made, settings: &Settings) -> Result<Option<String>, Error> {
-        match made.refused_fault() {
+        match made.refused_fault(self.accepted()) {
             Some(kind) if self.lacks_fault(kind)? => {
                 Ok(Some(format!("the system refuses `{kind}`, so the night leaves that out")))
             }
@@ -84,7 +79,7 @@ impl Explorer<'_> {
             && self.state().tried_alone.insert(kind.to_owned())
         {
             let made = self.make(&alone, Purpose::Trial)?;
-            if made.refused_fault() == Some(kind) {
+            if made.refused_fault(self.accepted()) == Some(kind) {
                 self.refuse(kind, &made)?;
             }
             self.end_trial(made)?;

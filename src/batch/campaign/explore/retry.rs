@@ -5,6 +5,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
+use rafture_reports::campaign::verdict::Meaning;
+
 use super::agenda::{Retry, Task};
 use super::{Explorer, Made, Purpose};
 use crate::error::Error;
@@ -22,33 +24,37 @@ impl Explorer<'_> {
             if self.has_time_for(2.0 * retry.seconds) { COPIES_MAX.min(self.night.runner.jobs) } else { 1 };
         let (copies, passed) =
             (((CORE_LOAD * workers::processors() as f64 / load) as usize).min(most), AtomicUsize::new(0));
+        let starved = self.stored(retry.cell)?;
+        let refutes = |made: &Made| {
+            let mut doubts = starved.facts.with(Meaning::Doubt, self.accepted());
+            made.stored.facts.proof.as_ref().is_some_and(|proof| doubts.all(|doubt| proof.refutes(doubt)))
+        };
+        let is_confirmed = || retry.doubts.iter().all(|key| self.state().tally.runs_with(key) > 0);
         workers::for_each((0..copies).filter(|_| copies > 1), copies, |_| {
             let made = self.make(&retry.settings, Purpose::Trial)?;
-            let is_first = self.has_decided(&made) && passed.fetch_add(1, Relaxed) == 0;
+            let is_first = refutes(&made) && passed.fetch_add(1, Relaxed) == 0;
             if is_first { self.count(made) } else { self.end_trial(made) }
         })?;
         // If the copies have starved each other, one more must be all alone.
-        let mut is_decided = copies > 1 && passed.into_inner() == copies;
-        if !is_decided && self.has_time_for(retry.seconds) {
+        let mut is_refuted = copies > 1 && passed.into_inner() == copies;
+        if !is_refuted && !is_confirmed() && self.has_time_for(retry.seconds) {
             let made = self.make(&retry.settings, Purpose::Alone)?;
-            is_decided = self.has_decided(&made);
+            is_refuted = refutes(&made);
             tracing::info!("{}", self.announce(made)?);
         }
         // The wait for the other runs takes about half as long.
         self.state().agenda.alone_s += 1.5 * began.elapsed().as_secs_f64();
-        self.amend(retry.cell, |facts| facts.has_passed_alone = is_decided)?;
-        Ok(format!("second try of a starved run: {}", if is_decided { "not starved" } else { "undecided" }))
-    }
-
-    /// Whether a try was not starved. If it has failed, it has an entry of its own.
-    fn has_decided(&self, made: &Made) -> bool {
-        made.results.is_some() && !made.has_not_started() && self.doubts(&made.stored).is_empty()
+        self.amend(retry.cell, |facts| facts.has_passed_alone = is_refuted)?;
+        let outcome = match (is_refuted, is_confirmed()) {
+            (_, true) => "failed again",
+            (true, false) => "passed",
+            (false, false) => "undecided",
+        };
+        Ok(format!("second try of a starved run: {outcome}"))
     }
 
     /// The budget holds to within the length of one run.
     pub(super) fn has_time_for(&self, seconds: f64) -> bool {
-        let runner = &self.night.runner;
-        let left_s = runner.budget.unwrap_or_default().as_secs_f64() - runner.spent().as_secs_f64();
-        !runner.is_interrupted() && seconds <= left_s + self.state().agenda.longest_s
+        !self.night.runner.is_interrupted() && seconds <= self.left_s() + self.state().agenda.longest_s
     }
 }

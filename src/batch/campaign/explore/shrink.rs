@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::failures::{POWER_LOSS, Shrunk};
 
@@ -14,7 +15,7 @@ use super::{Explorer, Purpose};
 use crate::batch::campaign::features;
 use crate::batch::gate::Gate;
 use crate::error::Error;
-use crate::trials::{Goal, REPEATS, Trials};
+use crate::trials::{Goal, Outcome, REPEATS, Trials};
 
 /// The most trials of smaller runs for one failure.
 const TRIALS_MAX: u32 = 12;
@@ -24,7 +25,7 @@ const RATE_TRIALS_MAX: u32 = 7;
 const KILLS: &str = "kills";
 
 impl Explorer<'_> {
-    /// `None` if the night was over before the first trial.
+    /// `None` if no trial had a result before the night was over.
     pub(super) fn shrink(
         &self,
         signature: &str,
@@ -45,17 +46,22 @@ impl Explorer<'_> {
                 return Ok(None);
             }
             let made = self.make(settings, Purpose::Trial)?;
-            let has_failed = self.keys(&made.stored).contains(&key);
-            if has_failed {
+            let outcome = match made.stored.verdict(self.accepted()) {
+                _ if self.keys(&made.stored).contains(&key) => Outcome::Failed,
+                Verdict::Valid => Outcome::Passed,
+                // Another failure may have ended the run before this one could show.
+                _ => Outcome::Futile,
+            };
+            if outcome == Outcome::Failed {
                 (shrunk.example, shrunk.command) =
                     (made.stored.facts.example.clone(), made.stored.entry.command.clone());
             }
-            self.end_trial(made).map(|()| Some(has_failed))
+            self.end_trial(made).map(|()| Some(outcome))
         };
         let mut of_best = Trials::default();
         of_best.repeat(Goal::Failure(REPEATS), || trial(&best))?;
         // A failure that needed several tries needs as many in a smaller run.
-        let (patience, mut trials, mut tried) = (of_best.tries, 0, BTreeSet::new());
+        let (patience, mut trials, mut tried) = (of_best.runs(), 0, BTreeSet::new());
         let mut needs_power_loss = false;
         while of_best.failed > 0 && trials < TRIALS_MAX {
             let mut steps = smaller(&self.space, &best).into_iter();
@@ -65,7 +71,7 @@ impl Explorer<'_> {
             let patience = if step == KILLS { REPEATS } else { patience };
             tally.repeat(Goal::Failure(patience), || trial(&candidate))?;
             needs_power_loss |= step == KILLS && (tally.failed, tally.tries) == (0, REPEATS);
-            trials += tally.tries;
+            trials += tally.runs();
             if tally.failed > 0 {
                 (best, of_best) = (candidate, tally);
             }

@@ -6,6 +6,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::coverage::Coverage;
 use rafture_reports::campaign::failures::{Example, Features};
+use rafture_reports::campaign::verdict::is_conclusive;
 use rafture_reports::results::violations::Kind;
 
 /// A failure with so many runs needs no further example.
@@ -91,8 +92,8 @@ impl Tally {
         self.passable_runs >= EXAMPLES
     }
 
-    /// `keys` are the failures of the run.
-    pub(super) fn add(&mut self, run: &StoredEntry, keys: &[Key]) {
+    /// `keys` are the failures of the run, and `verdict` is without the accepted ones.
+    pub(super) fn add(&mut self, run: &StoredEntry, verdict: Verdict, keys: &[Key]) {
         let features = &run.facts.example.features;
         let has = |kind| run.facts.symptoms.iter().any(|symptom| symptom.is(kind));
         self.passable_runs += usize::from(PASSABLE.into_iter().any(has));
@@ -103,19 +104,16 @@ impl Tally {
         }
         // Many aimed runs copy one example, so they are not independent samples.
         if flag(&run.facts.example, "files").is_none_or(|file| !self.files.contains_key(file)) {
-            self.note_features(features, run.entry.is_conclusive(), is_repetition);
+            self.note_features(features, is_conclusive(verdict), is_repetition);
         }
         if run.entry.throughput > 0.0 {
             // Only a valid run shows that its faults had an effect.
             self.working.extend(
-                features
-                    .iter()
-                    .filter(|one| one.contains('=') || run.entry.verdict == Verdict::Valid)
-                    .cloned(),
+                features.iter().filter(|one| one.contains('=') || verdict == Verdict::Valid).cloned(),
             );
         }
         self.coverage.add(&run.facts.reached);
-        self.note_files(run);
+        self.note_files(run, is_conclusive(verdict));
     }
 
     fn note_features(&mut self, features: &Features, is_conclusive: bool, is_repetition: bool) {
@@ -129,9 +127,9 @@ impl Tally {
         }
     }
 
-    fn note_files(&mut self, run: &StoredEntry) {
+    fn note_files(&mut self, run: &StoredEntry, is_conclusive: bool) {
         let example = &run.facts.example;
-        match (flag(example, "files"), run.entry.is_conclusive()) {
+        match (flag(example, "files"), is_conclusive) {
             // An aimed run is no example for other files, or all aimed runs would descend from a few.
             (Some(_), true) | (None, false) => {}
             // Its example does not repeat well, so the other files also wait for a new one.
@@ -201,6 +199,12 @@ mod tests {
 
     use super::*;
 
+    impl Tally {
+        fn note(&mut self, run: &StoredEntry, keys: &[Key]) {
+            self.add(run, run.entry.verdict, keys);
+        }
+    }
+
     fn run(verdict: Verdict, features: &str) -> StoredEntry {
         let entry =
             Entry { verdict, ..Entry::broken(0, String::new(), "", String::new(), String::new(), 0.0) };
@@ -217,8 +221,8 @@ mod tests {
         };
         for features in ["kill pause", "kill loss", "kill"] {
             assert!(worth(&tally, "kill") > 0.99);
-            tally.add(&run(Verdict::Invalid, features), &[("a/b".into(), None)]);
-            tally.add(&run(Verdict::Vacuous, "hold"), &[]);
+            tally.note(&run(Verdict::Invalid, features), &[("a/b".into(), None)]);
+            tally.note(&run(Verdict::Vacuous, "hold"), &[]);
         }
         assert!(
             worth(&tally, "kill delay") < 0.5
@@ -233,7 +237,7 @@ mod tests {
             let (mut tally, mut failed) = (Tally::default(), run(Verdict::Invalid, "kill"));
             failed.facts.symptoms = Symptom::each(vec![Violation::new(kind, "name", "evidence")]);
             [(); 3].map(|()| {
-                tally.add(&failed, &[]);
+                tally.note(&failed, &[]);
                 tally.should_keep_going()
             })
         };
@@ -249,8 +253,8 @@ mod tests {
     fn a_failure_that_needs_no_feature_does_not_drive_the_night_to_rare_ones() {
         let mut tally = Tally::default();
         for features in ["kill", "pause"].repeat(20) {
-            tally.add(&run(Verdict::Invalid, features), &[("a/b".into(), None)]);
-            tally.add(&run(Verdict::Valid, features), &[]);
+            tally.note(&run(Verdict::Invalid, features), &[("a/b".into(), None)]);
+            tally.note(&run(Verdict::Valid, features), &[]);
         }
         assert!(tally.worth(&["kill".into()].into()) > 0.8 * tally.worth(&["nodes=7".into()].into()));
     }
@@ -261,7 +265,7 @@ mod tests {
         let mut add = |count, features, signature: Option<&str>| {
             let verdict = signature.map_or(Verdict::Valid, |_| Verdict::Invalid);
             let keys = Vec::from_iter(signature.map(|signature| (signature.into(), None)));
-            (0..count).for_each(|_| tally.add(&run(verdict, features), &keys));
+            (0..count).for_each(|_| tally.note(&run(verdict, features), &keys));
         };
         add(20, "workload=set kill", None);
         add(3, "workload=set kill", Some("rare"));
@@ -280,13 +284,13 @@ mod tests {
             (run.entry.seconds, run.facts.example.flags) = (10.0, vec![("seed".into(), nodes.into())]);
             run.facts.reached.crash_points =
                 ["a", "b"].map(|file| (file.into(), [("sync".into(), 0)].into())).into();
-            tally.add(&run, &[]);
+            tally.note(&run, &[]);
         }
         let (file, example) = tally.next_file().expect("an aim");
         assert!(example.features.contains("nodes=1"));
         let mut futile = run(Verdict::Vacuous, "nodes=1");
         futile.facts.example.flags = [example.flags, vec![("files".into(), file)]].concat();
-        tally.add(&futile, &[]);
+        tally.note(&futile, &[]);
         assert!(tally.next_file().is_none());
     }
 
@@ -296,7 +300,7 @@ mod tests {
         let reach = |tally: &mut Tally, file: &str, hits| {
             let mut run = run(Verdict::Valid, "crash-point");
             run.facts.reached.crash_points.insert(file.into(), [(format!("sync {file}"), hits)].into());
-            tally.add(&run, &[]);
+            tally.note(&run, &[]);
             tally.next_file().map(|(file, _)| file).unwrap_or_default()
         };
         let aimed =

@@ -1,0 +1,151 @@
+//! Finds the lines of known failures that can never accept anything, because a name in them does not exist.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use rafture_nemesis::fault::{FaultError, FaultKind};
+use rafture_nemesis::toml_file;
+use rafture_reports::campaign::failures::Accepted;
+use rafture_reports::campaign::names;
+use rafture_workloads::systems::package;
+use rafture_workloads::workload;
+
+use super::features;
+use crate::batch::journal;
+
+/// Descriptions are sought this many folders below the current one.
+const DEPTH_MAX: usize = 2;
+
+/// One warning for each wrong name in a line. `own_faults` returns those that the user's descriptions define.
+pub(super) fn warnings(line: &Accepted, own_faults: &dyn Fn() -> BTreeSet<String>) -> Vec<String> {
+    let signature = nearest(&line.signature, names::candidates(&line.signature)).map(|right| {
+        format!("no failure can have the signature `{}` (hint: the nearest is `{right}`)", line.signature)
+    });
+    signature.into_iter().chain(line.with.iter().filter_map(|one| of_feature(one, own_faults))).collect()
+}
+
+/// Each system has other options, so any other `NAME=VALUE` can exist.
+fn of_feature(feature: &str, own_faults: &dyn Fn() -> BTreeSet<String>) -> Option<String> {
+    let hint = match feature.split_once('=') {
+        Some(("workload", name)) => {
+            let own = workload::all().into_iter().map(|one| one.name().to_owned());
+            let others = workload::OTHER_NAMES.iter().map(|(other, _)| (*other).to_owned());
+            format!("the nearest is `workload={}`", nearest(name, own.chain(others).collect())?)
+        }
+        Some(("nodes", count)) if count.parse().is_ok_and(|nodes: usize| nodes > 0) => return None,
+        Some(("nodes", _)) => "a number, as in `nodes=3`".into(),
+        Some(("system", name)) if package::split(name).0 != name => {
+            format!("leave out the version: `system={}`", package::split(name).0)
+        }
+        Some((name, _)) if !name.contains([':', '@']) => return None,
+        _ => {
+            let kind = features::kind(feature);
+            let right = match kind.parse::<FaultKind>() {
+                Err(FaultError::Unknown { known, .. }) => {
+                    nearest(kind, known.split(", ").map(str::to_owned).chain(own_faults()).collect())
+                }
+                _ => None,
+            };
+            match right {
+                Some(right) => {
+                    format!("the nearest fault is `{right}`; no description in this folder defines `{kind}`")
+                }
+                None if kind == feature => return None,
+                None => format!("only the kind of a fault counts: `{kind}`"),
+            }
+        }
+    };
+    Some(format!("no run can have `{feature}` (hint: {hint})"))
+}
+
+/// `None` if `text` is among `all`.
+fn nearest(text: &str, all: Vec<String>) -> Option<String> {
+    // A right name below a wrong kind is nearer than any open name below a similar kind.
+    let name = |signature: &str| signature.rsplit('/').next().map(str::to_owned);
+    let (fixed, is_right) = (names::fixed(), all.iter().any(|one| one == text));
+    let distance = |one: &String| {
+        (!(fixed.contains(one) && name(one) == name(text)), strsim::damerau_levenshtein(text, one))
+    };
+    all.into_iter().filter(|_| !is_right).min_by_key(distance)
+}
+
+/// The names in the tables `[faults.NAME]` of the descriptions in the current folder.
+pub(super) fn described_faults() -> BTreeSet<String> {
+    faults_below(Path::new("."), DEPTH_MAX)
+}
+
+fn faults_below(folder: &Path, depth: usize) -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    for name in journal::names(folder).into_iter().filter(|name| !name.starts_with('.')) {
+        let path = folder.join(&name);
+        if name.ends_with(".toml") && path.is_file() {
+            let text = fs::read_to_string(&path).unwrap_or_default();
+            let Ok(file) = toml_file::parse(&text) else { continue };
+            let faults = file.get_ref().get("faults").and_then(|faults| faults.get_ref().as_table());
+            all.extend(faults.into_iter().flatten().map(|(name, _)| name.get_ref().to_string()));
+        } else if depth > 0 {
+            all.extend(faults_below(&path, depth - 1));
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn warned(line: &str) -> String {
+        let mut words = line.split(' ').map(str::to_owned);
+        let line = Accepted {
+            signature: words.next().expect("a word"),
+            with: words.collect(),
+            reason: "why".into(),
+        };
+        warnings(&line, &|| ["seal".into()].into()).join("\n")
+    }
+
+    #[test]
+    fn a_wrong_name_gets_the_nearest_right_one() {
+        for (line, right) in [
+            ("history/lost-write powerloss", "`power-loss`"),
+            ("history/lost-write sael", "`seal`"),
+            ("history/lost-write kill@all", "`kill`"),
+            ("history/lost-write partition:isolate=2s", "`partition`"),
+            ("history/lost-write workload=regsiter", "`workload=register`"),
+            ("history/lost-write nodes=three", "`nodes=3`"),
+            ("history/lost-write system=etcd@3.7.4", "`system=etcd`"),
+            ("history/stale-reads", "`history/stale-read`"),
+            ("histroy/stale-read", "`history/stale-read`"),
+            ("history/G2-item", "`history/g2-item`"),
+            ("rule/one-leadre", "`rule/one-leader`"),
+            ("rule/catch-up", "`liveness/catch-up`"),
+            ("liveness/outages", "`liveness/outage`"),
+            ("crahs/index-is-full", "`crash/index-is-full`"),
+            ("crash/Index-Is-Full", "`crash/index-is-full`"),
+        ] {
+            assert!(warned(line).contains(right), "{line}: {}", warned(line));
+        }
+    }
+
+    #[test]
+    fn a_line_that_can_match_gets_no_warning() {
+        let open = ["crash/any-words", "start/nodes-7", "checks/anytime-sum", "assertions/it-holds"];
+        for signature in names::fixed().iter().map(String::as_str).chain(open) {
+            let features = "power-loss seal workload=lin-kv workload=set nodes=1 system=mine.toml fsync=off";
+            assert_eq!(warned(&format!("{signature} {features}")), "");
+        }
+    }
+
+    #[test]
+    fn the_faults_of_descriptions_are_found_below_the_current_folder() {
+        let folder = tempfile::tempdir().expect("a folder");
+        fs::create_dir(folder.path().join("tests")).expect("a folder");
+        for (file, text) in
+            [("tests/a.toml", "[faults.seal]"), ("night.toml", "faults = 'x'"), ("b.toml", "[")]
+        {
+            fs::write(folder.path().join(file), text).expect("a file");
+        }
+        assert_eq!(Vec::from_iter(faults_below(folder.path(), DEPTH_MAX)), ["seal"]);
+    }
+}
