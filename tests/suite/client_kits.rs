@@ -1,11 +1,12 @@
 //! `rafture init --client`, and the one client process that serves a whole run.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use rafture_workloads::systems::described::kits::KITS;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::command::{Ended, Load, end, rafture, reserve, run_if_possible, skip};
@@ -53,6 +54,72 @@ fn a_kit_replaces_no_file() {
     let kit = Kit::new("python");
     assert!(kit.command("init --client go").err.contains("exists already"));
     assert!(kit.read("store.toml").contains("client.py") && !kit.path("client.go").exists());
+}
+
+/// Each form of a function gets one request. `sent` says whether its request had been sent when the kit answered.
+#[test]
+fn the_python_kit_reports_only_what_has_happened() {
+    let forms = [
+        ("write", "def f(*_): send()", "write_ok sent"),
+        ("write", "async def f(*_): await later()", "write_ok sent"),
+        ("write", "def f(*_): return later()", "write_ok sent"),
+        ("write", "async def f(*_): return later()", "write_ok sent"),
+        ("write", "async def f(*_): await asyncio.create_task(later())", "write_ok sent"),
+        ("write", "def f(*_): return ThreadPoolExecutor().submit(send)", "write_ok sent"),
+        ("write", "def f(*_): later()", "13"),
+        ("write", "async def f(*_): later()", "13"),
+        ("write", "async def f(*_): asyncio.create_task(asyncio.Event().wait())", "13"),
+        ("write", "def f(*_): yield send()", "13"),
+        ("write", "async def f(*_): yield send()", "13"),
+        ("write", "def f(*_): return map(send, [1])", "13"),
+        ("write", "def f(*_): return send", "13"),
+        ("write", "def f(*_): return False", "13"),
+        ("write", "def f(*_): return None, OSError()", "13"),
+        ("write", "def f(*_): return OSError()", "13"),
+        ("write", "def f(*_): return client.Refused()", "11"),
+        ("write", "async def f(*_): raise client.Failed()", "14"),
+        ("read", "async def f(*_): return 7", "read_ok"),
+        ("read", "def f(*_): later()", "13"),
+        ("read", "def f(*_): return OSError()", "13"),
+        ("cas", "async def f(*_): return False", "22"),
+        ("cas", "async def f(*_): return await later() is None", "cas_ok sent"),
+        ("cas", "def f(*_): return later()", "13 sent"),
+    ];
+    let driver = r#"import asyncio, sys, client
+from concurrent.futures import ThreadPoolExecutor
+sent = []
+def send(*_): sent.append(1)
+async def later(): await asyncio.sleep(0); send()
+class Connection:
+    async def connect(self, node, *_):
+        sent.clear()
+        exec(node, globals())
+        self.read = self.write = self.cas = f
+reply = client.reply
+client.reply = lambda message, fields: reply(message, {**fields, "sent": bool(sent)})
+client.Connection = Connection
+client.main()"#;
+    if !has_python() {
+        return;
+    }
+    let kit = Kit::new("python");
+    let mut python = Command::new("python3");
+    python.args(["-c", driver]).current_dir(kit.path("")).stderr(Stdio::null());
+    let mut process = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("Python");
+    let mut input = process.stdin.take().expect("a pipe");
+    let mut output = BufReader::new(process.stdout.take().expect("a pipe")).lines();
+    for (kind, form, expected) in forms {
+        let [_, answer] = ["connect", kind].map(|kind| {
+            let body = json!({"type": kind, "msg_id": 1, "address": "n1:1", "key": 1, "value": 5, "from": 5, "to": 6});
+            writeln!(input, "{}", json!({"src": form, "dest": form, "body": body})).expect("a pipe");
+            let line = output.next().expect("an answer").expect("a pipe");
+            serde_json::from_str::<Value>(&line).expect("JSON")["body"].take()
+        });
+        let outcome = answer.get("code").unwrap_or(&answer["type"]).to_string().replace('"', "");
+        assert_eq!(outcome + if answer["sent"] == true { " sent" } else { "" }, expected, "{form}: {answer}");
+    }
+    drop(input);
+    assert!(process.wait().expect("an exit status").success());
 }
 
 #[test]

@@ -10,6 +10,7 @@ import java.util.regex.Pattern;
  *
  * <p>An object is one client at one node, and has its own thread. It must never send a write twice.
  * An exception leaves the outcome of a request unknown, and ends the connection. Only `Kit.Refused` and `Kit.Failed` are definite errors.
+ * A method returns only when the server has answered. So pass each future of your driver to `Kit.await`.
  */
 public class Client implements Kit.Connection {
     private final Socket socket = new Socket();

@@ -33,6 +33,15 @@ final class Kit {
         Failed(String text) { super(text); }
     }
 
+    /** Waits for a future of your driver, and throws its error. */
+    static <T> T await(Future<T> future) throws Exception {
+        try {
+            return future.get(TIMEOUT_MS, TimeUnit.MILLISECONDS);
+        } catch (ExecutionException wrapper) {
+            throw wrapper.getCause() instanceof Exception cause ? cause : wrapper;
+        }
+    }
+
     /** A request has only strings and whole numbers, and no name twice. So this is all the JSON that the kit must read. */
     private static final Pattern FIELD = Pattern.compile("\"(\\w+)\":(?:(\\d+)|\"((?:[^\"\\\\]++|\\\\.)*+)\")");
     private static final PrintStream OUTPUT = System.out;
@@ -82,7 +91,15 @@ final class Kit {
                         body.putAll(Map.of("type", "error", "code", 22, "text", "the key has another value"));
                     }
                 }
-                default -> body.putAll(worker.connection.request(kind, message.getOrDefault("argument", "").translateEscapes()));
+                default -> {
+                    String argument = message.getOrDefault("argument", "").translateEscapes();
+                    for (var field : worker.connection.request(kind, argument).entrySet()) {
+                        Object value = field.getValue();
+                        while (value instanceof Future<?> future) value = await(future);
+                        if (value instanceof Throwable error) throw error;
+                        body.put(field.getKey(), value);
+                    }
+                }
             }
         } catch (Throwable error) {
             int code = error instanceof Refused ? 11 : error instanceof Failed ? 14 : 13;

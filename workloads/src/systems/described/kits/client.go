@@ -2,6 +2,7 @@
 //
 // Each connection has its own goroutine. An error or a panic leaves the outcome of a request unknown, and ends the connection.
 // Only errors that wrap ErrRefused or ErrFailed are definite. The context of a call ends when nobody waits for it any more.
+// A method returns only when the server has answered. So wait for each future or goroutine, and return its error.
 package main
 
 import (
@@ -144,7 +145,14 @@ func carryOut(ctx context.Context, c *Connection, m message) (fields map[string]
 		}
 		return fields, err
 	}
-	return c.Request(ctx, m.Body.Type, m.Body.Argument)
+	fields, err = c.Request(ctx, m.Body.Type, m.Body.Argument)
+	for _, field := range fields {
+		// As JSON, an error would be an empty object in a success.
+		if cause, isError := field.(error); isError && err == nil {
+			err = fmt.Errorf("a field is an error: %v", cause)
+		}
+	}
+	return fields, err
 }
 
 func serve(ctx context.Context, inbox chan message) {

@@ -2,15 +2,20 @@
 
 Each connection has its own thread. An exception leaves the outcome of a request
 unknown, and ends the connection. Only `Refused` and `Failed` are definite errors.
+A function returns only when the server has answered. It may be an `async def`.
 """
 
 from __future__ import annotations
 
+import asyncio
+import inspect
 import json
 import os
 import socket
 import sys
 import threading
+import warnings
+from concurrent.futures import Future
 from queue import SimpleQueue
 from typing import Any
 
@@ -76,6 +81,8 @@ output_lock = threading.Lock()
 # What the driver prints goes to the log, and not between the responses.
 output = os.fdopen(os.dup(1), "w")
 os.dup2(2, 1)
+# The event loop of a connection's thread, and the `await` that its call has forgotten.
+local = threading.local()
 
 
 def reply(message: Message, fields: Message) -> None:
@@ -87,28 +94,78 @@ def reply(message: Message, fields: Message) -> None:
         output.flush()
 
 
-def carry_out(connection: Connection, node: str, body: Message) -> Message:
+def note_forgotten(event: Any) -> None:
+    """Python reports a coroutine that never ran at once, in the thread that drops it."""
+    if isinstance(event.exc_value, RuntimeWarning):
+        local.forgotten = str(event.exc_value)
+    sys.__unraisablehook__(event)
+
+
+async def awaited(result: Any, is_request: bool) -> Any:
+    tasks, turns = asyncio.all_tasks(), list[None]()
+    asyncio.get_running_loop().call_soon(turns.append, None)
+    result = await result
+    # The loop has not turned, so a new task cannot have sent anything.
+    if is_request and not turns and asyncio.all_tasks() - tasks:
+        local.forgotten = "a task was never awaited"
+    return result
+
+
+def settled(result: Any, is_request: bool = True) -> Any:
+    """Waits for coroutines and futures, and raises an error that was returned."""
+    while inspect.isawaitable(result) or isinstance(result, Future):
+        if isinstance(result, Future):
+            result = result.result(TIMEOUT)
+            continue
+        if not hasattr(local, "loop"):
+            local.loop = asyncio.new_event_loop()
+        waiting = asyncio.wait_for(awaited(result, is_request), TIMEOUT)
+        result = local.loop.run_until_complete(waiting)
+    if forgotten := vars(local).pop("forgotten", None):
+        raise RuntimeError(forgotten)
+    if isinstance(result, BaseException):
+        raise result
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError(f"`{result.__name__}` has not run, because it has a `yield`")
+    return result
+
+
+def expect(fits: bool, kind: str, result: Any, expected: str) -> None:
+    """Another result may be an error, or a request that the driver has not sent yet."""
+    if not fits:
+        raise TypeError(f"`{kind}` must return {expected}, not {result!r}")
+
+
+def carry_out(connection: Any, node: str, body: Message) -> Message:
     kind, key = body["type"], f"k{body.get('key')}"
     if kind == "connect":
         host, port = body["address"].rsplit(":", 1)
-        connection.connect(node, host, int(port))
+        settled(connection.connect(node, host, int(port)), is_request=False)
     elif kind == "read":
-        return {"value": connection.read(key)}
+        value = settled(connection.read(key))
+        # A text can be damaged data, which a checker must see.
+        is_value = isinstance(value, (int, float, str, bytes, list))
+        fits = value is None or (is_value and not isinstance(value, bool))
+        expect(fits, kind, value, "an integer or None")
+        return {"value": value}
     elif kind == "write":
-        connection.write(key, body["value"])
+        done = settled(connection.write(key, body["value"]))
+        fits = done is None or done is True or done in ("OK", "+OK", b"OK")
+        expect(fits, kind, done, "None")
     elif kind == "cas":
-        is_written = connection.cas(key, body["from"], body["to"])
+        is_written = settled(connection.cas(key, body["from"], body["to"]))
         # A forgotten `return` must not pass for a definite failure.
-        if is_written not in (True, False):
-            raise TypeError(f"`cas` has returned {is_written!r}, not True or False")
+        expect(is_written in (True, False), kind, is_written, "True or False")
         if not is_written:
             return {"type": "error", "code": 22, "text": "the key has another value"}
     else:
-        return connection.request(kind, body.get("argument", ""))
+        fields = settled(connection.request(kind, body.get("argument", "")))
+        expect(isinstance(fields, dict), "request", fields, "a dict")
+        return {name: settled(field) for name, field in fields.items()}
     return {}
 
 
-def serve(connection: Connection, inbox: SimpleQueue[Message]) -> None:
+def serve(connection: Any, inbox: SimpleQueue[Message]) -> None:
     is_open = False
     while (message := inbox.get())["body"]["type"] != "close":
         try:
@@ -120,11 +177,15 @@ def serve(connection: Connection, inbox: SimpleQueue[Message]) -> None:
             text = f"{type(error).__name__}: {error}"
             reply(message, {"type": "error", "code": code, "text": text})
     if is_open:
-        connection.close()
+        settled(connection.close(), is_request=False)
+    if hasattr(local, "loop"):
+        local.loop.close()
 
 
 def main() -> None:
     socket.setdefaulttimeout(TIMEOUT)
+    warnings.filterwarnings("error", "coroutine .* was never awaited")
+    sys.unraisablehook = note_forgotten
     inboxes: dict[str, SimpleQueue[Message]] = {}
     for message in map(json.loads, sys.stdin):
         kind, name = message["body"]["type"], message["src"]

@@ -2,6 +2,10 @@
 //!
 //! Each connection has its own thread, so it can block, or call `block_on` of a runtime. An error or a panic leaves the outcome of a
 //! request unknown, and ends the connection. Only `Definite` errors say more. Log with `eprintln!`.
+//! A method returns only when the server has answered.
+
+// A future that nobody awaits sends nothing, and a `Result` that nobody reads hides an error. Both would pass for a success.
+#![deny(unused_must_use)]
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Write};
@@ -105,7 +109,9 @@ fn carry_out(connection: &mut Option<Connection>, message: &Value) -> Result<Val
         }
         (_, Some(open)) => answer = open.request(kind, text(&body["argument"]))?,
     }
-    answer["type"] = format!("{kind}_ok").into();
+    if answer["type"] != "error" {
+        answer["type"] = format!("{kind}_ok").into();
+    }
     Ok(answer)
 }
 
