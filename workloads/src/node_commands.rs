@@ -6,8 +6,9 @@ use std::io::{self, ErrorKind};
 
 use serde_json::{Value, json};
 
-use crate::operation::{Access, Operation, Step, Unexpected};
+use crate::operation::{Access, Completion, Operation, Step, Unexpected};
 use crate::resp::Reply;
+use crate::systems::complaints::{is_conditional, says_mismatch};
 use crate::systems::outcome::{self, NoEffect};
 use crate::systems::{Attempt, Refusal};
 
@@ -154,7 +155,14 @@ pub(crate) fn interpret_all(
     };
     let known = |reply: &Reply| {
         let Reply::Error(text) = reply else { return None };
-        listed.find(|start| text.starts_with(start), text).or_else(|| known_error(text, &node_at))
+        match listed.find(|start| text.starts_with(start), text) {
+            Some(Attempt::Completed(Completion::Fail(_)))
+                if is_conditional(operation) && says_mismatch(text) =>
+            {
+                Some(Attempt::Completed(Unexpected.into()))
+            }
+            found => found.or_else(|| known_error(text, &node_at)),
+        }
     };
     let last = replies.pop().expect("an operation has commands");
     if let [multi, queued @ ..] = &replies[..] {
@@ -169,7 +177,8 @@ pub(crate) fn interpret_all(
             return outcome::misfit(Reply::Array(replies), problem);
         }
         if is_error(multi) {
-            return match replies.iter().find(|reply| known(reply).is_none()) {
+            return match replies.iter().find(|reply| matches!(known(reply), None | Some(Attempt::Unknown(_))))
+            {
                 Some(reply) => outcome::unknown_error(operation, &reply.to_string()),
                 None => known(multi).expect("all errors are known"),
             };
@@ -247,7 +256,6 @@ pub(crate) fn value(text: &[u8]) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::Completion;
     use crate::resp::decode;
     use crate::workload::{Chooser, find};
 
@@ -297,10 +305,21 @@ mod tests {
             (["+OK", "+QUEUED", "-OOM", "-EXECABORT"], "refused"),
             ([moved, moved, moved, "-ERR EXEC without MULTI"], "refused"),
             ([moved, moved, "-TIMEOUT", moved], "unknown"),
+            ([moved, moved, "-UNKNOWN", moved], "unknown"),
             ([unknown, "+OK", "+OK", unknown], "misfit"),
             (["+OK", "+OK", "+OK", unknown], "misfit"),
         ] {
             assert_eq!(meaning(&transaction, &replies), expected, "{replies:?}");
+        }
+    }
+
+    #[test]
+    fn a_listed_error_can_say_that_the_comparison_did_not_match() {
+        let listed = NoEffect { refusals: &[], failures: &["ERR".to_owned()] };
+        for (text, is_mismatch) in [("ERR value mismatch", true), ("ERR value too large", false)] {
+            let replies = Ok(vec![Reply::Error(text.into())]);
+            let attempt = interpret_all(&Operation::cas("k", 5, 6), replies, &listed, |_| None);
+            assert_eq!(attempt == Attempt::Completed(Unexpected.into()), is_mismatch, "{text}");
         }
     }
 

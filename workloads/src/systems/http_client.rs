@@ -6,18 +6,20 @@ use std::error::Error as _;
 use std::fmt;
 
 use bytes::Bytes;
-use http::header::{CONNECTION, HOST};
+use http::header::{CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, HOST, TRANSFER_ENCODING};
+use http::response::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Version};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 
+use super::compression::{RESPONSE_BYTES_MAX, unpack};
 use super::outcome::excerpt;
 use super::transcript;
 use crate::endpoint::Endpoint;
 
-type Request = http::Request<Full<Bytes>>;
+pub(super) type Request = http::Request<Full<Bytes>>;
 
 pub(super) struct HttpClient {
     endpoint: Endpoint,
@@ -34,6 +36,8 @@ pub(super) struct Response {
     pub(super) grpc: Option<u16>,
     pub(super) headers: HeaderMap,
     pub(super) body: String,
+    /// The body is empty, and only the end of the connection says so. A server that dies after its headers gives the same.
+    pub(super) may_be_cut: bool,
 }
 
 /// Why a request has no response.
@@ -148,24 +152,34 @@ impl HttpClient {
             let (name, value) = parsed.ok_or_else(|| format!("the header `{name}` cannot be {value:?}"))?;
             request.headers_mut().entry(name).or_insert(value);
         }
-        self.exchange(request).await.map_err(|error| match error.source() {
+        let (head, mut body) = self.exchange(request).await.map_err(|error| match error.source() {
             // Only the cause says that the server has refused our certificate.
             Some(cause) if self.endpoint.tls.is_some() => format!("{error}: {cause}"),
             _ => error.to_string(),
-        })
+        })?;
+        let Parts { status, headers, .. } = head;
+        let has_length = headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING);
+        let may_be_cut = body.is_empty() && !has_length && status != StatusCode::NO_CONTENT;
+        // Some servers name a character set here, so other values are no error.
+        let encoding = headers.get(CONTENT_ENCODING).and_then(|name| name.to_str().ok());
+        if let Some(encoding @ ("gzip" | "deflate")) = encoding.filter(|_| !body.is_empty()) {
+            body = unpack(encoding, &body, RESPONSE_BYTES_MAX)?;
+        }
+        let body = String::from_utf8_lossy(&body).into_owned();
+        Ok(Response { status, grpc: None, headers, body, may_be_cut })
     }
 
-    async fn exchange(&mut self, mut request: Request) -> hyper::Result<Response> {
+    async fn exchange(&mut self, mut request: Request) -> hyper::Result<(Parts, Bytes)> {
         let mut sender = self.idle.take().expect("it is connected");
         let host =
             || HeaderValue::try_from(self.endpoint.address.to_string()).expect("an address is plain text");
         request.headers_mut().entry(HOST).or_insert_with(host);
         let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
+        let body = body.collect().await?.to_bytes();
         let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
         // The sender notices the end of the connection only later. A request until then would have an unknown outcome.
         let is_last = header(CONNECTION) == Some("close") || head.version == Version::HTTP_10;
         self.idle = (!is_last).then_some(sender);
-        Ok(Response { status: head.status, grpc: None, headers: head.headers, body })
+        Ok((head, body))
     }
 }

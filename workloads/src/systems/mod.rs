@@ -11,6 +11,8 @@
 
 mod client;
 mod client_process;
+pub(crate) mod complaints;
+mod compression;
 pub mod described;
 pub mod elections;
 mod grpc;

@@ -36,7 +36,8 @@ pub(super) static DIALECT: Dialect = Dialect {
             case when pg_is_in_recovery() then 'repeatable read' else 'serializable' end, false)",
     begin: "begin isolation level serializable",
     write: "insert into kv values ('{key}', '{value}') on conflict (name) do update set value = excluded.value",
-    error_code: |line| line.strip_prefix("--end-- ").filter(|code| *code != "00000"),
+    // An error of `psql` itself has an empty code.
+    error_code: |line| line.strip_prefix("--end--").map(str::trim).filter(|code| *code != "00000"),
     no_effect: NoEffect {
         // A standby accepts neither writes nor serializable transactions: `read_only_sql_transaction`, `feature_not_supported`.
         refusals: &["25006", "0A000"],

@@ -433,7 +433,8 @@ impl RespProtocol {
                 Reply::Integer(id) => *self.session.insert(id),
                 // It names the leader, or the outcome is unknown. Then another session is opened.
                 Reply::Error(text) => return Ok(Reply::Error(text.replace("UNKNOWN", "TRYAGAIN"))),
-                other => return Ok(other),
+                // The operation was not sent, so this must not pass for its reply.
+                other => return Ok(Reply::Error(format!("TRYAGAIN `{other}` is not the number of a session"))),
             },
         };
         let mut commands = node_commands::commands(operation);
@@ -502,13 +503,18 @@ impl Protocol for RespProtocol {
             self.session = None;
             return Attempt::Completed(Completion::Info("the session has expired".into()));
         }
+        // If the server has refused `MULTI`, each command has an outcome of its own.
+        let open = replies.iter().flatten().find_map(|reply| match reply {
+            Reply::Error(text) if !operation.is_read() && self.dialect.is_unknown(text) => Some(text),
+            _ => None,
+        });
+        if let Some(text) = open {
+            return super::outcome::unknown_error(operation, text);
+        }
         let node_at =
             |address: &str| self.layout.nodes.iter().position(|node| node.client.to_string() == address);
         let listed = NoEffect { refusals: &self.dialect.refused, failures: &self.dialect.fail };
         match node_commands::interpret_all(operation, replies, &listed, node_at) {
-            _ if !operation.is_read() && self.dialect.is_unknown(&error) => {
-                super::outcome::unknown_error(operation, &error)
-            }
             // Other servers have other words than `MOVED` for a redirect.
             Attempt::Refused(refusal) if listed.refusals.iter().any(|start| error.starts_with(start)) => {
                 let mut words =

@@ -70,12 +70,14 @@ impl Protocol for ToyProtocol {
             _ => connection.call(&["GET", key]).await,
         };
         Attempt::Completed(match reply {
-            Ok(Reply::Null | Reply::Simple(_)) => operation.succeed(vec![Value::Null]),
-            Ok(Reply::Bulk(text)) => match serde_json::from_slice(&text) {
+            Ok(Reply::Null) if operation.is_read() => operation.succeed(vec![Value::Null]),
+            Ok(Reply::Simple(text)) if text == "OK" && !operation.is_read() => operation.done(),
+            Ok(Reply::Bulk(text)) if operation.is_read() => match serde_json::from_slice(&text) {
                 Ok(value) => operation.succeed(vec![value]),
                 Err(error) => Completion::Info(format!("the value is not a number: {error}").into()),
             },
-            Ok(Reply::Error(text)) => Completion::Fail(text.into()),
+            // Only an error that is known to have no effect may be a `Completion::Fail`.
+            Ok(Reply::Error(text)) => Completion::Info(text.into()),
             Ok(other) => Completion::Info(format!("unexpected reply: {other:?}").into()),
             // The request was sent, so it may have taken effect.
             Err(error) => Completion::Info(error.to_string().into()),

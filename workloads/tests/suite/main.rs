@@ -3,3 +3,4 @@
 mod clients;
 mod etcd;
 mod lost_changes;
+mod responses;

@@ -6,24 +6,22 @@ mod proto_files;
 pub(super) mod raw;
 mod reflection;
 mod schema;
+mod wire;
 
 use std::collections::BTreeMap;
-use std::error::Error as _;
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
-use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use hyper_util::rt::TokioIo;
-use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
-use tonic::{Code, ConnectError, Status};
+use tonic::{Code, ConnectError};
 
 use super::http_client::{CallError, Response};
 use super::transcript;
 use crate::endpoint::Endpoint;
 use raw::{causes, innermost};
 pub(super) use schema::Schema;
+use wire::Received;
 
 /// The names of the status codes, by their numbers.
 pub(super) const CODES: [&str; 17] = [
@@ -48,8 +46,6 @@ pub(super) const CODES: [&str; 17] = [
 
 /// It changes nothing. A server without it answers `UNIMPLEMENTED`, which is a sign of life too.
 const HEALTH: &str = "/grpc.health.v1.Health/Check";
-/// A response is refused beyond this size, because a stream may never end.
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 type Headers = BTreeMap<String, String>;
 
@@ -62,13 +58,6 @@ pub(super) struct GrpcClient {
     headers: Box<dyn Fn() -> Headers + Send + Sync>,
     /// After a call without a response, the connection does not come back here: a partition may have left it in a long backoff.
     idle: Option<Channel>,
-}
-
-/// What the server itself has answered.
-struct Answer {
-    status: Status,
-    headers: HeaderMap,
-    messages: Vec<Bytes>,
 }
 
 impl GrpcClient {
@@ -108,12 +97,16 @@ impl GrpcClient {
             self.schema().await.map_err(CallError::NotSent)?.method(&method).map_err(CallError::Invalid)?;
         let request = method.encode(&body).map_err(CallError::Invalid)?;
         let headers = headers.iter().map(|(name, value)| (name.clone(), fill(value))).collect();
-        let Answer { status, headers, messages } = self.exchange(&method.path(), request, headers).await?;
-        let body = match status.code() {
-            Code::Ok => method.decode(&messages).map_err(CallError::NoResponse)?,
-            _ => status.message().to_owned(),
+        let received = self.exchange(&method.path(), request, headers).await?;
+        let (code, message) = received.status().map_err(CallError::NoResponse)?;
+        let body = match code {
+            Code::Ok => {
+                received.messages().and_then(|all| method.decode(&all)).map_err(CallError::NoResponse)?
+            }
+            _ => message,
         };
-        let response = Response { status: StatusCode::OK, grpc: Some(status.code() as u16), headers, body };
+        let (grpc, headers) = (Some(code as u16), received.headers);
+        let response = Response { status: StatusCode::OK, grpc, headers, body, may_be_cut: false };
         transcript::received(|| format!("{} {}", response.label(), response.body));
         Ok(response)
     }
@@ -126,41 +119,23 @@ impl GrpcClient {
         Ok(self.schema.get().expect("it was just set"))
     }
 
-    async fn exchange(&mut self, path: &str, message: Vec<u8>, own: Headers) -> Result<Answer, CallError> {
-        let (mut request, mut metadata) =
-            (tonic::Request::new(stream::iter([message]).boxed()), HeaderMap::new());
+    async fn exchange(&mut self, path: &str, message: Vec<u8>, own: Headers) -> Result<Received, CallError> {
+        let mut metadata = HeaderMap::new();
         for (name, value) in (self.headers)().into_iter().chain(own) {
             let parsed = HeaderName::try_from(&name).ok().zip(HeaderValue::try_from(&value).ok());
             let (name, value) = parsed
                 .ok_or_else(|| CallError::Invalid(format!("the header `{name}` cannot be {value:?}")))?;
             metadata.insert(name, value);
         }
-        *request.metadata_mut() = MetadataMap::from_headers(metadata);
         let path = path.parse().map_err(|_| CallError::Invalid(format!("`{path}` is no method")))?;
-        let (channel, mut headers, mut messages) = (self.channel(), HeaderMap::new(), Vec::new());
-        let receiving = async {
-            let (head, mut stream, _) = raw::open(&channel, path, request).await?.into_parts();
-            headers = head.into_headers();
-            let mut bytes = 0;
-            while let Some(message) = stream.message().await? {
-                bytes += message.len() + size_of::<Bytes>();
-                if bytes > RESPONSE_BYTES_MAX {
-                    return Err(Status::from_error("the response has more than 64 MiB".into()));
-                }
-                messages.push(message);
-            }
-            Ok(Status::with_metadata(Code::Ok, "", stream.trailers().await?.unwrap_or_default()))
-        };
-        let status = receiving.await.unwrap_or_else(|status| status);
-        // tonic gives a broken connection a status code too. The lists of a description must see only the codes of the server.
-        if status.source().is_some() {
-            let reason = format!("{}: {}", self.endpoint.address, innermost(&status));
-            let is_unsent = causes(&status).any(<dyn std::error::Error>::is::<ConnectError>);
-            return Err(if is_unsent { CallError::NotSent(reason) } else { CallError::NoResponse(reason) });
-        }
+        let channel = self.channel();
+        let received = wire::exchange(&channel, path, metadata, &message).await.map_err(|error| {
+            let reason = format!("{}: {}", self.endpoint.address, innermost(&*error));
+            let is_unsent = causes(&*error).any(<dyn std::error::Error>::is::<ConnectError>);
+            if is_unsent { CallError::NotSent(reason) } else { CallError::NoResponse(reason) }
+        })?;
         self.idle = Some(channel);
-        headers.extend(status.metadata().clone().into_headers());
-        Ok(Answer { status, headers, messages })
+        Ok(received)
     }
 
     fn channel(&mut self) -> Channel {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use http::StatusCode;
 use prost::Message;
 use prost_reflect::prost_types::FileDescriptorProto;
 use tonic::Code;
@@ -89,12 +90,16 @@ impl GrpcClient {
     async fn ask(&mut self, version: &str, question: Question) -> Result<Option<Reply>, String> {
         let path = format!("/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo");
         let answer = self.exchange(&path, question.encode_to_vec(), Headers::new()).await?;
-        match (answer.status.code(), answer.messages.first()) {
+        // Some servers leave unknown paths to their web framework.
+        if answer.http_status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let (code, message) = answer.status()?;
+        match (code, answer.messages()?.first()) {
             (Code::Unimplemented | Code::NotFound, _) => Ok(None),
             (_, Some(reply)) => decode(reply).map(Some),
             (_, None) => Err(format!(
-                "the reflection service has answered `{}` (hint: `proto` can list the files)",
-                answer.status.message()
+                "the reflection service has answered `{message}` (hint: `proto` can list the files)"
             )),
         }
     }

@@ -16,19 +16,22 @@
 use serde_json::{Value, json};
 
 use super::super::client::Attempt;
+use super::super::complaints::is_conditional;
 use super::super::outcome::{self, NoEffect};
 use crate::operation::{Access, Completion, Operation, Step, UNKNOWN_ERROR, Unexpected};
 use crate::workload::{COMMIT, LIST};
 
 /// The key does not exist. Then a read returns nothing.
 const NO_KEY: u64 = 20;
+/// The key exists, but must not.
+const KEY_EXISTS: u64 = 21;
 /// A condition of the operation does not hold.
 const PRECONDITION_FAILED: u64 = 22;
 /// The codes that Maelstrom's `resources/errors.edn` marks as definite.
 const ERRORS: NoEffect<'_, u64> = NoEffect {
     // There is no such node, or the node does not serve now.
     refusals: &[1, 11],
-    failures: &[10, 12, 14, NO_KEY, 21, PRECONDITION_FAILED, 30],
+    failures: &[10, 12, 14, NO_KEY, KEY_EXISTS, PRECONDITION_FAILED, 30],
 };
 
 /// The body of the request for an operation, without its id. `None` if no workload of Maelstrom has it.
@@ -244,10 +247,9 @@ fn interpret_error(operation: &Operation, answer: &Value) -> Attempt {
         {
             Attempt::Completed(operation.done())
         }
-        (
-            PRECONDITION_FAILED,
-            [Step { access: Access::Acquire(_) | Access::Release(_) | Access::Lease(..), .. }],
-        ) => Attempt::Completed(Unexpected.into()),
+        (NO_KEY | KEY_EXISTS | PRECONDITION_FAILED, _) if is_conditional(operation) => {
+            Attempt::Completed(Unexpected.into())
+        }
         // An operation without steps, such as a commit, may still change something.
         (_, []) if ![LIST, "echo"].contains(&operation.f) => {
             ERRORS.find(|&listed| listed == code, &reason).unwrap_or_else(|| {
@@ -324,6 +326,12 @@ mod tests {
                 outcome(&write, code),
                 Attempt::Completed(Completion::Fail(format!("{code} no").into()))
             );
+        }
+        let conditional = [Access::Expect(5), Access::Acquire(1), Access::Release(1), Access::EndLease(1)];
+        for operation in conditional.map(|access| Operation::of("cas", "k1", Value::Null, access)) {
+            let answer = |code| interpret_error(&operation, &json!({ "code": code }));
+            let is_mismatch = |code: u64| answer(code) == Attempt::Completed(Unexpected.into());
+            assert_eq!([14, 20, 21, 22].map(is_mismatch), [false, true, true, true], "{operation:?}");
         }
         assert!(matches!(outcome(&write, 11), Attempt::Refused(_)));
         assert_eq!(outcome(&Operation::read("k1"), NO_KEY), Attempt::Completed(Completion::Ok(Value::Null)));

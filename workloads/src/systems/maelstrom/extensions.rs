@@ -7,11 +7,15 @@ use serde_json::{Value, json};
 use super::bodies::{self, number};
 use crate::operation::{Access, Completion, Operation};
 use crate::systems::client::Attempt;
+use crate::systems::complaints::Reader;
 use crate::systems::outcome;
 use crate::workload::{COMMIT, LIST};
 
 /// The type of a transaction that must take effect once, however often it is sent. A client that knows only `txn` must not accept it.
 pub(in crate::systems) const TXN_ONCE: &str = "txn-once";
+
+/// The fields of an answer that have its result. Only a checker judges them.
+const RESULTS: [&str; 8] = ["value", "txn", "msgs", "messages", "offsets", "log", "id", "echo"];
 
 /// Whether a client process can carry out an operation. `types` are the messages that it knows, if its description lists them.
 pub(in crate::systems) fn supports(types: Option<&[String]>, operation: &Operation) -> bool {
@@ -46,6 +50,15 @@ pub(in crate::systems) fn request(operation: &Operation) -> Option<Value> {
 /// What the body of an answer to `request` means.
 pub(in crate::systems) fn interpret(operation: &Operation, request: &Value, answer: &Value) -> Attempt {
     bodies::interpret_with(operation, request, answer, || {
+        // A process may pass on the reply of its driver without a look at it.
+        let complaints = Reader { operation, is_protobuf: false }.complaints(answer);
+        let mut fields =
+            complaints.iter().filter(|one| one.is_clear).filter_map(|one| one.place.split('/').nth(1));
+        if let Some(field) = fields.find(|field| *field != "type" && !RESULTS.contains(field)) {
+            return Err(format!(
+                "`{field}` looks like an error (hint: answer with the type `error`, or leave it out)"
+            ));
+        }
         let value = || answer.get("value").ok_or("there is no `value`");
         let results = match &operation.steps[..] {
             _ if is_generic(operation) => return Ok(Attempt::Completed(Completion::Ok(value()?.clone()))),
@@ -106,6 +119,16 @@ mod tests {
         };
         assert!(supported(&["txn"], "long-fork") && !supported(&["read", "write"], "long-fork"));
         assert!(supported(&[TXN_ONCE], "sessions") && !supported(&["txn"], "sessions"));
+    }
+
+    #[test]
+    fn an_error_beside_the_type_of_a_success_is_no_success() {
+        let write = Operation::write("k1", 5);
+        let body = request(&write).expect("a message");
+        let attempt =
+            |error| interpret(&write, &body, &json!({"type": "write_ok", "reply": {"error": error}}));
+        assert_eq!(attempt(""), Attempt::Completed(write.done()));
+        assert!(matches!(attempt("x"), Attempt::Completed(Completion::Info(_))));
     }
 
     #[test]

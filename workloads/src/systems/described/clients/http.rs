@@ -9,13 +9,14 @@ use super::prober::{Prober, grpc_at, http_at};
 use super::responses::{self, Exchange};
 use crate::operation::{Access, Completion, Operation, Step, Unexpected};
 use crate::systems::client::{Attempt, Protocol, Refusal};
+use crate::systems::complaints::is_conditional;
 use crate::systems::described::file::LeaderPage;
 use crate::systems::described::file::expression::{Fill, shown};
-use crate::systems::described::file::request::{Request, Requests};
+use crate::systems::described::file::request::{Request, Requests, has_result};
 use crate::systems::described::file::values::filled;
 use crate::systems::described::plan::Plan;
 use crate::systems::grpc::GrpcClient;
-use crate::systems::http_client::{self, CallError, HttpClient};
+use crate::systems::http_client::{self, CallError, HttpClient, Response};
 use crate::systems::outcome::{excerpt, misfit};
 use crate::systems::{Layout, NodeLayout, value_sizes};
 
@@ -132,10 +133,7 @@ impl HttpProtocol {
             Wire::Grpc(grpc) => Box::pin(grpc.call(path, headers, body, &*fill)).await,
             Wire::Http(http) => {
                 let request = http_client::request(method, path, headers, body, &*fill).map_err(failed)?;
-                match http.connect().await {
-                    Ok(()) => http.call(request).await.map_err(CallError::NoResponse),
-                    Err(error) => Err(CallError::NotSent(error)),
-                }
+                self.call(http, request, operation, prober.node()).await
             }
         };
         match called {
@@ -147,6 +145,26 @@ impl HttpProtocol {
             Err(CallError::NoResponse(error)) if operation.is_read() => Err(refused(error)),
             Err(CallError::NoResponse(error)) => Err(Attempt::Unknown(error.into())),
         }
+    }
+
+    async fn call(
+        &self,
+        http: &mut HttpClient,
+        request: http_client::Request,
+        operation: &Operation,
+        node: &NodeLayout,
+    ) -> Result<Response, CallError> {
+        http.connect().await.map_err(CallError::NotSent)?;
+        let response = http.call(request).await.map_err(CallError::NoResponse)?;
+        // An empty body would say that nothing is stored, or that a condition holds. A node that still answers has meant that.
+        if response.may_be_cut
+            && response.is_success()
+            && (has_result(operation) || is_conditional(operation))
+        {
+            let cut = |_| CallError::NoResponse("the response has ended after its headers".into());
+            Box::pin(check_ready(http, &self.plan, node)).await.map_err(cut)?;
+        }
+        Ok(response)
     }
 
     fn placeholders(&self, node: usize, operation: Operation, version: String) -> Fill {

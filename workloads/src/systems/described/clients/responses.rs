@@ -4,16 +4,21 @@
 //! taken for a failure either: the run then asks the user to describe it.
 
 use std::cell::LazyCell;
+use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::StatusCode;
+use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::node_commands;
 use crate::operation::{Access, Completion, Operation, Step, Unexpected};
 use crate::systems::NodeLayout;
 use crate::systems::client::Attempt;
+use crate::systems::complaints::{
+    Complaint, Reader, is_conditional, says_absent, says_mismatch, says_outage, says_success,
+};
 use crate::systems::described::file::expression::{Context, Fill, Variables, content};
 use crate::systems::described::file::request::{Decode, Request, Sign, has_result, is_transaction};
 use crate::systems::http_client::Response;
@@ -46,13 +51,12 @@ const NO_EFFECT_IN_GRPC: NoEffect<'static, u16> = {
     }
 };
 
-/// Words of texts that report a success, and of those that report anything else.
-const YES: &str = "ok true ack done success successful successfully succeeded stored saved written set created updated added applied committed swapped";
-const NO: &str = "no not false err error exception fail failed failure cannot unable unavailable unknown invalid timeout timed busy full \
-    refused rejected denied aborted conflict mismatch retry redirect moved pending queued";
-/// Fields of JSON objects that are empty or missing after a success, and those that are `true` then.
-const ERROR_FIELDS: &str = "err error errors errno exception";
-const SUCCESS_FIELDS: &str = "ok success successful succeeded result status stored applied committed";
+/// The status codes that servers give if a condition does not hold. They choose among them freely.
+const MISMATCHES: [u16; 4] = [404, 409, 412, 423];
+const MISMATCHES_IN_GRPC: [u16; 4] = {
+    use tonic::Code::{Aborted, AlreadyExists, FailedPrecondition, NotFound};
+    [NotFound as u16, AlreadyExists as u16, FailedPrecondition as u16, Aborted as u16]
+};
 
 const LIST_IT: &str = "hint: list a part of it under `success`, `fail`, `refused` or `missing`";
 
@@ -67,7 +71,7 @@ pub(super) struct Exchange<'a> {
 
 /// What the response means.
 pub(super) fn interpret(exchange: &Exchange<'_>) -> Attempt {
-    let &Exchange { described, operation, ref response, ref fill, .. } = exchange;
+    let &Exchange { described, operation, ref response, .. } = exchange;
     let (status, code, body) = (response.label(), response.code(), response.body.trim());
     let variables = LazyCell::new(|| exchange.variables());
     // Web pages say less than the status.
@@ -82,19 +86,34 @@ pub(super) fn interpret(exchange: &Exchange<'_>) -> Attempt {
         Sign::Text(text) => has_words(body, text),
         Sign::If(condition) => condition.holds(&variables),
     };
+    let answer = parse(body);
+    let mut objection = None;
     // A field of protobuf that is not set has its default. So a refusal in an `OK` response also says `found: false`.
-    let mut errors = described.refused.iter().chain(&described.fail).chain(&described.unknown);
     if described.missing.iter().any(has)
-        && !(response.grpc.is_some() && response.is_success() && errors.any(has))
+        && !(response.grpc.is_some() && response.is_success() && described.errors().any(has))
     {
-        return missing(operation, &shown);
+        let is_condition = |sign: &Sign| matches!(sign, Sign::If(_));
+        if response.is_success() && described.missing.iter().filter(|sign| has(sign)).all(is_condition) {
+            let needs =
+                |place: &str| !exchange.holds(described.missing.iter(), &edited(&answer, place, None));
+            objection = unexplained(exchange.reader().complaints(&answer), says_absent, needs);
+        }
+        if objection.is_none() {
+            return missing(operation, &shown);
+        }
+    }
+    if !described.refused.iter().any(has) && described.mismatch.iter().any(has) {
+        return Attempt::Completed(Unexpected.into());
     }
     let listed = NoEffect { refusals: &described.refused, failures: &described.fail };
     if let Some(attempt) = listed.find(has, &shown) {
-        return attempt;
+        return exchange.or_mismatch(attempt, &answer, true);
     }
     if described.unknown.iter().any(has) {
         return outcome::unknown_error(operation, &shown);
+    }
+    if let Some(complaint) = objection {
+        return looks_wrong(&shown, &complaint);
     }
     // Words of success in the body of an error confirm nothing.
     let confirms = |sign| has(sign) && (response.is_success() || matches!(sign, Sign::Status(_)));
@@ -102,33 +121,54 @@ pub(super) fn interpret(exchange: &Exchange<'_>) -> Attempt {
     // 202 says that the request will be carried out later, or never (RFC 9110, section 15.3.3).
     if !is_confirmed && (!response.is_success() || response.status == StatusCode::ACCEPTED) {
         let no_effect = if response.grpc.is_some() { NO_EFFECT_IN_GRPC } else { NO_EFFECT };
-        return no_effect.interpret(operation, |&listed| listed == code, &shown);
+        let attempt = no_effect.interpret(operation, |&listed| listed == code, &shown);
+        return exchange.or_mismatch(attempt, &answer, false);
     }
     if !is_confirmed && described.success.iter().any(|sign| !matches!(sign, Sign::Status(_))) {
         return misfit(shown, format!("it has no text of `success` ({LIST_IT})"));
     }
-    let whole = match described.value.as_ref().map(|value| value.value(&variables)) {
-        // A body that looks like an error is no result, whatever the expression makes of it.
-        Some(Ok(_)) if !is_confirmed && !is_conditional(operation) && says_no(&parse(body)) => parse(body),
-        Some(Ok(value)) => value,
-        Some(Err(error)) => return misfit(shown, format!("{error} ({LIST_IT})")),
-        None => parse(body),
+    interpret_success(exchange, &answer, shown, is_confirmed)
+}
+
+/// What a response means that no list and no status code calls an error. It `is_confirmed` if `success` lists it.
+fn interpret_success(exchange: &Exchange<'_>, answer: &Value, shown: String, is_confirmed: bool) -> Attempt {
+    let &Exchange { described, operation, .. } = exchange;
+    let pointer = exchange.pointer();
+    let found = match exchange.result(answer, || exchange.variables()) {
+        Ok(found) => found,
+        Err(error) => return misfit(shown, format!("{error} ({LIST_IT})")),
     };
-    let pointer = &*described.result.as_deref().map(&**fill).unwrap_or_default();
-    let found = whole.pointer(pointer);
+    let found = found.as_ref();
+    let complaints = exchange.reader().complaints(answer);
+    let needs = |place: &str| {
+        let rest = edited(answer, place, None);
+        exchange.result(&rest, || exchange.variables_of(&rest.to_string())).ok().flatten().as_ref() != found
+    };
+    let is_keep_alive = matches!(&operation.steps[..], [Step { access: Access::KeepAlive(_), .. }]);
     // As in the key-value API of Consul, `false` says that the condition did not hold. Beside an error, it may say anything.
-    if is_conditional(operation) && found == Some(&json!(false)) {
-        let mut rest = whole.clone();
-        rest.pointer_mut(pointer).map(Value::take);
-        if says_no(&rest) {
-            return misfit(shown, format!("it looks like an error ({LIST_IT})"));
-        }
-        return Attempt::Completed(Unexpected.into());
-    }
-    let is_alive = matches!(&operation.steps[..], [Step { access: Access::KeepAlive(_), .. }])
-        && found.is_some_and(Value::is_boolean);
-    if !is_confirmed && !is_alive && (says_no(&whole) || found.is_some_and(says_no)) {
-        return misfit(shown, format!("it looks like an error ({LIST_IT})"));
+    let objection =
+        if found == Some(&json!(false)) && (is_conditional(operation) || is_keep_alive && !is_confirmed) {
+            match unexplained(complaints, |text| says_mismatch(text) || says_absent(text), needs) {
+                None if !is_keep_alive => return Attempt::Completed(Unexpected.into()),
+                objection => objection,
+            }
+        } else if is_confirmed {
+            None
+        } else {
+            let is_single = found.is_some_and(|found| !found.is_object() && !found.is_array());
+            // The description has judged a value if it is the result, or if a condition calls every other value an error.
+            let is_described = |Complaint { place, value, .. }: &Complaint<'_>| {
+                let odd = if value.is_number() { json!(i32::MAX) } else { json!("?") };
+                is_single && needs(place)
+                    || !value.is_boolean()
+                        && exchange.holds(described.errors(), &edited(answer, place, Some(odd)))
+            };
+            let of_result = found.into_iter().flat_map(|found| exchange.reader().complaints(found));
+            let of_answer = complaints.into_iter().filter(|one| one.is_clear || !is_described(one));
+            of_answer.chain(of_result.filter(|one| one.is_clear)).next()
+        };
+    if let Some(complaint) = objection {
+        return looks_wrong(&shown, &complaint);
     }
     let result = match found {
         Some(result) => decoded(result, described.decode),
@@ -153,10 +193,93 @@ pub(super) fn interpret(exchange: &Exchange<'_>) -> Attempt {
 impl Exchange<'_> {
     /// What expressions can say about it.
     pub(super) fn variables(&self) -> Variables {
-        let (headers, body) = (Some(&self.response.headers), self.response.body.trim());
+        self.variables_of(self.response.body.trim())
+    }
+
+    /// The same if it had this body.
+    fn variables_of(&self, body: &str) -> Variables {
+        let headers = Some(&self.response.headers);
         let context = Context { headers, key: Some(key(self.operation)), fill: Some(self.fill.clone()) };
         Variables::of_response(&content(body), body, self.response.code().into(), self.node, context)
     }
+
+    /// Whether one of the conditions among `signs` would hold for this answer.
+    fn holds<'s>(&self, mut signs: impl Iterator<Item = &'s Sign>, answer: &Value) -> bool {
+        let variables = self.variables_of(&answer.to_string());
+        signs.any(|sign| matches!(sign, Sign::If(condition) if condition.holds(&variables)))
+    }
+
+    fn reader(&self) -> Reader<'_> {
+        Reader { operation: self.operation, is_protobuf: self.response.grpc.is_some() }
+    }
+
+    fn pointer(&self) -> String {
+        self.described.result.as_deref().map(&*self.fill).unwrap_or_default()
+    }
+
+    /// What `value` and `result` select in an answer.
+    fn result(&self, answer: &Value, variables: impl FnOnce() -> Variables) -> Result<Option<Value>, String> {
+        let computed = self.described.value.as_ref().map(|value| value.value(&variables())).transpose()?;
+        Ok(computed.as_ref().unwrap_or(answer).pointer(&self.pointer()).cloned())
+    }
+
+    /// Tells a condition that does not hold from other failures, unless `mismatch` does that. Only the first shows that a node serves.
+    /// The operation has failed in both cases.
+    fn or_mismatch(&self, attempt: Attempt, answer: &Value, is_listed: bool) -> Attempt {
+        let Exchange { described, operation, response, .. } = self;
+        let has_failed = matches!(attempt, Attempt::Completed(Completion::Fail(_)));
+        if !has_failed || !is_conditional(operation) || !described.mismatch.is_empty() {
+            return attempt;
+        }
+        // The names of fields that are not set say nothing.
+        let text = match answer {
+            Value::Object(_) => self.reader().complaints(answer).iter().map(Complaint::text).collect(),
+            _ => response.body.clone(),
+        };
+        let codes = if response.grpc.is_some() { MISMATCHES_IN_GRPC } else { MISMATCHES };
+        let is_usual = codes.contains(&response.code())
+            || is_listed && (response.is_success() || [400, 422].contains(&response.code()));
+        if says_mismatch(&text) || is_usual && !says_outage(&text) {
+            return Attempt::Completed(Unexpected.into());
+        }
+        attempt
+    }
+}
+
+/// The complaint that keeps an answer from meaning "no such key" or "the condition does not hold".
+///
+/// `is_meant` knows the words for that. `needs` says whether the description comes to this meaning only with the field at a place.
+/// A code or a text of these kinds explains the whole answer. A mere `false` does not, because each error has it.
+fn unexplained<'a>(
+    mut complaints: Vec<Complaint<'a>>,
+    is_meant: impl Fn(&str) -> bool,
+    needs: impl Fn(&str) -> bool,
+) -> Option<Complaint<'a>> {
+    if let Some(outage) = complaints.iter().position(|one| says_outage(&one.text())) {
+        return Some(complaints.swap_remove(outage));
+    }
+    let is_needed = |one: &Complaint<'_>| one.place.is_empty() || needs(&one.place);
+    if complaints.iter().any(|one| is_meant(&one.text()) || !one.value.is_boolean() && is_needed(one)) {
+        return None;
+    }
+    complaints.into_iter().find(|one| !is_needed(one))
+}
+
+/// An answer with another value in the field at `place`, or without that field.
+fn edited(answer: &Value, place: &str, value: Option<Value>) -> Value {
+    let mut answer = answer.clone();
+    let (parent, name) = place.rsplit_once('/').unwrap_or_default();
+    if let Some(Value::Object(fields)) = answer.pointer_mut(parent) {
+        let name = name.replace("~1", "/").replace("~0", "~");
+        fields.remove(&name);
+        fields.extend(value.map(|value| (name, value)));
+    }
+    answer
+}
+
+fn looks_wrong(shown: &str, Complaint { place, .. }: &Complaint<'_>) -> Attempt {
+    let part = if place.is_empty() { "it".into() } else { format!("`{}`", &place[1..]) };
+    misfit(shown, format!("{part} looks like an error ({LIST_IT})"))
 }
 
 /// The value of `{key}`.
@@ -170,12 +293,6 @@ pub(super) fn key(operation: &Operation) -> &str {
 /// The value in a body: JSON, or any other text. An empty body is `null`.
 pub(crate) fn parse(body: &str) -> Value {
     if body.is_empty() { Value::Null } else { node_commands::value(body.as_bytes()) }
-}
-
-fn is_conditional(operation: &Operation) -> bool {
-    use Access::{Acquire, EndLease, Expect, Lease, Release};
-    let first = operation.steps.first().map(|step| step.access);
-    matches!(first, Some(Expect(_) | Acquire(_) | Release(_) | Lease(..) | EndLease(_)))
 }
 
 /// The key does not exist. So a read finds nothing, and nothing was changed.
@@ -251,29 +368,6 @@ fn decoded(result: &Value, decode: Option<Decode>) -> Value {
     }
 }
 
-/// Whether a body looks like an error.
-fn says_no(body: &Value) -> bool {
-    let field_says_no = |(name, value): (&String, &Value)| match value {
-        Value::String(text) if is_one_of(ERROR_FIELDS, name) => {
-            !text.is_empty() && !is_one_of("none ok success", text)
-        }
-        _ if is_one_of(ERROR_FIELDS, name) => {
-            ![json!(null), json!(false), json!(0), json!([]), json!({})].contains(value)
-        }
-        Value::Bool(is_true) => !is_true && is_one_of(SUCCESS_FIELDS, name),
-        Value::Number(code) => {
-            is_one_of("code status", name) && code.as_u64().is_some_and(|code| (300..600).contains(&code))
-        }
-        other => says_no(other),
-    };
-    match body {
-        Value::Bool(is_true) => !is_true,
-        Value::String(text) => words(text).any(|word| is_one_of(NO, word)),
-        Value::Object(fields) => fields.iter().any(field_says_no),
-        Value::Null | Value::Number(_) | Value::Array(_) => false,
-    }
-}
-
 /// Whether the result of a change, which does not look like an error, can only mean success.
 fn says_yes(described: &Request, operation: &Operation, result: &Value) -> bool {
     let written = operation.steps.iter().find_map(|step| match step.access {
@@ -282,11 +376,11 @@ fn says_yes(described: &Request, operation: &Operation, result: &Value) -> bool 
     });
     // If a description does not say how a condition fails, the body may say it.
     let may_have_failed = is_conditional(operation)
-        && (described.fail.is_empty() || described.result.is_some() || described.value.is_some());
+        && (described.fail.is_empty() && described.mismatch.is_empty()
+            || described.result.is_some()
+            || described.value.is_some());
     match result {
-        Value::String(text) => {
-            words(text).any(|word| is_one_of(YES, word) || written.is_some() && word.parse().ok() == written)
-        }
+        Value::String(text) => says_success(text, written),
         Value::Number(_) if may_have_failed => {
             *result == 1 || written.is_some_and(|written| *result == written)
         }
@@ -296,21 +390,16 @@ fn says_yes(described: &Request, operation: &Operation, result: &Value) -> bool 
     }
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|letter: char| !letter.is_alphanumeric())
-}
-
-fn is_one_of(list: &str, word: &str) -> bool {
-    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
-}
-
-/// Whether `text` stands in `body`, and not only as a part of a longer word or number.
+/// Whether `text` stands in `body`, and not only as a part of a longer word or number, or in the name of a field that is not set.
 fn has_words(body: &str, text: &str) -> bool {
+    static UNSET: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r#"^[\w-]*"\s*:\s*(false|null|0|""|\[\]|\{\})\s*[,}]"#).expect("a pattern")
+    });
     let is_letter = char::is_alphanumeric;
     body.match_indices(text).any(|(at, _)| {
         let begins_inside = text.starts_with(is_letter) && body[..at].ends_with(is_letter);
         let ends_inside = text.ends_with(is_letter) && body[at + text.len()..].starts_with(is_letter);
-        !begins_inside && !ends_inside
+        !begins_inside && !ends_inside && !UNSET.is_match(&body[at + text.len()..])
     })
 }
 
@@ -334,7 +423,8 @@ mod tests {
             let (code, body) = answer.split_at(3);
             let grpc = code.parse().ok().filter(|code| *code < 100);
             let status = if grpc.is_some() { StatusCode::OK } else { code.parse().expect("a status code") };
-            let response = Response { status, grpc, headers: Default::default(), body: body.into() };
+            let response =
+                Response { status, grpc, headers: Default::default(), body: body.into(), may_be_cut: false };
             let fill: Fill = std::sync::Arc::new(|text| text.replace("{key}", "k"));
             let found = match interpret(&Exchange {
                 described,
@@ -345,6 +435,7 @@ mod tests {
             }) {
                 Attempt::Completed(Completion::Ok(value)) if operation.is_read() => value.to_string(),
                 Attempt::Completed(Completion::Ok(_)) => "ok".into(),
+                Attempt::Completed(end) if end == Unexpected.into() => "mismatch".into(),
                 Attempt::Completed(Completion::Fail(_)) => "fail".into(),
                 Attempt::Completed(Completion::Info(_)) => "misfit".into(),
                 Attempt::Refused(_) => "refused".into(),
@@ -440,15 +531,15 @@ mod tests {
         let answers = [
             ("200 true", "ok"),
             ("200", "ok"),
-            ("200 false", "fail"),
-            ("404", "fail"),
+            ("200 false", "mismatch"),
+            ("404", "mismatch"),
             ("200 0", "misfit"),
             (r#"200 {"swapped":false}"#, "misfit"),
         ];
         check(&cas, "missing = [404]", &answers);
         let answers = [
             (r#"200 {"ok":true}"#, "ok"),
-            (r#"200 {"ok":false}"#, "fail"),
+            (r#"200 {"ok":false}"#, "mismatch"),
             (r#"200 {"ok":4}"#, "misfit"),
             ("200 {}", "misfit"),
         ];
@@ -497,8 +588,95 @@ mod tests {
             (r#"200 {"rows":[{"v":"0"}],"error":"x"}"#, "misfit"),
         ];
         check(&Operation::read("k"), keys, &answers);
-        let answers = [(r#"200 {"n":1}"#, "ok"), (r#"200 {"n":0}"#, "fail"), ("200 {}", "misfit")];
+        let answers = [(r#"200 {"n":1}"#, "ok"), (r#"200 {"n":0}"#, "mismatch"), ("200 {}", "misfit")];
         check(&Operation::cas("k", 5, 6), "value = 'answer.n > 0'", &answers);
+    }
+
+    #[test]
+    fn the_defaults_beside_an_error_are_no_result() {
+        let (read, cas) = (Operation::read("k"), Operation::cas("k", 5, 6));
+        let keys = "value = 'answer.v'\nmissing = [{ if = 'not answer.found' }]\nrefused = ['no leader']";
+        for ok in ["000", "200"] {
+            let check = |operation, keys, answers: &[(&str, &str)]| {
+                for (body, expected) in answers {
+                    check(operation, keys, &[(&format!("{ok} {body}"), expected)]);
+                }
+            };
+            let answers = [
+                (r#"{"found":false,"v":0,"error_code":0}"#, "null"),
+                (r#"{"found":false,"v":0,"error_code":12}"#, "misfit"),
+                (r#"{"found":false,"v":0,"success":false}"#, "misfit"),
+                (r#"{"found":false,"v":0,"status":"LEADER_NOT_FOUND"}"#, "misfit"),
+                (r#"{"found":false,"v":0,"status":"NOT_FOUND","ok":false}"#, "null"),
+                (r#"{"found":false,"v":0,"error":"no leader"}"#, "refused"),
+                (r#"{"found":true,"v":0,"header":{"code":3}}"#, "misfit"),
+            ];
+            check(&read, keys, &answers);
+            let answers = [(r#"{"code":2,"error":"x"}"#, "null"), (r#"{"code":3,"v":0}"#, "misfit")];
+            check(&read, "value = 'answer.v'\nmissing = [{ if = 'answer.code == 2' }]", &answers);
+            let answers = [
+                (r#"{"swapped":true,"err":""}"#, "ok"),
+                (r#"{"swapped":false,"err":""}"#, "mismatch"),
+                (r#"{"swapped":false,"err":"value mismatch"}"#, "mismatch"),
+                (r#"{"swapped":false,"err":"x"}"#, "misfit"),
+                (r#"{"swapped":false,"wrong_leader":true}"#, "misfit"),
+                (r#"{"swapped":true,"errorCode":4}"#, "misfit"),
+            ];
+            check(&cas, "value = 'answer.swapped'", &answers);
+            check(&cas, "result = '/swapped'", &answers);
+            let answers = [
+                (r#"{"status":"SWAPPED"}"#, "ok"),
+                (r#"{"status":"FAILED"}"#, "mismatch"),
+                (r#"{"status":"TIMEOUT"}"#, "misfit"),
+            ];
+            check(&cas, "value = \"answer.status == 'SWAPPED'\"", &answers);
+            let keep_alive = Operation::of("keep-alive", "k", Value::Null, Access::KeepAlive(1));
+            let answers = [(r#"{"ok":false}"#, "false"), (r#"{"ok":false,"error":"x"}"#, "misfit")];
+            check(&keep_alive, "result = '/ok'", &answers);
+        }
+    }
+
+    #[test]
+    fn a_description_can_explain_a_doubtful_code() {
+        let (write, one, two) = (Operation::write("k", 5), r#"200 {"status":1}"#, r#"200 {"status":2}"#);
+        check(&write, "", &[(one, "misfit")]);
+        check(&write, "fail = [{ if = 'answer.status != 1' }]", &[(one, "ok"), (two, "fail")]);
+        check(&write, "fail = [{ if = 'answer.status == 2' }]", &[(one, "misfit"), (two, "fail")]);
+        check(&write, "success = [{ if = 'answer.status == 1' }]", &[(one, "ok"), (two, "misfit")]);
+    }
+
+    #[test]
+    fn the_name_of_a_field_that_is_not_set_matches_no_list() {
+        let write = Operation::write("k", 5);
+        let answers = [(r#"000 {"wrong_leader":false}"#, "ok"), (r#"000 {"wrong_leader":true}"#, "refused")];
+        check(&write, "refused = ['wrong_leader']", &answers);
+        let answers = [(r#"200 {"error_code": 0}"#, "ok"), (r#"200 {"error_code": 7}"#, "fail")];
+        check(&write, "fail = ['error']", &answers);
+        let answers = [(r#"200 {"stored":true}"#, "ok"), (r#"200 {"stored":false}"#, "misfit")];
+        check(&write, "success = ['stored']", &answers);
+    }
+
+    #[test]
+    fn a_mismatch_is_told_from_other_failures() {
+        let cas = Operation::cas("k", 5, 6);
+        let answers = [
+            ("409", "mismatch"),
+            ("412", "mismatch"),
+            ("006", "mismatch"),
+            ("409 no leader", "fail"),
+            ("429", "fail"),
+        ];
+        check(&cas, "", &answers);
+        let answers = [
+            ("200 nope", "mismatch"),
+            ("009", "mismatch"),
+            (r#"500 {"errors":["did not match"]}"#, "mismatch"),
+            ("507", "fail"),
+            ("200 nope, disk full", "fail"),
+        ];
+        check(&cas, "fail = ['nope', 9, 507, 'did not match']", &answers);
+        check(&cas, "mismatch = [500]", &[("500", "mismatch"), ("409", "fail")]);
+        check(&Operation::write("k", 5), "", &[("409", "fail")]);
     }
 
     #[test]

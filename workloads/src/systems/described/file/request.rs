@@ -52,6 +52,9 @@ pub(crate) struct Request {
     /// The operation took effect.
     #[serde(default)]
     pub(crate) success: Vec<Sign>,
+    /// The operation had no effect, because its condition does not hold: the key has another value, or the lock is held.
+    #[serde(default)]
+    pub(crate) mismatch: Vec<Sign>,
     /// The operation certainly had no effect.
     #[serde(default)]
     pub(crate) fail: Vec<Sign>,
@@ -117,6 +120,11 @@ impl Request {
     /// Whether it can also read the copy of one node.
     pub(crate) fn has_local_form(&self) -> bool {
         self.local_path.is_some() || self.local_body.is_some()
+    }
+
+    /// All that it lists as errors.
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &Sign> {
+        [&self.refused, &self.mismatch, &self.fail, &self.unknown].into_iter().flatten()
     }
 
     /// Whether the request has this placeholder.

@@ -14,6 +14,7 @@ use super::placeholders::names_others;
 use super::{Leader, certificates};
 use crate::etcd_method::Method;
 use crate::operation::Operation;
+use crate::systems::complaints::is_conditional;
 use crate::systems::described::file::expression::{Expression, shown};
 use crate::systems::described::file::probe::{At, Probe, Transport};
 use crate::systems::described::file::request::{Request, Sign, has_result};
@@ -472,6 +473,10 @@ impl Lint<'_> {
         if !operations().all(has_result) && request.result.is_none() {
             self.needless(&[self.requests, f, "decode"], &format!(": `{f}` returns no value"));
         }
+        if !operations().any(is_conditional) {
+            self.needless(&[self.requests, f, "mismatch"], &format!(": `{f}` has no condition"));
+            request.mismatch.clear();
+        }
         if request.value.is_some() {
             self.unused(&[self.requests, f, "result"], " beside `value`", "remove one");
         }
@@ -486,6 +491,7 @@ impl Lint<'_> {
         let lists = [
             ("missing", &request.missing),
             ("refused", &request.refused),
+            ("mismatch", &request.mismatch),
             ("fail", &request.fail),
             ("unknown", &request.unknown),
             ("success", &request.success),
