@@ -179,7 +179,12 @@ impl Explorer<'_> {
     }
 
     /// Draws a few runs, and takes one of them by its worth. `left` is the rest of the budget.
-    fn draw(&self, state: &mut State, left: Duration, random: &mut ChaCha8Rng) -> Result<Settings, Error> {
+    pub(super) fn draw(
+        &self,
+        state: &mut State,
+        left: Duration,
+        random: &mut ChaCha8Rng,
+    ) -> Result<Settings, Error> {
         let State { agenda, tally, measured, .. } = state;
         let wanted = if agenda.has_unvisited() || random.random_bool(TOUR_SHARE) {
             agenda.wanted()

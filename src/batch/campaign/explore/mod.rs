@@ -33,6 +33,7 @@ mod weights;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
@@ -95,6 +96,8 @@ struct State {
     tried_alone: BTreeSet<String>,
     /// The processes of this shard so far.
     started: usize,
+    /// Whether a drawn run has begun since the night was last started.
+    has_drawn: bool,
     /// The runs that prove nothing, by their cause.
     obstacles: BTreeMap<Obstacle, usize>,
     /// The settings that have started in an earlier night, and have failed to start in this one.
@@ -164,7 +167,8 @@ impl Explorer<'_> {
         self.state().measured = measured.clone();
         self.try_options()?;
 
-        self.state().agenda.needs_canary = self.needs_own_canary();
+        let had_canary = !self.needs_own_canary();
+        self.state().agenda.needs_canary = !had_canary;
         self.state().agenda.situations = self.space.situations();
         let mut random = self.random();
         let tasks = std::iter::from_fn(|| {
@@ -175,16 +179,28 @@ impl Explorer<'_> {
             Some((task, permit))
         });
         self.night.runner.run(tasks, |(task, _permit)| Ok(((), self.work(task?, &gate)?)))?;
-        // It is the first task, but the runs before it may have spent the budget.
-        if std::mem::take(&mut self.state().agenda.needs_canary) {
-            tracing::info!("{}", self.find_own_canary()?);
-        }
+        self.make_up_for_canary(had_canary, &gate)?;
         let waiting = self.state().agenda.waiting.take();
         let open = std::mem::take(&mut self.state().agenda.alone);
         for retry in waiting.iter().chain(&open).filter(|retry| self.has_time_for(retry.seconds)) {
             if retry.doubts.iter().any(|key| self.state().tally.runs_with(key) == 0) {
                 tracing::info!("{}", self.retry(retry)?);
             }
+        }
+        Ok(())
+    }
+
+    /// The first runs of a short night can spend its budget. It would be in vain without its canary, or with nothing but that.
+    fn make_up_for_canary(&self, had_canary: bool, gate: &Gate) -> Result<(), Error> {
+        if std::mem::take(&mut self.state().agenda.needs_canary) {
+            tracing::info!("{}", self.find_own_canary()?);
+        }
+        let has_answered = !had_canary && !self.needs_own_canary();
+        let is_spent = self.left_s() <= 0.0 && !self.night.runner.is_interrupted();
+        if has_answered && is_spent && !self.state().has_drawn {
+            let mut random = self.random();
+            let settings = self.draw(&mut self.state(), Duration::ZERO, &mut random)?;
+            tracing::info!("{}", self.work(Task::Run(settings), gate)?);
         }
         Ok(())
     }
@@ -363,6 +379,7 @@ impl Explorer<'_> {
                 return Ok(format!("shrunk {signature}: {needs}"));
             }
         };
+        self.state().has_drawn = true;
         let made = self.make(&settings, Purpose::Drawn)?;
         if let Some(fewer) =
             gate.note(made.stored.entry.is_overloaded && !made.stored.is_conclusive(self.accepted()))
