@@ -151,6 +151,39 @@ fn no_run_is_valid_without_a_proved_check() {
 }
 
 #[test]
+fn only_a_run_that_has_proved_the_same_property_refutes() {
+    let outage = Symptom { check: RECOVERY.into(), is_starved: true, ..Symptom::default() };
+    let refutes = |run: &Run| run.stored(0).facts.proof.is_some_and(|proof| proof.refutes(&outage));
+    assert!(refutes(&Run::proved()));
+    for_each_seed(SEEDS, |random, _| {
+        let run = Run::drawn(random);
+        let has_proved = run.findings.contains(&(RECOVERY, Finding::Proved(String::new())));
+        assert!(!refutes(&run) || has_proved && run.floor() == Verdict::Valid, "{run:?}");
+    });
+}
+
+#[test]
+fn a_run_that_proves_nothing_behind_an_accepted_violation_is_no_passed_repeat_and_tests_no_fault() {
+    let known = Run::proved().with("crashes", violated("a", None));
+    let broken =
+        known.clone().with("faults", Finding::Unjudged(Obstacle::new(Hindrance::Harness, "no kill")));
+    let before = night(&[Run::proved().with("crashes", violated("b", None))], &[], true);
+    for (run, said, verdict) in
+        [(known, "2 runs passed", Verdict::Valid), (broken, "not tried", Verdict::Harness)]
+    {
+        let mut entries = [run.stored(0), run.stored(1)];
+        entries.iter_mut().for_each(|run| run.facts.example.features = ["kill".into()].into());
+        let mut setup = Setup { accepted: accepting(&["a"]), is_exploring: true, ..Setup::default() };
+        setup.possible.faults.insert("kill".into(), [].into());
+        let night = super::tests::night(entries.iter().map(|run| run.entry.clone()).collect());
+        let stored = StoredNight::new(night, &entries, Some(&before), setup);
+        let text = stored.terminal();
+        assert!(stored.verdict() == verdict && text.contains(said), "{text}");
+        assert_eq!(text.contains("No run has tested `kill`"), verdict == Verdict::Harness, "{text}");
+    }
+}
+
+#[test]
 fn a_night_is_valid_only_with_evidence_and_no_further_trouble_improves_it() {
     let mut valid = 0;
     for_each_seed(SEEDS / 3, |random, accepted| {
