@@ -17,21 +17,21 @@ leads, address, values = sys.argv[1] == "n1", sys.argv[2], {}
 class Store:
     def Get(self, pair, call):
         if not leads:
-            return types.Pair(wrong_leader=True)
+            return types.Pair(elsewhere=True)
         if pair.key not in values:
             call.abort(grpc.StatusCode.NOT_FOUND, "")
         return types.Pair(value=values[pair.key])
 
     def Put(self, pair, call):
         values[pair.key] = pair.value
-        return types.PutReply(wrong_leader=not leads)
+        return types.PutReply(elsewhere=not leads)
 
     def Status(self, _, call):
         call.set_trailing_metadata([("term", "7")])
         return types.StatusReply(role="LEADER" if leads else "FOLLOWER")
 
 
-server = grpc.server(ThreadPoolExecutor(4))
+server = grpc.server(ThreadPoolExecutor(4), compression=grpc.Compression.Gzip)
 services.add_StoreServicer_to_server(Store(), server)
 reflection.enable_server_reflection(["test.store.Store"], server)
 if sys.argv[3:]:

@@ -10,8 +10,8 @@ const GRPC: &str = r#"
 client = "grpc"
 flags = "--nodes 2"
 node = { command = ["python3", "PROGRAMS/grpc_store.py", "{name}", "{client}"], environment.OTHERS = "{others}" }
-grpc.read = { call = "Get", body = '{"key": "{key}"}', missing = ["NOT_FOUND", { if = "answer.value == 0" }], result = "/value", refused = [{ if = "answer['wrong_leader']" }] }
-grpc.write = { call = "Store/Put", body = '{"key": "{key}", "value": {value}}', refused = [{ if = "answer.wrong_leader" }] }
+grpc.read = { call = "Get", body = '{"key": "{key}"}', missing = ["NOT_FOUND", { if = "answer.value == 0" }], result = "/value", refused = [{ if = "answer['elsewhere']" }] }
+grpc.write = { call = "Store/Put", body = '{"key": "{key}", "value": {value}}', refused = [{ if = "answer.elsewhere" }] }
 status = { ask.call = "test.store.Store/Status", role = "answer.role", term = "headers.term" }
 "#;
 
@@ -45,7 +45,7 @@ fn grpc_works_by_reflection_and_with_a_file_over_tls() {
 #[test]
 #[ignore = "second tier: a server in Python"]
 fn the_doctor_notices_a_refusal_that_passes_for_a_success_and_tries_each_operation() {
-    let text = GRPC.replace("answer.wrong_leader", "false") + "grpc.generate.call = 'Store/Next'";
+    let text = GRPC.replace("answer.elsewhere", "false") + "grpc.generate.call = 'Store/Next'";
     if has_grpc() {
         check(
             &text,
