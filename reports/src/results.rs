@@ -9,6 +9,8 @@ pub mod details;
 pub mod findings;
 mod json;
 #[doc(hidden)]
+pub mod missed_writes;
+#[doc(hidden)]
 pub mod violations;
 
 use std::collections::BTreeMap;

@@ -2,11 +2,11 @@
 
 use rafture_checker::failure::{Failure, FailureOperation};
 use rafture_checker::verdict::Verdict;
-use serde_json::Value;
 
 use crate::campaign::earlier;
 use crate::fault::{FaultSpan, LeaderChange, restarts_nodes};
 use crate::results::Results;
+use crate::results::details::Details;
 use crate::wording::duration;
 
 const CRASHES: &str = "crashes";
@@ -51,8 +51,7 @@ pub(crate) struct Down {
 
 /// When nodes were down after crashes. The results of earlier releases do not say.
 pub(crate) fn downs(results: &Results) -> Vec<Down> {
-    let listed = results.checkers.get(CRASHES).and_then(|checker| checker.details.get("down"));
-    listed.and_then(|listed| serde_json::from_value(listed.clone()).ok()).unwrap_or_default()
+    results.details_of(CRASHES).and_then(Details::down).unwrap_or_default()
 }
 
 /// What one power loss has taken from one node.
@@ -165,7 +164,6 @@ fn last_write_ns(failure: &Failure) -> Option<u64> {
 }
 
 /// The faults that have restarted nodes between the last acknowledged write of a counterexample and the operation that misses it.
-/// After one of them, the write is probably lost, and not only late.
 pub(crate) fn restarts_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> Vec<&'f FaultSpan> {
     let culprit = failure
         .operations
@@ -181,6 +179,15 @@ pub(crate) fn restarts_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) ->
             && Some(fault.planned_ns) < culprit.completed_ns
     });
     restarts.collect()
+}
+
+/// Whether a fault has come between the last acknowledged write of a counterexample and the operation that misses it.
+pub(crate) fn may_have_taken_write(failure: &Failure, faults: &[FaultSpan]) -> bool {
+    let read_ns = failure.operations.iter().find(|one| one.culprit).and_then(|culprit| culprit.completed_ns);
+    let is_between =
+        |fault: &FaultSpan| fault.applied_ns > last_write_ns(failure) && Some(fault.planned_ns) < read_ns;
+    !restarts_before(failure, faults).is_empty()
+        || !was_cut_off(failure, faults) && faults.iter().any(is_between)
 }
 
 /// Whether the node that has answered was partitioned or paused ever since another node got the last write. It never had that write, so it has not lost it.
@@ -229,10 +236,10 @@ fn of_history(results: &Results) -> Option<ViolationSpan> {
 
 /// Traces use the machine's monotonic clock.
 fn of_traces(results: &Results) -> Option<ViolationSpan> {
-    let lists = results.checkers.values().filter_map(|checker| checker.details.get("violations")?.as_array());
-    let times = lists.flatten().find_map(|violation| violation.get("times_ns")?.as_array());
-    let since = |time: &Value| Some(time.as_u64()?.cast_signed() - results.clock_start_ns.cast_signed());
-    let times: Vec<i64> = times?.iter().filter_map(since).collect();
+    let rule =
+        results.all_details().flat_map(Details::broken_rules).find(|rule| !rule.times_ns.is_empty())?;
+    let since = |time_ns: &u64| time_ns.cast_signed() - results.clock_start_ns.cast_signed();
+    let times = Vec::from_iter(rule.times_ns.iter().map(since));
     let (from_ns, until_ns) = (*times.iter().min()?, *times.iter().max()?);
     Some(ViolationSpan { from_ns, until_ns, moment_ns: until_ns })
 }

@@ -20,13 +20,13 @@ use rafture_nemesis::ledger::{Ledger, LedgerLine, State};
 use rafture_nemesis::machine::Reserve;
 use rafture_nemesis::trigger::{RaftEvent, TriggerWatch};
 use rafture_reports::LostFiles;
-use rafture_reports::fault::parse_ledger;
 use rafture_reports::measure::RunHistory;
 use rafture_reports::recovery_time::AFTERMATH_NS;
 use rafture_workloads::history_writer::{HistoryWriter, OnlineChecks};
-use rafture_workloads::load::{self, Gaps, Load, Probes, Replicas};
+use rafture_workloads::load::{self, Gaps, Load, Probes};
 use rafture_workloads::observer::{Observer, SAMPLES};
 use rafture_workloads::recorder::Recorder;
+use rafture_workloads::service::Streak;
 use rafture_workloads::systems::described::operator;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,7 @@ use super::Plan;
 use super::cluster::TestCluster;
 use super::cluster_admin::SystemAdmin;
 use super::deaths::Deaths;
+use super::ending::{self, Ending, LastSteps};
 use super::fault_activity::FaultActivity;
 use super::history::read_history;
 use super::machine_monitor::MachineMonitor;
@@ -46,10 +47,10 @@ use super::plan::has_inferred_leader;
 use super::progress::{self, Progress};
 use super::quiet::Quiet;
 use super::recovery::{self, Availability};
-use super::roll_call::{Absent, RollCall, return_time};
+use super::roll_call::RollCall;
 use super::seen_leaders::SeenLeaders;
 use super::starvation::Machine;
-use super::verdict::{Downtime, NO_RECOVERY, excusing_fault};
+use super::verdict::{Downtime, NO_RECOVERY};
 use super::{maelstrom, observation};
 use crate::error::Error;
 
@@ -60,8 +61,6 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 /// How long faults may stay active after the time limit. The cluster is stopped in any case, which ends them all. A member
 /// gets three attempts to join again, of 30 s each at most.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(180);
-/// The last operations of a run are given up if none gets done for this long.
-pub(super) const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 /// In a run with situations, the interval is the time of a failover. A restart and its catch-up may take this many of them.
 const RESTART_INTERVALS: u32 = 5;
 /// How often the free space and memory of the machine are checked.
@@ -80,9 +79,10 @@ pub(crate) struct Record {
     /// What the clients did not get done.
     #[serde(default)]
     pub(super) gaps: Gaps,
-    /// The copies of the nodes at the end, if they were compared.
     #[serde(default)]
-    pub(super) replicas: Option<Replicas>,
+    pub(super) streaks: Vec<Streak>,
+    #[serde(flatten)]
+    pub(super) ending: Ending,
     /// The checks of the owner.
     pub(super) own_checks: Vec<Ended>,
     #[serde(default)]
@@ -95,9 +95,6 @@ pub(crate) struct Record {
     pub(super) crash_points: Option<Vec<CrashPoint>>,
     #[serde(default)]
     pub(super) visits: Vec<Visit>,
-    /// A sentence for each node that had not caught up in the end.
-    #[serde(default)]
-    pub(super) behind: Vec<String>,
     /// What the power losses assumed beyond ext4.
     #[serde(default)]
     pub(super) assumptions: Vec<String>,
@@ -107,9 +104,6 @@ pub(crate) struct Record {
     pub(super) wall_start: SystemTime,
     /// When all faults were healed; `None` if the run ended before its recovery time was over.
     pub(super) healed_ns: Option<u64>,
-    /// The nodes that did not answer in the end; `None` if the run ended before they were asked.
-    #[serde(default)]
-    pub(super) absent: Option<Vec<Absent>>,
     /// Only an emulated machine passes a record on, and it measures nothing.
     #[serde(skip)]
     pub(super) machine: Machine,
@@ -141,20 +135,19 @@ impl Record {
             history: RunHistory::default(),
             online: Vec::new(),
             gaps: Gaps::default(),
-            replicas: None,
+            streaks: Vec::new(),
+            ending: Ending::default(),
             own_checks: Vec::new(),
             deaths: Deaths::default(),
             downtime: Downtime::default(),
             availability: Availability::default(),
             crash_points: None,
             visits: Vec::new(),
-            behind: Vec::new(),
             assumptions: Vec::new(),
             losses: Vec::new(),
             clock: RunClock::start(),
             wall_start: SystemTime::now(),
             healed_ns: None,
-            absent: None,
             machine: Machine::default(),
             stopped_ns: None,
             failure: None,
@@ -194,7 +187,8 @@ async fn execute_load(
     let lateness = (!plan.arguments.exact).then(LatenessMonitor::start).transpose()?;
     let monitor = || MachineMonitor::start(cluster.cluster.cpu_times().clone(), folder, clock);
     let machine = (!plan.arguments.exact).then(monitor).transpose()?;
-    let quiet = Quiet::new(cluster.cluster.cpu_times().clone(), folder, clock);
+    let quiet =
+        Quiet::new((!plan.arguments.exact).then(|| cluster.cluster.cpu_times().clone()), folder, clock);
     // True as soon as a violation is found, the machine has no reserves left, or the user stops the run.
     let (halt, halted) = watch::channel(false);
     let keeps_going = plan.arguments.oracles().keep_going == Some(true);
@@ -210,7 +204,8 @@ async fn execute_load(
     let online = checks.collect();
     let recorder = Recorder::new(Arc::new(move || clock.now()));
     let path = folder.join("history.jsonl");
-    let writer = HistoryWriter::start(&path, recorder.clone(), online, on_violation.clone())?;
+    let (wrong_answer, has_wrong_answer) = watch::channel(false);
+    let writer = HistoryWriter::start(&path, recorder.clone(), online, wrong_answer)?;
     let ledger = Ledger::create(&folder.join("faults.jsonl"))?;
     let checks = OwnChecks::new(plan.arguments.checks.as_deref(), folder, &cluster.layout, clock)?;
     let progress = Progress::default();
@@ -241,10 +236,10 @@ async fn execute_load(
     let probes = OptionFuture::from(
         probes.map(|probes| probes.run(layout, &recorder, &may_be_by_fault, ended.clone())),
     );
-    let clients = load::drive(&load, system, layout, workloads, &recorder, ended);
+    let mut write_once = ending::write_once(plan, system, layout, workloads, &recorder);
+    let clients = load::drive_clients(&load, system, layout, workloads, &recorder, ended.clone());
     let (healed_ns, stopped_ns, stopped_at) = (Cell::new(None), Cell::new(None), Cell::new(None));
-    let (shortage, replicas, absent) = (RefCell::new(None), RefCell::new(None), RefCell::new(None));
-    let client_failure = RefCell::new(None);
+    let (shortage, client_failure, calm_ns) = (RefCell::new(None), RefCell::new(None), Cell::new(0));
     let nodes = &mut cluster.cluster;
     let nemesis = async {
         let on_line = |line: &LedgerLine| {
@@ -271,8 +266,10 @@ async fn execute_load(
             if has_faults {
                 progress.phase.set("recovering");
             }
+            calm_ns.set(activity.latest_step_ns());
             while may_start_slowly && nodes.is_starting() && !*halted.borrow() {
                 look_after(nodes).await;
+                calm_ns.set(clock.now());
             }
             let recovery = wait_for_recovery(plan, &quiet, &recorder, now, halted.clone());
             if looking_after(nodes, recovery).await {
@@ -308,6 +305,11 @@ async fn execute_load(
             client_failure.replace(Some(operator::await_client_failure(system).await));
             halt.send_replace(true);
         };
+        let answers = async {
+            if has_wrong_answer.clone().wait_for(|is_wrong| *is_wrong).await.is_ok() {
+                on_violation.send_replace(true);
+            }
+        };
         let self_checks = async {
             if fails_fast && system.writes_traces() {
                 await_failed_self_check(&folders).await;
@@ -320,6 +322,7 @@ async fn execute_load(
             shown,
             reserves,
             client,
+            answers,
             self_checks,
             admin.watch_starts(&starts),
             roll_call.learn_refusals(&recorder, || !activity.was_active_since(0)),
@@ -328,42 +331,42 @@ async fn execute_load(
         )
     };
     let load = async {
-        let (keys, _, (injected, nodes)) = tokio::join!(clients, probes, nemesis);
+        let writes = OptionFuture::from(write_once.as_mut().map(|keys| keys.write(plan.time_limit(), ended)));
+        let (clients, _, _, (injected, nodes)) = tokio::join!(clients, probes, writes, nemesis);
+        let (recorder, quiet, progress, roll_call) = (&recorder, &quiet, &progress, &roll_call);
+        let observer = observer.as_ref();
+        let last = LastSteps {
+            plan,
+            system,
+            layout,
+            workloads,
+            recorder,
+            quiet,
+            progress,
+            roll_call,
+            observer,
+            folder,
+            clock,
+        };
         if let Some(healed_ns) = healed_ns.get().filter(|_| !*halted.borrow()) {
-            let mut halted = halted.clone();
             let down = (0..nodes.len()).filter(|&node| nodes.state(node) == NodeState::Down);
             let down: Vec<String> = down.map(|node| nodes.name(node).to_owned()).collect();
-            let last = async {
-                // If the cluster does not serve, the checker `recovery` says so. Its nodes may be unable to answer without a quorum.
-                if recorder.has_served(healed_ns) {
-                    progress.phase.set("waiting for all nodes");
-                    let time =
-                        return_time(&plan.arguments, system, Duration::from_nanos(clock.now() - healed_ns));
-                    absent.replace(Some(call_roll(&roll_call, time, &down, folder, clock).await));
-                }
-                progress.phase.set("last reads");
-                load::finish(system, layout, workloads, &recorder, keys.clone(), FINISH_TIMEOUT).await;
-                // A cluster that has never served again has failed already. Its nodes would use up each further limit.
-                let has_served = recorder.has_served(healed_ns);
-                if let Some(observer) = observer.as_ref().filter(|_| has_served) {
-                    let is_absent = |node: usize| {
-                        absent.borrow().iter().flatten().any(|one| one.node == layout.nodes[node].name)
-                    };
-                    let present: Vec<usize> =
-                        (0..layout.nodes.len()).filter(|&node| !is_absent(node)).collect();
-                    record.behind =
-                        observation::await_catching_up(observer, &present, plan, system, &quiet).await;
-                }
-                if has_served && plan.arguments.has_observer() && system.promises().has(Promise::State) {
-                    let limit = 2 * plan.arguments.longest_outage();
-                    replicas.replace(load::compare_replicas(system, layout, workloads, keys, limit).await);
-                }
+            let steps = async {
+                last.take(clients, healed_ns, &down, &mut record.ending).await;
                 checks.run_last().await;
             };
-            tokio::select! {
-                () = looking_after(nodes, last) => {}
-                _ = halted.wait_for(|halted| *halted) => {}
-            }
+            looking_after(nodes, unless(halted.clone(), steps)).await;
+        }
+        // A run that ends at a wrong answer still needs these keys, to tell whether a write is lost.
+        let is_wrong = *has_wrong_answer.borrow();
+        let is_serving = healed_ns.get().is_none_or(|healed_ns| recorder.has_served(healed_ns));
+        let is_disturbed =
+            injected.is_err() || shortage.borrow().is_some() || client_failure.borrow().is_some();
+        if let Some(keys) =
+            write_once.take().filter(|_| is_serving && !is_disturbed && (is_wrong || !*halted.borrow()))
+        {
+            let reading = last.read_keys(keys, is_wrong, calm_ns.get(), &record.ending);
+            record.ending.durability = looking_after(nodes, unless(stop.clone(), reading)).await.flatten();
         }
         stopped_ns.set(stop.borrow().then(|| clock.now()));
         injected
@@ -382,10 +385,10 @@ async fn execute_load(
     }
     // Before the nodes are stopped: a node that shuts down promises nothing.
     let observed = observer.as_ref().map_or(Ok(()), Observer::finish);
-    (record.gaps, record.replicas, record.absent) = (recorder.gaps(), replicas.take(), absent.take());
+    (record.gaps, record.streaks) = (recorder.gaps(), recorder.streaks());
     for (node, place) in layout.nodes.iter().enumerate().filter(|_| healed_ns.get().is_some()) {
         let Some(steps) = admin.unfinished_steps(node) else { continue };
-        match record.absent.iter_mut().flatten().find(|absent| absent.node == place.name) {
+        match record.ending.absent.iter_mut().flatten().find(|absent| absent.node == place.name) {
             Some(absent) => absent.got += &format!("; {steps}"),
             None => tracing::warn!("{steps}"),
         }
@@ -424,19 +427,13 @@ async fn execute_load(
     disturbance.map_or(Ok(()), |disturbance| Err(InjectorError::Disturbed(disturbance).into()))
 }
 
-/// Asks each node for `time` at most. It does not wait for the nodes that are `down`, or that a fault allows to stay away.
-async fn call_roll(
-    roll_call: &RollCall<'_>,
-    time: Duration,
-    down: &[String],
-    folder: &Path,
-    clock: RunClock,
-) -> Vec<Absent> {
-    // The verdict reads the ledger again, and reports it if that fails.
-    let ledger = std::fs::read_to_string(folder.join("faults.jsonl")).unwrap_or_default();
-    let faults = parse_ledger(&ledger).unwrap_or_default();
-    let is_due = |node: &str| !down.iter().any(|one| one == node) && excusing_fault(node, &faults).is_none();
-    roll_call.call(|node| if is_due(node) { time } else { Duration::ZERO }, clock).await
+/// Carries out `task` unless `halted` becomes true first.
+async fn unless<T>(mut halted: watch::Receiver<bool>, task: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        Ok(_) = halted.wait_for(|halted| *halted) => None,
+        result = task => Some(result),
+    }
 }
 
 /// Waits a moment, and does what the injector did before: a crash needs its time, and a monotonic clock may still be ahead.
@@ -517,7 +514,9 @@ async fn wait_for_recovery(
     let recovery = async {
         sleep(plan.arguments.recovery_time.0).await;
         let served = async {
-            while !recorder.has_served(healed_ns) {
+            for turn in (1..).take_while(|_| !recorder.has_served(healed_ns)) {
+                // A low rate may have no operation within the limit.
+                recorder.add_operations(usize::from(turn % 100 == 0));
                 sleep(Duration::from_millis(10)).await;
             }
         };

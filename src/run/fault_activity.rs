@@ -33,6 +33,11 @@ impl FaultActivity {
         !activity.active.is_empty() || activity.latest_step_ns >= Some(time_ns)
     }
 
+    /// When a fault has last begun or ended; 0 if none has.
+    pub(super) fn latest_step_ns(&self) -> u64 {
+        self.lock().latest_step_ns.unwrap_or(0)
+    }
+
     fn lock(&self) -> MutexGuard<'_, Activity> {
         self.0.lock().expect("no panic with the lock")
     }

@@ -11,6 +11,7 @@
 //! | `cluster` | the nodes, on top of the launcher |
 //! | `maelstrom` | the flags and figures that only programs for Maelstrom have |
 //! | `execution` | the run itself: load, faults, recording |
+//! | `ending` | what follows the load: the proof of service, the last reads, the keys that were written once |
 //! | `exact` | the same in an emulated machine, where it repeats exactly |
 //! | `history` | reads the history back from its file |
 //! | `own_checks` | the programs of `--checks` |
@@ -33,6 +34,7 @@ mod arguments;
 pub(crate) mod cluster;
 mod cluster_admin;
 mod deaths;
+mod ending;
 pub(crate) mod exact;
 mod execution;
 mod fault_activity;
@@ -423,7 +425,7 @@ fn conclude(
     let is_calm = system.promises().has(Promise::Calm) && shown_leaders.iter().all(|leader| leader.term > 0);
     let observed = Observed {
         run: folder.path(),
-        behind: &record.behind,
+        behind: &record.ending.behind,
         promises: system.promises(),
         command_time: cluster_admin::command_time(&plan.arguments, &*system),
         catch_up: observation::catch_up_limit(&plan.arguments, &*system)
@@ -432,7 +434,7 @@ fn conclude(
             + restart_allowance(plan, &*system, record),
         election_timeout: plan.arguments.election_timeout_of(&*system),
     };
-    let mut checkers = verdict::judge(&Evidence {
+    let mut checks = verdict::judge(&Evidence {
         history: &record.history,
         read_values: &|workload| read_values(&history_file, workload).map_err(|error| error.to_string()),
         online: &record.online,
@@ -440,6 +442,10 @@ fn conclude(
         is_described: systems::described::is_description(&plan.arguments.system),
         consistency_of: &|model| plan.arguments.consistency_of(model),
         gaps: &record.gaps,
+        streaks: &record.streaks,
+        service: record.ending.service.as_ref(),
+        durability: record.ending.durability.as_ref(),
+        planned: plan.time_limit(),
         maelstrom: maelstrom::options(&plan.arguments)?,
         model_program: plan.arguments.oracles().model,
         own_checks: &record.own_checks,
@@ -447,7 +453,7 @@ fn conclude(
         traces: plan.arguments.reads_traces(&*system).then_some(&traces),
         is_built_in: system.has_planted_bugs(),
         observed: Some(&observed),
-        replicas: record.replicas.as_ref(),
+        replicas: record.ending.replicas.as_ref(),
         leaders: if is_calm { &shown_leaders } else { &[] },
         faults: &faults,
         fault_kinds: &fault_kinds,
@@ -461,7 +467,7 @@ fn conclude(
         serve_within: plan.arguments.longest_outage() + restart_allowance(plan, &*system, record),
         usual_failover: usual_failover(plan, &*system, record),
         machine: &record.machine,
-        absent: record.absent.as_deref(),
+        absent: record.ending.absent.as_deref(),
         has_default_faults: &|| plan.has_default_faults(&*system),
         rate: plan.arguments.rate,
         time_limit: plan.arguments.check_time_limit.0,
@@ -469,20 +475,25 @@ fn conclude(
         failure: record.failure.as_ref().map(Error::to_string),
     });
     let figures = measure(&record.history, &faults, &leaders);
-    if let Some(invariants) = checkers.get_mut(verdict::INVARIANTS) {
-        invariants.details.insert("self_checks".into(), plan.has_self_checks().into());
+    if let Some(invariants) = checks.get_mut(verdict::INVARIANTS) {
+        invariants.set("self_checks", plan.has_self_checks());
     }
-    if let Some(faults) = checkers.get_mut("faults") {
+    if let Some(faults) = checks.get_mut(verdict::FAULTS) {
         record.crash_points.iter().for_each(|points| reached::add_crash_points(points, faults));
         reached::add_situations(&record.visits, faults);
     }
+    let mut checkers = verdict::stored(checks);
     // A fault of the clocks also changes the times in traces.
     let has_true_times = !fault_kinds.iter().any(|kind| kind == verdict::CLOCK);
     let statuses =
         traces::statuses(folder.path(), has_true_times.then_some(&traces), record.clock.start_ns());
-    if let Some(times) =
-        record.availability.recovery_times(&record.machine, &statuses, &record.history, &faults)
-    {
+    if let Some(times) = record.availability.recovery_times(
+        &record.machine,
+        &statuses,
+        &record.streaks,
+        &record.history,
+        &faults,
+    ) {
         times.add_to(&mut checkers);
     }
     let messages = maelstrom::messages(&plan.arguments, folder.path(), &record.history);
@@ -504,7 +515,7 @@ fn conclude(
     let notes: Vec<String> = notes.collect();
     let failure = checkers.values().find_map(CheckerResult::failure);
     let results = Results {
-        verdict: Verdict::worst(checkers.values().map(|checker| checker.verdict)),
+        verdict: verdict::of(&checkers),
         reasons: verdict::reasons(&checkers),
         name: plan.arguments.run_name(),
         run: folder.name(),

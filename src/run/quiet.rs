@@ -14,11 +14,10 @@ use rafture_nemesis::cluster::CpuTimes;
 use rafture_reports::Results;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::results::violations::{Kind, Violation};
-use serde_json::Value;
 use tokio::time::timeout;
 
-use super::execution::FINISH_TIMEOUT;
 use super::machine_monitor::MachineMonitor;
+use super::verdict::{NO_RECOVERY, NO_SERVICE};
 
 /// The environment variable with the path of the lock.
 pub(super) const VARIABLE: &str = "RAFTURE_QUIET";
@@ -26,6 +25,8 @@ pub(super) const VARIABLE: &str = "RAFTURE_QUIET";
 pub(super) const CONFIRMED: &str = "stuck_on_quiet_machine";
 /// The machine is judged in steps of this length.
 const STEP: Duration = Duration::from_secs(2);
+/// A healthy cluster is done in this time, so its machine is not measured.
+const USUAL_TIME: Duration = Duration::from_millis(500);
 /// Some systems have limits of minutes. The night cannot stand still for so long, so only their last part must be quiet.
 const QUIET_MAX: Duration = Duration::from_secs(20);
 /// The other runs of a night usually end within this time.
@@ -35,12 +36,13 @@ const DRAIN_TIME: Duration = Duration::from_secs(45);
 pub(super) struct Quiet<'a> {
     /// `None` outside of a night or a comparison.
     lock: Option<PathBuf>,
-    nodes: CpuTimes,
+    /// `None` in an emulated machine, which nothing can starve.
+    nodes: Option<CpuTimes>,
     folder: &'a Path,
     clock: RunClock,
     /// The name of the violation that has lasted on a quiet machine.
     pub(super) confirmed: Cell<Option<&'static str>>,
-    /// The name of the first violation for which the run has waited clearly longer than it would outside of a night.
+    /// The name of the first violation for which the run has waited beyond its limit.
     pub(super) extended: Cell<Option<&'static str>>,
 }
 
@@ -50,28 +52,32 @@ pub(crate) fn is_requested(lock: &Path) -> bool {
 }
 
 /// `None` unless this run has waited for a quiet machine.
-pub(crate) fn outcome(results: &Results) -> Option<&Value> {
-    results.checkers.get("machine")?.details.get(CONFIRMED)
+pub(crate) fn outcome(results: &Results) -> Option<Option<&str>> {
+    results.details_of("machine")?.stuck_on_quiet_machine()
+}
+
+/// The names of the violations for which the machine is no excuse, if this one has lasted on a quiet machine.
+pub(super) fn confirms(awaited: &str) -> Vec<&str> {
+    if awaited == NO_RECOVERY { NO_SERVICE.to_vec() } else { vec![awaited] }
 }
 
 /// For an overloaded run that had other clusters beside it. It does not excuse nodes that keep the CPUs busy themselves, but they may still have had
 /// too little CPU time.
 pub(crate) fn doubt_time_limits(results: &Results, symptoms: &mut [Symptom]) {
-    let confirmed =
-        outcome(results).and_then(Value::as_str).map(|name| Violation::new(Kind::Liveness, name, ""));
-    let confirmed = Symptom::each(Vec::from_iter(confirmed));
+    let names = outcome(results).flatten().into_iter().flat_map(confirms);
+    let confirmed = Symptom::each(names.map(|name| Violation::new(Kind::Liveness, name, "")).collect());
     for symptom in symptoms.iter_mut().filter(|symptom| symptom.is(Kind::Liveness)) {
         symptom.is_starved |= confirmed.iter().all(|one| one.signature != symptom.signature);
     }
 }
 
 impl<'a> Quiet<'a> {
-    pub(super) fn new(nodes: CpuTimes, folder: &'a Path, clock: RunClock) -> Quiet<'a> {
+    pub(super) fn new(nodes: Option<CpuTimes>, folder: &'a Path, clock: RunClock) -> Quiet<'a> {
         let lock = std::env::var_os(VARIABLE).map(PathBuf::from);
         Quiet { lock, nodes, folder, clock, confirmed: Cell::default(), extended: Cell::default() }
     }
 
-    /// Waits for `recovery` until the `limit`, or longer in a night. Without it, the checkers report the `violation` with this name.
+    /// Waits for `recovery` until the `limit`, or longer if a night has starved the cluster. Without it, the checkers report the `violation` with this name.
     pub(super) async fn wait(
         &self,
         violation: &'static str,
@@ -80,29 +86,41 @@ impl<'a> Quiet<'a> {
     ) {
         let (mut recovery, began) = (std::pin::pin!(recovery), Instant::now());
         let (needed, ask_after) = (limit.min(QUIET_MAX), (limit / 2).max(limit.saturating_sub(QUIET_MAX)));
-        if timeout(ask_after, &mut recovery).await.is_ok() {
+        if timeout(USUAL_TIME.min(limit), &mut recovery).await.is_ok() {
             return;
         }
-        let lock = self
-            .lock
-            .as_ref()
-            .and_then(|path| File::open(path).ok())
-            .filter(|file| file.lock_shared().is_ok());
-        let mut quiet_since = Instant::now();
-        while lock.is_some() && quiet_since - began < ask_after + DRAIN_TIME {
-            let Ok(monitor) = MachineMonitor::start(self.nodes.clone(), self.folder, self.clock) else {
-                break;
-            };
-            self.extended
-                .set(self.extended.get().or((began.elapsed() > limit + FINISH_TIMEOUT).then_some(violation)));
-            if timeout(STEP, &mut recovery).await.is_ok() {
+        let (mut lock, mut quiet_since, mut is_quiet) = (None, began, false);
+        while let Some(monitor) = self.monitor() {
+            let waited = began.elapsed();
+            if lock.is_none() && waited >= ask_after {
+                lock = self
+                    .lock
+                    .as_ref()
+                    .and_then(|path| File::open(path).ok())
+                    .filter(|file| file.lock_shared().is_ok());
+            }
+            if waited >= limit {
+                if is_quiet && quiet_since.elapsed() >= needed {
+                    return self.confirmed.set(Some(violation));
+                } else if lock.is_none() || quiet_since - began >= ask_after + DRAIN_TIME {
+                    return;
+                }
+                self.extended.set(self.extended.get().or(Some(violation)));
+            }
+            let left = limit.checked_sub(waited).filter(|left| *left < 2 * STEP);
+            if timeout(left.unwrap_or(STEP), &mut recovery).await.is_ok() {
                 return;
-            } else if !monitor.stop().is_quiet() {
+            }
+            let machine = monitor.stop();
+            is_quiet = !machine.readings.is_empty() && machine.is_quiet();
+            if !is_quiet {
                 quiet_since = Instant::now();
-            } else if quiet_since.elapsed() >= needed {
-                return self.confirmed.set(Some(violation));
             }
         }
         let _ = timeout(limit.saturating_sub(began.elapsed()), recovery).await;
+    }
+
+    fn monitor(&self) -> Option<MachineMonitor> {
+        MachineMonitor::start(self.nodes.clone()?, self.folder, self.clock).ok()
     }
 }

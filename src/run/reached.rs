@@ -3,11 +3,12 @@
 use rafture_nemesis::disk::CrashPoint;
 use rafture_nemesis::injector::Visit;
 use rafture_reports::counted;
-use rafture_reports::results::{CRASH_POINTS, CheckerResult, REMARKS, SITUATIONS};
-use serde_json::json;
+use rafture_reports::results::{CRASH_POINTS, SITUATIONS};
+
+use super::verdict::Check;
 
 /// Adds the list to the result of the checker `faults`, with a sentence for the summary.
-pub(super) fn add_crash_points(points: &[CrashPoint], faults: &mut CheckerResult) {
+pub(super) fn add_crash_points(points: &[CrashPoint], faults: &mut Check) {
     let hits = || points.iter().map(|point| point.hit_before + point.hit_after);
     let remark = format!(
         "{} of {} were hit, with {} in all",
@@ -15,12 +16,12 @@ pub(super) fn add_crash_points(points: &[CrashPoint], faults: &mut CheckerResult
         counted(points.len() as u64, "crash point"),
         counted(hits().sum(), "kill")
     );
-    faults.details.insert(CRASH_POINTS.into(), json!(points));
-    add_remark(remark, faults);
+    faults.set(CRASH_POINTS, points);
+    faults.remarks.push(remark);
 }
 
 /// The same for the attempts to reach a situation.
-pub(super) fn add_situations(visits: &[Visit], faults: &mut CheckerResult) {
+pub(super) fn add_situations(visits: &[Visit], faults: &mut Check) {
     let Some(last) = visits.last() else { return };
     let remark = format!(
         "the run reached its situation in {} of {}; the last one was `{}`, from {:.1} s on",
@@ -29,12 +30,6 @@ pub(super) fn add_situations(visits: &[Visit], faults: &mut CheckerResult) {
         last.name,
         last.time_ns as f64 / 1e9
     );
-    faults.details.insert(SITUATIONS.into(), json!(visits));
-    add_remark(remark, faults);
-}
-
-fn add_remark(remark: String, faults: &mut CheckerResult) {
-    if let Some(remarks) = faults.details.entry(REMARKS).or_insert(json!([])).as_array_mut() {
-        remarks.push(remark.into());
-    }
+    faults.set(SITUATIONS, visits);
+    faults.remarks.push(remark);
 }

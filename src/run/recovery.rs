@@ -8,13 +8,14 @@ use rafture_reports::FaultSpan;
 use rafture_reports::measure::RunHistory;
 use rafture_reports::recovery_time::{Observations, RecoveryTimes, Statuses};
 use rafture_workloads::load::Probes;
+use rafture_workloads::service::Streak;
 use rafture_workloads::systems::System;
 use rafture_workloads::systems::described::is_description;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 
 use super::starvation::Machine;
-use super::{Plan, maelstrom};
+use super::{Plan, RunArguments, maelstrom};
 
 /// Up to this rate, or with a single client, the user wants a cluster that is often idle. Probes would fill each pause, and hide the bugs that need one.
 const IDLE_RATE: f64 = 8.0;
@@ -34,6 +35,7 @@ impl Availability {
         &self,
         machine: &Machine,
         statuses: &Statuses,
+        streaks: &[Streak],
         history: &RunHistory,
         faults: &[FaultSpan],
     ) -> Option<RecoveryTimes> {
@@ -41,6 +43,7 @@ impl Availability {
             history,
             faults,
             writes: &self.writes,
+            dead_keys: &super::verdict::dead_times(streaks, self.end_ns),
             end_ns: self.end_ns,
             forced: &self.quorum_loss.times,
             returns: &self.quorum_loss.returns,
@@ -51,8 +54,13 @@ impl Availability {
     }
 }
 
-/// `None` if the run may have no writes outside of its history. A check of the owner and the count of Maelstrom's messages would see them.
-/// On one emulated CPU they would cost too much. In a situation, the write that gets lost must be one of the history.
+/// Whether a run may have writes outside of its history. A check of the owner and the count of Maelstrom's messages would see them.
+/// On one emulated CPU they would cost too much.
+pub(super) fn allows_other_writes(arguments: &RunArguments) -> bool {
+    !arguments.exact && arguments.checks.is_none() && !maelstrom::is_program(arguments)
+}
+
+/// `None` if the run has no probes. In a situation, the write that gets lost must be one of the history.
 pub(super) fn probes<'a>(
     Plan { arguments, schedule, .. }: &Plan,
     system: &'a dyn System,
@@ -60,12 +68,7 @@ pub(super) fn probes<'a>(
 ) -> Option<Probes<'a>> {
     let is_idle = arguments.rate.map_or(arguments.concurrency == "1", |rate| rate <= IDLE_RATE);
     let has_situations = schedule.faults.iter().any(|planned| planned.fault.is_situation());
-    if is_idle
-        || has_situations
-        || arguments.exact
-        || arguments.checks.is_some()
-        || maelstrom::is_program(arguments)
-    {
+    if is_idle || has_situations || !allows_other_writes(arguments) {
         return None;
     }
     // A program of the user may know no other requests than those of its workload.

@@ -17,6 +17,8 @@ const SPINNING: f64 = 0.5;
 const SLOW_SYNC_NS: u64 = 100_000_000;
 /// A time counts as starved if this share of it was.
 const STARVED: f64 = 0.25;
+/// No recovery needs more steps one after the other. So threads that wake up 10 ms late explain 10 s, but not a minute.
+const LATE_STEPS: f64 = 1000.0;
 
 /// What some threads did in a reading, in CPUs: 1 is one thread all the time.
 #[derive(Debug, Clone, Copy, Default)]
@@ -100,11 +102,11 @@ impl Machine {
         self.lateness.is_some_and(Lateness::is_overload) || self.starved(&(0..u64::MAX)) >= STARVED
     }
 
-    /// Whether nothing has starved the cluster, and other programs have left half of the CPUs to it.
+    /// Whether nothing has starved the cluster. Nodes that spin never count as starved, so they need half of the CPUs for themselves.
     pub(super) fn is_quiet(&self) -> bool {
         let all = 0..u64::MAX;
-        self.starved(&all) < STARVED
-            && self.mean(&all, |reading| reading.others) < crate::workers::processors() as f64 / 2.0
+        let has_room = self.mean(&all, |reading| reading.others) < crate::workers::processors() as f64 / 2.0;
+        self.starved(&all) < STARVED && (has_room || !self.readings.iter().any(Reading::nodes_spin))
     }
 
     /// What the machine did to the cluster in `time`, if that explains why the cluster needed more than `limit`. It explains nothing if
@@ -124,6 +126,9 @@ impl Machine {
         // Nodes that spin make other threads late, too.
         let do_nodes_spin = self.mean(time, |reading| f64::from(reading.nodes_spin())) >= 0.5;
         let lateness = self.lateness.filter(|lateness| lateness.is_overload() && !do_nodes_spin)?;
+        if limit != Duration::MAX && LATE_STEPS * lateness.p99_ms / 1e3 < limit.as_secs_f64() {
+            return None;
+        }
         Some(format!("a sleeping thread woke up {:.0} ms late in 1 % of the cases", lateness.p99_ms))
     }
 
@@ -229,6 +234,14 @@ pub(super) mod tests {
             None
         );
         assert!(excuse(&Machine { lateness, ..machine(0..60, IDLE, 1.9) }).is_some());
+    }
+
+    #[test]
+    fn late_threads_do_not_explain_an_outage_of_any_length() {
+        let late =
+            Machine { lateness: Some(Lateness { p99_ms: 15.0, max_ms: 90.0 }), ..machine(0..0, IDLE, 0.0) };
+        let is_excused = |limit_s| late.excuse(&(0..60 * SECOND), Duration::from_secs(limit_s)).is_some();
+        assert_eq!([10, 50].map(is_excused), [true, false]);
     }
 
     #[test]

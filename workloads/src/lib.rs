@@ -8,6 +8,7 @@
 //! | [`workload`] | which operations clients choose, one file for each workload |
 //! | [`systems`] | how a system under test is started and used, one file for each system |
 //! | [`recorder`] | the history while it grows |
+//! | `service` | which kinds of operations get service on which keys |
 //! | [`history_writer`] | its file, and the check of it while it grows |
 //! | [`load`] | many clients at once |
 //! | [`operation_timeout`] | how long they wait for an answer |
@@ -56,5 +57,7 @@ pub mod operation;
 pub mod operation_timeout;
 pub mod recorder;
 pub mod resp;
+#[doc(hidden)]
+pub mod service;
 pub mod systems;
 pub mod workload;

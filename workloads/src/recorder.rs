@@ -17,6 +17,7 @@ use tokio::time::sleep;
 
 use crate::load::Gaps;
 use crate::operation::{Completion, Operation, shows_service};
+use crate::service::{Account, Streak};
 
 /// If more bytes than this wait to be taken, clients pause. They can record nearly 100 MB per second, so the file is less than
 /// one second behind. At the speed of real systems, a disk can stall for some seconds before clients notice.
@@ -52,6 +53,7 @@ struct Inner {
     write_gaps: WriteGaps,
     /// The latest start of an operation that succeeded.
     latest_success_started_ns: Option<u64>,
+    service: Account,
     /// The number of the next new process.
     next_process: u64,
 }
@@ -144,6 +146,7 @@ impl Recorder {
             Completion::Fail(_) => inner.counts.fail += 1,
             Completion::Info(_) => inner.counts.info += 1,
         }
+        inner.service.note(self.workload, operation, completion, started_ns..time_ns);
         inner.push(time_ns, &line);
         time_ns
     }
@@ -195,6 +198,21 @@ impl Recorder {
     #[doc(hidden)]
     pub fn write_gaps(&self) -> WriteGaps {
         self.lock().write_gaps.clone()
+    }
+
+    /// The times in which a key got no service, so far.
+    #[doc(hidden)]
+    pub fn streaks(&self) -> Vec<Streak> {
+        self.service(Account::streaks)
+    }
+
+    pub(crate) fn service<T>(&self, ask: impl FnOnce(&Account) -> T) -> T {
+        ask(&self.lock().service)
+    }
+
+    /// The name that it records with each event, if any.
+    pub(crate) fn workload(&self) -> Option<&'static str> {
+        self.workload
     }
 
     /// What the clients have not done so far, although they were meant to.

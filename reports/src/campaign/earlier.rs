@@ -1,16 +1,35 @@
-//! Violations and signatures as release 0.3.0 had them. Only this file reads sentences: older runs have nothing else.
+//! Violations and signatures as earlier releases had them. Only this file reads sentences: older runs have nothing else.
 
+use rafture_checker::failure::Failure;
 use rafture_checker::verdict::Verdict;
 
 use super::signature::{field, signature, stable_words};
 use crate::fault::FaultSpan;
 use crate::results::CheckerResult;
 use crate::results::findings::{Hindrance, Obstacle};
-use crate::results::violations::{Kind, Violation};
+use crate::results::missed_writes::is_read_of_register;
+use crate::results::violations::{Kind, LOST_WRITE, STALE_READ, Violation};
+use crate::violation::{restarts_before, was_cut_off};
 
 /// How the message of a crash begins. Without one, a sentence quotes the last lines of the log.
 const CRASH_WORDS: [&str; 7] =
     ["panic", "fatal error", "Exception", "Error", "ssertion", "terminate", "Sanitizer"];
+
+/// The names that the checkers have for an operation that has missed an earlier write.
+const MISSED_WRITE: [&str; 8] = [
+    STALE_READ,
+    LOST_WRITE,
+    "lost update",
+    "non-linearizable",
+    "incompatible order",
+    "conflicting offset",
+    "duplicated id",
+    "-realtime",
+];
+/// The cycles of transactions in which a read is older than a write that had ended before it.
+const STALE_CYCLES: [&str; 3] = ["G-single", "G-nonadjacent", "G2"];
+/// Writes count as dropped if reads skip this many of them, apart from the first one of each key.
+const SKIPPED_MIN: usize = 5;
 
 /// What the checker with this name has found, also if its run is of an older release. An `invalid` checker has found something.
 pub(crate) fn found(name: &str, checker: &CheckerResult, faults: &[FaultSpan]) -> Vec<Violation> {
@@ -18,7 +37,8 @@ pub(crate) fn found(name: &str, checker: &CheckerResult, faults: &[FaultSpan]) -
     if !all.is_empty() || checker.verdict != Verdict::Invalid {
         return all;
     }
-    all.extend(Violation::of_history(checker.failure().as_slice(), faults));
+    let failures = Vec::from_iter(checker.failure());
+    all.extend(Violation::of_failures(&failures, &names_in_history(&failures, faults)));
     for (number, sentence) in checker.sentences().iter().enumerate() {
         let rule =
             checker.details.get("violations").and_then(|all| all.get(number)?.get("invariant")?.as_str());
@@ -36,6 +56,48 @@ pub(crate) fn obstacle(checker: &CheckerResult) -> Option<Obstacle> {
         Verdict::Harness => Hindrance::Harness,
     };
     Some(Obstacle::new(kind, checker.sentences().join("; ")))
+}
+
+/// The name of each counterexample of a history until release 0.4.0. A restart between the write and the read made a write lost.
+pub(crate) fn names_in_history<'f>(failures: &'f [Failure], faults: &[FaultSpan]) -> Vec<&'f str> {
+    let has_stale_read = failures.iter().any(|failure| name(failure, faults) == STALE_READ);
+    let missed = if drops_writes(failures, faults) { LOST_WRITE } else { STALE_READ };
+    let named = |failure| match name(failure, faults) {
+        STALE_READ => missed,
+        "non-linearizable" if has_stale_read && is_read_of_register(failure) => missed,
+        name => name,
+    };
+    failures.iter().map(named).collect()
+}
+
+fn name<'f>(failure: &'f Failure, faults: &[FaultSpan]) -> &'f str {
+    let anomaly = failure.anomaly.split(" (").next().unwrap_or_default();
+    let has_missed = MISSED_WRITE.iter().any(|name| anomaly.ends_with(name));
+    let is_update = failure.operations.iter().any(|one| one.culprit && one.f == "cas");
+    match anomaly {
+        "lost element" if was_cut_off(failure, faults) => STALE_READ,
+        "lost element" => LOST_WRITE,
+        _ if has_missed && !restarts_before(failure, faults).is_empty() => LOST_WRITE,
+        LOST_WRITE if is_update => "lost update",
+        LOST_WRITE => STALE_READ,
+        _ if has_missed && STALE_CYCLES.iter().any(|cycle| anomaly.starts_with(cycle)) => STALE_READ,
+        _ => anomaly,
+    }
+}
+
+/// If reads are only late, other reads see some of the missed writes, or a node stays at one old value. Neither holds if writes are dropped.
+fn drops_writes(failures: &[Failure], faults: &[FaultSpan]) -> bool {
+    let missed = Vec::from_iter(failures.iter().filter(|failure| name(failure, faults) == STALE_READ));
+    let mut reads = Vec::from_iter(missed.iter().filter_map(|failure| {
+        Some((
+            failure.key.as_ref().map(ToString::to_string),
+            &failure.operations.iter().find(|one| one.culprit)?.label,
+        ))
+    }));
+    reads.sort();
+    reads.dedup();
+    missed.iter().all(|failure| failure.anomaly == LOST_WRITE && !was_cut_off(failure, faults))
+        && reads.windows(2).filter(|two| two[0].0 == two[1].0).count() >= SKIPPED_MIN
 }
 
 fn of_sentence(checker: &str, sentence: &str) -> Violation {

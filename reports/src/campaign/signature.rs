@@ -87,7 +87,7 @@ impl Symptom {
     }
 }
 
-pub(super) fn signature(kind: Kind, name: &str) -> String {
+pub(crate) fn signature(kind: Kind, name: &str) -> String {
     let words = name.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
     let name = Vec::from_iter(words).join("-").to_lowercase();
     prefix(kind) + if name.is_empty() { "unnamed" } else { &name }
@@ -117,7 +117,7 @@ mod tests {
     use crate::sample;
 
     #[test]
-    fn only_a_restart_between_the_write_and_the_read_makes_a_lost_write() {
+    fn in_a_run_of_an_older_release_a_restart_between_the_write_and_the_read_makes_a_lost_write() {
         let results = sample::invalid_results();
         let read_ns = results.failures()[0].1.operations[2].invoked_ns;
         let signature = |kind: &str, at_ns: u64| {

@@ -29,6 +29,8 @@ pub struct Observations<'a> {
     pub faults: &'a [FaultSpan],
     /// The writes of clients and probes.
     pub writes: &'a WriteGaps,
+    /// When the writes to one key failed, although other keys were written. One that lasts until the end reaches `end_ns`.
+    pub dead_keys: &'a [Range<u64>],
     /// When the load ended.
     pub end_ns: u64,
     /// When the faults left no majority running and connected, in order.
@@ -91,8 +93,8 @@ impl<'a> Observations<'a> {
         let mut each: Vec<FaultTime> = faults.iter().map(unaffected).collect();
         let mut machine_gaps = 0;
         let is_long = |time: &Range<u64>| time.end >= time.start + threshold_ns;
-        for time in self.writes.long().iter().chain([&last_gap]).filter(|time| is_long(time)) {
-            let is_open = *time == last_gap;
+        for time in self.gaps(last_gap).iter().filter(|time| is_long(time)) {
+            let is_open = time.end >= self.end_ns;
             let suspects = suspects(time, &faults, threshold_ns);
             let Some(earliest_ns) = suspects.iter().map(|&at| faults[at].beginning.start).min() else {
                 continue;
@@ -138,6 +140,20 @@ impl<'a> Observations<'a> {
             each,
             are_outages: false,
         })
+    }
+
+    /// The times in which all keys or one of them could not be written, in order. Those that overlap are one gap.
+    fn gaps(&self, last_gap: Range<u64>) -> Vec<Range<u64>> {
+        let mut all = [self.writes.long(), self.dead_keys, &[last_gap]].concat();
+        all.order_by_key(|time| time.start);
+        all.dedup_by(|later, earlier| {
+            let overlaps = later.start < earlier.end;
+            if overlaps {
+                earlier.end = earlier.end.max(later.end);
+            }
+            overlaps
+        });
+        all
     }
 
     /// In the order in which they were applied.

@@ -109,7 +109,7 @@ impl RecoveryTimes {
 
     /// `None` for a run without writes, and for one of release 0.2.0 or earlier.
     pub(crate) fn of(results: &Results) -> Option<RecoveryTimes> {
-        RecoveryTimes::deserialize(results.checkers.get(CHECKER)?.details.get(TIMES)?).ok()
+        results.details_of(CHECKER)?.times()
     }
 
     /// What the reports of a single run show: its recovery times, or else its outages under that name.

@@ -17,6 +17,7 @@ struct Run<'a> {
     /// Kind, start and end. Each affects n1.
     faults: &'a [(&'a str, u64, u64)],
     gaps: &'a [(u64, u64)],
+    dead_keys: &'a [(u64, u64)],
     forced: &'a [(u64, u64)],
     stalls: &'a [(u64, u64)],
     /// Time, node, role, term and commit index.
@@ -52,6 +53,7 @@ impl Run<'_> {
             history: &RunHistory::default(),
             faults: &faults,
             writes: &writes,
+            dead_keys: &times(self.dead_keys),
             end_ns: 20_000 * MS,
             forced: &times(self.forced),
             stalls: &times(self.stalls),
@@ -84,6 +86,14 @@ fn the_time_without_a_majority_is_forced() {
     run(kill, &[(1000, 4300)], &[(1000, 4000)]).gives(&["kill: 300 ms, forced 3000"]);
     run(kill, &[(1000, 4300)], &[(1000, 2000), (2100, 4000)]).gives(&["kill: 400 ms, forced 2900"]);
     run(kill, &[(1000, 4010), (4020, 4220)], &[(1000, 4000)]).gives(&["kill: 200 ms, forced 3000"]);
+}
+
+#[test]
+fn a_fault_is_not_harmless_while_a_key_is_dead() {
+    let kill = &[("kill", 1000, 4000)];
+    Run { dead_keys: &[(1010, 4200)], ..run(kill, &[], &[]) }.gives(&["kill: 3.19 s, forced 0"]);
+    Run { dead_keys: &[(1010, 4200)], ..run(kill, &[(1000, 1300)], &[]) }.gives(&["kill: 3.20 s, forced 0"]);
+    assert!(Run { dead_keys: &[(1010, 20_000)], ..run(kill, &[], &[]) }.measure().each[0].at_least);
 }
 
 #[test]

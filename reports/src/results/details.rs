@@ -60,6 +60,10 @@ details! {
     pub nodes: u64,
     /// Of traces: whether the nodes have checked themselves.
     pub self_checks: bool,
+    /// Of `crashes`: when nodes were down.
+    pub(crate) down: Vec<crate::violation::Down>,
+    /// Of `recovery`: the recovery times.
+    pub(crate) times: crate::recovery_time::RecoveryTimes,
     /// Of `assertions`: their number.
     pub assertions: u64,
     /// Of `checks`: how often each program was called.

@@ -51,8 +51,8 @@ pub struct Obstacle {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Hindrance {
-    /// A violation of another check has left nothing to judge, as a crash of the only node does. It is accepted with that violation,
-    /// unless the run did less than [`WORK_MIN`].
+    /// What another check reports has left nothing to judge, as a crash of the only node does. If that is a violation, this is accepted
+    /// with it, unless the run did less than [`WORK_MIN`].
     Violation,
     /// The check has seen too little.
     TooLittle,
@@ -103,16 +103,13 @@ impl Finding {
     /// The stored result of the checker with this name.
     pub fn of(name: &str, checker: &CheckerResult, faults: &[FaultSpan]) -> Finding {
         let violations = earlier::found(name, checker, faults);
-        let rest = checker.details.get(OBSTACLE).and_then(|stored| Obstacle::deserialize(stored).ok());
+        let rest = checker.typed().obstacle();
         if !violations.is_empty() {
             return Finding::Violated { violations, rest };
         }
         match rest.or_else(|| earlier::obstacle(checker)) {
             Some(obstacle) => Finding::Unjudged(obstacle),
-            None => {
-                let seen = checker.details.get(super::SEEN).and_then(|seen| seen.as_str());
-                Finding::Proved(seen.unwrap_or_default().to_owned())
-            }
+            None => Finding::Proved(checker.typed().seen().unwrap_or_default().to_owned()),
         }
     }
 
@@ -155,9 +152,14 @@ impl Proof {
 
     /// That of a stored run. [`Symptom::all`] has its violations.
     pub fn of(results: &Results) -> Proof {
+        Proof::of_checkers(&results.checkers)
+    }
+
+    /// The same before the results are complete.
+    pub fn of_checkers(checkers: &BTreeMap<String, CheckerResult>) -> Proof {
         let findings =
-            Vec::from_iter(results.checkers.iter().map(|(name, one)| (&**name, Finding::of(name, one, &[]))));
-        let work = results.checkers.values().find_map(|checker| checker.details.get(WORK)?.as_f64());
+            Vec::from_iter(checkers.iter().map(|(name, one)| (&**name, Finding::of(name, one, &[]))));
+        let work = checkers.values().find_map(|checker| checker.typed().work());
         Proof::new(findings.iter().map(|(name, finding)| (*name, finding)), work)
     }
 

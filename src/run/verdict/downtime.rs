@@ -3,15 +3,13 @@
 use std::time::{Duration, Instant};
 
 use rafture_checker::outages::Disruption;
-use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{Cluster, SLOW_START};
-use rafture_reports::results::{CheckerResult, REMARKS};
+use rafture_reports::counted;
+use rafture_reports::results::findings::{Finding, Hindrance};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
-use super::{Checkers, violations};
-use crate::run::deaths::Deaths;
+use super::{Check, Checks, Evidence, FAULTS, LIVENESS, OPERATIONS};
 
 /// The crashes and the longest restart of a run.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -51,15 +49,17 @@ impl Downtime {
     }
 
     /// The result of the checker `crashes`, which has one sentence for each.
-    pub(super) fn judge(&self, deaths: &Deaths) -> CheckerResult {
-        let mut judged = violations(deaths.found.clone());
-        if !deaths.remarks.is_empty() {
-            judged.details.insert(REMARKS.into(), json!(deaths.remarks));
-        }
+    pub(super) fn judge(&self, Evidence { deaths, nodes, history, .. }: &Evidence<'_>) -> Check {
+        let seen = format!(
+            "{} for {:.1} s",
+            counted(nodes.len() as u64, "node"),
+            history.last_event_ns() as f64 / 1e9
+        );
+        let mut check = Check::proved(seen).unless(deaths.found.clone()).remarking(deaths.remarks.clone());
         if !self.crashes.is_empty() {
-            judged.details.insert("down".into(), json!(self.crashes));
+            check.set("down", &self.crashes);
         }
-        judged
+        check
     }
 
     /// Whether a node has crashed, and was down until the end.
@@ -79,7 +79,7 @@ impl Downtime {
     }
 
     /// Names a slow restart in the results that it may explain.
-    pub(super) fn explain(&self, checkers: &mut Checkers) {
+    pub(super) fn explain(&self, checks: &mut Checks) {
         let Some((node, took)) = &self.slow_restart else {
             return;
         };
@@ -90,16 +90,12 @@ impl Downtime {
             2.0 * seconds,
             12.0 * seconds
         );
-        for (name, checker) in checkers {
-            match (name.as_str(), checker.details.get("reason").and_then(|reason| reason.as_str())) {
-                ("operations" | "faults", Some(reason)) if checker.verdict == Verdict::Vacuous => {
-                    checker.details.insert("reason".into(), json!(format!("{reason}; {hint}")));
+        for (name, check) in checks {
+            match (name.as_str(), &mut check.finding) {
+                (OPERATIONS | FAULTS, Finding::Unjudged(why)) if why.kind == Hindrance::TooLittle => {
+                    why.reason += &format!("; {hint}");
                 }
-                ("liveness", _) => {
-                    checker
-                        .details
-                        .insert("longest_restart_s".into(), json!(super::rounded(took.as_secs_f64())));
-                }
+                (LIVENESS, _) => check.set("longest_restart_s", super::rounded(took.as_secs_f64())),
                 _ => {}
             }
         }
@@ -108,17 +104,18 @@ impl Downtime {
 
 #[cfg(test)]
 mod tests {
-    use super::super::because;
     use super::*;
 
     #[test]
     fn a_vacuous_run_with_a_slow_restart_says_what_to_try() {
-        let mut checkers =
-            Checkers::from([("operations".into(), because(Verdict::Vacuous, "no `read` succeeded"))]);
+        let mut checkers = Checks::from([(
+            "operations".into(),
+            Check::unjudged(Hindrance::TooLittle, "no `read` succeeded"),
+        )]);
         let slow_restart = Some(("n2".into(), Duration::from_millis(9600)));
         Downtime { slow_restart, ..Downtime::default() }.explain(&mut checkers);
         let expected =
             "no `read` succeeded; a restart of n2 took 9.6 s (hint: --interval 20s --time-limit 120s)";
-        assert_eq!(checkers["operations"].sentences(), [expected]);
+        assert_eq!(super::super::stored(checkers)["operations"].sentences(), [expected]);
     }
 }

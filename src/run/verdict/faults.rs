@@ -1,17 +1,21 @@
 //! The checker `faults`: whether each kind of fault took effect, and was undone.
 
-use rafture_checker::verdict::Verdict;
+use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::fault_counts;
-use rafture_reports::results::{CheckerResult, FaultCount, REMARKS};
-use serde_json::json;
+use rafture_reports::results::FaultCount;
+use rafture_reports::results::findings::Hindrance;
 
 use super::outages::declined;
-use super::{Evidence, because, forgetful, result, valid};
+use super::{Check, Evidence, forgetful};
 
 /// A kind of fault that never took effect tested nothing. A fault that could not be injected or undone is a failure of the
 /// suite.
-pub(super) fn judge(evidence: &Evidence<'_>) -> CheckerResult {
+pub(super) fn judge(evidence: &Evidence<'_>) -> Check {
+    let (all, proven) =
+        (evidence.faults.len(), evidence.faults.iter().filter(|fault| fault.proven()).count());
+    let rest = if proven < all { "; `faults.jsonl` says why the rest did not" } else { "" };
+    let seen = format!("{proven} of {} took effect{rest}", counted(all as u64, "fault"));
     // A fault without a planned time was skipped, because none of its target nodes was running.
     let failed = |fault: &&FaultSpan| {
         let was_not_applied = fault.planned_ns > 0 && fault.applied_ns.is_none() && !fault.is_declined;
@@ -27,7 +31,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> CheckerResult {
             reason +=
                 &format!("; faults took synced data from {forgetful}, so the cluster may lack a quorum");
         }
-        return because(Verdict::Harness, reason);
+        return Check::unjudged(Hindrance::Harness, reason).having_seen(seen);
     }
     let counts = fault_counts(evidence.faults);
     let count = |kind: &String| counts.get(kind).copied().unwrap_or_else(FaultCount::default);
@@ -37,7 +41,10 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> CheckerResult {
     if !left_out.is_empty() && !(evidence.has_default_faults)() {
         missing.append(&mut left_out);
     }
-    let mut judged = missing.first().map_or_else(valid, |kind| without_effect(evidence, kind, count(kind)));
+    let mut judged = match missing.first() {
+        Some(kind) => without_effect(evidence, kind, count(kind)).having_seen(seen),
+        None => Check::proved(seen),
+    };
     if !left_out.is_empty() {
         let remark = |kind: &&String| {
             let refusal = refusal(evidence, kind).unwrap_or_default();
@@ -45,8 +52,8 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> CheckerResult {
                 "the default fault `{kind}` was left out, because the system refused it each time: {refusal}"
             )
         };
-        judged.details.insert(REMARKS.into(), left_out.iter().map(remark).collect());
-        judged.details.insert("left_out".into(), json!(left_out));
+        judged.remarks.extend(left_out.iter().map(remark));
+        judged.set("left_out", left_out);
     }
     judged
 }
@@ -61,17 +68,19 @@ fn refusal<'e>(evidence: &Evidence<'e>, kind: &str) -> Option<&'e str> {
 }
 
 /// The result for a kind of fault that never took effect.
-fn without_effect(evidence: &Evidence<'_>, kind: &str, count: FaultCount) -> CheckerResult {
+fn without_effect(evidence: &Evidence<'_>, kind: &str, count: FaultCount) -> Check {
     let was_cut_short =
         evidence.online.iter().flat_map(|(_, online)| online).any(|online| online.violation().is_some());
     if was_cut_short && count.applied == 0 {
         let note = format!("a violation ended the run before the first `{kind}`");
-        return result(Verdict::Valid, json!({ "note": note }));
+        return Check::unjudged(Hindrance::TooLittle, &note).with(serde_json::json!({ "note": note }));
     }
     let of_kind = evidence.faults.iter().rev().filter(|fault| fault.kind == kind);
     let error = of_kind.filter_map(|fault| fault.error.as_ref()).next();
     let error = error.map(|error| format!(": {error}")).unwrap_or_default();
-    let mut judged = because(Verdict::Vacuous, format!("`{kind}` never took effect{error}"));
-    judged.details.extend(refusal(evidence, kind).map(|_| ("refused".into(), kind.into())));
+    let mut judged = Check::unjudged(Hindrance::TooLittle, format!("`{kind}` never took effect{error}"));
+    if refusal(evidence, kind).is_some() {
+        judged.set("refused", kind);
+    }
     judged
 }

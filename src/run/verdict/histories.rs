@@ -4,15 +4,19 @@ use std::time::{Duration, Instant};
 
 use rafture_checker::check::{self, Limits, Question};
 use rafture_checker::counterexamples;
+use rafture_checker::failure::Failure;
 use rafture_checker::history::History;
 use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
-use rafture_reports::results::violations::{FOUND, Violation};
-use rafture_reports::results::{CheckerResult, REMARKS};
+use rafture_reports::counted;
+use rafture_reports::results::findings::{Finding, Hindrance};
+use rafture_reports::results::missed_writes::{self, Circumstances};
+use rafture_reports::results::violations::{Kind, LOST_WRITE, STALE_READ, Violation};
 use rafture_workloads::workload::Workload;
 use serde_json::json;
 
-use super::{Evidence, because, result, rounded};
+use super::check::FAILURE;
+use super::{Check, Evidence, rounded};
 use crate::model_program::RunningModel;
 use crate::run::history::check_name;
 
@@ -23,18 +27,13 @@ const FURTHER_TIME: Duration = Duration::from_secs(5);
 
 /// Uses the result of the online check if it decided the history. After a violation the whole history is checked again,
 /// because only that check explains what is wrong.
-pub(super) fn linearizability(evidence: &Evidence<'_>, workload: &dyn Workload) -> (String, CheckerResult) {
+pub(super) fn linearizability(evidence: &Evidence<'_>, workload: &dyn Workload) -> (String, Check) {
     let (name, model) = (workload.name(), workload.model());
     let part = (evidence.workloads.len() > 1).then_some(name);
     (check_name(part), check_workload(evidence, part, name, model))
 }
 
-fn check_workload(
-    evidence: &Evidence<'_>,
-    part: Option<&str>,
-    workload: &str,
-    model: ModelKind,
-) -> CheckerResult {
+fn check_workload(evidence: &Evidence<'_>, part: Option<&str>, workload: &str, model: ModelKind) -> Check {
     let online = evidence.online.iter().find(|(name, _)| *name == workload);
     let violation_ns = match online.and_then(|(_, online)| online.as_ref()) {
         Some(online) if online.violation().is_some() => online.violation_ns(),
@@ -46,7 +45,7 @@ fn check_workload(
                 "keys": online.keys(),
                 "seconds": 0.0,
             });
-            return result(Verdict::Valid, details);
+            return Check::proved(seen(online.operations() as u64, online.keys() as u64)).with(details);
         }
         _ => None,
     };
@@ -54,21 +53,23 @@ fn check_workload(
         Ok(history) => check_whole(evidence, model, &history),
         Err(error) => {
             let reason = format!("the recorded events are not a history: {error}: this is a bug in rafture");
-            return because(Verdict::Unknown, reason);
+            return Check::unjudged(Hindrance::GaveUp, reason);
         }
     };
     let Some(violation_ns) = violation_ns else { return checked };
-    checked.details.insert("found_at_s".into(), json!(rounded(violation_ns as f64 / 1e9)));
-    if checked.verdict == Verdict::Valid {
+    if let Finding::Proved(_) = checked.finding {
         let reason =
             "the online check found a violation, and the full check did not: this is a bug in rafture";
-        checked.verdict = Verdict::Unknown;
-        checked.details.insert("reason".into(), json!(reason));
+        checked = Check::unjudged(Hindrance::GaveUp, reason);
     }
-    checked
+    checked.with(json!({ "found_at_s": rounded(violation_ns as f64 / 1e9) }))
 }
 
-fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> CheckerResult {
+fn seen(operations: u64, keys: u64) -> String {
+    format!("{} on {}", counted(operations, "operation"), counted(keys, "key"))
+}
+
+fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> Check {
     let start = Instant::now();
     let out_of_time = || start.elapsed() > evidence.time_limit;
     let limits = Limits {
@@ -81,17 +82,17 @@ fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> 
     let check = if evidence.maelstrom.is_some() { check::check_as_elle } else { check::check };
     let program =
         match evidence.model_program.map(|program| RunningModel::start(program, evidence.time_limit)) {
-            Some(Err(error)) => return because(Verdict::Harness, error.to_string()),
+            Some(Err(error)) => return Check::unjudged(Hindrance::Harness, error.to_string()),
             started => started.and_then(Result::ok),
         };
     let checked = match &program {
         Some(program) => check::check_program(history, &mut program.model.lock(), &limits)
-            .map_err(|error| (Verdict::Harness, error.to_string())),
-        None => check(history, &question, &limits).map_err(|error| (Verdict::Unknown, error.to_string())),
+            .map_err(|error| (Hindrance::Harness, error.to_string())),
+        None => check(history, &question, &limits).map_err(|error| (Hindrance::GaveUp, error.to_string())),
     };
     let outcome = match checked {
         Ok(outcome) => outcome,
-        Err((verdict, reason)) => return because(verdict, reason),
+        Err((kind, reason)) => return Check::unjudged(kind, reason),
     };
     let mut details = json!({
         "model": outcome.model,
@@ -109,25 +110,54 @@ fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> 
     if !outcome.anomalies.is_empty() {
         details["anomalies"] = json!(outcome.anomalies);
     }
+    let seen = seen(outcome.operations as u64, outcome.keys as u64);
+    let Some(mut failure) = outcome.failure else {
+        let reason = outcome.reason.unwrap_or_else(|| "the checker has given no reason".into());
+        let check = match outcome.verdict {
+            Verdict::Valid => Check::proved(&seen),
+            Verdict::Vacuous => Check::unjudged(Hindrance::TooLittle, reason),
+            Verdict::Unknown => Check::unjudged(Hindrance::GaveUp, reason),
+            Verdict::Harness => Check::unjudged(Hindrance::Harness, reason),
+            Verdict::Invalid => {
+                Check::proved(&seen).unless(vec![Violation::new(Kind::History, "non-linearizable", reason)])
+            }
+        };
+        return check.having_seen(seen).with(details);
+    };
+    // An index identifies the operation, as in every result of a run.
+    failure.operations.iter_mut().for_each(|operation| operation.line = None);
+    let (mut all, deadline) = (vec![failure], Instant::now() + FURTHER_TIME.max(2 * start.elapsed()));
+    let out_of_time = || Instant::now() > deadline;
+    let limits = Limits { out_of_time: &out_of_time, ..limits };
+    all.extend(match &program {
+        Some(program) => counterexamples::of_program(history, &mut program.model.lock(), &limits),
+        None => counterexamples::all(history, &question, &limits),
+    });
+    let check = if out_of_time() {
+        let reason = "the history has too many violations to explain all, so it may have further kinds";
+        Check::unjudged(Hindrance::GaveUp, reason).having_seen(seen).remarking([reason.into()])
+    } else {
+        Check::proved(seen)
+    };
     if let Some(reason) = outcome.reason {
         details["reason"] = json!(reason);
     }
-    if let Some(mut failure) = outcome.failure {
-        // An index identifies the operation, as in every result of a run.
-        failure.operations.iter_mut().for_each(|operation| operation.line = None);
-        details["failure"] = json!(failure);
-        let (mut all, deadline) = (vec![failure], Instant::now() + FURTHER_TIME.max(2 * start.elapsed()));
-        let out_of_time = || Instant::now() > deadline;
-        let limits = Limits { out_of_time: &out_of_time, ..limits };
-        all.extend(match &program {
-            Some(program) => counterexamples::of_program(history, &mut program.model.lock(), &limits),
-            None => counterexamples::all(history, &question, &limits),
-        });
-        if out_of_time() {
-            details[REMARKS] =
-                json!(["the history has too many violations to explain all, so it may have further kinds"]);
-        }
-        details[FOUND] = json!(Violation::of_history(&all, evidence.faults));
+    with_failures(check.with(details), &all, history, evidence)
+}
+
+/// Adds the violations, and the first failure as the counterexample that the report draws.
+fn with_failures(check: Check, all: &[Failure], history: &History, evidence: &Evidence<'_>) -> Check {
+    let run = Circumstances {
+        faults: evidence.faults,
+        serve_within: evidence.serve_within,
+        kept: evidence.durability.map_or(0, |keys| keys.kept),
+        has_late: evidence.durability.is_some_and(|keys| !keys.late.is_empty()),
+        has_lost: evidence.durability.is_some_and(|keys| !keys.lost.is_empty()),
+    };
+    let (names, mut shown) = (missed_writes::names(all, history, &run), all[0].clone());
+    // The checker of histories has less evidence for the choice between these two.
+    if [names[0], &shown.anomaly].iter().all(|name| [STALE_READ, LOST_WRITE].contains(name)) {
+        shown.anomaly = names[0].into();
     }
-    result(outcome.verdict, details)
+    check.unless(missed_writes::violations(all, &names, evidence.faults)).with(json!({ FAILURE: shown }))
 }

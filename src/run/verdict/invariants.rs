@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use rafture_checker::invariants::{self, Circumstances};
 use rafture_checker::verdict::Verdict;
-use rafture_reports::results::CheckerResult;
+use rafture_reports::counted;
+use rafture_reports::results::findings::Hindrance;
 use rafture_reports::results::violations::Violation;
 use serde_json::json;
 
 use super::outages::healthy_times;
-use super::{Evidence, because, forgetful, result};
+use super::{Check, Evidence, forgetful};
 use crate::run::traces::{Traces, final_logs, last_apply, node_of};
 
-pub(super) fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> CheckerResult {
+pub(super) fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> Check {
     let forgetful = forgetful(evidence.faults);
     // On an overloaded machine, a node may need more time to catch up.
     let is_judged =
@@ -40,7 +41,7 @@ pub(super) fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> Check
     // What follows a bad line is missing, and that can look like a violation. Our own node writes such a line only on a full disk.
     if let Some(error) = traces.values().find_map(|trace| trace.error.get()).filter(|_| !evidence.is_built_in)
     {
-        return because(Verdict::Harness, format!("{error} (hint: see docs/trace-format.md)"));
+        return Check::unjudged(Hindrance::Harness, format!("{error} (hint: see docs/trace-format.md)"));
     }
     let final_logs = circumstances.final_logs.values().flatten().count();
     let mut details = json!({ "events": outcome.events, "nodes": traces.len(), "final_logs": final_logs });
@@ -50,18 +51,22 @@ pub(super) fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> Check
     if !outcome.violations.is_empty() {
         details["violations"] = json!(outcome.violations);
     }
-    if let Some(reason) = blindness(traces, evidence).filter(|_| outcome.verdict == Verdict::Valid) {
-        details["reason"] = json!(reason);
-        return result(Verdict::Vacuous, details);
-    }
+    let seen =
+        format!("{} in {}", counted(outcome.events as u64, "event"), counted(traces.len() as u64, "trace"));
+    let check = match (blindness(traces, evidence), outcome.verdict) {
+        (Some(reason), _) => Check::unjudged(Hindrance::TooLittle, reason),
+        (None, Verdict::Valid | Verdict::Invalid) => Check::proved(&seen),
+        (None, Verdict::Vacuous) => Check::unjudged(Hindrance::TooLittle, "the traces show too little"),
+        (None, Verdict::Unknown | Verdict::Harness) => {
+            Check::unjudged(Hindrance::GaveUp, "the nodes have written no traces")
+        }
+    };
     let found = outcome.violations.iter().map(|broken| {
         let time_ns = broken.times_ns.iter().max().and_then(|time| time.checked_sub(evidence.clock_start_ns));
         Violation::of_rule(broken.invariant.name(), &broken.sentence)
             .at(broken.nodes.first().map(|name| node_of(name)), time_ns)
     });
-    let mut judged = result(outcome.verdict, details);
-    judged.add_found(found.collect());
-    judged
+    check.having_seen(seen).unless(found.collect()).with(details)
 }
 
 /// A sentence, if all traces stop in the first half of the time in which the cluster served.

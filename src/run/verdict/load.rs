@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rafture_checker::verdict::Verdict;
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
-use rafture_reports::measure::Request;
-use rafture_reports::results::{CheckerResult, REMARKS, SHORTFALL};
+use rafture_reports::measure::{Request, operation_counts};
+use rafture_reports::results::findings::Hindrance;
+use rafture_reports::results::{REMARKS, SHORTFALL};
 use serde_json::json;
 
 use super::machine::{self, Slowness, blame};
-use super::{Evidence, because, result, valid, violations};
+use super::{Check, Evidence};
 
 /// Operations with a condition. Their failure can be the right answer.
 const CONDITIONAL: [&str; 3] = ["cas", "acquire", "release"];
@@ -22,8 +22,41 @@ const OF_LINKS: [&str; 9] =
 /// If a starved run does less than this share of its plan, it has tested the machine.
 const STARVED_SHARE_MIN: f64 = 0.1;
 
+const SECOND_NS: u64 = 1_000_000_000;
+
+/// How many operations the load had.
+pub(super) fn seen(evidence: &Evidence<'_>) -> String {
+    let counts = operation_counts(evidence.history);
+    let (ok, invoked) = counts.values().fold((0, 0), |sum, one| (sum.0 + one.ok, sum.1 + one.invoked));
+    format!("{}, and {} % succeeded", counted(invoked, "operation"), 100 * ok / invoked.max(1))
+}
+
+/// The share of the planned operations that the run has carried out. Without a rate, the share of the planned time in which it served.
+pub(super) fn work(evidence: &Evidence<'_>) -> f64 {
+    // A run with situations ends after the last one.
+    let end_ns = evidence.healed_ns.unwrap_or(evidence.planned.as_nanos() as u64).max(1);
+    let share = match evidence.rate {
+        Some(rate) => answered(evidence, end_ns) as f64 / (rate * end_ns as f64 / 1e9),
+        None => {
+            // A success stands for the time since the one before it, but not for an outage.
+            let began = evidence.history.successes().map(|(invoked_ns, _)| invoked_ns.min(end_ns));
+            let (_, busy_ns) = began.fold((0, 0), |(last_ns, sum), ns: u64| {
+                (ns.max(last_ns), sum + ns.saturating_sub(last_ns).min(SECOND_NS))
+            });
+            busy_ns as f64 / end_ns as f64
+        }
+    };
+    share.min(1.0)
+}
+
+/// The operations before `end_ns` that got an answer. A condition that does not hold is an answer, too.
+fn answered(evidence: &Evidence<'_>, end_ns: u64) -> usize {
+    let early = evidence.history.requests().filter(|one| one.invoked_ns < end_ns);
+    early.filter(|one| one.is_ok || one.is_fail && CONDITIONAL.contains(&one.f)).count()
+}
+
 /// What the load has left out. `None` if nothing.
-pub(super) fn reach(evidence: &Evidence<'_>) -> Option<CheckerResult> {
+pub(super) fn reach(evidence: &Evidence<'_>) -> Option<Check> {
     let (gaps, asked) = (evidence.gaps, evidence.history.asked_nodes());
     let (mut reasons, mut remarks) = (Vec::new(), Vec::new());
     let never: Vec<&str> =
@@ -62,24 +95,27 @@ pub(super) fn reach(evidence: &Evidence<'_>) -> Option<CheckerResult> {
     if reasons.is_empty() && remarks.is_empty() && shortfall.is_none() {
         return None;
     }
-    let mut judged =
-        if reasons.is_empty() { valid() } else { because(Verdict::Vacuous, reasons.join(", and ")) };
-    if let Some((share, sentence)) = shortfall {
-        let slow = Slowness::new("shortfall", 0..evidence.history.last_event_ns(), Duration::MAX, sentence)
-            .judged(evidence);
-        if slow.excuse.is_some() && share < STARVED_SHARE_MIN {
-            judged = because(Verdict::Harness, machine::sentence(&slow));
+    let slow = shortfall.map(|(share, sentence)| {
+        let time = 0..evidence.history.last_event_ns();
+        (share, Slowness::new("shortfall", time, Duration::MAX, sentence).judged(evidence))
+    });
+    let seen = slow.as_ref().map_or_else(|| seen(evidence), |(_, slow)| slow.evidence.clone());
+    let mut judged = match &slow {
+        Some((share, slow)) if slow.excuse.is_some() && *share < STARVED_SHARE_MIN => {
+            Check::unjudged(Hindrance::Harness, machine::sentence(slow))
         }
-        judged.details.insert(SHORTFALL.into(), slow.evidence.into());
+        _ if reasons.is_empty() => Check::proved(&seen),
+        _ => Check::unjudged(Hindrance::TooLittle, reasons.join(", and ")),
+    };
+    if let Some((_, slow)) = slow {
+        judged.set(SHORTFALL, slow.evidence);
     }
-    let figures =
-        json!({ "never_asked": never, "late": gaps.late, "left_out": gaps.left_out, REMARKS: remarks });
-    judged.details.extend(result(judged.verdict, figures).details);
-    Some(judged)
+    let figures = json!({ "never_asked": never, "late": gaps.late, "left_out": gaps.left_out, REMARKS: [] });
+    Some(judged.having_seen(seen).with(figures).remarking(remarks))
 }
 
 /// Every request must succeed, unless a fault has stopped its node or stands between the node and its clients.
-pub(super) fn availability(evidence: &Evidence<'_>) -> CheckerResult {
+pub(super) fn availability(evidence: &Evidence<'_>) -> Check {
     let requests = || evidence.history.requests();
     // A node needs time to start again. So an excuse lasts until the node has answered a request from after the fault.
     let excuse = |fault: &FaultSpan, node: &str| {
@@ -104,7 +140,8 @@ pub(super) fn availability(evidence: &Evidence<'_>) -> CheckerResult {
             })
     };
     let mut missed = requests().filter(|request| !request.is_ok && !is_excused(request));
-    let Some(first) = missed.next() else { return valid() };
+    let check = Check::proved(seen(evidence));
+    let Some(first) = missed.next() else { return check };
     let others = missed.clone().count();
     let error = evidence.history.usual_error(first.f).map(|error| format!(" (usual reason: {error})"));
     let sentence = format!(
@@ -119,22 +156,18 @@ pub(super) fn availability(evidence: &Evidence<'_>) -> CheckerResult {
     let slow = Slowness::new("outage", first.invoked_ns..first.completed_ns + 1, Duration::MAX, sentence);
     // Only a missing answer can be slowness.
     if first.is_fail || missed.any(|request| request.is_fail) {
-        return violations(vec![slow.violation]);
+        return check.unless(vec![slow.violation]);
     }
-    blame(evidence, vec![slow])
+    check.unless(blame(evidence, vec![slow]))
 }
 
 /// A sentence, if the run did less than a third of what it planned, and the share that it did.
 fn shortfall(evidence: &Evidence<'_>) -> Option<(f64, String)> {
     /// A smaller plan says too little.
     const PLANNED_MIN: u64 = 6;
-    const SECOND_NS: u64 = 1_000_000_000;
     let end_ns = evidence.healed_ns?;
     let successes = || evidence.history.successes().filter(|&(invoked_ns, _)| invoked_ns < end_ns);
     let seconds: BTreeSet<u64> = successes().map(|(_, completed_ns)| completed_ns / SECOND_NS).collect();
-    // A condition that does not hold is an answer, too.
-    let refused = evidence.history.requests().filter(|one| one.is_fail && one.invoked_ns < end_ns);
-    let answered = successes().count() + refused.filter(|one| CONDITIONAL.contains(&one.f)).count();
     let operations = evidence.rate.map_or(0.0, |rate| rate * end_ns as f64 / 1e9) as u64;
     // A rate may leave seconds without any operation.
     let busy_seconds = if evidence.rate.is_some() { 0 } else { end_ns / SECOND_NS };
@@ -144,7 +177,7 @@ fn shortfall(evidence: &Evidence<'_>) -> Option<(f64, String)> {
     });
     let of_faults = format!("planned faults took effect{}", refusal.unwrap_or_default());
     let parts = [
-        (answered, operations, "planned operations were carried out"),
+        (answered(evidence, end_ns), operations, "planned operations were carried out"),
         (seconds.len(), busy_seconds, "seconds had a successful operation"),
         (proven, evidence.faults.len() as u64, &of_faults),
     ];
@@ -160,6 +193,7 @@ fn shortfall(evidence: &Evidence<'_>) -> Option<(f64, String)> {
 #[cfg(test)]
 mod tests {
     use rafture_checker::history::EventKind;
+    use rafture_checker::verdict::Verdict;
     use rafture_reports::measure::RunHistory;
     use rafture_workloads::load::Gaps;
     use rafture_workloads::systems::maelstrom::MaelstromOptions;

@@ -3,12 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use rafture_checker::verdict::Verdict;
 use rafture_reports::results::violations::{Kind, Violation};
-use rafture_reports::results::{CheckerResult, REMARKS};
 use serde_json::json;
 
-use super::{Evidence, SEEN, result, rounded, violations};
+use super::{Check, Evidence, rounded};
 use crate::run::starvation::Reading;
 
 /// Something that took too long.
@@ -32,7 +30,10 @@ impl Slowness {
 
     /// Its violation, with an excuse if the machine explains it.
     pub(super) fn judged(self, evidence: &Evidence<'_>) -> Violation {
-        let is_confirmed = evidence.machine.confirmed == Some(&*self.violation.name);
+        let is_confirmed = evidence
+            .machine
+            .confirmed
+            .is_some_and(|awaited| crate::run::quiet::confirms(awaited).contains(&&*self.violation.name));
         Violation {
             excuse: evidence.machine.excuse(&self.time, self.limit).filter(|_| !is_confirmed),
             ..self.violation
@@ -48,13 +49,13 @@ pub(super) fn sentence(Violation { evidence, excuse, .. }: &Violation) -> String
     )
 }
 
-/// `invalid` for what the machine does not explain. `harness` if it explains all.
-pub(super) fn blame(evidence: &Evidence<'_>, slow: Vec<Slowness>) -> CheckerResult {
-    violations(slow.into_iter().map(|one| one.judged(evidence)).collect())
+/// The violations, each with an excuse if the machine explains it.
+pub(super) fn blame(evidence: &Evidence<'_>, slow: Vec<Slowness>) -> Vec<Violation> {
+    slow.into_iter().map(|one| one.judged(evidence)).collect()
 }
 
 /// `None` if nothing was measured. A busy machine alone does not spoil a run, so the result is always `valid`.
-pub(super) fn figures(evidence: &Evidence<'_>) -> Option<CheckerResult> {
+pub(super) fn figures(evidence: &Evidence<'_>) -> Option<Check> {
     let (machine, run) = (evidence.machine, 0..u64::MAX);
     machine.readings.first()?;
     let mean = |figure: fn(&Reading) -> f64| rounded(machine.mean(&run, figure));
@@ -64,7 +65,6 @@ pub(super) fn figures(evidence: &Evidence<'_>) -> Option<CheckerResult> {
         100.0 * starved
     );
     let mut details = json!({
-        SEEN: seen,
         "overloaded": machine.is_overloaded(),
         "starved": rounded(starved),
         "node_cpu_wait": mean(|reading| reading.nodes.iter().map(|node| node.waited).fold(0.0, f64::max)),
@@ -76,9 +76,6 @@ pub(super) fn figures(evidence: &Evidence<'_>) -> Option<CheckerResult> {
     if machine.extended.or(machine.confirmed).is_some() {
         details[crate::run::quiet::CONFIRMED] = machine.confirmed.into();
     }
-    if machine.is_overloaded() {
-        details[REMARKS] =
-            json!(["the machine was overloaded, so recovery times and latencies are too long"]);
-    }
-    Some(result(Verdict::Valid, details))
+    let remark = "the machine was overloaded, so recovery times and latencies are too long";
+    Some(Check::proved(seen).with(details).remarking(machine.is_overloaded().then(|| remark.into())))
 }

@@ -8,39 +8,44 @@ use std::collections::HashSet;
 
 use rafture_checker::history::{Datum, History, Values};
 use rafture_checker::models::ModelKind;
-use rafture_checker::verdict::Verdict;
 use rafture_reports::measure::operation_counts;
-use rafture_reports::results::CheckerResult;
+use rafture_reports::results::findings::{Finding, Hindrance, Obstacle, RECOVERY};
 use rafture_workloads::operation::{UNKNOWN_ERROR, WRONG_ANSWER};
 
-use super::{Checkers, Evidence, because};
+use super::{Check, Checks, Evidence, LIVENESS, OPERATIONS, durability, load};
 use crate::run::history::check_name;
 
 /// A reason has at most this many characters of a value.
 const VALUE_MAX: usize = 200;
 
 /// Changes the results of the other checkers if answers do not fit.
-pub(super) fn judge(evidence: &Evidence<'_>, checkers: &mut Checkers) {
+pub(super) fn judge(evidence: &Evidence<'_>, checkers: &mut Checks) {
     let first_fault_ns = evidence.first_fault_ns();
     let misfit = wrong_answers(evidence, first_fault_ns)
         .or_else(|| foreign_value(evidence, checkers, first_fault_ns))
         .or_else(|| unknown_errors(evidence).filter(|_| first_fault_ns == u64::MAX));
     let Some(misfit) = misfit else { return };
     // The protocol of the built-in node is ours, so its violations stand.
-    if misfit.verdict == Verdict::Harness && !evidence.is_built_in {
+    if misfit.kind == Hindrance::Harness && !evidence.is_built_in {
         let rests_on_answers = |name: &str| {
-            name.starts_with(&check_name(None)) || ["liveness", "recovery", "nodes"].contains(&name)
+            name.starts_with(&check_name(None))
+                || [LIVENESS, RECOVERY, "nodes", durability::NAME].contains(&name)
         };
         for (_, result) in checkers.iter_mut().filter(|(name, _)| rests_on_answers(name)) {
-            *result =
-                because(Verdict::Unknown, "not judged, because the clients do not understand all answers");
+            *result = Check::unjudged(
+                Hindrance::GaveUp,
+                "not judged, because the clients do not understand all answers",
+            );
         }
     }
-    checkers.insert("operations".into(), misfit);
+    checkers.insert(
+        OPERATIONS.into(),
+        Check::unjudged(misfit.kind, misfit.reason).having_seen(load::seen(evidence)),
+    );
 }
 
 /// Answers that a client has rejected: any before the first fault, or most of one kind.
-fn wrong_answers(evidence: &Evidence<'_>, first_fault_ns: u64) -> Option<CheckerResult> {
+fn wrong_answers(evidence: &Evidence<'_>, first_fault_ns: u64) -> Option<Obstacle> {
     operation_counts(evidence.history).into_iter().find_map(|(f, counts)| {
         let wrong = evidence.history.labelled_errors(&f, WRONG_ANSWER)?;
         (wrong.first_ns < first_fault_ns || 2 * wrong.count > counts.invoked).then(|| {
@@ -48,13 +53,13 @@ fn wrong_answers(evidence: &Evidence<'_>, first_fault_ns: u64) -> Option<Checker
             let reason = format!(
                 "the clients do not understand {count} of {invoked} answers to `{f}`, such as {first}"
             );
-            because(Verdict::Harness, reason)
+            Obstacle::new(Hindrance::Harness, reason)
         })
     })
 }
 
 /// Errors that leave the outcome unknown, if most operations end with one, or two thirds of one kind.
-fn unknown_errors(evidence: &Evidence<'_>) -> Option<CheckerResult> {
+fn unknown_errors(evidence: &Evidence<'_>) -> Option<Obstacle> {
     let counts = operation_counts(evidence.history);
     let unknown = counts.iter().filter_map(|(f, counts)| {
         Some((f, counts.invoked, evidence.history.labelled_errors(f, UNKNOWN_ERROR)?))
@@ -69,17 +74,17 @@ fn unknown_errors(evidence: &Evidence<'_>) -> Option<CheckerResult> {
     );
     Some(if evidence.is_described {
         let hint = "hint: if the program says what this answer means, list it in the description; see `rafture init`";
-        because(Verdict::Harness, format!("{reason} ({hint})"))
+        Obstacle::new(Hindrance::Harness, format!("{reason} ({hint})"))
     } else {
-        because(Verdict::Vacuous, reason)
+        Obstacle::new(Hindrance::TooLittle, reason)
     })
 }
 
 /// A result before the first fault with a value that no client has sent. Only a history that is not valid can have one.
-fn foreign_value(evidence: &Evidence<'_>, checkers: &Checkers, first_fault_ns: u64) -> Option<CheckerResult> {
+fn foreign_value(evidence: &Evidence<'_>, checkers: &Checks, first_fault_ns: u64) -> Option<Obstacle> {
     evidence.workloads.iter().filter(|_| evidence.is_described).find_map(|workload| {
         let part = (evidence.workloads.len() > 1).then_some(workload.name());
-        checkers.get(&check_name(part)).filter(|result| result.verdict != Verdict::Valid)?;
+        checkers.get(&check_name(part)).filter(|check| !matches!(check.finding, Finding::Proved(_)))?;
         let history = (evidence.read_values)(part).ok()?;
         let (f, value) = first_foreign_value(&history, workload.model(), first_fault_ns)?;
         let hint = match value.trim_matches('"').parse::<i64>() {
@@ -90,7 +95,7 @@ fn foreign_value(evidence: &Evidence<'_>, checkers: &Checkers, first_fault_ns: u
         let reason = format!(
             "the description does not fit the program: before any fault, a `{f}` returned `{value}`, which no client has written (hint: {hint})"
         );
-        Some(because(Verdict::Harness, reason))
+        Some(Obstacle::new(Hindrance::Harness, reason))
     })
 }
 
@@ -131,6 +136,7 @@ fn leaves(values: &Values, value: Datum) -> Vec<Datum> {
 #[cfg(test)]
 mod tests {
     use rafture_checker::history::{Event, EventKind};
+    use rafture_checker::verdict::Verdict;
     use rafture_reports::fault::FaultSpan;
     use rafture_reports::measure::RunHistory;
     use serde_json::{Value, json};
@@ -149,7 +155,6 @@ mod tests {
             read_values: Box::leak(Box::new(move |_: Option<&str>| History::of(&events))),
             faults: Vec::from_iter(fault).leak(),
             fault_kinds: &[],
-            healed_ns: None,
             is_described: true,
             ..evidence
         });

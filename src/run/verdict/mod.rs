@@ -1,19 +1,21 @@
 //! The verdict of a finished run: runs every checker and collects the reasons.
 //!
 //! `linearizability` judges what the clients saw, `raft-invariants` what the nodes traced, and `observer` and `replicas` what each node
-//! answered about itself. The others find clusters that crash or do not serve, and runs that were not able to find a bug.
+//! answered about itself. Each returns a [`Check`]. The others find clusters that crash or do not serve, and runs that were not able to find a bug.
 
+mod check;
 mod downtime;
+mod durability;
 mod faults;
 mod histories;
 mod invariants;
+mod keys;
 mod load;
 mod machine;
 mod misfits;
 mod nodes;
 mod observer;
 mod outages;
-mod seen;
 #[cfg(test)]
 mod tests;
 
@@ -27,25 +29,31 @@ use rafture_checker::models::ModelKind;
 use rafture_checker::statistics::{self, Counts};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::earlier;
+use rafture_reports::campaign::signature::Symptom;
+use rafture_reports::counted;
 use rafture_reports::fault::{FaultSpan, LeaderChange};
 use rafture_reports::measure::{RunHistory, operation_counts};
+use rafture_reports::results::findings::{Finding, Hindrance, Proof, RECOVERY, WORK};
 use rafture_reports::results::violations::{Kind, Violation};
-use rafture_reports::results::{CheckerResult, INTERRUPTION, REMARKS, SEEN};
+use rafture_reports::results::{CheckerResult, INTERRUPTION};
 use rafture_workloads::history_writer::OnlineChecks;
-use rafture_workloads::load::{Gaps, Replicas};
+use rafture_workloads::load::{Durability, Gaps, Replicas, ServiceProof};
 use rafture_workloads::operation::{Completion, Unexpected};
+use rafture_workloads::service::Streak;
 use rafture_workloads::systems::maelstrom::MaelstromOptions;
 use rafture_workloads::workload::Workload;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::deaths::Deaths;
-use super::own_checks::{Ended, Finding};
+use super::own_checks::{self, Ended};
 use super::roll_call::Absent;
 use super::starvation::Machine;
 use super::traces::Traces;
+pub(super) use check::Check;
 pub(super) use downtime::Downtime;
 use histories::linearizability;
 use invariants::raft_invariants;
+pub(super) use keys::{NO_SERVICE, dead_times};
 pub(super) use nodes::excusing_fault;
 pub(super) use observer::Observed;
 use outages::{liveness, recovery};
@@ -66,6 +74,14 @@ pub(super) struct Evidence<'a> {
     pub(super) consistency_of: &'a (dyn Fn(ModelKind) -> Consistency + Sync),
     /// What the clients did not get done.
     pub(super) gaps: &'a Gaps,
+    /// The times in which a key got no service.
+    pub(super) streaks: &'a [Streak],
+    /// The proof of service at the end. `None` if the run did not get so far.
+    pub(super) service: Option<&'a ServiceProof>,
+    /// What became of the keys that were written once, if they were read.
+    pub(super) durability: Option<&'a Durability>,
+    /// How long the clients were to send operations.
+    pub(super) planned: Duration,
     /// The options of a program for Maelstrom. `None` for another system.
     pub(super) maelstrom: Option<MaelstromOptions>,
     /// The program that replaces the model of the workload.
@@ -133,9 +149,9 @@ impl Evidence<'_> {
 /// The fault that changes clocks.
 pub(super) const CLOCK: &str = "clock";
 
-/// The detail of the checker `faults` that says what its power losses assumed.
-const ASSUMPTION: &str = "assumption";
-
+const OPERATIONS: &str = "operations";
+pub(super) const FAULTS: &str = "faults";
+const LIVENESS: &str = "liveness";
 /// The name of the checker of traces.
 pub(super) const INVARIANTS: &str = "raft-invariants";
 /// The name under which the results show why the suite could not finish a run.
@@ -143,20 +159,22 @@ pub(super) const HARNESS: &str = "harness";
 /// The violation of a cluster that does not serve after the faults.
 pub(super) const NO_RECOVERY: &str = "no recovery";
 
-/// The result of each checker, by its name.
+/// The result of each check, by its name.
+pub(super) type Checks = BTreeMap<String, Check>;
+/// The same as `results.json` has them.
 pub(super) type Checkers = BTreeMap<String, CheckerResult>;
 
-pub(super) fn judge(evidence: &Evidence<'_>) -> Checkers {
+pub(super) fn judge(evidence: &Evidence<'_>) -> Checks {
     let failure = evidence.failure.as_ref();
-    let failure = failure.map(|reason| (HARNESS.to_owned(), because(Verdict::Harness, reason.clone())));
+    let failure = failure.map(|reason| (HARNESS.to_owned(), Check::unjudged(Hindrance::Harness, reason)));
     // A cluster that did not start has no history to judge. But its traces may show that a bug was the reason.
     if failure.is_some() && evidence.history.is_empty() {
         let invariants =
             evidence.traces.map(|traces| (INVARIANTS.to_owned(), raft_invariants(traces, evidence)));
-        let broken = invariants.filter(|(_, result)| result.verdict == Verdict::Invalid);
+        let broken = invariants.filter(|(_, check)| !check.finding.violations().is_empty());
         // Before its first start, a panic may as well come from a wrong flag in the description.
         let is_bug = evidence.deaths.has_panic && (evidence.has_started_before)();
-        let panics = is_bug.then(|| ("crashes".to_owned(), evidence.downtime.judge(evidence.deaths)));
+        let panics = is_bug.then(|| ("crashes".to_owned(), evidence.downtime.judge(evidence)));
         return failure.into_iter().chain(broken).chain(panics).collect();
     }
     // The checkers that take long run at the same time.
@@ -164,17 +182,18 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checkers {
         let invariants = evidence.traces.map(|traces| scope.spawn(|| raft_invariants(traces, evidence)));
         let histories: Vec<_> =
             evidence.workloads.iter().map(|workload| linearizability(evidence, &**workload)).collect();
-        let crashed = |_| because(Verdict::Unknown, "the checker crashed: this is a bug in rafture");
+        let crashed = |_| Check::unjudged(Hindrance::GaveUp, "the checker crashed: this is a bug in rafture");
         (histories, invariants.map(|invariants| invariants.join().unwrap_or_else(crashed)))
     });
     let is_totally_available = evidence.maelstrom.is_some_and(|options| options.is_totally_available);
     // A checker without a result does not apply to this run.
     let all = [
-        ("operations", Some(operations(evidence))),
-        ("faults", Some(faults::judge(evidence))),
-        ("crashes", Some(evidence.downtime.judge(evidence.deaths))),
-        ("liveness", Some(liveness(evidence))),
-        ("recovery", Some(recovery(evidence))),
+        (OPERATIONS, Some(operations(evidence))),
+        (FAULTS, Some(faults::judge(evidence))),
+        ("crashes", Some(evidence.downtime.judge(evidence))),
+        (LIVENESS, Some(liveness(evidence))),
+        (RECOVERY, Some(recovery(evidence))),
+        (durability::NAME, durability::judge(evidence)),
         (INVARIANTS, invariants),
         ("nodes", nodes::judge(evidence)),
         ("machine", machine::figures(evidence)),
@@ -185,24 +204,38 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checkers {
         ("checks", (!evidence.own_checks.is_empty()).then(|| own_checks(evidence.own_checks))),
         ("assertions", (!evidence.assertions.is_empty()).then(|| assertions(evidence.assertions))),
         // What was not tested can have bugs, so such a run is never valid.
-        (INTERRUPTION, evidence.interruption.as_ref().map(|reason| because(Verdict::Unknown, reason))),
+        (INTERRUPTION, evidence.interruption.as_ref().map(|why| Check::unjudged(Hindrance::GaveUp, why))),
     ];
-    let named = all.into_iter().filter_map(|(name, result)| Some((name.to_owned(), result?)));
-    let mut checkers = named.chain(histories).chain(failure).collect();
-    misfits::judge(evidence, &mut checkers);
-    evidence.downtime.explain(&mut checkers);
-    seen::add(evidence, &mut checkers);
-    name_other_causes(evidence, &mut checkers);
-    if let Some(faults) = checkers.get_mut("faults").filter(|_| !evidence.assumptions.is_empty()) {
-        let all = evidence.assumptions.join(", and that ");
-        let sentence = format!("a power loss took more than ext4 would, so the verdict assumes that {all}");
-        faults.details.insert(ASSUMPTION.into(), sentence.into());
+    let named = all.into_iter().filter_map(|(name, check)| Some((name.to_owned(), check?)));
+    let mut checks = named.chain(histories).chain(failure).collect();
+    misfits::judge(evidence, &mut checks);
+    evidence.downtime.explain(&mut checks);
+    name_other_causes(evidence, &mut checks);
+    if let Some(operations) = checks.get_mut(OPERATIONS) {
+        operations.set(WORK, rounded(load::work(evidence)));
     }
-    checkers
+    if let Some(faults) = checks.get_mut(FAULTS).filter(|_| !evidence.assumptions.is_empty()) {
+        let all = evidence.assumptions.join(", and that ");
+        faults.set(
+            "assumption",
+            format!("a power loss took more than ext4 would, so the verdict assumes that {all}"),
+        );
+    }
+    checks
+}
+
+pub(super) fn stored(checks: Checks) -> Checkers {
+    checks.into_iter().map(|(name, check)| (name, check.stored())).collect()
+}
+
+/// The verdict of a run that accepts no violation.
+pub(super) fn of(checkers: &Checkers) -> Verdict {
+    let found = checkers.iter().flat_map(|(name, one)| Finding::of(name, one, &[]).violations().to_vec());
+    Proof::of_checkers(checkers).verdict(&Symptom::each(found.collect()))
 }
 
 /// Says what else may be behind a violation: the description, or a thread that had died before.
-fn name_other_causes(evidence: &Evidence<'_>, checkers: &mut Checkers) {
+fn name_other_causes(evidence: &Evidence<'_>, checks: &mut Checks) {
     let mut said = BTreeSet::new();
     let remark = |found: &Violation| {
         match found.kind {
@@ -216,67 +249,42 @@ fn name_other_causes(evidence: &Evidence<'_>, checkers: &mut Checkers) {
         _ => None,
     }
     };
-    for checker in checkers.values_mut() {
-        if let Some(remark) =
-            checker.found().iter().find_map(remark).filter(|remark| said.insert(remark.clone()))
-            && let Value::Array(remarks) = checker.details.entry(REMARKS).or_insert(json!([]))
-        {
-            remarks.push(remark.into());
-        }
+    for check in checks.values_mut() {
+        let remark = check.finding.violations().iter().find_map(remark);
+        check.remarks.extend(remark.filter(|remark| said.insert(remark.clone())));
     }
 }
 
-/// Why the verdict is the worst of all checkers, one sentence each.
+/// Why the run has its verdict, one sentence each.
 pub(super) fn reasons(checkers: &Checkers) -> Vec<String> {
-    let worst = Verdict::worst(checkers.values().map(|checker| checker.verdict));
-    if worst == Verdict::Valid {
-        return Vec::new();
-    }
-    let decisive = checkers.values().filter(|checker| checker.verdict == worst);
-    let assumption = checkers.get("faults").and_then(|faults| faults.details.get(ASSUMPTION)?.as_str());
-    decisive
-        .flat_map(|checker| {
-            let failure =
-                checker.failure().map(|failure| format!("{}: {}", failure.anomaly, failure.sentence));
-            // The first one is that failure.
-            let further = checker.found().into_iter().filter(|found| found.kind == Kind::History).skip(1);
-            failure.into_iter().chain(further.map(|found| found.evidence)).chain(checker.sentences())
-        })
-        .chain(assumption.filter(|_| worst == Verdict::Invalid).map(str::to_owned))
-        .collect()
-}
-
-fn result(verdict: Verdict, details: Value) -> CheckerResult {
-    let Value::Object(details) = details else { unreachable!("details are an object") };
-    CheckerResult { verdict, details }
-}
-
-fn because(verdict: Verdict, reason: impl Into<String>) -> CheckerResult {
-    result(verdict, json!({ "reason": reason.into() }))
-}
-
-fn valid() -> CheckerResult {
-    result(Verdict::Valid, json!({}))
-}
-
-/// The result of a checker that has found these: `invalid`, or `harness` if the machine excuses all of them.
-fn violations(found: Vec<Violation>) -> CheckerResult {
-    let own = Vec::from_iter(found.iter().filter(|one| one.excuse.is_none()).map(|one| &one.evidence));
-    let mut judged = match found.first() {
-        None => valid(),
-        Some(excused) if own.is_empty() => because(Verdict::Harness, machine::sentence(excused)),
-        Some(_) => result(Verdict::Invalid, json!({ "violations": own })),
+    let verdict = of(checkers);
+    let decisive =
+        checkers.iter().filter(|(_, checker)| checker.verdict == verdict && verdict != Verdict::Valid);
+    let (consequences, mut causes): (Vec<_>, Vec<_>) = decisive.partition(|(name, checker)| {
+        matches!(Finding::of(name, checker, &[]), Finding::Unjudged(why) if why.kind == Hindrance::Violation)
+    });
+    // A counterexample says more than a single key.
+    causes.sort_by_key(|(name, _)| *name == durability::NAME);
+    let of_checker = |(_, checker): (_, &CheckerResult)| {
+        let failure = checker.failure().map(|failure| format!("{}: {}", failure.anomaly, failure.sentence));
+        // The first one is that failure.
+        let further = checker.found().into_iter().skip(1).filter(|_| failure.is_some());
+        Vec::from_iter(
+            failure.clone().into_iter().chain(further.map(|one| one.evidence)).chain(checker.sentences()),
+        )
     };
-    judged.add_found(found);
-    judged
+    let faults = checkers.get(FAULTS).filter(|_| verdict == Verdict::Invalid);
+    let assumption = faults.and_then(|faults| faults.typed().assumption());
+    let named = if causes.is_empty() { consequences } else { causes };
+    named.into_iter().flat_map(of_checker).chain(assumption.map(str::to_owned)).collect()
 }
 
 /// A check of the owner that did not work says nothing about the system. Others may go on.
-fn own_checks(ended: &[Ended]) -> CheckerResult {
+fn own_checks(ended: &[Ended]) -> Check {
     let mut runs: BTreeMap<&str, u64> = BTreeMap::new();
     ended.iter().for_each(|check| *runs.entry(&check.name).or_default() += 1);
     let violation = |check: &Ended| match &check.finding {
-        Finding::Wrong(reason) => {
+        own_checks::Finding::Wrong(reason) => {
             let sentence = format!("`{}` failed at {:.3} s: {reason}", check.name, check.at_ns as f64 / 1e9);
             Some(earlier::with_signature(
                 Violation::new(Kind::Checks, &check.name, sentence).at(None, Some(check.at_ns)),
@@ -285,35 +293,33 @@ fn own_checks(ended: &[Ended]) -> CheckerResult {
         _ => None,
     };
     let broken = |check: &Ended| match &check.finding {
-        Finding::Broken(reason) => Some(format!("the check `{}` did not work: {reason}", check.name)),
+        own_checks::Finding::Broken(why) => Some(format!("the check `{}` did not work: {why}", check.name)),
         _ => None,
     };
-    let mut names = BTreeSet::new();
-    let mut judged =
-        violations(ended.iter().filter_map(violation).filter(|one| names.insert(one.name.clone())).collect());
-    if judged.verdict == Verdict::Valid
-        && let Some(reason) = ended.iter().find_map(broken)
-    {
-        judged = because(Verdict::Harness, reason);
-    }
-    judged.details.insert("runs".into(), json!(runs));
-    judged
+    let (seen, mut names) = (counted(ended.len() as u64, "call"), BTreeSet::new());
+    let check = match ended.iter().find_map(broken) {
+        Some(reason) => Check::unjudged(Hindrance::Harness, reason).having_seen(seen),
+        None => Check::proved(seen),
+    };
+    let found = ended.iter().filter_map(violation).filter(|one| names.insert(one.name.clone()));
+    check.unless(found.collect()).with(json!({ "runs": runs }))
 }
 
-fn assertions(assertions: &Assertions) -> CheckerResult {
-    let untested = assertions.untested();
+fn assertions(assertions: &Assertions) -> Check {
+    let seen = counted(assertions.len() as u64, "assertion");
+    let check = match &assertions.untested()[..] {
+        [] => Check::proved(seen),
+        untested => {
+            let reason = format!("the run did not test the assertions: {}", untested.join(", "));
+            Check::unjudged(Hindrance::TooLittle, reason).having_seen(seen)
+        }
+    };
     let failed = assertions
         .failed()
         .map(|one| Violation::new(Kind::Assertions, &one.message, &one.sentence).at(Some(&one.node), None));
-    let mut judged = violations(failed.map(earlier::with_signature).collect());
-    if judged.verdict == Verdict::Valid && !untested.is_empty() {
-        judged = because(
-            Verdict::Vacuous,
-            format!("the run did not test the assertions: {}", untested.join(", ")),
-        );
-    }
-    judged.details.insert("assertions".into(), json!(assertions.len()));
-    judged
+    check
+        .unless(failed.map(earlier::with_signature).collect())
+        .with(json!({ "assertions": assertions.len() }))
 }
 
 /// Rounds to three decimal places, for readers of the report.
@@ -327,7 +333,7 @@ fn forgetful(faults: &[FaultSpan]) -> BTreeSet<String> {
 }
 
 /// A kind of operation that hardly ever succeeded was not tested.
-fn operations(evidence: &Evidence<'_>) -> CheckerResult {
+fn operations(evidence: &Evidence<'_>) -> Check {
     let mut counts = operation_counts(evidence.history);
     // To refuse a lock that another client holds is right, however often that happens.
     if let (Some(acquires), Completion::Fail(held)) = (counts.get_mut("acquire"), Unexpected.into()) {
@@ -345,7 +351,8 @@ fn operations(evidence: &Evidence<'_>) -> CheckerResult {
         }
     });
     match untested.is_empty() {
-        true => valid(),
-        false => because(Verdict::Vacuous, sentences.collect::<Vec<_>>().join(", and ")),
+        true => Check::proved(load::seen(evidence)),
+        false => Check::unjudged(Hindrance::TooLittle, sentences.collect::<Vec<_>>().join(", and "))
+            .having_seen(load::seen(evidence)),
     }
 }

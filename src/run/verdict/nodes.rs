@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use rafture_checker::verdict::Verdict;
 use rafture_reports::fault::FaultSpan;
-use rafture_reports::results::{CheckerResult, REMARKS};
-use serde_json::json;
 
 use super::machine::{Slowness, blame};
-use super::{Evidence, SEEN};
+use super::{Check, Evidence};
 use crate::run::roll_call::Absent;
 
 /// After these faults, a node may rightly stay out of service until its operator restarts it. Its timers may be wrong after `clock`.
@@ -30,7 +27,7 @@ pub(in crate::run) fn excusing_fault<'f>(node: &str, faults: &'f [FaultSpan]) ->
 }
 
 /// `None` if the run ended before the nodes were asked.
-pub(super) fn judge(evidence: &Evidence<'_>) -> Option<CheckerResult> {
+pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let absent = evidence.absent.filter(|_| evidence.failure.is_none())?;
     let (mut slow, mut remarks) = (Vec::new(), Vec::new());
     for Absent { node, asked, got, is_certain } in absent {
@@ -55,23 +52,20 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<CheckerResult> {
             ));
         }
     }
-    let mut judged = blame(evidence, slow);
     let (all, missing): (_, Vec<&str>) =
         (evidence.nodes.len(), absent.iter().map(|one| &*one.node).collect());
-    judged
-        .details
-        .insert(SEEN.into(), json!(format!("{} of {all} nodes answered at the end", all - missing.len())));
+    let mut judged = Check::proved(format!("{} of {all} nodes answered at the end", all - missing.len()));
     if !missing.is_empty() {
-        judged.details.insert("missing".into(), json!(missing));
+        judged.set("missing", missing);
     }
-    if !remarks.is_empty() && judged.verdict == Verdict::Valid {
-        judged.details.insert(REMARKS.into(), json!(remarks));
-    }
-    Some(judged)
+    remarks.retain(|_| slow.is_empty());
+    Some(judged.unless(blame(evidence, slow)).remarking(remarks))
 }
 
 #[cfg(test)]
 mod tests {
+    use rafture_checker::verdict::Verdict;
+
     use super::super::tests::verdict;
     use super::*;
     use crate::run::starvation::tests::starving;

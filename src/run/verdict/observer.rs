@@ -7,18 +7,17 @@ use std::time::Duration;
 use rafture_checker::samples::{
     self, Circumstances, Disturbance, Harm, Outcome, Promise, Promises, Transfer,
 };
-use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::{FaultKind, Simulated, Target};
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
+use rafture_reports::results::findings::Hindrance;
 use rafture_reports::results::violations::{Kind, Violation};
-use rafture_reports::results::{CheckerResult, REMARKS};
 use rafture_workloads::load::Replicas;
 use serde_json::json;
 
-use super::machine::{self, Slowness, blame};
+use super::machine::{Slowness, blame};
 use super::outages::crashed;
-use super::{Evidence, SEEN, because, forgetful, result, rounded, valid};
+use super::{Check, Evidence, forgetful, rounded};
 use crate::run::observation;
 
 /// A report has so many keys whose copies differ.
@@ -39,12 +38,11 @@ pub(in crate::run) struct Observed<'a> {
 }
 
 /// `None` if the run had no observer.
-pub(super) fn judge(evidence: &Evidence<'_>) -> Option<CheckerResult> {
+pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let observed = evidence.observed?;
     let mut outcome =
         samples::check(&mut observation::answers(observed.run)?, &circumstances(evidence, observed));
     let found = Vec::from_iter(outcome.violations.iter().map(|broken| judged(broken, evidence, observed)));
-    let excuse = found.iter().find(|one| one.excuse.is_some()).map(machine::sentence);
     let mut each = found.iter();
     outcome.violations.retain(|_| each.next().is_some_and(|one| one.excuse.is_none()));
     // As in traces, so that reports find the place.
@@ -53,21 +51,17 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<CheckerResult> {
     let gap = gap(&outcome);
     let is_blind =
         is_blind(&outcome) && without_restarts(evidence, observed).is_none_or(|rest| is_blind(&rest));
-    let mut judged = match (excuse, gap) {
-        _ if !outcome.violations.is_empty() => result(Verdict::Invalid, json!({})),
-        (Some(excuse), _) => because(Verdict::Harness, excuse),
+    let check = match gap {
         // A run that a violation has ended early says nothing about the status.
-        (None, Some(gap)) if is_blind && evidence.healed_ns.is_some() => because(Verdict::Vacuous, gap),
-        (None, None) if observed.behind.is_empty() => valid(),
-        (None, gap) => {
-            result(Verdict::Valid, json!({ REMARKS: Vec::from_iter(gap.iter().chain(observed.behind)) }))
+        Some(gap) if is_blind && evidence.healed_ns.is_none() => Check::unjudged(Hindrance::Violation, gap),
+        Some(gap) if is_blind => Check::unjudged(Hindrance::TooLittle, gap),
+        gap => {
+            let remarks = gap.into_iter().chain(observed.behind.iter().cloned()).filter(|_| found.is_empty());
+            Check::proved(seen(&outcome)).remarking(remarks)
         }
     };
-    judged.details.extend(result(judged.verdict, json!(outcome)).details);
-    judged.add_found(found);
-    judged.details.insert("catch_up_limit_s".into(), json!(rounded(observed.catch_up.as_secs_f64())));
-    judged.details.insert(SEEN.into(), json!(seen(&outcome)));
-    Some(judged)
+    let limit = json!({ "catch_up_limit_s": rounded(observed.catch_up.as_secs_f64()) });
+    Some(check.having_seen(seen(&outcome)).unless(found).with(json!(outcome)).with(limit))
 }
 
 fn is_blind(outcome: &Outcome) -> bool {
@@ -189,7 +183,7 @@ fn harm(fault: &FaultSpan, kind: FaultKind) -> Harm {
 }
 
 /// The comparison of the copies at the end. A node that has lost synced data, crashed or is no member may stay behind for ever.
-pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<CheckerResult> {
+pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
     let Replicas { equal, open, differences, .. } = evidence.replicas?;
     let is_whole =
         evidence.faults.iter().all(|fault| fault.applied_ns.is_none() || fault.undone_ns.is_some());
@@ -202,24 +196,21 @@ pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<CheckerResult> {
         limit: evidence.serve_within,
         violation: Violation::new(Kind::Rule, "state", sentence).at(None, Some(time.start)),
     });
-    let mut judged = blame(evidence, slow.collect());
     let (all, left) =
         (equal + open + differences.len(), open + if is_judged { 0 } else { differences.len() });
+    let seen = format!("{} of {} at all nodes", all - left, counted(all as u64, "key"));
     let sentence = format!("the copies of {left} of {all} keys could not be compared");
-    if is_judged && judged.verdict == Verdict::Valid && 2 * left > all {
-        judged = because(Verdict::Vacuous, sentence);
-    } else if left > 0 {
-        judged.details.insert(REMARKS.into(), json!([sentence]));
-    }
-    judged.details.insert("equal_keys".into(), json!(equal));
-    judged
-        .details
-        .insert(SEEN.into(), json!(format!("{} of {} at all nodes", all - left, counted(all as u64, "key"))));
-    Some(judged)
+    let check = match 2 * left > all {
+        true if is_judged => Check::unjudged(Hindrance::TooLittle, sentence),
+        true if crashed(evidence) > 0 => Check::unjudged(Hindrance::Violation, sentence),
+        _ => Check::proved(&seen).remarking((left > 0).then_some(sentence)),
+    };
+    Some(check.having_seen(seen).unless(blame(evidence, slow.collect())).with(json!({ "equal_keys": equal })))
 }
 
 #[cfg(test)]
 mod tests {
+    use rafture_checker::verdict::Verdict;
     use rafture_reports::measure::RunHistory;
     use rafture_workloads::observer::SAMPLES;
 

@@ -4,84 +4,84 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rafture_checker::outages::{Disruption, Outage, Service};
-use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::FaultKind;
 use rafture_nemesis::injector::DECLINED;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::operation_counts;
-use rafture_reports::results::CheckerResult;
+use rafture_reports::results::findings::Hindrance;
 use rafture_workloads::operation::shows_service;
 use serde_json::json;
 
 use super::machine::{Slowness, blame};
-use super::{Evidence, NO_RECOVERY, SEEN, forgetful, result, rounded};
+use super::{Check, Evidence, NO_RECOVERY, forgetful, keys, rounded};
 
 /// The limit for a member to join, in each of its attempts.
 const JOIN_TIME: Duration = Duration::from_secs(10);
 
+/// The checker `operations` says so, with the reason. This may as well be a mistake in the description of the system.
+const NEVER_SERVED: &str = "no operation ever succeeded";
+
 /// While a majority of nodes is healthy, the cluster must serve. After the last fault was healed, `recovery` judges.
-pub(super) fn liveness(evidence: &Evidence<'_>) -> CheckerResult {
+pub(super) fn liveness(evidence: &Evidence<'_>) -> Check {
     let service = service(evidence);
     let end_ns = evidence.healed_ns.unwrap_or(service.end_ns);
-    let blame = |outages: Vec<Outage>, limit| {
+    let blame_outages = |outages: Vec<Outage>, limit| {
         let slow = outages
             .into_iter()
             .map(|Outage { time, sentence, .. }| Slowness::new("outage", time, limit, sentence));
         blame(evidence, slow.collect())
     };
-    let mut judged = blame(service.outages(evidence.serve_within, end_ns), evidence.serve_within);
-    if let Some(limit) = service.outage_limit().filter(|_| judged.verdict == Verdict::Valid) {
-        judged = blame(service.failovers(limit), limit);
-        judged.details.insert("outage_limit_s".into(), json!(rounded(limit.as_secs_f64())));
-    }
     let (healthy, all) = (service.majority_ns(end_ns) as f64 / 1e9, end_ns as f64 / 1e9);
-    judged.details.insert(SEEN.into(), json!(format!("a healthy majority for {healthy:.1} s of {all:.1} s")));
-    judged
+    let seen = format!("a healthy majority for {healthy:.1} s of {all:.1} s");
+    let mut check = match evidence.history.successes().next() {
+        Some(_) => Check::proved(seen),
+        None => Check::unjudged(Hindrance::Violation, NEVER_SERVED).having_seen(seen),
+    };
+    let mut found = blame_outages(service.outages(evidence.serve_within, end_ns), evidence.serve_within);
+    if let Some(limit) = service.outage_limit().filter(|_| found.is_empty()) {
+        found = blame_outages(service.failovers(limit), limit);
+        check.set("outage_limit_s", rounded(limit.as_secs_f64()));
+    }
+    check.unless(found).unless(blame(evidence, Vec::from_iter(keys::during_run(evidence))))
 }
 
-/// After all faults were healed, the cluster must serve again.
-pub(super) fn recovery(evidence: &Evidence<'_>) -> CheckerResult {
-    let valid = |details| result(Verdict::Valid, details);
+/// After all faults were healed, the cluster must serve again: at all, as fast as before, and on each key.
+pub(super) fn recovery(evidence: &Evidence<'_>) -> Check {
+    let hindered = |note: &str| Check::unjudged(Hindrance::Violation, note).with(json!({ "note": note }));
     let Some(healed_ns) = evidence.healed_ns.filter(|_| evidence.failure.is_none()) else {
-        return valid(json!({ "note": "the run ended before the cluster had time to recover" }));
+        return hindered("the run ended before the cluster had time to recover");
     };
     if crashed(evidence) > 0 && 2 * crashed(evidence) >= evidence.nodes.len() {
-        return valid(json!({ "note": "after its crashes, the cluster has no majority" }));
+        return hindered("after its crashes, the cluster has no majority");
     }
     let service = service(evidence);
-    if let Some(missing) = missing_member(evidence, healed_ns) {
-        return blame(evidence, vec![missing]);
-    }
     let leaders = evidence.leaders.iter().filter(|_| evidence.has_correct_clocks());
     let elections: Vec<u64> = leaders.filter_map(|change| change.time_ns.try_into().ok()).collect();
-    match service.recovery(healed_ns, &elections) {
+    let late = |time, sentence| Some(Slowness::new(NO_RECOVERY, time, evidence.serve_within, sentence));
+    let recovered = service.recovery(healed_ns, &elections);
+    let slow = match &recovered {
+        Ok(None) => return hindered(NEVER_SERVED),
         // Without the wait for a quiet machine, the run would have ended before this success.
-        Ok(Some(after_ns))
+        &Ok(Some(after_ns))
             if evidence.machine.extended == Some(NO_RECOVERY)
                 && Duration::from_nanos(after_ns) > evidence.serve_within =>
         {
-            let sentence = format!(
-                "no operation succeeded in the {:.1} s after all faults were healed",
-                after_ns as f64 / 1e9
-            );
-            blame(
-                evidence,
-                vec![Slowness::new(
-                    NO_RECOVERY,
-                    healed_ns..healed_ns + after_ns,
-                    evidence.serve_within,
-                    sentence,
-                )],
-            )
+            let seconds = after_ns as f64 / 1e9;
+            let sentence =
+                format!("no operation succeeded in the {seconds:.1} s after all faults were healed");
+            late(healed_ns..healed_ns + after_ns, sentence)
         }
-        Ok(Some(after_ns)) => valid(json!({ "served_after_ms": rounded(after_ns as f64 / 1e6) })),
-        // The checker `operations` says so, with the reason. This may as well be a mistake in the description of the system.
-        Ok(None) => valid(json!({ "note": "no operation ever succeeded" })),
-        Err(sentence) => {
-            let time = healed_ns..service.end_ns.max(healed_ns + 1);
-            blame(evidence, vec![Slowness::new(NO_RECOVERY, time, evidence.serve_within, sentence)])
-        }
+        Ok(Some(_)) => None,
+        Err(sentence) => late(healed_ns..service.end_ns.max(healed_ns + 1), sentence.clone()),
+    };
+    let mut check = match evidence.service {
+        Some(proof) => keys::at_end(evidence, proof, healed_ns),
+        None => Check::unjudged(Hindrance::Violation, "the run ended before the proof of service"),
+    };
+    if let Ok(Some(after_ns)) = recovered {
+        check.set("served_after_ms", rounded(after_ns as f64 / 1e6));
     }
+    check.unless(blame(evidence, Vec::from_iter(missing_member(evidence, healed_ns).or(slow))))
 }
 
 /// The number of nodes that have crashed, and were down until the end. The checker `crashes` names them.
@@ -109,8 +109,11 @@ fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
         is_declined: fault.is_declined,
     });
     let kinds = operation_counts(history).into_keys().filter(|f| shows_service(f));
+    // After the load, clients ask only for what is still missing. That says nothing about the pace of the cluster.
+    let end_ns = evidence.service.map_or(u64::MAX, |proof| proof.time.start);
+    let of_load = |f: &str| history.attempts(f).filter(|&(invoked_ns, _)| invoked_ns < end_ns).collect();
     Service {
-        attempts: kinds.map(|f| (f.clone(), history.attempts(&f).collect())).collect(),
+        attempts: kinds.map(|f| (f.clone(), of_load(&f))).collect(),
         end_ns: history.last_event_ns(),
         nodes,
         faults: begun.chain(evidence.downtime.disruptions()).collect(),

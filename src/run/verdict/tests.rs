@@ -5,7 +5,10 @@ use rafture_nemesis::injector::DECLINED;
 use rafture_workloads::workload;
 
 use super::*;
+use crate::run::own_checks::Finding;
 use crate::run::starvation::tests::starving;
+
+pub(super) const SECOND: u64 = 1_000_000_000;
 
 /// A read and a write that succeed at once, at these milliseconds.
 pub(super) fn history(times_ms: &[u64]) -> Vec<Event> {
@@ -36,8 +39,25 @@ fn workloads(names: &str) -> Vec<Box<dyn Workload>> {
     workload::named(names).expect("workloads")
 }
 
+/// A proof that these kinds got service on five keys, after all operations of the other evidence.
+pub(super) fn proof(served: &[&str]) -> ServiceProof {
+    let served = served.iter().map(|&f| (f.to_owned(), f == "read", 5)).collect();
+    ServiceProof { served, keys: 5, unserved: Vec::new(), time: 99 * SECOND..99 * SECOND }
+}
+
 /// The verdict and the reasons after a change of valid evidence.
 pub(super) fn verdict(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> (Verdict, Vec<String>) {
+    let checkers = checkers(change);
+    (of(&checkers), reasons(&checkers))
+}
+
+/// The signatures of all violations after such a change.
+pub(super) fn signatures(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> String {
+    let found = checkers(change).into_values().flat_map(|checker| checker.found());
+    Vec::from_iter(found.map(|one| one.signature())).join(" ")
+}
+
+fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checkers {
     let events = history(&[1, 5000]);
     let kinds = ["kill".to_owned()];
     let proven = FaultSpan {
@@ -57,6 +77,10 @@ pub(super) fn verdict(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>)
         consistency_of: &Consistency::strongest,
         model_program: None,
         gaps: &Gaps::default(),
+        streaks: &[],
+        service: Some(&proof(&["read", "write"])),
+        durability: None,
+        planned: Duration::from_secs(4),
         maelstrom: None,
         own_checks: &[],
         assertions: &Assertions::default(),
@@ -84,8 +108,7 @@ pub(super) fn verdict(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>)
         interruption: None,
         failure: None,
     };
-    let checkers = judge(&change(evidence));
-    (Verdict::worst(checkers.values().map(|checker| checker.verdict)), reasons(&checkers))
+    stored(judge(&change(evidence)))
 }
 
 fn check(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>, expected: Verdict, reason: &str) {
@@ -164,7 +187,6 @@ fn a_cluster_that_refuses_all_writes_does_not_serve() {
 
 #[test]
 fn writes_that_a_fault_has_stopped_do_not_excuse_a_later_outage_of_writes() {
-    const SECOND: u64 = 1_000_000_000;
     let mut events = history(&(0..300).map(|number| 100 * number).collect::<Vec<u64>>());
     let refused =
         |event: &&mut Event| event.f == "write" && event.kind == EventKind::Ok && event.time > 5 * SECOND;
@@ -214,7 +236,7 @@ fn an_outage_is_compared_with_the_time_before_the_faults() {
             nodes: crate::run::traces::node_names(3).leak(),
             faults: vec![fault].leak(),
             fault_kinds: &[],
-            healed_ns: None,
+            healed_ns: Some(29 * SECOND),
             usual_failover: Some(Duration::from_millis(failover_ms)),
             ..evidence
         });
@@ -360,7 +382,10 @@ fn a_cluster_that_does_not_recover_is_invalid() {
         "no operation succeeded in the 0.0 s after all faults were healed, but the machine was overloaded: \
          in 100 % of that time, the nodes had to wait for a CPU (hint: fewer clusters or programs at the same time)",
     );
-    check(|evidence| Evidence { healed_ns: None, ..evidence }, Verdict::Valid, "");
+    let early = "the run ended before the cluster had time to recover";
+    check(|evidence| Evidence { healed_ns: None, ..evidence }, Verdict::Vacuous, early);
+    let unproved = "the run ended before the proof of service";
+    check(|evidence| Evidence { service: None, ..evidence }, Verdict::Vacuous, unproved);
     let disturbed = "n1 was ended by another program";
     check(
         |evidence| Evidence { healed_ns: Some(5_500_000_000), failure: Some(disturbed.into()), ..evidence },
@@ -452,5 +477,53 @@ fn traces_that_stop_early_have_not_passed() {
         let traces: &'static Traces = Box::leak(Box::new(crate::run::traces::of_run(run.path(), 2)));
         let (found, reasons) = verdict(|evidence| Evidence { traces: Some(traces), ..evidence });
         assert_eq!(found, expected, "{reasons:?}");
+    }
+}
+
+#[test]
+fn what_an_accepted_crash_has_outranked_shows() {
+    // The only node serves until this millisecond of 4,000, and a fault may fail.
+    for (crash_ms, error, expected) in [
+        (3000, None, Verdict::Valid),
+        (300, None, Verdict::Vacuous),
+        (3000, Some("not permitted"), Verdict::Harness),
+    ] {
+        let down =
+            json!({ "node": "n1", "from_ns": crash_ms * 1_000_000, "until_ns": null, "at_restart": false });
+        let deaths =
+            Deaths { found: vec![Violation::new(Kind::Crash, "panic", "n1 died")], ..Deaths::default() };
+        let failed =
+            error.map(|error| FaultSpan { planned_ns: 1, error: Some(error.into()), ..FaultSpan::default() });
+        let checkers = checkers(|evidence| Evidence {
+            history: Box::leak(Box::new(RunHistory::of(&history(&Vec::from_iter(
+                (0..crash_ms).step_by(50),
+            ))))),
+            nodes: crate::run::traces::node_names(1).leak(),
+            deaths: Box::leak(Box::new(deaths)),
+            downtime: Box::leak(serde_json::from_value(json!({ "crashes": [down] })).expect("a downtime")),
+            faults: Vec::from_iter(failed).leak(),
+            fault_kinds: &[],
+            service: None,
+            ..evidence
+        });
+        assert_eq!((of(&checkers), Proof::of_checkers(&checkers).verdict([])), (Verdict::Invalid, expected));
+    }
+}
+
+#[test]
+fn a_key_that_was_written_once_must_be_read_at_the_end() {
+    use rafture_workloads::load::Written;
+    let (key, node) = ("k1000".to_owned(), "n1".to_owned());
+    let write = vec![Written { key, value: 7, time_ns: SECOND, node, instead: json!(null) }];
+    let kept = Durability { kept: 99, ..Durability::default() };
+    for (keys, expected, start) in [
+        (kept.clone(), Verdict::Valid, ""),
+        (Durability { lost: write.clone(), ..kept.clone() }, Verdict::Invalid, "lost write: n1 acknowledged"),
+        (Durability { late: write, ..kept.clone() }, Verdict::Invalid, "stale read: n1 acknowledged"),
+        (Durability { open: 1, ..kept }, Verdict::Vacuous, "1 of 100 keys that were written once could not"),
+    ] {
+        let (found, reasons) =
+            verdict(|evidence| Evidence { durability: Some(Box::leak(Box::new(keys))), ..evidence });
+        assert!(found == expected && reasons.concat().starts_with(start), "{found}: {reasons:?}");
     }
 }

@@ -136,7 +136,8 @@ impl Ending<'_> {
             let done = self.attempt(client, &task, &mut patience).await;
             self.open.update(|open| open - 1);
             let Some((completion, _)) = done else {
-                self.shared.borrow_mut().push_front(task);
+                // A key without service must not keep the others from being read.
+                self.shared.borrow_mut().push_back(task);
                 continue;
             };
             if let Some((operation, pause)) =

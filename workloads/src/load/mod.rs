@@ -5,12 +5,15 @@
 //! - *Open loop*: operations start on schedule, whether or not earlier ones have ended. Their latency counts from the
 //!   scheduled start, so that a stall shows in full (coordinated omission). See `open_loop`.
 //!
-//! `probes` finds the end of an outage, `last_operations` ends a run, and `replicas` compares the copies of the nodes after that.
+//! `probes` finds the end of an outage, and `write_once` has the keys that show a lost write. At the end of a run, `proof` asks for service
+//! on each key, `last_operations` reads them, and `replicas` compares the copies of the nodes.
 
 mod last_operations;
 mod open_loop;
 mod probes;
+mod proof;
 mod replicas;
+mod write_once;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,15 +26,19 @@ use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
-use crate::operation::Completion;
+use crate::operation::{Completion, Operation};
 use crate::operation_timeout::OperationTimeout;
 use crate::recorder::Recorder;
 use crate::systems::{Boxed, Client, Layout, Route, System};
-use crate::workload::{Age, Chooser, Generator, Workload};
+use crate::workload::{Age, Chooser, Generator, Pin, Workload};
 pub use last_operations::finish;
 use open_loop::Schedule;
 pub use probes::Probes;
+#[doc(hidden)]
+pub use proof::ServiceProof;
 pub use replicas::{Replicas, compare_replicas};
+#[doc(hidden)]
+pub use write_once::{Durability, WriteOnce, Written};
 
 /// The most operations that an open loop has open at once. Later ones wait, and their waiting counts as latency.
 pub const CLIENTS_MAX: usize = 1000;
@@ -68,6 +75,23 @@ pub struct Gaps {
     pub refusing_nodes: BTreeSet<String>,
 }
 
+/// The clients of a load that has ended.
+#[doc(hidden)]
+pub struct Clients {
+    workers: Vec<Worker>,
+    /// One for each workload.
+    recorders: Vec<Recorder>,
+}
+
+impl Clients {
+    /// Ends the clients, and returns the keys that each workload has used.
+    pub fn into_keys(self) -> Vec<BTreeSet<String>> {
+        let mut keys = vec![BTreeSet::new(); self.recorders.len()];
+        self.workers.into_iter().for_each(|worker| keys[worker.workload].extend(worker.keys));
+        keys
+    }
+}
+
 /// Sends the operations of one or more workloads to `system` until `stop` is true and every open operation has ended. Returns the
 /// keys that each workload used.
 pub async fn drive(
@@ -78,6 +102,19 @@ pub async fn drive(
     recorder: &Recorder,
     stop: watch::Receiver<bool>,
 ) -> Vec<BTreeSet<String>> {
+    drive_clients(load, system, layout, workloads, recorder, stop).await.into_keys()
+}
+
+/// The same, but the clients stay, for the proof of service.
+#[doc(hidden)]
+pub async fn drive_clients(
+    load: &Load,
+    system: &dyn System,
+    layout: &Arc<Layout>,
+    workloads: &[Box<dyn Workload>],
+    recorder: &Recorder,
+    stop: watch::Receiver<bool>,
+) -> Clients {
     let recorders = recorders(workloads, recorder);
     let timeout = Arc::new(OperationTimeout::new(load.operation_timeout));
     // Each workload has both routes to each node.
@@ -110,6 +147,8 @@ pub async fn drive(
             layout: Arc::clone(layout),
             client,
             workload,
+            reads_only: choose.reads_only,
+            pin: choose.pin(),
             generator: workloads[workload].generator(choose),
             recorder: recorders[workload].clone(),
             keys: BTreeSet::new(),
@@ -117,9 +156,7 @@ pub async fn drive(
     };
     let schedule = load.rate.map(|rate| Schedule { rate, seed: load.seed, clients_min, clients_max });
     let workers = run(load, schedule, recorder, &worker, stop).await;
-    let mut keys = vec![BTreeSet::new(); workloads.len()];
-    workers.into_iter().for_each(|worker| keys[worker.workload].extend(worker.keys));
-    keys
+    Clients { workers, recorders }
 }
 
 /// The route of client number `client`, and the number of its workload. Two neighbours have different routes, and each workload needs both.
@@ -182,6 +219,8 @@ struct Worker {
     client: Box<dyn Client>,
     /// The number of its workload.
     workload: usize,
+    reads_only: bool,
+    pin: Pin,
     generator: Box<dyn Generator>,
     recorder: Recorder,
     /// All keys that it has used.
@@ -197,25 +236,46 @@ impl Worker {
         }
         self.recorder.wait_for_room().await;
         let operation = self.generator.next();
+        self.send(&operation, intended_ns, Duration::ZERO).await;
+    }
+
+    /// The next operation, on this key if the generator chooses its keys freely.
+    fn next_on(&mut self, key: &str) -> Operation {
+        self.pin.set(key);
+        self.generator.next()
+    }
+
+    fn timeout(&self) -> Duration {
+        self.timeout.at(self.recorder.now())
+    }
+
+    /// Waits for the answer for the usual time, but at least for `patience`.
+    async fn send(
+        &mut self,
+        operation: &Operation,
+        intended_ns: Option<u64>,
+        patience: Duration,
+    ) -> Completion {
         for step in &operation.steps {
             if !self.keys.contains(&step.key) {
                 self.keys.insert(step.key.clone());
             }
         }
         let node = &self.layout.nodes[self.client.node()].name;
-        let open = self.recorder.invoke(self.process, &operation, node, intended_ns);
+        let open = self.recorder.invoke(self.process, operation, node, intended_ns);
         let started = Instant::now();
-        let deadline = started + self.timeout.at(self.recorder.now());
-        let (completion, node) = self.client.invoke(&operation, deadline).await;
+        let deadline = started + self.timeout().max(patience);
+        let (completion, node) = self.client.invoke(operation, deadline).await;
         let node = &self.layout.nodes[node].name;
         self.free_since_ns = self.recorder.complete(open, &completion, node);
-        self.generator.learn(&operation, &completion);
+        self.generator.learn(operation, &completion);
         match completion {
             Completion::Ok(_) => self.timeout.learn(started.elapsed(), self.free_since_ns),
             Completion::Fail(_) => {}
             // The operation may still take effect, so its process does nothing else.
             Completion::Info(_) => self.use_new_process(),
         }
+        completion
     }
 
     fn use_new_process(&mut self) {

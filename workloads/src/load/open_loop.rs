@@ -191,6 +191,8 @@ mod tests {
         };
         let register = workload::find("register").expect("a workload");
         Worker {
+            reads_only: false,
+            pin: Default::default(),
             process: number as u64,
             stride: CLIENTS_MAX as u64,
             free_since_ns: 0,

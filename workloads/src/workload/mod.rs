@@ -7,8 +7,8 @@ mod definition;
 mod etcd_load;
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rafture_checker::models::ModelKind;
@@ -126,6 +126,22 @@ pub struct Chooser {
     written: u64,
     age: Age,
     collections: Vec<Collection>,
+    pin: Pin,
+}
+
+/// The key that a client must use, if any. The generator owns the [`Chooser`], so the client keeps a clone of this.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Pin(Arc<Mutex<Option<String>>>);
+
+impl Pin {
+    pub(crate) fn set(&self, key: &str) {
+        // Operations without steps have the empty key.
+        *self.0.lock().expect("no panic with the lock") = (!key.is_empty()).then(|| key.to_owned());
+    }
+
+    fn get(&self) -> Option<String> {
+        self.0.lock().expect("no panic with the lock").clone()
+    }
 }
 
 /// The clock by which collections are replaced: the operations on them, per client. Clones share the count.
@@ -179,7 +195,12 @@ impl Chooser {
             written: 0,
             age: Age::for_clients(1),
             collections,
+            pin: Pin::default(),
         }
+    }
+
+    pub(crate) fn pin(&self) -> Pin {
+        self.pin.clone()
     }
 
     /// The client uses the same collections as all other clients with this `age`.
@@ -195,12 +216,15 @@ impl Chooser {
 
     /// One of a few keys.
     pub fn key(&mut self) -> String {
-        format!("k{}", self.first_key + self.random.random_range(0..KEYS))
+        self.pin.get().unwrap_or_else(|| format!("k{}", self.first_key + self.random.random_range(0..KEYS)))
     }
 
     /// The key of one of a few collections. They are replaced from time to time, because every read returns a whole
     /// collection. Most are short-lived and some live long (a Zipf distribution): a constant number of operations can hide bugs.
     pub fn collection(&mut self) -> String {
+        if let Some(key) = self.pin.get() {
+            return key;
+        }
         let age = self.age.advance();
         let slot = self.random.random_range(0..KEYS).min(self.random.random_range(0..KEYS));
         let collection = &mut self.collections[slot];

@@ -1,0 +1,159 @@
+//! What follows the load, when all faults are healed: the proof of service, the roll call, the last reads, and the comparison of the copies.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use futures_util::future::maybe_done;
+use rafture_checker::consistency::Consistency;
+use rafture_checker::models::ModelKind;
+use rafture_checker::samples::Promise;
+use rafture_nemesis::clock::RunClock;
+use rafture_reports::fault::parse_ledger;
+use rafture_workloads::load::{self, Clients, Durability, Replicas, ServiceProof, WriteOnce};
+use rafture_workloads::observer::Observer;
+use rafture_workloads::recorder::Recorder;
+use rafture_workloads::systems::described::is_description;
+use rafture_workloads::systems::{Layout, System};
+use rafture_workloads::workload::Workload;
+use serde::{Deserialize, Serialize};
+
+use super::progress::Progress;
+use super::quiet::Quiet;
+use super::roll_call::{Absent, RollCall, return_time};
+use super::verdict::{NO_RECOVERY, excusing_fault};
+use super::{Plan, observation, recovery};
+
+/// The last reads are given up if none gets done for this long, or for `--serve-within` if that is longer.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same if a key has used up that limit already.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the last steps have shown. A part is missing if the run ended before its step.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Ending {
+    pub(super) service: Option<ServiceProof>,
+    /// The nodes that did not answer.
+    pub(super) absent: Option<Vec<Absent>>,
+    /// A sentence for each node that had not caught up.
+    pub(super) behind: Vec<String>,
+    pub(super) replicas: Option<Replicas>,
+    pub(super) durability: Option<Durability>,
+}
+
+pub(super) struct LastSteps<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) system: &'a dyn System,
+    pub(super) layout: &'a Arc<Layout>,
+    pub(super) workloads: &'a [Box<dyn Workload>],
+    pub(super) recorder: &'a Recorder,
+    pub(super) quiet: &'a Quiet<'a>,
+    pub(super) progress: &'a Progress,
+    pub(super) roll_call: &'a RollCall<'a>,
+    pub(super) observer: Option<&'a Observer>,
+    pub(super) folder: &'a Path,
+    pub(super) clock: RunClock,
+}
+
+/// The client that writes keys once. `None` if the run may not have such writes, or if their loss may be no violation.
+pub(super) fn write_once<'a>(
+    Plan { arguments, .. }: &Plan,
+    system: &'a dyn System,
+    layout: &'a Arc<Layout>,
+    workloads: &[Box<dyn Workload>],
+    recorder: &'a Recorder,
+) -> Option<WriteOnce<'a>> {
+    let models = || workloads.iter().map(|workload| workload.model());
+    // The workloads of etcd's API must know each revision, and they turn on authentication.
+    let is_strict =
+        |model| model != ModelKind::Etcd && arguments.consistency_of(model) == Consistency::strongest(model);
+    // A program of the user may know no other requests than those of its workload.
+    let has_registers = !is_description(&arguments.system)
+        || models().any(|model| matches!(model, ModelKind::Register | ModelKind::CasRegister));
+    let is_allowed = recovery::allows_other_writes(arguments) && arguments.oracles().model.is_none();
+    (is_allowed && has_registers && models().all(is_strict))
+        .then(|| WriteOnce::new(system, layout, recorder))?
+}
+
+impl LastSteps<'_> {
+    /// Takes all steps. `down` are the nodes that have crashed.
+    pub(super) async fn take(
+        &self,
+        mut clients: Clients,
+        healed_ns: u64,
+        down: &[String],
+        ending: &mut Ending,
+    ) {
+        let LastSteps { plan, system, layout, workloads, recorder, quiet, progress, .. } = *self;
+        // A cluster that has never served again has failed already. Its nodes would use up each further limit.
+        if !recorder.has_served(healed_ns) {
+            return;
+        }
+        progress.phase.set("asking for service on each key");
+        ending.service = Some(self.prove_service(&mut clients, healed_ns).await);
+        let keys = clients.into_keys();
+        progress.phase.set("waiting for all nodes");
+        let absent = self.call_roll(healed_ns, down).await;
+        let is_present = |node: &usize| absent.iter().all(|one| one.node != layout.nodes[*node].name);
+        let present = Vec::from_iter((0..layout.nodes.len()).filter(is_present));
+        ending.absent = Some(absent);
+        progress.phase.set("last reads");
+        load::finish(system, layout, workloads, recorder, keys.clone(), self.patience(ending)).await;
+        if let Some(observer) = self.observer {
+            ending.behind = observation::await_catching_up(observer, &present, plan, system, quiet).await;
+        }
+        if plan.arguments.has_observer() && system.promises().has(Promise::State) {
+            let limit = 2 * plan.arguments.longest_outage();
+            ending.replicas = load::compare_replicas(system, layout, workloads, keys, limit).await;
+        }
+    }
+
+    /// Reads the keys that were written once. `calm_ns` is the end of the last fault.
+    pub(super) async fn read_keys(
+        &self,
+        mut keys: WriteOnce<'_>,
+        has_wrong_answer: bool,
+        calm_ns: u64,
+        ending: &Ending,
+    ) -> Option<Durability> {
+        self.progress.phase.set("looking for lost writes");
+        if has_wrong_answer {
+            keys.add_keys().await;
+        }
+        keys.read(calm_ns, self.plan.arguments.longest_outage(), self.patience(ending)).await
+    }
+
+    async fn prove_service(&self, clients: &mut Clients, healed_ns: u64) -> ServiceProof {
+        let is_over = AtomicBool::new(false);
+        let mut proving =
+            std::pin::pin!(maybe_done(clients.prove_service(self.workloads, healed_ns, &is_over)));
+        self.quiet.wait(NO_RECOVERY, self.plan.arguments.longest_outage(), proving.as_mut()).await;
+        // The open operations still get their outcomes.
+        is_over.store(true, Relaxed);
+        proving.as_mut().await;
+        proving.take_output().expect("it has ended")
+    }
+
+    /// It does not wait for the nodes that are `down`, or that a fault allows to stay away.
+    async fn call_roll(&self, healed_ns: u64, down: &[String]) -> Vec<Absent> {
+        let since_healing = Duration::from_nanos(self.clock.now() - healed_ns);
+        let time = return_time(&self.plan.arguments, self.system, since_healing);
+        // The verdict reads the ledger again, and reports it if that fails.
+        let ledger = std::fs::read_to_string(self.folder.join("faults.jsonl")).unwrap_or_default();
+        let faults = parse_ledger(&ledger).unwrap_or_default();
+        let is_due =
+            |node: &str| !down.iter().any(|one| one == node) && excusing_fault(node, &faults).is_none();
+        self.roll_call.call(|node| if is_due(node) { time } else { Duration::ZERO }, self.clock).await
+    }
+
+    /// How long reads may go without an answer.
+    fn patience(&self, ending: &Ending) -> Duration {
+        match &ending.service {
+            Some(proof) if !proof.unserved.is_empty() => SHORT_TIMEOUT,
+            // A key that is silent for longer than the limit is a violation.
+            _ => FINISH_TIMEOUT.max(self.plan.arguments.longest_outage() + SHORT_TIMEOUT),
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The checker `durability`: the keys that the run has written once must be there at its end.
+
+use rafture_checker::models::ModelKind;
+use rafture_reports::counted;
+use rafture_reports::results::findings::Hindrance;
+use rafture_reports::results::violations::{Kind, LOST_WRITE, STALE_READ, Violation};
+use rafture_workloads::load::{Durability, Written};
+use serde_json::json;
+
+use super::check::Check;
+use super::{Evidence, keys};
+
+pub(super) const NAME: &str = "durability";
+
+/// `None` if the run has no such keys, or has not read them.
+pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
+    let Durability { kept, late, lost, missing, open } = evidence.durability?;
+    let all = counted((kept + lost.len() + missing + open) as u64, "key");
+    let seen = format!("{kept} of {all} that were written once");
+    let unread = format!("{} of {all} that were written once could not be read at the end", open + missing);
+    let is_explained = evidence.healed_ns.is_none()
+        || evidence.service.is_some_and(|proof| !proof.unserved.is_empty())
+        || !keys::may_stay_away(evidence, u64::MAX).is_empty();
+    let check = match (lost.is_empty() && open + missing > 0, is_explained) {
+        (false, _) => Check::proved(seen),
+        // Other checks judge why a key has no service.
+        (true, true) => Check::proved(seen).remarking([unread]),
+        (true, false) => Check::unjudged(Hindrance::TooLittle, unread).having_seen(seen),
+    };
+    let loss = lost.first().map(|write| {
+        let (seconds, gone) = (evidence.serve_within.as_secs_f64(), lost.len() + missing);
+        let fate = format!(
+            "no node returned it within {seconds:.1} s without faults: reads got {}. In all, {gone} of {all} were missing",
+            write.instead
+        );
+        violation(LOST_WRITE, write, &fate)
+    });
+    let lateness = late.first().map(|write| {
+        violation(
+            STALE_READ,
+            write,
+            &format!("a read at the end got {}, and only a later one got the value", write.instead),
+        )
+    });
+    // Another workload may allow late reads, and then the registers of its system need not be linearizable.
+    let has_registers = evidence
+        .workloads
+        .iter()
+        .any(|one| matches!(one.model(), ModelKind::Register | ModelKind::CasRegister));
+    let (lateness, remark) =
+        if has_registers { (lateness, None) } else { (None, lateness.map(|one| one.evidence)) };
+    let figures =
+        json!({ "kept": kept, "late": late.len(), "missing": lost.len() + missing, "unread": open });
+    Some(check.unless(loss.into_iter().chain(lateness).collect()).remarking(remark).with(figures))
+}
+
+fn violation(name: &str, Written { key, value, time_ns, node, .. }: &Written, fate: &str) -> Violation {
+    let sentence = format!(
+        "{name}: {node} acknowledged the write of {key} = {value} at {:.3} s, and nothing has replaced it. But {fate}",
+        *time_ns as f64 / 1e9
+    );
+    // It has shown only at the end, so it has no time.
+    Violation::new(Kind::History, name, sentence).at(Some(node), None)
+}

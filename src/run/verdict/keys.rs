@@ -1,0 +1,246 @@
+//! Outages of single keys, and of single kinds of operations. [`rafture_workloads::service`] says what counts as service.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use rafture_reports::counted;
+use rafture_reports::fault::FaultSpan;
+use rafture_reports::results::findings::Hindrance;
+use rafture_workloads::load::ServiceProof;
+use rafture_workloads::service::{MISSES_MIN, Miss, Streak};
+
+use super::check::Check;
+use super::machine::{Slowness, blame};
+use super::nodes::excusing_fault;
+use super::{Evidence, NO_RECOVERY};
+
+const KEY_OUTAGE: &str = "key outage";
+const READ_OUTAGE: &str = "read outage";
+const WRITE_OUTAGE: &str = "write outage";
+/// The violations for which a run waits at its end.
+pub(in crate::run) const NO_SERVICE: [&str; 4] = [NO_RECOVERY, KEY_OUTAGE, READ_OUTAGE, WRITE_OUTAGE];
+/// A sentence names at most this many keys.
+const NAMED_MAX: usize = 5;
+
+/// The result of the proof of service at the end of a run.
+pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u64) -> Check {
+    let mut by_name: BTreeMap<&str, Vec<&Streak>> = BTreeMap::new();
+    for streak in proof.unserved.iter().filter(|streak| has_lasted(streak, proof, healed_ns)) {
+        let works_elsewhere =
+            proof.served.iter().any(|(f, is_read, _)| (f, is_read) == (&streak.f, &streak.is_read));
+        let name = match streak.is_read {
+            _ if works_elsewhere => KEY_OUTAGE,
+            _ if proof.served.is_empty() => NO_RECOVERY,
+            true => READ_OUTAGE,
+            false => WRITE_OUTAGE,
+        };
+        by_name.entry(name).or_default().push(streak);
+    }
+    let (away, mut slow, mut remarks) = (may_stay_away(evidence, u64::MAX), Vec::new(), Vec::new());
+    for (&name, streaks) in &by_name {
+        let from_ns = streaks.iter().map(|streak| streak.time().start).min().unwrap_or(proof.time.start);
+        let sentence = sentence(streaks, &(from_ns..proof.time.end), "until the end of the run");
+        // A store may keep a key on only some nodes. An outage of all keys needs a majority, as any other.
+        match away.first().filter(|_| name == KEY_OUTAGE || 2 * away.len() >= evidence.nodes.len()) {
+            Some(why) => remarks.push(format!("{sentence}, which is no violation: {why}")),
+            None => slow.push(Slowness::new(name, proof.time.clone(), evidence.serve_within, sentence)),
+        }
+    }
+    let seen = format!(
+        "{} on {} after the healing",
+        counted(proof.served.len() as u64, "kind") + " of operations",
+        counted(proof.keys as u64, "key")
+    );
+    let check = match proof.unserved.first() {
+        // The machine is slow, or the system refuses many requests.
+        Some(streak) if by_name.is_empty() && away.is_empty() => {
+            let sentence = sentence(&[streak], &streak.time(), "when the run had to end");
+            Check::unjudged(Hindrance::TooLittle, sentence).having_seen(seen)
+        }
+        None if proof.served.is_empty() => {
+            Check::unjudged(Hindrance::TooLittle, "the run ended before it could ask for service on a key")
+        }
+        _ => Check::proved(seen),
+    };
+    check.unless(blame(evidence, slow)).remarking(remarks)
+}
+
+/// Whether the proof has asked again and again, for most of its time.
+fn has_lasted(streak: &Streak, proof: &ServiceProof, healed_ns: u64) -> bool {
+    let late = Vec::from_iter(streak.misses.iter().filter(|miss| miss.time.start >= healed_ns));
+    late.len() > 1 && late[0].time.start <= proof.time.start.midpoint(proof.time.end)
+}
+
+/// The keys whose requests have kept failing for the limit while no fault was active, and while other keys got service.
+pub(super) fn during_run(evidence: &Evidence<'_>) -> Option<Slowness> {
+    let is_at_end = |streak: &Streak| {
+        let mut unserved = evidence.service.iter().flat_map(|proof| &proof.unserved);
+        streak.ended_ns.is_none() && unserved.any(|one| (&one.f, &one.key) == (&streak.f, &streak.key))
+    };
+    // A key that has never worked may only be slower than the timeout of the load. The proof at the end waits longer.
+    let streaks = evidence.streaks.iter().filter(|streak| streak.has_worked && !is_at_end(streak));
+    let long = Vec::from_iter(streaks.filter_map(|streak| Some((streak, calm_part(evidence, streak)?))));
+    let time = long.iter().map(|(_, time)| time.clone()).min_by_key(|time| time.start)?;
+    let together = long.iter().filter(|(_, other)| other.start < time.end).map(|(streak, _)| *streak);
+    let sentence = sentence(&Vec::from_iter(together), &time, "while no fault was active");
+    Some(Slowness::new(KEY_OUTAGE, time, evidence.serve_within, sentence))
+}
+
+/// The first part of a streak that is a violation.
+fn calm_part(evidence: &Evidence<'_>, streak: &Streak) -> Option<Range<u64>> {
+    let limit_ns = evidence.serve_within.as_nanos() as u64;
+    let is_active = |fault: &FaultSpan, time: &Range<u64>| {
+        let end_ns =
+            fault.undone_ns.unwrap_or(if fault.applied_ns.is_some() { u64::MAX } else { fault.planned_ns });
+        fault.planned_ns > 0 && fault.planned_ns < time.end && time.start < end_ns
+    };
+    // After a long pause between two requests, nobody knows whether the key has worked meanwhile.
+    let continues = |one: &Miss, next: &Miss| {
+        next.time.start <= one.time.end + limit_ns / 3
+            && !evidence.faults.iter().any(|fault| is_active(fault, &(one.time.start..next.time.end)))
+    };
+    streak.misses.chunk_by(continues).find_map(|misses| {
+        let time = misses[0].time.start..misses[misses.len() - 1].time.end;
+        let is_alone = misses.iter().filter(|miss| miss.is_alone).count() >= MISSES_MIN;
+        (is_alone && time.end - time.start > limit_ns && may_stay_away(evidence, time.end).is_empty())
+            .then_some(time)
+    })
+}
+
+/// One sentence for each node that need not serve at this time.
+pub(super) fn may_stay_away(evidence: &Evidence<'_>, time_ns: u64) -> Vec<String> {
+    let so_far = Vec::from_iter(evidence.faults.iter().filter(|fault| fault.planned_ns < time_ns).cloned());
+    let why = |node: &String| {
+        let mut crashes = evidence.downtime.disruptions().filter(|down| down.affected.contains(node));
+        if crashes.any(|down| down.from_ns < time_ns && down.undone_ns.is_none_or(|ns| ns >= time_ns)) {
+            return Some(format!("{node} has crashed"));
+        }
+        excusing_fault(node, &so_far).map(|fault| format!("after `{}`, {node} need not serve", fault.label))
+    };
+    evidence.nodes.iter().filter_map(why).collect()
+}
+
+/// The times in which writes of one key failed while other keys were written. `end_ns` is the end of the load.
+pub(in crate::run) fn dead_times(streaks: &[Streak], end_ns: u64) -> Vec<Range<u64>> {
+    let is_dead = |streak: &&Streak| {
+        let alone = streak.misses.iter().filter(|miss| miss.is_alone && miss.time.start < end_ns);
+        !streak.is_read && alone.count() >= MISSES_MIN
+    };
+    // A key that the workload has given up stays without service for ever, so only its requests count.
+    streaks.iter().filter(is_dead).map(|streak| streak.time().start..streak.time().end.min(end_ns)).collect()
+}
+
+fn sentence(streaks: &[&Streak], time: &Range<u64>, circumstance: &str) -> String {
+    let listed = |part: fn(&Streak) -> &str| {
+        let mut all = Vec::from_iter(streaks.iter().map(|streak| part(streak)).filter(|one| !one.is_empty()));
+        all.sort_unstable();
+        all.dedup();
+        let more = if all.len() > NAMED_MAX {
+            format!(" and {} more", all.len() - NAMED_MAX)
+        } else {
+            String::new()
+        };
+        all.first().map(|_| format!("`{}`{more}", all[..all.len().min(NAMED_MAX)].join("`, `")))
+    };
+    let keys = listed(|streak| &streak.key).map(|keys| format!(" on {keys}")).unwrap_or_default();
+    format!(
+        "{}{keys} got no service for {:.1} s, from {:.1} s on, {circumstance} (last attempt: {})",
+        listed(|streak| &streak.f).unwrap_or_default(),
+        (time.end - time.start) as f64 / 1e9,
+        time.start as f64 / 1e9,
+        streaks[0].reason
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use rafture_checker::verdict::Verdict;
+
+    use super::super::tests::{SECOND, proof, signatures, verdict};
+    use super::*;
+    use crate::run::starvation::tests::starving;
+    use crate::run::traces::node_names;
+
+    /// A request on `k1` fails in each of these seconds.
+    fn streak(f: &str, seconds: impl Iterator<Item = u64>) -> Streak {
+        let miss = |second| Miss { time: second * SECOND..second * SECOND + 1, is_alone: true };
+        let (key, reason, misses) = ("k1".into(), "503".into(), seconds.map(miss).collect());
+        Streak { f: f.into(), is_read: f == "read", key, misses, reason, has_worked: true, ended_ns: None }
+    }
+
+    fn fault(kind: &str, seconds: Range<u64>) -> FaultSpan {
+        let (planned_ns, undone_ns) = (seconds.start * SECOND, Some(seconds.end * SECOND));
+        let (kind, nodes) = (kind.into(), node_names(1));
+        FaultSpan { kind, nodes, planned_ns, applied_ns: Some(planned_ns), undone_ns, ..FaultSpan::default() }
+    }
+
+    fn among_three<'a>(evidence: Evidence<'a>, faults: Vec<FaultSpan>) -> Evidence<'a> {
+        Evidence { faults: faults.leak(), fault_kinds: &[], nodes: node_names(3).leak(), ..evidence }
+    }
+
+    #[test]
+    fn what_gets_no_service_at_the_end_is_named_by_what_still_works() {
+        for (f, served, fault_kind, expected) in [
+            ("write", &["read", "write"][..], "kill", "liveness/key-outage"),
+            ("write", &["read"], "kill", "liveness/write-outage"),
+            ("read", &["write"], "kill", "liveness/read-outage"),
+            ("read", &[], "kill", "liveness/no-recovery"),
+            // The key may be only on the node with the broken disk. A majority is left for all others.
+            ("write", &["read", "write"], "io-error", ""),
+            ("write", &["read"], "io-error", "liveness/write-outage"),
+        ] {
+            let service = ServiceProof {
+                unserved: vec![streak(f, 6..16)],
+                time: 6 * SECOND..16 * SECOND,
+                ..proof(served)
+            };
+            let found = signatures(|evidence| Evidence {
+                service: Some(Box::leak(Box::new(service))),
+                ..among_three(evidence, vec![fault(fault_kind, 1..2)])
+            });
+            assert_eq!(found, expected, "{f}, {served:?}, {fault_kind}");
+        }
+    }
+
+    #[test]
+    fn a_proof_that_has_hardly_asked_or_was_starved_accuses_nobody() {
+        for (asked, starved, expected) in [
+            (6..16, 0..0, Verdict::Invalid),
+            (13..15, 0..0, Verdict::Vacuous),
+            (6..16, 0..60, Verdict::Harness),
+        ] {
+            let unserved = vec![streak("write", asked)];
+            let service = ServiceProof { unserved, time: 6 * SECOND..16 * SECOND, ..proof(&["read"]) };
+            let (found, reasons) = verdict(|evidence| Evidence {
+                service: Some(Box::leak(Box::new(service))),
+                machine: starving(starved),
+                ..evidence
+            });
+            assert!(
+                found == expected && reasons[0].starts_with("`write` on `k1` got no service"),
+                "{reasons:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_requests_that_keep_failing_without_a_fault_are_an_outage_of_a_key() {
+        for (dead, faults, is_violation) in [
+            (streak("read", 10..26), vec![], true),
+            (streak("read", 10..19), vec![], false),
+            (streak("read", (10..50).step_by(5)), vec![], false),
+            (streak("read", 10..26), vec![fault("kill", 10..25)], false),
+            (streak("read", 10..26), vec![fault("delay", 17..18)], false),
+            (streak("read", 10..26), vec![fault("kill", 9..12)], true),
+            (streak("read", 10..26), vec![fault("io-error", 2..3)], false),
+            (streak("read", 10..26), vec![fault("io-error", 30..31)], true),
+        ] {
+            let context = format!("{:?}, {faults:?}", dead.time());
+            let found = signatures(|evidence| Evidence {
+                streaks: vec![dead].leak(),
+                ..among_three(evidence, faults)
+            });
+            assert_eq!(found, if is_violation { "liveness/key-outage" } else { "" }, "{context}");
+        }
+    }
+}

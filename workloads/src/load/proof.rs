@@ -1,0 +1,191 @@
+//! The proof of service at the end of a run: each kind of operation that has ever got service must get it again, on each key in use.
+//!
+//! The load itself has usually given that proof already. For the rest, some clients go on, with their generators pinned to one key.
+//! So no workload needs code for the proof, and an operation that needs an earlier one is asked only when its generator can ask it.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use futures_util::future::{LocalBoxFuture, join_all};
+use rafture_checker::models::ModelKind;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use super::{Clients, Worker};
+use crate::operation::Completion;
+use crate::recorder::Recorder;
+use crate::service::{Kind, Place, Streak, is_service, keys_of};
+use crate::workload::Workload;
+
+/// The proof takes this many keys whose last request got no service, and as many other keys.
+const KEYS_MAX: usize = 16;
+/// So many clients of each workload take part.
+const CLIENTS_MAX: usize = 5;
+/// A kind is left out if its generator has not drawn it among so many operations in a row that got service.
+const DRAWS: u32 = 64;
+/// An operation on another key counts as so many, and so does one that finds a lock held. More of them would hardly bring the missing kind.
+const FUTILE_DRAW: u32 = 8;
+/// A register is read so often in vain before the proof overwrites it anyway.
+const READS_MAX: u32 = 3;
+/// The pause after a request without service.
+const PAUSE: Duration = Duration::from_millis(20);
+/// The timeout of the load follows the usual latency. One key may be slower, so each miss doubles its timeout, up to this time.
+const PATIENCE_MAX: Duration = Duration::from_secs(2);
+
+/// What the proof has shown.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ServiceProof {
+    /// The kinds of operations that have got service, each with whether it only reads, and with the number of keys.
+    pub served: Vec<(String, bool, usize)>,
+    /// The number of keys on which an operation has got service.
+    pub keys: usize,
+    /// What has got no service until the end.
+    pub unserved: Vec<Streak>,
+    /// How long it has taken, in nanoseconds since the start of the run.
+    pub time: Range<u64>,
+}
+
+/// One key, and all kinds of its workload.
+struct Target {
+    place: Place,
+    /// Each with the draws that are left for it. They are restored whenever it is asked.
+    kinds: BTreeMap<Kind, u32>,
+    /// The kinds that the proof has asked for in vain.
+    asked: BTreeSet<Kind>,
+    reads_left: u32,
+    patience: Duration,
+}
+
+/// The proof of one workload.
+struct Part<'a> {
+    workload: &'a dyn Workload,
+    recorder: &'a Recorder,
+    /// Only operations that begin at this time or later count.
+    since_ns: u64,
+    open: RefCell<VecDeque<Target>>,
+    done: RefCell<Vec<Target>>,
+}
+
+impl Clients {
+    /// Sends operations until all have got service since `healed_ns`, or until `is_over`.
+    pub fn prove_service<'a>(
+        &'a mut self,
+        workloads: &'a [Box<dyn Workload>],
+        healed_ns: u64,
+        is_over: &'a AtomicBool,
+    ) -> LocalBoxFuture<'a, ServiceProof> {
+        // The future is boxed so that it is compiled in this crate.
+        Box::pin(async move {
+            let began_ns = self.recorders[0].now();
+            let parts = workloads.iter().zip(&self.recorders);
+            let parts = Vec::from_iter(parts.map(|(one, recorder)| Part::new(&**one, recorder, healed_ns)));
+            let mut taken = vec![0; parts.len()];
+            let writers = self.workers.iter_mut().filter(|worker| !worker.reads_only).filter(|worker| {
+                taken[worker.workload] += 1;
+                taken[worker.workload] <= CLIENTS_MAX
+            });
+            join_all(writers.map(|worker| parts[worker.workload].work(worker, is_over))).await;
+            let time = began_ns..self.recorders[0].now();
+            let mut proof = ServiceProof { time, ..ServiceProof::default() };
+            parts.into_iter().for_each(|part| part.add_to(&mut proof));
+            proof
+        })
+    }
+}
+
+impl<'a> Part<'a> {
+    fn new(workload: &'a dyn Workload, recorder: &'a Recorder, healed_ns: u64) -> Part<'a> {
+        let name = recorder.workload();
+        let (mut kinds, [failing, others]) =
+            recorder.service(|account| (account.kinds(name), account.keys_in_use(name, KEYS_MAX)));
+        // Other requests of etcd's API are rare, and an error can be their right answer.
+        kinds.retain(|kind| workload.operations().contains(&kind.f));
+        // If one key has just stopped, the others may have stopped too, before the load could notice that.
+        let since_ns = if failing.is_empty() { healed_ns } else { recorder.now() };
+        let overwrites =
+            matches!(workload.model(), ModelKind::Register | ModelKind::CasRegister | ModelKind::RwRegister);
+        let target = |key| Target {
+            place: (name, key),
+            kinds: kinds.iter().map(|&kind| (kind, DRAWS)).collect(),
+            asked: BTreeSet::new(),
+            reads_left: if overwrites { READS_MAX } else { 0 },
+            patience: Duration::ZERO,
+        };
+        let open = RefCell::new(failing.into_iter().chain(others).map(target).collect());
+        Part { workload, recorder, since_ns, open, done: RefCell::default() }
+    }
+
+    /// The keys take turns, so one without service does not hold up the others.
+    async fn work(&self, worker: &mut Worker, is_over: &AtomicBool) {
+        while !is_over.load(Relaxed) {
+            let Some(mut target) = self.open.borrow_mut().pop_front() else { return };
+            if !self.is_open(&target) {
+                self.done.borrow_mut().push(target);
+            } else if self.ask(worker, &mut target).await {
+                self.open.borrow_mut().push_front(target);
+            } else {
+                sleep(PAUSE).await;
+                self.open.borrow_mut().push_back(target);
+            }
+        }
+    }
+
+    fn is_open(&self, target: &Target) -> bool {
+        target.kinds.iter().any(|(&kind, &draws_left)| draws_left > 0 && !self.has_served(target, kind))
+    }
+
+    /// Sends one operation. Returns whether the next one on this key should follow at once.
+    async fn ask(&self, worker: &mut Worker, target: &mut Target) -> bool {
+        let key = &target.place.1;
+        // A write would hide that the one before it is lost.
+        let read = (target.reads_left > 0).then(|| self.workload.last(vec![key.clone()]).pop()).flatten();
+        let operation = read.unwrap_or_else(|| worker.next_on(key));
+        let completion = worker.send(&operation, None, target.patience).await;
+        let is_on_key = keys_of(&operation).any(|own| own == key);
+        if !is_service(&completion) {
+            if is_on_key && let Some(draws_left) = target.kinds.get_mut(&Kind::of(&operation)) {
+                *draws_left = DRAWS;
+                target.asked.insert(Kind::of(&operation));
+            }
+            target.reads_left = target.reads_left.saturating_sub(1);
+            target.patience = PATIENCE_MAX.min(2 * target.patience.max(worker.timeout()));
+            return false;
+        }
+        let cost = if is_on_key && matches!(completion, Completion::Ok(_)) { 1 } else { FUTILE_DRAW };
+        target.kinds.values_mut().for_each(|draws_left| *draws_left = draws_left.saturating_sub(cost));
+        target.reads_left = 0;
+        true
+    }
+
+    fn has_served(&self, target: &Target, kind: Kind) -> bool {
+        self.recorder.service(|account| account.has_served(&target.place, kind, self.since_ns))
+    }
+
+    fn add_to(self, proof: &mut ServiceProof) {
+        let (open, done) = (self.open.take(), self.done.take());
+        let mut keys = BTreeSet::new();
+        for target in open.iter().chain(&done) {
+            for &kind in target.kinds.keys().filter(|&&kind| self.has_served(target, kind)) {
+                keys.insert(&target.place.1);
+                match proof
+                    .served
+                    .iter_mut()
+                    .find(|(f, is_read, _)| (&**f, *is_read) == (kind.f, kind.is_read))
+                {
+                    Some((.., count)) => *count += 1,
+                    None => proof.served.push((kind.f.into(), kind.is_read, 1)),
+                }
+            }
+        }
+        proof.keys += keys.len();
+        for target in &open {
+            let is_missing = |kind: &&Kind| target.kinds[*kind] > 0 && !self.has_served(target, **kind);
+            let streak =
+                |&kind| self.recorder.service(|account| account.streak(&target.place, kind).cloned());
+            proof.unserved.extend(target.asked.iter().filter(is_missing).filter_map(streak));
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! Which kinds of operations get service on which keys. The recorder keeps this account while the history grows.
+//!
+//! An operation gets *service* if the system has carried it out, or has answered that the stored value does not allow it: a comparison
+//! did not match, or a lock is held. A refusal, an error and a timeout are no service.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::operation::{Completion, Operation, Unexpected, shows_service};
+
+/// The account forgets half of its keys when it has this many. A workload may use each key only once.
+const KEYS_MAX: usize = 4096;
+/// Failed requests that begin within this time count as one, so that a fast refusal needs little memory.
+const GRAIN_NS: u64 = 50_000_000;
+/// Fewer failed requests in a row can be chance, for example at a node that is down.
+pub const MISSES_MIN: usize = 5;
+
+/// A kind of operation. A transaction that only reads is another kind than one that writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Kind {
+    pub(crate) f: &'static str,
+    pub(crate) is_read: bool,
+}
+
+/// The name of the workload if a run has several, and a key. An operation without steps has the empty key.
+pub(crate) type Place = (Option<&'static str>, String);
+
+/// Requests of one kind on one key that got no service, with no other one between them.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Streak {
+    /// The kind of operation.
+    pub f: String,
+    /// Whether it changes nothing.
+    pub is_read: bool,
+    /// It is empty for operations without steps.
+    pub key: String,
+    /// In order.
+    pub misses: Vec<Miss>,
+    /// What the last request got.
+    pub reason: String,
+    /// Whether such a request had got service before.
+    pub has_worked: bool,
+    /// When one got service again.
+    pub ended_ns: Option<u64>,
+}
+
+/// A request without service.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Miss {
+    /// From its invocation to its completion, in nanoseconds since the start of the run.
+    pub time: Range<u64>,
+    /// Whether the same kind of operation has got service on another key since the miss before it. Then only this key is out of service.
+    pub is_alone: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Account {
+    workloads: BTreeMap<Option<&'static str>, Keys>,
+    /// Those with at least [`MISSES_MIN`] misses.
+    ended: Vec<Streak>,
+}
+
+#[derive(Default)]
+struct Keys {
+    /// When each kind has last got service on any key.
+    served_ns: BTreeMap<Kind, u64>,
+    keys: BTreeMap<String, Key>,
+}
+
+#[derive(Default)]
+struct Key {
+    used_ns: u64,
+    kinds: BTreeMap<Kind, Requests>,
+}
+
+#[derive(Default)]
+struct Requests {
+    /// The latest invocation and the latest completion of a request that got service.
+    served: Option<Range<u64>>,
+    streak: Option<Streak>,
+}
+
+impl Kind {
+    pub(crate) fn of(operation: &Operation) -> Kind {
+        Kind { f: operation.f, is_read: operation.is_read() }
+    }
+}
+
+pub(crate) fn is_service(completion: &Completion) -> bool {
+    match completion {
+        Completion::Ok(_) => true,
+        Completion::Fail(_) => *completion == Unexpected.into(),
+        Completion::Info(_) => false,
+    }
+}
+
+/// The keys on which an operation asks for service.
+pub(crate) fn keys_of(operation: &Operation) -> impl Iterator<Item = &str> {
+    operation.steps.iter().map(|step| &*step.key).chain(operation.steps.is_empty().then_some(""))
+}
+
+impl Streak {
+    /// From its first request to the end of its last one.
+    pub fn time(&self) -> Range<u64> {
+        let start = self.misses.first().map_or(0, |first| first.time.start);
+        start..self.misses.iter().map(|miss| miss.time.end).max().unwrap_or(start)
+    }
+}
+
+impl Key {
+    fn is_failing(&self) -> bool {
+        self.kinds.values().any(|requests| requests.streak.is_some())
+    }
+}
+
+impl Account {
+    /// Notes an operation that took this `time`.
+    pub(crate) fn note(
+        &mut self,
+        workload: Option<&'static str>,
+        operation: &Operation,
+        completion: &Completion,
+        time: Range<u64>,
+    ) {
+        if !shows_service(operation.f) {
+            return;
+        }
+        let (kind, own) = (Kind::of(operation), self.workloads.entry(workload).or_default());
+        let failure = match completion {
+            Completion::Fail(reason) | Completion::Info(reason) if !is_service(completion) => Some(reason),
+            _ => None,
+        };
+        if failure.is_none() {
+            own.served_ns.insert(kind, time.end);
+        }
+        for key in keys_of(operation) {
+            if !own.keys.contains_key(key) {
+                own.add(key);
+            }
+            let entry = own.keys.get_mut(key).expect("it was just added");
+            entry.used_ns = time.end;
+            let Requests { served, streak } = entry.kinds.entry(kind).or_default();
+            let Some(reason) = failure else {
+                *served = Some(served.as_ref().map_or(0, |last| last.start).max(time.start)..time.end);
+                let long = streak.take().filter(|streak| streak.misses.len() >= MISSES_MIN);
+                self.ended.extend(long.map(|streak| Streak { ended_ns: Some(time.end), ..streak }));
+                continue;
+            };
+            // It has waited at a slow node, while another request got service.
+            if served.as_ref().is_some_and(|served| time.start < served.end) {
+                continue;
+            }
+            let streak = streak.get_or_insert_with(|| Streak {
+                f: kind.f.into(),
+                is_read: kind.is_read,
+                key: key.into(),
+                has_worked: served.is_some(),
+                ..Streak::default()
+            });
+            reason.as_ref().clone_into(&mut streak.reason);
+            match streak.misses.last_mut() {
+                Some(last) if time.start < last.time.start + GRAIN_NS => last.time.end = time.end,
+                last => {
+                    let since_ns = last.map_or(time.start, |last| last.time.end.min(time.start));
+                    // The last operations of a run ask for nothing else when only one key is left.
+                    let is_alone = operation.is_final || own.served_ns.get(&kind) >= Some(&since_ns);
+                    streak.misses.push(Miss { time: time.clone(), is_alone });
+                }
+            }
+        }
+    }
+
+    /// The kinds that have ever got service.
+    pub(crate) fn kinds(&self, workload: Option<&'static str>) -> Vec<Kind> {
+        self.workloads.get(&workload).iter().flat_map(|own| own.served_ns.keys().copied()).collect()
+    }
+
+    /// The latest keys whose last request of some kind got no service, and the latest other keys. At most `most` of each.
+    pub(crate) fn keys_in_use(&self, workload: Option<&'static str>, most: usize) -> [Vec<String>; 2] {
+        let mut keys = Vec::from_iter(self.workloads.get(&workload).into_iter().flat_map(|own| &own.keys));
+        keys.sort_by_key(|(_, key)| std::cmp::Reverse(key.used_ns));
+        [true, false].map(|is_failing| {
+            let wanted = keys.iter().filter(|(_, key)| key.is_failing() == is_failing);
+            wanted.take(most).map(|(name, _)| (*name).clone()).collect()
+        })
+    }
+
+    /// Whether a request that began at `since_ns` or later has got service.
+    pub(crate) fn has_served(&self, place: &Place, kind: Kind, since_ns: u64) -> bool {
+        self.requests(place, kind)
+            .and_then(|one| one.served.as_ref())
+            .is_some_and(|one| one.start >= since_ns)
+    }
+
+    /// The requests since the last one that got service.
+    pub(crate) fn streak(&self, place: &Place, kind: Kind) -> Option<&Streak> {
+        self.requests(place, kind)?.streak.as_ref()
+    }
+
+    /// All streaks with at least [`MISSES_MIN`] misses.
+    pub(crate) fn streaks(&self) -> Vec<Streak> {
+        let keys = self.workloads.values().flat_map(|own| own.keys.values());
+        let open = keys.flat_map(|key| key.kinds.values()).filter_map(|requests| requests.streak.as_ref());
+        self.ended.iter().chain(open.filter(|streak| streak.misses.len() >= MISSES_MIN)).cloned().collect()
+    }
+
+    fn requests(&self, (workload, key): &Place, kind: Kind) -> Option<&Requests> {
+        self.workloads.get(workload)?.keys.get(key)?.kinds.get(&kind)
+    }
+}
+
+impl Keys {
+    fn add(&mut self, key: &str) {
+        if self.keys.len() >= KEYS_MAX {
+            let rank = |key: &Key| (key.is_failing(), key.used_ns);
+            let mut ranks = Vec::from_iter(self.keys.values().map(rank));
+            ranks.sort_unstable();
+            self.keys.retain(|_, key| rank(key) > ranks[KEYS_MAX / 2]);
+        }
+        self.keys.insert(key.into(), Key::default());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TENTH: u64 = 100_000_000;
+
+    /// Each letter is a request in its own tenth of a second: `x` and `y` are writes of these keys that get service, and `X` and `Y`
+    /// are refused. `c` is a comparison on `x` that does not match.
+    fn account(requests: &str) -> Account {
+        let mut account = Account::default();
+        for (time, letter) in (1..).map(|tenth| tenth * TENTH).zip(requests.chars()) {
+            let write = Operation::write(letter.to_ascii_lowercase(), 1);
+            let (completion, operation) = match letter {
+                'c' => (Unexpected.into(), Operation::cas("x", 1, 2)),
+                'x' | 'y' => (write.done(), write),
+                _ => (Completion::Fail("503".into()), write),
+            };
+            account.note(None, &operation, &completion, time..time + 1);
+        }
+        account
+    }
+
+    #[test]
+    fn a_streak_says_whether_other_keys_got_service_meanwhile() {
+        let alone = |requests| {
+            let streaks = account(requests).streaks().into_iter();
+            Vec::from_iter(streaks.map(|one| one.misses.iter().filter(|miss| miss.is_alone).count()))
+        };
+        assert_eq!(alone("xXyXyXyXyXyX"), [5]);
+        assert_eq!(alone("xyXYXYXYXYXY"), [0, 0]);
+        assert_eq!(alone("XXXXxXXXXx"), [0; 0], "each is too short");
+        assert_eq!(account("xXXXXXx").streaks()[0].ended_ns, Some(7 * TENTH + 1));
+    }
+
+    #[test]
+    fn a_comparison_that_does_not_match_is_service() {
+        let (account, place) = (account("ccccccX"), (None, "x".to_owned()));
+        let [cas, write] = ["cas", "write"].map(|f| Kind { f, is_read: false });
+        assert!(account.has_served(&place, cas, 6 * TENTH) && !account.has_served(&place, cas, 7 * TENTH));
+        assert_eq!(account.kinds(None), [cas]);
+        assert_eq!(account.streak(&place, write).map(|streak| &*streak.reason), Some("503"));
+    }
+
+    #[test]
+    fn a_key_without_service_is_not_forgotten_among_many_others() {
+        let mut account = account("xX");
+        for number in 0..3 * KEYS_MAX as u64 {
+            let write = Operation::write(format!("r{number}"), 1);
+            account.note(None, &write, &write.done(), 3 * TENTH + number..4 * TENTH + number);
+        }
+        assert_eq!(account.keys_in_use(None, 1), [["x"], ["r12287"]]);
+        assert!(account.workloads[&None].keys.len() <= KEYS_MAX);
+    }
+}
