@@ -246,7 +246,7 @@ fn of_traces(results: &Results) -> Option<ViolationSpan> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::sample;

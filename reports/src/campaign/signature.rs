@@ -36,7 +36,10 @@ impl Symptom {
     /// All that is wrong in a run, causes before their consequences.
     pub fn all(results: &Results, faults: &[FaultSpan]) -> Vec<Symptom> {
         let mut found = Vec::new();
-        for (name, checker) in &results.checkers {
+        // A counterexample explains most, and `answer` belongs to it.
+        let (drawn, others): (Vec<_>, Vec<_>) =
+            results.checkers.iter().partition(|(_, checker)| checker.failure().is_some());
+        for (name, checker) in drawn.into_iter().chain(others) {
             let own = earlier::found(name, checker, faults).into_iter();
             found.extend(own.map(|one| Violation { check: name.clone(), ..one }));
         }

@@ -26,7 +26,9 @@ const SPARING_INTERVAL: Duration = Duration::from_millis(60);
 /// A long run spreads so many keys over its time, so that it needs only a moment to read them.
 const KEYS_MAX: u32 = 1000;
 /// So many keys follow a write of the workload. None comes by itself, because some bugs need an idle cluster.
-const KEYS_PER_CHANGE: u32 = 2;
+const KEYS_PER_CHANGE: u64 = 2;
+/// After a burst of the workload, at most so many keys follow.
+const DUE_MAX: u64 = 8;
 /// A run with a wrong answer adds keys until it has this many, for at most [`ADDING_TIME`].
 const KEYS_ENOUGH: usize = 500;
 const ADDING_TIME: Duration = Duration::from_secs(2);
@@ -106,9 +108,7 @@ impl<'a> WriteOnce<'a> {
                 loop {
                     ticks.tick().await;
                     let earlier = std::mem::replace(&mut changes, self.recorder.changes());
-                    if changes > earlier {
-                        due = KEYS_PER_CHANGE;
-                    }
+                    due = DUE_MAX.min(due + KEYS_PER_CHANGE * (changes - earlier));
                     if due > 0 {
                         due -= 1;
                         self.write_key().await;
