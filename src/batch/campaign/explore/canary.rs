@@ -9,7 +9,7 @@ use rafture_reports::campaign::Canary;
 use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::campaign::verdict::PlannedCanary;
-use rafture_reports::results::violations::{Kind, Violation};
+use rafture_reports::results::violations::{Kind, LOST_OR_STALE, LOST_WRITE, STALE_READ, Violation};
 
 use super::draw::time;
 use super::space::Settings;
@@ -26,10 +26,6 @@ const FAULTS: [(&str, &str); 2] = [
 const TRIES: usize = 3;
 /// The load of a try lasts this long, and the time of a restart.
 const LOAD_S: f64 = 4.0;
-
-const LOST_WRITE: &str = "history/lost-write";
-const LOST_OR_STALE: &str = "history/lost-or-stale";
-const STALE_READ: &str = "history/stale-read";
 
 /// Why the canary has given no answer.
 pub(super) enum NoAnswer {
@@ -168,18 +164,22 @@ fn sight(
     let is_early = |one: &Violation| fault_ns.is_none() || one.time_ns.is_some() && one.time_ns < fault_ns;
     let (early, late): (Vec<_>, Vec<_>) = found.into_iter().partition(is_early);
     let (mut early, late) = (Symptom::each(early), Symptom::each(late));
-    let has_lost = early.iter().chain(&late).any(|one| one.signature == LOST_WRITE);
+    let has_lost = early.iter().chain(&late).any(|one| is_named(one, LOST_WRITE));
     // Some workloads show a loss in another way, such as an id that comes twice. That is enough if it would make a night invalid.
     let is_other_loss = |one: &Symptom| {
         one.is(Kind::History)
-            && one.signature != STALE_READ
+            && !is_named(one, STALE_READ)
             && !is_accepted(one)
             && early.iter().all(|other| other.signature != one.signature)
     };
     let is_found = has_lost || late.iter().any(is_other_loss);
     // Only the end of a run decides that a write is lost. So the fault may have taken one that was merely late before.
-    early.retain(|one| fault_ns.is_none() || ![LOST_WRITE, LOST_OR_STALE].contains(&&*one.signature));
+    early.retain(|one| fault_ns.is_none() || !is_named(one, LOST_WRITE) && !is_named(one, LOST_OR_STALE));
     (is_found, early)
+}
+
+fn is_named(symptom: &Symptom, anomaly: &str) -> bool {
+    symptom.signature == Violation::new(Kind::History, anomaly, "").signature()
 }
 
 #[cfg(test)]
@@ -190,7 +190,7 @@ mod tests {
     fn the_canary_is_found_beside_other_failures_and_its_own_loss_is_no_failure() {
         // The fault comes at 5. Stale reads and phantom reads are accepted.
         for (violations, is_found, own) in [
-            (&[("stale read", 1), ("lost write", 7)][..], true, &[STALE_READ][..]),
+            (&[("stale read", 1), ("lost write", 7)][..], true, &["history/stale-read"][..]),
             (&[("lost update", 1), ("lost write", 7)], true, &["history/lost-update"]),
             (&[("lost write", 4)], true, &[]),
             (&[("duplicated id", 7)], true, &[]),
@@ -206,6 +206,6 @@ mod tests {
             assert_eq!((seen.0, &signatures[..]), (is_found, own), "{violations:?}");
         }
         let without_fault = sight(vec![Violation::new(Kind::History, "lost write", "")], None, |_| false);
-        assert!(without_fault.0 && without_fault.1[0].signature == LOST_WRITE);
+        assert!(without_fault.0 && is_named(&without_fault.1[0], LOST_WRITE));
     }
 }
