@@ -79,6 +79,14 @@ impl Explorer<'_> {
             .with("faults", fault)
     }
 
+    /// The first try has its fault only once in a quick system, because the undoing of each takes seconds.
+    /// `None` if a client process may not have written anything by then.
+    fn brief_run(&self, fault: &str) -> Option<Settings> {
+        let limit = time(LOAD_S - 1.0 + self.state().measured.restart_s);
+        let run = self.canary_run(&format!("{fault}+500ms..2s")).with("time-limit", limit);
+        (self.space.system.client_command().is_empty() && self.space.plan(&run).is_ok()).then_some(run)
+    }
+
     /// A run waits for a lost write until `--serve-within`, and the canary always has one. `None` for the usual limit.
     fn short_wait_s(&self) -> Option<f64> {
         let (state, usual) = (self.state(), &self.space.usual);
@@ -104,8 +112,8 @@ impl Explorer<'_> {
         let Some((fault, effect)) = faults.pop_front().filter(|_| self.has_time_for_canary()) else {
             return Ok(None);
         };
-        let (mut settings, wait_s) =
-            (self.canary_run(fault).with("seed", self.seed(number)), self.short_wait_s());
+        let run = self.brief_run(fault).filter(|_| number == 1).unwrap_or_else(|| self.canary_run(fault));
+        let (mut settings, wait_s) = (run.with("seed", self.seed(number)), self.short_wait_s());
         wait_s.into_iter().for_each(|wait_s| settings.set("serve-within", time(wait_s)));
         let mut made = self.make(&settings, Purpose::Canary)?;
         let (verdict, entry) = (made.stored.verdict(self.accepted()), made.stored.entry.clone());
