@@ -1,4 +1,4 @@
-//! `rafture compare`, on builds of the built-in node that lose their data at a restart.
+//! `rafture compare`, on builds of the built-in node that lose their data at a restart, and on builds of the server of the tests.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -80,6 +80,11 @@ fn a_failure_is_fixed_only_if_the_old_build_fails_and_the_new_one_works() {
         ("runs/latest --new ./missing", 254, "there is no program"),
         ("runs/latest --new ./good --signature a/b", 254, "(hint: it has "),
         ("--system nats --old 1s..2s --new 2s..4s", 254, "no effect on this system"),
+        ("--new ./good --bisect", 254, "either a failed run or `--old`"),
+        ("runs/latest --old ./bad --new ./good --bisect", 254, "either a failed run or `--old`"),
+        ("--system mine.toml --old ./good --new ./missing --bisect", 125, "there is no program"),
+        ("--system mine.toml --old ./missing --new ./good --bisect", 254, "there is no program"),
+        ("runs/latest --new ./good --known missing.txt", 254, "missing.txt"),
         ("--new 1s..2s --time-limit 5m", 254, "--time-budget"),
     ] {
         let ended = end(rafture(&format!("compare {arguments}")).current_dir(folder));
@@ -108,6 +113,101 @@ fn git_bisect_finds_the_commit_of_a_bug_that_shows_in_each_third_run() {
     git("bisect start HEAD HEAD~4");
     git(&format!("bisect run {} compare {step}", env!("CARGO_BIN_EXE_rafture")));
     assert_eq!(git("log -1 --format=%s refs/bisect/bad"), "3\n");
+}
+
+/// Short runs of the server of the tests.
+const SHORT: &str = "--system store.toml --faults none --time-limit 1s --recovery-time 200ms";
+
+/// A folder with that server. For each of these switches, `SWITCH.py` is a build that has it.
+fn builds(names: &str) -> Option<tempfile::TempDir> {
+    let folder = tempfile::tempdir().expect("a folder");
+    for file in ["server.py", "store.py", "store.toml"] {
+        let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/server");
+        fs::copy(server.join(file), folder.path().join(file)).expect("a file");
+    }
+    for name in names.split(' ') {
+        let text = format!("from server import main\n\nmain('{name}')\n");
+        fs::write(folder.path().join(format!("{name}.py")), text).expect("a file");
+    }
+    crate::own_system::has_python().then_some(folder)
+}
+
+/// A build whose store answers with this Python expression.
+fn write_variant(folder: &Path, name: &str, answer: &str, switches: &str) {
+    let text = format!(
+        "import time, server, store\nroute = store.Store.route\n\
+        store.Store.route = lambda self, method, key, body: {answer}\nserver.main('{switches}')\n"
+    );
+    fs::write(folder.join(format!("{name}.py")), text).expect("a file");
+}
+
+/// Makes `runs/latest`, and returns the arguments that compare its only failure.
+fn fail(folder: &Path, build: &str) -> &'static str {
+    let ended = end(rafture(&format!("run {SHORT} --keep-going --program ./{build}.py")).current_dir(folder));
+    assert_eq!(ended.code, 1, "{}{}", ended.err, ended.out);
+    "runs/latest --jobs 2"
+}
+
+fn check(folder: &Path, arguments: &str, expected: (i32, &str), words: &str) {
+    let (code, json) = compare(folder, arguments);
+    assert_eq!((code, json["answer"].as_str().unwrap_or_default()), expected, "{arguments}: {json:#}");
+    assert!(json["sentence"].to_string().contains(words), "{arguments}: {json:#}");
+}
+
+#[test]
+#[ignore = "second tier: many runs of a Python server"]
+fn a_fix_with_another_violation_passes_only_if_that_is_accepted() {
+    let Some(folder) = builds("java rust") else { return };
+    let (folder, run) = (folder.path(), fail(folder.path(), "java"));
+    let (code, json) = compare(folder, &format!("{run} --new ./rust.py"));
+    let signature = |role: &str| {
+        let all = json["violations"].as_array().expect("a list");
+        all.iter().find(|one| one["role"] == role).and_then(|one| one["signature"].as_str()).expect(role)
+    };
+    let (failure, other) = (signature("failure"), signature("open"));
+    assert!(code == 1 && json["answer"] == "worse", "{json:#}");
+    check(folder, &format!("{run} --new ./rust.py --bisect"), (125, "unknown"), &format!("`{other}  # WHY`"));
+
+    fs::write(folder.join("kills.txt"), format!("{other} with kill # not in this run")).expect("a file");
+    fs::write(folder.join("known-failures.txt"), format!("{other} # known\n{failure} # known too"))
+        .expect("a file");
+    check(
+        folder,
+        &format!("{run} --new ./rust.py --bisect --known kills.txt"),
+        (125, "unknown"),
+        "kills.txt",
+    );
+    check(folder, &format!("{run} --new ./rust.py"), (0, "fixed"), "the new one 0 of");
+    check(folder, &format!("{run} --new ./rust.py --bisect"), (0, "fixed"), "this one 0 of");
+    check(folder, &format!("{run} --new ./java.py"), (1, "still-there"), "");
+}
+
+#[test]
+#[ignore = "second tier: many runs of a Python server"]
+fn a_fix_that_refuses_writes_is_worse_and_one_that_rejects_more_comparisons_is_not() {
+    let Some(folder) = builds("java unwilling=8") else { return };
+    let (folder, run) = (folder.path(), fail(folder.path(), "java"));
+    check(folder, &format!("{run} --new ./unwilling=8.py"), (1, "worse"), "share of `write`");
+    check(folder, &format!("{run} --new ./unwilling=8.py --bisect"), (125, "unknown"), "share of `write`");
+
+    // This build accepts every compare-and-set.
+    write_variant(folder, "careless", "route(self, method, key, body.split(' ')[-1])", "java");
+    check(folder, &format!("{run} --old ./careless.py --new ./server.py"), (0, "fixed"), "");
+}
+
+#[test]
+#[ignore = "second tier: many runs of a Python server"]
+fn a_bisection_of_times_calls_a_slower_commit_bad_and_skips_a_broken_one() {
+    let Some(folder) = builds("start start-panic") else { return };
+    write_variant(folder.path(), "slow", "time.sleep(0.03) or route(self, method, key, body)", "");
+    for (new, expected, words) in [
+        ("slow", (1, "worse"), "went from"),
+        ("start", (125, "unknown"), "cannot open the cache"),
+        ("start-panic", (125, "unknown"), "no first entry"),
+    ] {
+        let arguments = format!("{SHORT} --jobs 2 --bisect --old ./server.py --new ./{new}.py");
+        check(folder.path(), &arguments, expected, words);
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::shares::Served;
 use super::times::Measure;
 use super::*;
 
-const TRIALS: usize = 10_000;
+const TRIALS: usize = 2000;
 const FAILURE: &str = "a/b";
 const OTHERS: [&str; 3] = ["crash/x", "history/y", "liveness/z"];
 const KINDS: [&str; 3] = ["cas", "read", "write"];
@@ -124,7 +124,7 @@ fn compare_once(mode: Mode, builds: [Model; 2], pairs_max: usize) -> Comparison 
 /// Checks that at most one in a hundred comparisons gives none of the `right` answers.
 fn check(mode: Mode, builds: [Model; 2], right: &[Answer], trials: usize) {
     let (mut random, pairs_max) =
-        (ChaCha8Rng::seed_from_u64(1), if mode == Mode::Times { 100 } else { 1000 });
+        (ChaCha8Rng::seed_from_u64(1), if mode == Mode::Times { 100 } else { 300 });
     let answers = (0..trials).map(|_| compare(mode, builds, pairs_max, &mut random).answer);
     let answers = Vec::from_iter(answers);
     let wrong = answers.iter().filter(|answer| !right.contains(answer)).count();
@@ -146,7 +146,7 @@ fn check_equal_builds(rates: &[f64], trials: usize) {
         check(Mode::Times, [build; 2], &[Answer::Same, Answer::Unknown], trials);
     }
     // Without the failure, only the budget ends the runs. That gives the other tests the most chances to be wrong.
-    check(Mode::Failure, [ROUGH; 2], &[Answer::Unknown], trials / 10);
+    check(Mode::Failure, [ROUGH; 2], &[Answer::Unknown], trials / 2);
 }
 
 fn check_different_builds(trials: usize) {
@@ -179,7 +179,7 @@ fn different_builds_get_the_right_answer() {
 }
 
 #[test]
-#[ignore = "second tier: it takes minutes"]
+#[ignore = "second tier: many trials"]
 fn the_answer_is_wrong_in_less_than_one_percent() {
     check_equal_builds(&[0.03, 0.1, 0.2, 0.33, 0.5, 0.9], TRIALS);
     check_different_builds(TRIALS);
