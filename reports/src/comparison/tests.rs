@@ -121,16 +121,16 @@ fn compare_once(mode: Mode, builds: [Model; 2], pairs_max: usize) -> Comparison 
     compare(mode, builds, pairs_max, &mut ChaCha8Rng::seed_from_u64(1))
 }
 
-/// Checks that at most one in a hundred comparisons gives none of the `right` answers.
-fn check(mode: Mode, builds: [Model; 2], right: &[Answer], trials: usize) {
-    let (mut random, pairs_max) =
-        (ChaCha8Rng::seed_from_u64(1), if mode == Mode::Times { 100 } else { 300 });
+/// Checks that at most one in a hundred comparisons gives none of the `right` answers. Returns how many are `unknown`.
+fn check(mode: Mode, builds: [Model; 2], right: &[Answer], trials: usize) -> usize {
+    let (mut random, pairs_max) = (ChaCha8Rng::seed_from_u64(1), if mode == Mode::Times { 100 } else { 300 });
     let answers = (0..trials).map(|_| compare(mode, builds, pairs_max, &mut random).answer);
     let answers = Vec::from_iter(answers);
     let wrong = answers.iter().filter(|answer| !right.contains(answer)).count();
     let unknown = answers.iter().filter(|answer| **answer == Answer::Unknown).count();
     println!("{wrong} of {trials} wrong, {unknown} unknown: {mode:?} {builds:?}");
     assert!(100 * wrong <= trials, "{wrong} of {trials}: {mode:?} {builds:?}");
+    unknown
 }
 
 fn check_equal_builds(rates: &[f64], trials: usize) {
@@ -165,7 +165,14 @@ fn check_different_builds(trials: usize) {
         check(Mode::Times, [CORRECT, new], &[Answer::Worse], trials);
         check(Mode::Bisection, [bad, new], &[Answer::Unknown], trials);
     }
-    check(Mode::Failure, [Model { failure: 0.3, ..ROUGH }, ROUGH], &[Answer::Fixed], trials);
+    // The budget can end while only the new build has shown the rarest violation.
+    let unknown = check(
+        Mode::Failure,
+        [Model { failure: 0.3, ..ROUGH }, ROUGH],
+        &[Answer::Fixed, Answer::Unknown],
+        trials,
+    );
+    assert!(10 * unknown <= trials, "{unknown} of {trials}");
 }
 
 #[test]
