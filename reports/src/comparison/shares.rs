@@ -16,9 +16,9 @@ const FALL_MIN: f64 = 0.005;
 const FALL_MAX: f64 = 0.15;
 /// Connections need this time to notice that a partition or a pause is over.
 const AFTERMATH_NS: u64 = 1_000_000_000;
-/// A correct server rejects these when their condition does not hold: the value differs, the lock is held, the transaction conflicts.
-/// Each server has its own words for that, and a build that was wrong to accept them rejects more of them once it is fixed.
-const CONDITIONAL: [&str; 7] = ["cas", "acquire", "release", "txn", "transfer", "kv-compact", "lease-revoke"];
+/// A correct server aborts these when they conflict with other clients, and a history does not mark that as a mismatch.
+/// A build that was wrong to accept them aborts more of them once it is fixed.
+const MAY_CONFLICT: [&str; 4] = ["txn", "transfer", "kv-compact", "lease-revoke"];
 
 /// The operations of one run, by their kind.
 #[derive(Debug, Clone, Default)]
@@ -75,7 +75,7 @@ impl Service {
 }
 
 fn is_served(request: &Request<'_>) -> bool {
-    request.is_ok || request.is_fail && CONDITIONAL.contains(&request.f)
+    request.is_ok || request.is_mismatch || request.is_fail && MAY_CONFLICT.contains(&request.f)
 }
 
 fn time_hit(fault: &FaultSpan, requests: &[Request<'_>]) -> Option<(u64, u64)> {
@@ -182,8 +182,8 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_that_does_not_hold_is_service_and_a_timeout_is_not() {
-        assert_eq!(counts("cas", &[Ok, Fail, Info], &[]), (2, 3));
+    fn an_aborted_transaction_is_service_and_a_timeout_is_not() {
+        assert_eq!(counts("txn", &[Ok, Fail, Info], &[]), (2, 3));
         assert_eq!(counts("write", &[Ok, Fail, Info], &[]), (1, 3));
     }
 

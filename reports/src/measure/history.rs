@@ -22,6 +22,8 @@ const NAMES_MAX: usize = 1000;
 
 /// The reader forgets values that take more than this, since no operation needs them.
 const VALUES_BYTES_MAX: usize = 1 << 20;
+/// The error with which a history marks a [`Request::is_mismatch`].
+const MISMATCH: &str = "another value is stored";
 
 /// The operations of a run.
 #[derive(Debug, Clone, Default)]
@@ -70,6 +72,8 @@ pub struct Request<'h> {
     pub is_ok: bool,
     /// Whether it certainly did not.
     pub is_fail: bool,
+    /// Whether it failed because the stored value did not allow it: a comparison did not match, or a lock was held.
+    pub is_mismatch: bool,
 }
 
 /// An operation with its events.
@@ -144,6 +148,7 @@ impl RunHistory {
             completed_ns: operation.completed_ns().unwrap_or(self.end_ns),
             is_ok: operation.outcome == Outcome::Ok,
             is_fail: operation.outcome == Outcome::Fail,
+            is_mismatch: operation.is_mismatch,
         })
     }
 
@@ -245,6 +250,8 @@ impl Reader {
         if let Some((at, invocation)) = self.open.remove(&process) {
             let operation = &mut history.operations[at];
             operation.complete(event.time, outcome);
+            operation.is_mismatch =
+                outcome == Outcome::Fail && self.values.as_text(event.error) == Some(MISMATCH);
             operation.node = node.or(operation.node);
             let rank = (operation.latency_ns().unwrap_or(0), Reverse(at));
             self.note_slow(rank, invocation, line);

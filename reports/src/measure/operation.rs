@@ -16,6 +16,8 @@ pub(crate) struct Operation {
     /// The number of its node plus one. [`super::RunHistory::node`] is the name.
     pub(super) node: Option<NonZeroU16>,
     pub(crate) outcome: Outcome,
+    /// See [`super::Request::is_mismatch`].
+    pub(super) is_mismatch: bool,
 }
 
 const NEVER_NS: u64 = u64::MAX;
@@ -24,7 +26,15 @@ impl Operation {
     /// An operation without a completion. Its outcome is unknown.
     pub(super) fn open(invoked_ns: u64) -> Operation {
         let outcome = Outcome::Info;
-        Operation { invoked_ns, completed_ns: NEVER_NS, process: 0, f: 0, node: None, outcome }
+        Operation {
+            invoked_ns,
+            completed_ns: NEVER_NS,
+            process: 0,
+            f: 0,
+            node: None,
+            outcome,
+            is_mismatch: false,
+        }
     }
 
     pub(super) fn complete(&mut self, completed_ns: u64, outcome: Outcome) {

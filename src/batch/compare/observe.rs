@@ -120,3 +120,78 @@ impl Question<'_> {
         is_hidden.then(|| format!("another violation may have hidden `{signature}`"))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rafture_reports::comparison::{Comparison, Reference, Repeats};
+    use rafture_reports::results::violations::{self, Kind, Violation};
+    use rafture_workloads::operation::{Completion, Operation, Unexpected};
+
+    use super::*;
+
+    fn failure(signature: &str, has_earlier_name: bool) -> Failure {
+        Failure {
+            signature: signature.into(),
+            check: "history".into(),
+            has_earlier_name,
+            reference: Reference::default(),
+            recipe: RunArguments::default(),
+            known: Repeats::default(),
+            file: "x".into(),
+        }
+    }
+
+    fn symptom(name: &str) -> Symptom {
+        Symptom::each(vec![Violation::new(Kind::History, name, "")]).remove(0)
+    }
+
+    #[test]
+    fn the_failure_counts_under_each_of_its_names() {
+        let [lost, stale] = MISSED_WRITES;
+        let seen = Symptom { corrected: Some(stale.into()), ..symptom(violations::LOST_WRITE) };
+        for (wanted, has_earlier_name, is_accepted, role) in [
+            (lost, false, true, Role::Failure),
+            (stale, false, false, Role::Open),
+            (stale, true, false, Role::Failure),
+            (stale, true, true, Role::Accepted),
+            (LOST_OR_STALE, false, false, Role::Failure),
+        ] {
+            let question = Question { failure: Some(&failure(wanted, has_earlier_name)), accepted: &[] };
+            assert_eq!(question.role(&seen, is_accepted), role, "{wanted} {has_earlier_name} {is_accepted}");
+        }
+    }
+
+    #[test]
+    fn an_accepted_violation_must_not_hide_the_failure() {
+        let question = Question { failure: Some(&failure(MISSED_WRITES[0], false)), accepted: &[] };
+        for (state, name, is_hidden) in [
+            (State::Violated, violations::STALE_READ, false),
+            (State::Violated, violations::LOST_OR_STALE, true),
+            (State::Unjudged, violations::STALE_READ, true),
+        ] {
+            let checks = [("history".into(), state), ("other".into(), State::Proved)].into();
+            let proof = Proof { checks, obstacles: Vec::new(), work: Some(1.0) };
+            assert_eq!(
+                question.obstacle(&proof, &[(symptom(name), Role::Accepted)]).is_some(),
+                is_hidden,
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_mismatch_is_service_and_a_refusal_is_not() {
+        let run = |end: Completion| {
+            let events = [None, Some(&end)].map(|end| Operation::cas("x", 1, 2).event(5, 0, end));
+            let lines = events.map(|event| serde_json::json!(event).to_string() + "\n").concat();
+            let history = RunHistory::read(lines.as_bytes()).expect("a history");
+            Observation { service: Service::of(&history, &[]), ..Observation::default() }
+        };
+        let mut both = Comparison::default();
+        both.add_pair(Some(run(Unexpected.into())), run(Completion::Fail("503".into())));
+        assert_eq!(
+            serde_json::json!(both)["shares"]["cas"],
+            serde_json::json!({"old": 1.0, "new": 0.0, "pairs": 1})
+        );
+    }
+}

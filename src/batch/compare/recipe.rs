@@ -41,7 +41,8 @@ pub(super) struct Failure {
     pub(super) recipe: RunArguments,
     /// How often the recipe has failed on builds with the bug.
     pub(super) known: Repeats,
-    file: PathBuf,
+    /// It has the [`Failure::known`] rates.
+    pub(super) file: PathBuf,
 }
 
 impl Failure {
