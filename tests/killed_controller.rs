@@ -124,7 +124,15 @@ fn kill_at(store: &Path, moment: Duration, network: &str, faults: &str) {
     // In the first 250 ms, the file of the history can be empty.
     if history.metadata().is_ok_and(|file| file.len() > 0) {
         let checked = end(rafture("check").arg(&history));
-        assert_eq!(checked.code, 0, "killed at {moment:?}: {}{}", checked.out, checked.err);
+        // The faults begin at once, so the kill can come before the first success. Such a history is `vacuous`.
+        let has_success = std::fs::read_to_string(&history).expect("a history").contains(r#""type":"ok""#);
+        assert_eq!(
+            checked.code,
+            if has_success { 0 } else { 3 },
+            "killed at {moment:?}: {}{}",
+            checked.out,
+            checked.err
+        );
     }
     assert!(!store.join("latest/results.json").exists(), "an unfinished run has results");
 }
