@@ -14,7 +14,7 @@ use super::code;
 pub(super) struct Vdso {
     /// The functions that exist. `clock_gettime` is the first.
     pub(super) functions: Vec<Function>,
-    /// Unused bytes at its end, enough for two slots of code and table.
+    /// Bytes at its end that no process needs, enough for two slots of code and table.
     pub(super) room: u64,
 }
 
@@ -81,17 +81,34 @@ impl Vdso {
             Some(Function { at, replacement, first: *image.get(at as usize..)?.first_chunk()? })
         };
         let functions: Vec<Function> = FUNCTIONS.iter().filter_map(function).collect();
-        // The room begins where the file ends. With Linux 7.3, only 16 bytes of it are left over.
         let end = |number| Some(at(header(number)?, 0x18, 8)? + at(header(number)?, 0x20, 8)?);
-        let used = (0..count).filter_map(end).fold((sections + count * size) as u64, u64::max);
-        let room = used.next_multiple_of(16);
-        let has_room = room + 2 * code::SLOT <= image.len() as u64;
-        (has_room && functions.first()?.replacement == 0).then_some(Vdso { functions, room })
+        let contents_end = (0..count).filter_map(end).max()?;
+        let room = room(contents_end, (sections + count * size) as u64, image.len() as u64)?;
+        (functions.first()?.replacement == 0).then_some(Vdso { functions, room })
     }
+}
+
+/// The room begins where the file ends. Some builds of Linux 7.3 leave too little there, so it may also take the last section headers.
+/// Only debuggers read those: loaders find the functions by the program headers.
+fn room(contents_end: u64, headers_end: u64, length: u64) -> Option<u64> {
+    let latest = length.checked_sub(2 * code::SLOT)? / 16 * 16;
+    Some(contents_end.max(headers_end).next_multiple_of(16).min(latest)).filter(|&room| room >= contents_end)
 }
 
 /// A little-endian number of `length` bytes.
 fn at(bytes: &[u8], offset: usize, length: usize) -> Option<u64> {
     let bytes = bytes.get(offset..offset + length)?;
     Some(bytes.iter().rev().fold(0, |number, &byte| number << 8 | u64::from(byte)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_room_takes_section_headers_only_if_it_must_and_never_a_section() {
+        assert_eq!(room(0x1500, 0x1900, 0x2000), Some(0x1900));
+        assert_eq!(room(0x18ae, 0x1cb0, 0x2000), Some(0x2000 - 2 * code::SLOT));
+        assert_eq!(room(0x1d00, 0x1f00, 0x2000), None);
+    }
 }
