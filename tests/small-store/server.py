@@ -3,6 +3,7 @@
 With the file `stall` beside it, the next server stalls once, after a few writes.
 """
 
+import itertools
 import os
 import sys
 import threading
@@ -17,6 +18,7 @@ lines = [line.split() for line in Path("changes.log").read_text().split("\n")[:-
 values = dict(line for line in lines if len(line) == 2 and "\0" not in "".join(line))
 stall = Path(__file__).with_name("stall")
 first_values = {}
+reads = itertools.count()
 lock = threading.Lock()
 
 
@@ -35,7 +37,9 @@ class Handler(BaseHTTPRequestHandler):
             if os.fstat(log).st_size > 200 and stall.exists():
                 stall.unlink()
                 time.sleep(3)
-        value = first_values.get(self.path) or values.get(self.path)
+        # The third bug: every third read is stale. The newer value is still there.
+        old = first_values.get(self.path) if next(reads) % 3 == 0 else None
+        value = old or values.get(self.path)
         self.answer(200 if value else 404, value or "")
 
     def do_PUT(self):
