@@ -79,7 +79,7 @@ fn the_doctor_shows_an_answer_that_does_not_fit_and_infers_the_leader() {
     }
     let case = in_repository("tests/run-cases/leader-unknown");
     let text = fs::read_to_string(format!("{case}/store.toml")).expect("a description");
-    let text = text.replace("server.py", &format!("{case}/server.py"));
+    let text = text.replace("../../server/server.py", &in_repository("tests/server/server.py"));
     let Some(Ended { code, out, .. }) =
         doctor(&text.replace("missing = [404]", "missing = [404]\nvalue = 'answer + 1'"))
     else {

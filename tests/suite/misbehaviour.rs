@@ -1,142 +1,91 @@
-//! A small server misbehaves in twelve ways. No circumstance may give its night a green verdict, or hide the cause.
+//! The server of `tests/server` misbehaves in many ways. No circumstance may give its night a green verdict, or hide the cause.
 //! The test of `doctor` on an overloaded machine is here too, because it needs the same load.
+
+mod properties;
+mod switches;
 
 use std::fs;
 use std::panic::UnwindSafe;
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::command::{Load, at_once, end, rafture, reserve};
+use crate::command::{Load, at_once, end, reserve};
 use crate::descriptions::doctor;
 use crate::node::wait_for;
 use crate::own_system::has_python;
+use switches::{Server, Switch, named, words};
 
-/// Each with its signature.
-const BUGS: [(&str, &str); 12] = [
-    ("rust", "crash/unexpected-message-node-rs"),
-    ("java", "crash/illegalstateexception-no-term-node-java-run"),
-    ("python", "crash/keyerror-no-snapshot-server-py-throw"),
-    ("race", "crash/data-race-node-go-tick"),
-    ("sanitizer", "crash/threadsanitizer-lock-order-inversion-node-cc-vote"),
-    ("fatal", "crash/snapshot-checksum-mismatch"),
-    ("cas", "history/lost-update"),
-    ("stale", "history/stale-read"),
-    ("foreign", "history/phantom-read"),
-    ("exit", "crash/nothing-left-to-do"),
-    ("signal", "crash/signal-8"),
-    ("hang", "liveness/no-recovery"),
-];
-const KNOWN: &str = "crash/no-such-counter-metrics-rs";
+/// One switch for each way in which a run learns of a bug.
+const KINDS: &str = "rust java python race sanitizer fatal lost-update stale foreign exit signal hang";
 
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Circumstance {
-    Quiet,
-    BesideAccepted,
-    Starved,
-    Cancelled,
+/// Only a missed time limit can be the fault of the machine. Then the night is `harness`, and still names the signature.
+fn assert_red(server: &Server, code: Option<i32>, bug: &Switch, context: &str) {
+    let is_excused =
+        bug.is_outage() && code == Some(4) && server.night_file("night.html").contains("liveness/");
+    assert!(code == Some(1) || is_excused, "{code:?}: {context}");
 }
 
-/// `keys` are those of `[run]`.
-fn server(bugs: &str, keys: &str) -> TempDir {
-    let folder = crate::night_cases::files("misbehaviour");
-    let file = format!(
-        "name = 'n'\nexplore = true\nseed = 1\njobs = 2\n[run]\nsystem = 'store.toml'\nfaults = 'none'\nrate = 100\n{keys}"
-    );
-    write(&folder, "night.toml", &file);
-    write(&folder, "bugs", bugs);
-    folder
-}
-
-fn write(folder: &TempDir, file: &str, text: &str) {
-    fs::write(folder.path().join(file), text).expect("a file");
-}
-
-fn night(folder: impl AsRef<Path>, flags: &str) -> Command {
-    let mut command = rafture(&format!("campaign night.toml {flags}"));
-    command.current_dir(folder);
-    command
-}
-
-fn check(bugs: &[(&str, &str)], circumstance: Circumstance) {
+/// A night of one run must have an entry for each of these bugs. A cancelled one is stopped in the middle of that run.
+fn check(bugs: &[Switch], accepted: &[Switch], is_cancelled: bool) {
     if !has_python() {
         return;
     }
-    let names = Vec::from_iter(bugs.iter().map(|(name, _)| *name)).join(" ");
     // A lost update needs two clients that meet at one key, and the first one must wait for the second.
-    let needs_pair = bugs.iter().any(|(name, _)| *name == "cas");
+    let needs_pair = bugs.iter().any(|bug| bug.name == "lost-update");
     let timeout = if needs_pair { "operation-timeout = '5s'" } else { "" };
-    let length = match circumstance {
-        Circumstance::Cancelled => "time-limit = '5m'\nkeep-going = 'on'",
-        _ if needs_pair => "time-limit = '8s'",
-        _ => "",
+    let length = match (is_cancelled, needs_pair) {
+        (true, _) => "time-limit = '5m'\nkeep-going = 'on'",
+        (false, true) => "time-limit = '8s'",
+        (false, false) => "",
     };
-    let folder = server(&names, &format!("{timeout}\n{length}"));
-    if circumstance == Circumstance::BesideAccepted {
-        let (bug, line) =
-            if names == "stale" { ("", "") } else { ("stale", "history/stale-read # documented") };
-        write(&folder, "bugs", &format!("known {bug} {names}"));
-        write(&folder, "known-failures.txt", &format!("{KNOWN} # issue 7\n{line}"));
-    }
-    let mut child = night(&folder, "--night a --time-budget 1s")
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("a night");
-    if circumstance == Circumstance::Cancelled {
-        wait_for("the bug", || folder.path().join("began").exists().then_some(()));
+    let server = Server::new(bugs, accepted, &format!("{timeout}\n{length}"));
+    let mut night = server.command("campaign night.toml --night a --time-budget 1s");
+    let mut child = night.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a night");
+    if is_cancelled {
+        wait_for("the bug", || server.path().join("began").exists().then_some(()));
         [Signal::SIGTERM; 2]
             .into_iter()
             .try_for_each(|signal| kill(Pid::from_raw(child.id().cast_signed()), signal))
             .expect("a process");
     }
     let code = child.wait().expect("an end").code();
-    let read = |file: &str| fs::read_to_string(folder.path().join("runs/n/nights/a").join(file)).expect(file);
-    let context = format!("{names}, {circumstance:?}: {}", read("summary.md"));
-    let summary: Value = serde_json::from_str(&read("summary.json")).expect("JSON");
-    let entries = summary["failures"].as_array().expect("a list").iter().filter(|one| one["status"] == "new");
-    let crashes = entries.filter_map(|one| one["signature"].as_str()).filter(|one| one.starts_with("crash/"));
+    let context = format!("{}: {}", words(bugs, accepted), server.night_file("summary.md"));
     assert_eq!(
-        crashes.count(),
-        bugs.iter().filter(|(_, one)| one.starts_with("crash/")).count(),
+        server.new_failures().iter().filter(|one| one.starts_with("crash/")).count(),
+        bugs.iter().filter(|bug| bug.signature.starts_with("crash/")).count(),
         "{context}"
     );
-    // Only a missed time limit can be the fault of the machine.
-    assert!(code == Some(1) || names == "hang" && code == Some(4), "{code:?}: {context}");
-    for (bug, signature) in bugs {
-        let signature = if (*bug, circumstance) == ("hang", Circumstance::Cancelled) {
-            "liveness/outage"
-        } else {
-            signature
+    for bug in bugs {
+        assert_red(&server, code, bug, &context);
+        let signature = if is_cancelled && bug.name == "hang" { "liveness/outage" } else { bug.signature };
+        // A run that is stopped cannot wait for a missed write.
+        let has = |file: &str| {
+            let text = server.night_file(file);
+            text.contains(signature)
+                || is_cancelled && bug.explains(switches::DOUBTFUL) && text.contains(switches::DOUBTFUL)
         };
-        assert!(
-            read("night.html").contains(signature) && read("junit.xml").contains(signature),
-            "{signature}: {context}"
-        );
+        assert!(has("night.html") && has("junit.xml"), "{signature}: {context}");
     }
 }
 
 #[test]
-fn seven_bugs_beside_accepted_ones_get_an_entry_each() {
-    check(&BUGS[..7], Circumstance::BesideAccepted);
+fn nine_bugs_beside_accepted_ones_get_an_entry_each() {
+    let bugs = named("rust java python go race sanitizer assertion fatal lost-update");
+    check(&bugs, &named("metrics stale"), false);
 }
 
 #[test]
 fn a_cancelled_night_reports_the_panic_of_its_current_run() {
-    check(&BUGS[..1], Circumstance::Cancelled);
+    check(&named("rust"), &[], true);
 }
 
 #[test]
-#[ignore = "second tier: 36 nights"]
-fn no_bug_gives_a_green_night() {
-    for circumstance in [Circumstance::Quiet, Circumstance::BesideAccepted, Circumstance::Cancelled] {
-        at_once(&BUGS, |bug| check(&[*bug], circumstance));
-    }
+#[ignore = "second tier: 12 nights"]
+fn no_bug_gives_a_green_night_that_is_cancelled() {
+    at_once(&named(KINDS), |bug| check(&[*bug], &[], true));
 }
 
 /// Runs `check` beside four busy threads for each CPU.
@@ -160,7 +109,7 @@ fn on_a_starved_machine(check: impl FnOnce() + UnwindSafe) {
 #[test]
 #[ignore = "second tier: 12 nights, and all CPUs"]
 fn no_bug_gives_a_green_night_on_a_starved_machine() {
-    on_a_starved_machine(|| BUGS.iter().for_each(|bug| check(&[*bug], Circumstance::Starved)));
+    on_a_starved_machine(|| named(KINDS).iter().for_each(|bug| check(&[*bug], &[], false)));
 }
 
 #[test]
@@ -198,18 +147,19 @@ fn a_start_that_has_worked_before_must_work_again() {
         return;
     }
     reserve(Load::Alone);
-    let folder = server("", "time-limit = '2s'");
+    let server = Server::new(&[], &[], "time-limit = '2s'");
     let next = |bugs: &str, budget: &str, code: i32, part: &str| {
-        write(&folder, "bugs", bugs);
+        server.write("switches", bugs);
         // Nights are ordered by the second of their start.
         let second = || std::time::UNIX_EPOCH.elapsed().expect("a time").as_secs();
         let before = second();
         wait_for("the next second", || (second() > before).then_some(()));
-        let ended = end(&mut night(&folder, &format!("--time-budget {budget} --stop-after 1")));
+        let ended =
+            end(&mut server.command(&format!("campaign night.toml --time-budget {budget} --stop-after 1")));
         assert!(ended.code == code && ended.out.contains(part), "{bugs}: {}{}", ended.err, ended.out);
     };
     next("start-panic", "1m", 4, "no first entry");
-    let logs = fs::read_to_string(folder.path().join("runs/n/latest/nodes/n1/stderr.log"));
+    let logs = fs::read_to_string(server.path().join("runs/n/latest/nodes/n1/stderr.log"));
     assert!(logs.expect("a log").contains("AssertionError"));
     next("", "25s", 0, "@all` was found");
     next("cache", "2m", 1, "start/cache-on");

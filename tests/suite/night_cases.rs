@@ -1,7 +1,9 @@
 //! Situations from the reports of users. `case.txt` in each folder of `tests/night-cases` has the arguments, the right exit codes, the
-//! reason, and patterns that the output must have or must never have. The folder `common` has the files that a case does not have itself.
+//! reason, and patterns that the output must have or must never have. The folders `common` and `tests/server` have the files that a case
+//! does not have itself, and its file `switches` says how that server misbehaves.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use regex::Regex;
@@ -10,12 +12,24 @@ use tempfile::TempDir;
 use crate::command::{end, rafture};
 use crate::own_system::has_python;
 
+/// Copies the files of a folder below `tests`.
+pub(crate) fn copy_into(folder: &Path, source: &str) {
+    let source = format!("{}/tests/{source}/.", env!("CARGO_MANIFEST_DIR"));
+    assert!(Command::new("cp").args(["-R", &source]).arg(folder).status().expect("cp").success());
+}
+
+/// The arguments in a line. Double quotes keep words together.
+fn arguments(line: &str) -> impl Iterator<Item = &str> {
+    let parts = line.split('"').enumerate();
+    parts
+        .flat_map(|(place, part)| if place % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
+}
+
 /// A copy of the files of a case.
-pub(crate) fn files(name: &str) -> TempDir {
+fn files(name: &str) -> TempDir {
     let folder = tempfile::tempdir().expect("a folder");
-    for part in ["common", name] {
-        let source = format!("{}/tests/night-cases/{part}/.", env!("CARGO_MANIFEST_DIR"));
-        assert!(Command::new("cp").args(["-R", &source]).arg(folder.path()).status().expect("cp").success());
+    for source in ["server", "night-cases/common", &format!("night-cases/{name}")] {
+        copy_into(folder.path(), source);
     }
     folder
 }
@@ -33,7 +47,7 @@ fn check(name: &str, changes: &[(&str, &str, &str)]) {
     if lines[0].contains(".toml") && !has_python() {
         return;
     }
-    let ended = end(rafture(lines[0]).current_dir(&folder));
+    let ended = end(rafture("").args(arguments(lines[0])).current_dir(&folder));
     let output = ended.out + &ended.err;
     assert!(
         lines[1].split(' ').any(|code| code.parse() == Ok(ended.code)),
@@ -68,6 +82,36 @@ cases! {
     trace_time_as_date;
     terminal_reverses_text;
     thread_panics_process_lives;
+    accept_misspelled_fault,
+        [("case.txt", "--with powerloss", "--with power_loss")],
+        [("case.txt", "history/lost-write --with powerloss", "histroy/lost-write"), ("case.txt", "power-loss|", "")];
+    grpc_error_code_in_reply;
+    grpc_gzip_reply_counts_as_failure,
+        [("server.py", "\"gzip\"", "\"deflate\"")];
+    #[ignore = "second tier: waits for a cluster"]
+    kit_async_write_is_never_sent;
+    #[ignore = "second tier: waits for a cluster"]
+    slow_key_returns_in_time,
+        [("switches", "dead-key", "refused-writes")],
+        [("switches", "dead-key", "hanging-key")];
+    #[ignore = "second tier: waits for a cluster"]
+    one_key_never_returns;
+    #[ignore = "second tier: waits for a cluster"]
+    writes_never_return;
+    #[ignore = "second tier: a comparison"]
+    bisect_times_skips_broken_commit;
+    #[ignore = "second tier: a comparison"]
+    compare_calls_worse_build_fixed;
+    #[ignore = "second tier: a comparison"]
+    compare_ignores_accepted_crash;
+    #[ignore = "second tier: a comparison"]
+    compare_ignores_refused_writes;
+    #[ignore = "second tier: a night"]
+    accepted_crash_empties_night;
+    #[ignore = "second tier: a night"]
+    accepted_stale_read_hides_lost_write;
+    #[ignore = "second tier: a night"]
+    only_stale_reads_stay_green;
     server_daemonizes,
         [("server.py", "os.setsid()", ""), FOLLOWED],
         [("server.py", "if os.fork():", "if os.fork() or os.fork():"), FOLLOWED];

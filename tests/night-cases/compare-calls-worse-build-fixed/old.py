@@ -1,0 +1,5 @@
+"""Writes are dropped."""
+
+from server import main
+
+main("lost-write=2")

@@ -1,0 +1,5 @@
+"""The thread for metrics still dies."""
+
+from server import main
+
+main("metrics")

@@ -1,0 +1,5 @@
+"""The thread for metrics dies, and writes are dropped."""
+
+from server import main
+
+main("metrics lost-write=1")

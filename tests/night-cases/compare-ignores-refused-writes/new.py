@@ -1,0 +1,5 @@
+"""Most writes are refused."""
+
+from server import main
+
+main("unwilling")

@@ -1,0 +1,426 @@
+"""The server of the tests: a correct store, whose misbehaviours are switches.
+
+    server.py ADDRESS MEMBERS [--SWITCH[=NUMBER]]...
+
+The file `switches` beside it can name more of them. Each switch is one layer around the
+store of `store.py`, so they combine. `tests/suite/misbehaviour/switches.rs` has their
+signatures. A layer counts instead of drawing, so even a short run shows a rare bug.
+"""
+
+import collections
+import contextlib
+import itertools
+import json
+import os
+import signal
+import socket
+import sys
+import threading
+import time
+import traceback
+import zlib
+from pathlib import Path
+
+from store import Store, listen
+
+# Nothing goes wrong before this request, so that the start of the cluster succeeds.
+DUE = 30
+# What a runtime logs when one of its threads dies. The process lives on.
+LINES = {
+    "rust": "thread 'raft' panicked at src/node.rs:7:1:\nunexpected message",
+    "metrics": "thread 'metrics' panicked at src/metrics.rs:5:1:\nno such counter",
+    "java": 'Exception in thread "a" java.lang.IllegalStateException: no term\n\tat kv.Node.run(Node.java:3)',
+    "go": "http: panic serving 127.0.0.1:1: lease is nil\ngoroutine 7 [running]:\nmain.renew()\n\t/src/lease.go:9 +0x4",
+    "race": "WARNING: DATA RACE\nRead at 0x1 by goroutine 7:\n  main.tick()\n      /src/node.go:8 +0x4",
+    "sanitizer": "WARNING: ThreadSanitizer: lock-order-inversion (pid=7)\n    #0 vote /src/node.cc:5 (kv)",
+    "assertion": "kv: log.c:12: append: Assertion `index > last' failed.",
+    "fatal": "WARN snapshot checksum mismatch",
+}
+# These end a process. Each takes another node, from the last one on.
+ENDS = ["exit", "signal"]
+# The other switches that are no layer.
+HABITS = ["python", "start", "start-panic", "cache", "cache-on", "cache-off"]
+HABITS += ["harmless", "tells", "sharded", "tmpfile", "unfinished-line", "outage-lasts"]
+# The layers around the data, and those around all requests. The last one is outermost.
+DATA_LAYERS, NODE_LAYERS = {}, {}
+REFUSED = 503, ""
+
+switches = {}
+
+
+def layer(table, default=None):
+    """Registers a function from a node, a route and the switch's number to a route."""
+
+    def register(function):
+        table[function.__name__.replace("_", "-")] = function, default
+        return function
+
+    return register
+
+
+def every(period):
+    """Returns a function that is true at each `period`-th call with the same argument."""
+    # From the middle on, so that a night of short runs gets its share too.
+    counts = collections.defaultdict(lambda: itertools.count(period // 2 + 1))
+    return lambda kind=None: next(counts[kind]) % period == 0
+
+
+def began():
+    """Tells the test that clients or logs have the evidence of a bug."""
+    if "tells" in switches:
+        Path(__file__).with_name("began").touch()
+
+
+def drops(node, inner, period, hits):
+    is_turn = every(period)
+
+    def route(method, key, body):
+        is_new = key not in node.store.values
+        is_write = method == "PUT" and " " not in body
+        if is_write and node.is_due() and hits(is_new) and is_turn(is_new):
+            return 200, ""
+        return inner(method, key, body)
+
+    return route
+
+
+@layer(DATA_LAYERS, 3)
+def lost_write(node, inner, period):
+    return drops(node, inner, period, lambda is_new: True)
+
+
+@layer(DATA_LAYERS, 50)
+def rare_lost_write(node, inner, period):
+    return lost_write(node, inner, period)
+
+
+@layer(DATA_LAYERS, 3)
+def lost_overwrite(node, inner, period):
+    """The first write of each key is safe."""
+    return drops(node, inner, period, lambda is_new: not is_new)
+
+
+def lags(node, inner, seconds, period):
+    is_turn, earlier = every(period), {}
+
+    def route(method, key, body):
+        with node.store.lock:
+            answer, until = earlier.get(key, (None, 0))
+            is_late = time.monotonic() < until
+            if method == "GET" and is_late and is_turn():
+                return answer
+            if method == "PUT" and not is_late and node.is_due():
+                before = node.store.route("GET", key, "")
+                earlier[key] = before, time.monotonic() + seconds
+            return inner(method, key, body)
+
+    return route
+
+
+@layer(DATA_LAYERS, 0.3)
+def stale(node, inner, seconds):
+    """Reads see a write only after this time."""
+    return lags(node, inner, seconds, 1)
+
+
+@layer(DATA_LAYERS, 25)
+def rare_stale(node, inner, period):
+    return lags(node, inner, 0.3, period)
+
+
+@layer(DATA_LAYERS, 0.5)
+def stale_after_restart(node, inner, seconds):
+    """A restarted node first answers reads from the first half of its journal."""
+    rows = node.store.rows
+    old = dict(rows[: len(rows) // 2])
+
+    def route(method, key, body):
+        if method == "GET" and rows and node.age() < seconds:
+            return (200, old[key]) if key in old else (404, "")
+        return inner(method, key, body)
+
+    return route
+
+
+@layer(DATA_LAYERS, 5)
+def foreign(node, inner, period):
+    """A read returns the value of another key."""
+    is_turn = every(period)
+
+    def route(method, key, body):
+        with node.store.lock:
+            others = (value for one, value in node.store.values.items() if one != key)
+            value = next(others, None)
+        if method == "GET" and value and node.is_due() and is_turn():
+            return 200, value
+        return inner(method, key, body)
+
+    return route
+
+
+@layer(DATA_LAYERS, 3)
+def denied_write(node, inner, period):
+    """A write takes effect, and its answer says that it did not."""
+    is_turn = every(period)
+
+    def route(method, key, body):
+        answer = inner(method, key, body)
+        return (409, "") if method == "PUT" and node.is_due() and is_turn() else answer
+
+    return route
+
+
+@layer(DATA_LAYERS, 3)
+def lost_update(node, inner, pairs):
+    """Two compare-and-sets replace the same value. The first one waits for the second."""
+    waiting, found = {}, []
+
+    def route(method, key, body):
+        old, second = body.split()[:-1], threading.Event()
+        with node.store.lock:
+            if key in waiting:
+                # Any other answer would teach the clients a newer value.
+                if old != waiting[key][0]:
+                    return 409, ""
+                node.store.values[key] = old[0]
+                found.append(waiting.pop(key)[1].set())
+                return inner(method, key, body)
+            answer = inner(method, key, body)
+            seeks = node.is_due() and len(found) < pairs
+            if seeks:
+                node.wrong_since = node.requests
+            if not (seeks and old and answer[0] == 200 and len(waiting) < 2):
+                return answer
+            waiting[key] = old, second
+        second.wait(0.25)
+        with node.store.lock:
+            if not second.is_set():
+                del waiting[key]
+        return answer
+
+    return route
+
+
+@layer(DATA_LAYERS, 3)
+def unwilling(node, inner, period):
+    """Only one write in `period` is taken. No violation, but a worse build."""
+    is_turn = every(period)
+
+    def route(method, key, body):
+        is_taken = method == "GET" or not node.is_due() or is_turn()
+        return inner(method, key, body) if is_taken else (409, "")
+
+    return route
+
+
+def stops(node, inner, second, hits, answer=lambda: REFUSED):
+    """From this second of the load on, the requests that `hits` chooses get no service."""
+    end = second + (switches.get("outage-lasts") or float("inf"))
+
+    def route(method, key, body):
+        if hits(method, key) and second < node.age() < end:
+            return answer()
+        return inner(method, key, body)
+
+    return route
+
+
+def never():
+    threading.Event().wait()
+
+
+@layer(DATA_LAYERS, 1)
+def dead_key(node, inner, second):
+    return stops(node, inner, second, lambda _, key: key.endswith("1"))
+
+
+@layer(DATA_LAYERS, 1)
+def hanging_key(node, inner, second):
+    return stops(node, inner, second, lambda _, key: key.endswith("2"), never)
+
+
+@layer(DATA_LAYERS, 1)
+def refused_writes(node, inner, second):
+    return stops(node, inner, second, lambda method, _: method == "PUT")
+
+
+@layer(DATA_LAYERS, 1)
+def refused_reads(node, inner, second):
+    return stops(node, inner, second, lambda method, _: method == "GET")
+
+
+@layer(DATA_LAYERS, 1)
+def hang(node, inner, second):
+    def answer():
+        # Only an outage that is longer than `--serve-within` is a violation.
+        time.sleep(5)
+        began()
+        never()
+
+    node.wrong_since = float("inf")
+    return stops(node, inner, second, lambda *_: True, answer)
+
+
+@layer(NODE_LAYERS)
+def never_back(node, inner, _):
+    """A restarted node stays locked."""
+    return (lambda *_: (503, "locked")) if node.is_restarted else inner
+
+
+@layer(NODE_LAYERS, 2)
+def status_dies(node, inner, second):
+    def route(method, path, body):
+        if path == "/status" and time.monotonic() - node.started > second:
+            return 403, "token expired"
+        return inner(method, path, body)
+
+    return route
+
+
+@layer(NODE_LAYERS)
+def locked(node, inner, _):
+    """The node is locked until the second `/unlock`."""
+    tries = []
+
+    def route(method, path, body):
+        if path != "/unlock":
+            return inner(method, path, body) if len(tries) > 1 else (503, "locked")
+        tries.append(path)
+        if len(tries) == 1:
+            return 400, '{"errors": ["too early"]}'
+        return 200, '{"locked": false}'
+
+    return route
+
+
+@layer(NODE_LAYERS, 3)
+def slow_init(node, inner, seconds):
+    """`/init` takes this long, and works only once."""
+    once = threading.Lock()
+
+    def route(method, path, body):
+        if path != "/init":
+            return inner(method, path, body)
+        if not once.acquire(blocking=False):
+            return 400, "initialised already"
+        time.sleep(seconds)
+        return 200, "token"
+
+    return route
+
+
+def throw(error):
+    raise error
+
+
+def in_thread(error):
+    thread = threading.Thread(target=throw, args=[error])
+    thread.start()
+    thread.join()
+
+
+def end(how):
+    began()
+    if how == "exit":
+        print("nothing left to do", file=sys.stderr)
+        os._exit(0)
+    os.kill(os.getpid(), signal.SIGFPE)
+
+
+class Node:
+    """Decides which member serves a request, and when the bugs begin."""
+
+    def __init__(self, address, members):
+        self.address, self.members = address, members
+        self.is_restarted, self.store = os.path.exists("journal"), Store()
+        self.started, self.first_request = time.monotonic(), None
+        self.requests, self.wrong_since = 0, DUE
+        self.data = self.wrapped(self.store.route, DATA_LAYERS)
+
+    def wrapped(self, route, layers):
+        for name, (function, default) in layers.items():
+            if name in switches:
+                route = function(self, route, switches[name] or default)
+        return route
+
+    def is_due(self):
+        return self.requests >= DUE
+
+    def age(self):
+        return time.monotonic() - self.first_request
+
+    def owner(self, key):
+        """With `sharded`, each key is on only one member."""
+        place = zlib.crc32(key.encode()) if "sharded" in switches else 0
+        return self.members[place % len(self.members)]
+
+    def route(self, method, path, body):
+        if path == "/ready":
+            return 200, ""
+        if path == "/status":
+            role = "leader" if self.address == self.members[0] else "follower"
+            return 200, json.dumps({"role": role, "term": 1, "commit": 7})
+        if path in [f"/{how}" for how in ENDS]:
+            end(path[1:])
+        if self.owner(path) != self.address:
+            return 307, self.owner(path)
+        with self.store.lock:
+            self.first_request = self.first_request or time.monotonic()
+            self.requests += 1
+            if self.requests == DUE:
+                self.crash()
+            if self.requests == self.wrong_since + 170:
+                # By now, clients have recorded many wrong answers.
+                began()
+        return self.data(method, path, body)
+
+    def crash(self):
+        # These two are no bugs, if the description says so of the first one.
+        if "harmless" in switches:
+            in_thread(BrokenPipeError())
+        try:
+            throw(ConnectionResetError())
+        except OSError:
+            traceback.print_exc()
+        # Other lines keep the reports apart, and away from the end of a process.
+        for report in ["", *(LINES[name] for name in LINES if name in switches)]:
+            print(report + "\nINFO serving" * 30, file=sys.stderr)
+        if "python" in switches:
+            in_thread(KeyError("no snapshot"))
+        if "unfinished-line" in switches:
+            os.write(2, b"assertion failed: index 7 < 9")
+        if switches.keys() & {"python", *LINES}:
+            began()
+        # In a cluster, only members without data end. So these switches hide no other one.
+        ends = [how for how in ENDS if how in switches]
+        for how, member in zip(ends, reversed(self.members)):
+            if member == self.address:
+                end(how)
+            host, port = member.split(":")
+            with (
+                contextlib.suppress(OSError),
+                socket.create_connection((host, int(port)), timeout=1) as connection,
+            ):
+                connection.sendall(f"GET /{how} HTTP/1.1\r\n\r\n".encode())
+
+
+def main(more=""):
+    """A build with `more` switches is a program that calls this function."""
+    file = Path(__file__).with_name("switches")
+    words = [word[2:] for word in sys.argv[3:] if word.startswith("--")]
+    words += more.split() + (file.read_text().split() if file.exists() else [])
+    for name, _, number in (word.partition("=") for word in words):
+        if name not in [*LINES, *ENDS, *HABITS, *DATA_LAYERS, *NODE_LAYERS]:
+            sys.exit(f"unknown switch `{name}`")
+        switches[name] = float(number) if number else None
+    if "start" in switches or switches.keys() >= {"cache", "cache-on"}:
+        sys.exit("cannot open the cache")
+    assert "start-panic" not in switches, "no first entry"
+    if "tmpfile" in switches:
+        os.open(".", os.O_TMPFILE | os.O_RDWR)
+    node = Node(sys.argv[1], sys.argv[2].split(","))
+    listen(node.address, node.wrapped(node.route, NODE_LAYERS))
+
+
+if __name__ == "__main__":
+    main()

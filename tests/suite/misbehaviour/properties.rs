@@ -1,0 +1,189 @@
+//! What holds for any set of switches. The place of a switch in the list is the seed that draws the others.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::assert_red;
+use super::switches::{SWITCHES, Server, Switch, keys, named, words};
+use crate::command::{Ended, at_once, end, skip};
+use crate::own_system::has_python;
+
+/// A night ends at its first new failure, so only a bug that is missed needs the whole budget.
+const NIGHT: &str = "campaign night.toml --night a --time-budget 40s --stop-after 1";
+const SHORT: &str = "time-limit = '3s'";
+
+/// Each of these switches, with others that are accepted.
+fn drawn(switches: &[Switch]) -> Vec<(Switch, Vec<Switch>)> {
+    let seed = |switch: &Switch| SWITCHES.iter().position(|one| one == switch).expect("a switch") as u64;
+    switches.iter().map(|switch| (*switch, switch.draw_others(seed(switch)))).collect()
+}
+
+fn is_found_beside_accepted_ones(switches: &[Switch]) {
+    if !has_python() {
+        return;
+    }
+    at_once(&drawn(switches), |(switch, accepted)| {
+        let server = Server::new(&[*switch], accepted, SHORT);
+        // Otherwise they would end the night, and make it red without this switch.
+        let consequences = accepted.iter().flat_map(Switch::consequences).copied();
+        server.accept(consequences.filter(|one| !switch.explains(one)));
+        let ended = end(&mut server.command(NIGHT));
+        let context = format!("{}: {}{}", words(&[*switch], accepted), ended.err, ended.out);
+        assert_red(&server, Some(ended.code), switch, &context);
+        assert!(ended.code != 1 || server.new_failures().iter().any(|one| switch.explains(one)), "{context}");
+    });
+}
+
+#[test]
+fn twenty_signatures_have_a_switch() {
+    assert!(BTreeSet::from_iter(SWITCHES.map(|switch| switch.signature)).len() >= 20);
+}
+
+#[test]
+fn accepted_bugs_hide_no_lost_write_outage_or_dead_thread() {
+    is_found_beside_accepted_ones(&named("lost-write refused-writes java"));
+}
+
+#[test]
+#[ignore = "second tier: 25 nights"]
+fn accepted_bugs_hide_no_other_one() {
+    is_found_beside_accepted_ones(&SWITCHES);
+}
+
+#[test]
+#[ignore = "second tier: 25 nights"]
+fn each_bug_alone_has_its_signature() {
+    if !has_python() {
+        return;
+    }
+    at_once(&SWITCHES, |switch| {
+        let server = Server::new(&[*switch], &[], SHORT);
+        let ended = end(&mut server.command(NIGHT));
+        let context = format!("{}: {}{}", switch.name, ended.err, ended.out);
+        assert_red(&server, Some(ended.code), switch, &context);
+        let failures = server.new_failures();
+        assert!(ended.code != 1 || failures.iter().any(|one| one == switch.signature), "{context}");
+        // To accept a stale read must not accept a lost write, nor the other way round.
+        let is_other_miss = |one: &String| {
+            one != switch.signature && named("stale lost-write").iter().any(|miss| miss.signature == one)
+        };
+        assert!(!failures.iter().any(is_other_miss), "{context}");
+    });
+}
+
+fn is_green(accepted: &[Switch]) {
+    let server = Server::new(&[], accepted, SHORT);
+    let ended = end(&mut server.command("campaign night.toml --night a --time-budget 10s"));
+    assert_eq!(ended.code, 0, "{}: {}{}", words(&[], accepted), ended.err, ended.out);
+}
+
+#[test]
+fn a_night_with_all_switches_off_is_valid() {
+    if has_python() {
+        is_green(&[]);
+    }
+}
+
+#[test]
+#[ignore = "second tier: several nights"]
+fn a_night_with_only_accepted_bugs_is_valid() {
+    if has_python() {
+        at_once(&["stale rust", "rare-stale java fatal", "stale-after-restart"], |names| {
+            is_green(&named(names))
+        });
+    }
+}
+
+/// Compares two builds that both have the `accepted` bugs. If the old one has a bug, its failed run is repeated. Returns the JSON.
+fn compare(old: &[Switch], new: &str, accepted: &[Switch], all: &[Switch]) -> (Ended, Value) {
+    let server = Server::new(&[], accepted, "");
+    server.write("old.py", &format!("import server\nserver.main('{}')", words(old, &[])));
+    server.write("new.py", &format!("import server\nserver.main('{new}')"));
+    let flags = String::from_iter(keys(all).map(|(key, value)| format!("--{key} {value} ")));
+    let interval = if flags.contains("kill") { "--interval 1s" } else { "" };
+    let flags = format!(
+        "--system store.toml {flags} {interval} --time-limit 2s --recovery-time 300ms --rate 100 --seed 1"
+    );
+    let sides = match old {
+        [] => format!("{flags} --old ./old.py"),
+        [bug, ..] => {
+            let run = end(&mut server.command(&format!("run {flags} --program ./old.py --keep-going")));
+            assert_eq!(run.code, 1, "{}: {}{}", bug.name, run.err, run.out);
+            format!("runs/latest --signature {}", bug.signature)
+        }
+    };
+    let ended = end(
+        &mut server.command(&format!("compare {sides} --new ./new.py --jobs 2 --time-budget 40s --json"))
+    );
+    let answer = serde_json::from_str(&ended.out).unwrap_or_else(|error| panic!("{error}: {}", ended.err));
+    (ended, answer)
+}
+
+/// Every other comparison repeats a failure that the new build has fixed. The rest compare times.
+fn is_never_passed(switches: &[Switch]) {
+    if !has_python() {
+        return;
+    }
+    at_once(&Vec::from_iter(drawn(switches).into_iter().enumerate()), |(number, (further, others))| {
+        // Each run with an outage waits for its end in vain, so only the further bug may be one.
+        let mut others = Vec::from_iter(others.iter().copied().filter(|one| !one.is_outage()));
+        let crash = others.iter().position(|one| one.signature.starts_with("crash/"));
+        let all = [&others[..], &[*further]].concat();
+        let fixed = crash.filter(|_| number % 2 == 0).map(|place| others.remove(place));
+        let (ended, answer) = compare(fixed.as_slice(), further.name, &others, &all);
+        let context = format!("{}, fixed {fixed:?}: {}{answer:#}", words(&[*further], &others), ended.err);
+        assert!(
+            ended.code != 0 && (answer["answer"] == "worse" || answer["answer"] == "unknown"),
+            "{context}"
+        );
+        // An answer that is `unknown` for no reason would pass too.
+        let is_named = |one: &Value| {
+            one["side"] == "new" && one["signature"].as_str().is_some_and(|name| further.explains(name))
+        };
+        let is_seen = answer["violations"].as_array().expect("a list").iter().any(is_named);
+        assert!(is_seen || answer["answer"] == "worse", "{context}");
+    });
+}
+
+#[test]
+#[ignore = "second tier: 6 comparisons"]
+fn a_build_with_a_further_bug_never_passes() {
+    is_never_passed(&named("rare-lost-write stale refused-writes dead-key rare-stale go"));
+}
+
+#[test]
+#[ignore = "second tier: a comparison"]
+fn a_build_without_a_further_bug_is_fixed() {
+    if has_python() {
+        let (ended, answer) = compare(&named("lost-write"), "", &named("rust java"), &[]);
+        assert!(ended.code == 0 && answer["answer"] == "fixed", "{}{answer:#}", ended.err);
+    }
+}
+
+/// The keys of n2 get no service for longer than `--serve-within`, but only while the fault lasts.
+#[test]
+#[ignore = "second tier: needs Python"]
+fn a_store_that_keeps_each_key_on_one_node_is_valid_and_has_recovery_times() {
+    if !has_python() {
+        return;
+    }
+    at_once(&["kill@n2", "pause@n2", "kill@n1"], |fault| {
+        let server = Server::new(&[], &[], "");
+        server.write("switches", "sharded");
+        server.write(
+            "faults.toml",
+            &format!("[[fault]]\nfault = '{fault}'\nat = '1s'\nfor = '3s'\n[end]\nat = '5s'"),
+        );
+        let ended = end(&mut server.command(
+            "run --system store.toml --nodes 3 --schedule faults.toml --serve-within 2s --recovery-time 500ms --seed 1 --json",
+        ));
+        if ended.code == 4 && ended.err.contains("cannot run here") {
+            return skip(ended.err.trim_end());
+        }
+        let results: Value = serde_json::from_str(&ended.out).expect(&ended.err);
+        assert_eq!(results["verdict"], "valid", "{fault}: {}", results["reasons"]);
+        let times = &results["checkers"]["recovery"]["times"];
+        assert!(times["max_ms"].as_f64() > Some(2000.0), "{fault}: {times}");
+    });
+}
