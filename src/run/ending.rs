@@ -23,7 +23,7 @@ use super::progress::Progress;
 use super::quiet::Quiet;
 use super::roll_call::{Absent, RollCall, return_time};
 use super::verdict::{NO_RECOVERY, excusing_fault};
-use super::{Plan, observation, recovery};
+use super::{Plan, RunArguments, observation, recovery};
 
 /// The last reads are given up if none gets done for this long, or for `--serve-within` if that is longer.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,14 +57,12 @@ pub(super) struct LastSteps<'a> {
     pub(super) clock: RunClock,
 }
 
-/// The client that writes keys once. `None` if the run may not have such writes, or if their loss may be no violation.
-pub(super) fn write_once<'a>(
-    Plan { arguments, .. }: &Plan,
-    system: &'a dyn System,
-    layout: &'a Arc<Layout>,
+/// Whether a run writes keys once. It does not if it may have no such writes, or if their loss may be no violation.
+pub(super) fn writes_once(
+    arguments: &RunArguments,
+    system: &dyn System,
     workloads: &[Box<dyn Workload>],
-    recorder: &'a Recorder,
-) -> Option<WriteOnce<'a>> {
+) -> bool {
     let models = || workloads.iter().map(|workload| workload.model());
     // The workloads of etcd's API must know each revision, and they turn on authentication.
     let is_strict =
@@ -73,8 +71,7 @@ pub(super) fn write_once<'a>(
     let has_registers = !is_description(&arguments.system)
         || models().any(|model| matches!(model, ModelKind::Register | ModelKind::CasRegister));
     let is_allowed = recovery::allows_other_writes(arguments) && arguments.oracles().model.is_none();
-    (is_allowed && has_registers && models().all(is_strict))
-        .then(|| WriteOnce::new(system, layout, recorder))?
+    is_allowed && has_registers && models().all(is_strict) && WriteOnce::is_possible(system)
 }
 
 impl LastSteps<'_> {

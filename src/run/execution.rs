@@ -23,7 +23,7 @@ use rafture_reports::LostFiles;
 use rafture_reports::measure::RunHistory;
 use rafture_reports::recovery_time::AFTERMATH_NS;
 use rafture_workloads::history_writer::{HistoryWriter, OnlineChecks};
-use rafture_workloads::load::{self, Gaps, Load, Probes};
+use rafture_workloads::load::{self, Gaps, Load, Probes, WriteOnce};
 use rafture_workloads::observer::{Observer, SAMPLES};
 use rafture_workloads::recorder::Recorder;
 use rafture_workloads::service::Streak;
@@ -236,7 +236,8 @@ async fn execute_load(
     let probes = OptionFuture::from(
         probes.map(|probes| probes.run(layout, &recorder, &may_be_by_fault, ended.clone())),
     );
-    let mut write_once = ending::write_once(plan, system, layout, workloads, &recorder);
+    let mut write_once = ending::writes_once(&plan.arguments, system, workloads)
+        .then(|| WriteOnce::new(system, layout, &recorder));
     let clients = load::drive_clients(&load, system, layout, workloads, &recorder, ended.clone());
     let (healed_ns, stopped_ns, stopped_at) = (Cell::new(None), Cell::new(None), Cell::new(None));
     let (shortage, client_failure, calm_ns) = (RefCell::new(None), RefCell::new(None), Cell::new(0));

@@ -8,7 +8,7 @@ use super::Plan;
 use crate::command_line::as_started;
 use crate::duration::Span;
 use crate::error::Error;
-use crate::run::{RunArguments, maelstrom, observation, verdict};
+use crate::run::{RunArguments, ending, maelstrom, observation, verdict};
 
 impl Plan {
     /// The plan for a reader. With `--json`, it is the content of `plan.json` and the key `checkers`.
@@ -47,6 +47,7 @@ impl Plan {
         }
         checkers.extend(["crashes", "liveness", "recovery", "nodes"].map(String::from));
         let optional = [
+            (verdict::DURABILITY, ending::writes_once(arguments, system, &arguments.workloads()?)),
             (verdict::INVARIANTS, arguments.reads_traces(system)),
             ("self-checks", self.has_self_checks()),
             ("observer", observation::is_observed(arguments, system)),

@@ -10,8 +10,6 @@ use serde_json::json;
 use super::check::Check;
 use super::{Evidence, keys};
 
-pub(super) const NAME: &str = "durability";
-
 /// `None` if the run has no such keys, or has not read them.
 pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let Durability { kept, late, lost, missing, open } = evidence.durability?;

@@ -12,7 +12,7 @@ use rafture_reports::measure::operation_counts;
 use rafture_reports::results::findings::{Finding, Hindrance, Obstacle, RECOVERY};
 use rafture_workloads::operation::{UNKNOWN_ERROR, WRONG_ANSWER};
 
-use super::{Check, Checks, Evidence, LIVENESS, OPERATIONS, durability, load};
+use super::{Check, Checks, DURABILITY, Evidence, LIVENESS, OPERATIONS, load};
 use crate::run::history::check_name;
 
 /// A reason has at most this many characters of a value.
@@ -28,8 +28,7 @@ pub(super) fn judge(evidence: &Evidence<'_>, checkers: &mut Checks) {
     // The protocol of the built-in node is ours, so its violations stand.
     if misfit.kind == Hindrance::Harness && !evidence.is_built_in {
         let rests_on_answers = |name: &str| {
-            name.starts_with(&check_name(None))
-                || [LIVENESS, RECOVERY, "nodes", durability::NAME].contains(&name)
+            name.starts_with(&check_name(None)) || [LIVENESS, RECOVERY, "nodes", DURABILITY].contains(&name)
         };
         for (_, result) in checkers.iter_mut().filter(|(name, _)| rests_on_answers(name)) {
             *result = Check::unjudged(

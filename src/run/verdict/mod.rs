@@ -151,6 +151,7 @@ pub(super) const CLOCK: &str = "clock";
 
 const OPERATIONS: &str = "operations";
 pub(super) const FAULTS: &str = "faults";
+pub(super) const DURABILITY: &str = "durability";
 const LIVENESS: &str = "liveness";
 /// The name of the checker of traces.
 pub(super) const INVARIANTS: &str = "raft-invariants";
@@ -193,7 +194,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checks {
         ("crashes", Some(evidence.downtime.judge(evidence))),
         (LIVENESS, Some(liveness(evidence))),
         (RECOVERY, Some(recovery(evidence))),
-        (durability::NAME, durability::judge(evidence)),
+        (DURABILITY, durability::judge(evidence)),
         (INVARIANTS, invariants),
         ("nodes", nodes::judge(evidence)),
         ("machine", machine::figures(evidence)),
@@ -264,7 +265,7 @@ pub(super) fn reasons(checkers: &Checkers) -> Vec<String> {
         matches!(Finding::of(name, checker, &[]), Finding::Unjudged(why) if why.kind == Hindrance::Violation)
     });
     // A counterexample says more than a single key.
-    causes.sort_by_key(|(name, _)| *name == durability::NAME);
+    causes.sort_by_key(|(name, _)| *name == DURABILITY);
     let of_checker = |(_, checker): (_, &CheckerResult)| {
         let failure = checker.failure().map(|failure| format!("{}: {}", failure.anomaly, failure.sentence));
         // The first one is that failure.

@@ -34,6 +34,8 @@ const KEYS_ENOUGH: usize = 500;
 const ADDING_TIME: Duration = Duration::from_secs(2);
 /// The keys look like those of the workloads, which a server may parse. Their numbers are far beyond those.
 const FIRST_KEY: u64 = 1000;
+/// The first value of a key that gets two. All values are below those of the workloads, so none can be taken for one of theirs.
+const REPLACED: u64 = 999;
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before the keys that are missing are read again.
 const PAUSE: Duration = Duration::from_millis(40);
@@ -86,14 +88,17 @@ pub struct Durability {
 }
 
 impl<'a> WriteOnce<'a> {
-    /// `None` if the system has no registers.
-    pub fn new(system: &'a dyn System, layout: &'a Arc<Layout>, recorder: &'a Recorder) -> Option<Self> {
+    /// Whether the system has registers.
+    pub fn is_possible(system: &dyn System) -> bool {
         let key = format!("k{FIRST_KEY}");
-        (system.supports(&Operation::write(&key, 1)) && system.supports(&Operation::read(&key))).then(|| {
-            let mut client = system.client(Arc::clone(layout), Route::Leader(0));
-            client.allow_backoff();
-            WriteOnce { system, layout, recorder, client, count: 0, written: Vec::new() }
-        })
+        system.supports(&Operation::write(&key, 1)) && system.supports(&Operation::read(&key))
+    }
+
+    /// A client that has written nothing yet.
+    pub fn new(system: &'a dyn System, layout: &'a Arc<Layout>, recorder: &'a Recorder) -> WriteOnce<'a> {
+        let mut client = system.client(Arc::clone(layout), Route::Leader(0));
+        client.allow_backoff();
+        WriteOnce { system, layout, recorder, client, count: 0, written: Vec::new() }
     }
 
     /// Writes keys beside a load of about this `length`, until `stop` is true.
@@ -137,7 +142,8 @@ impl<'a> WriteOnce<'a> {
         let number = self.count;
         self.count += 1;
         let (key, mut last) = (format!("k{}", FIRST_KEY + number), None);
-        for value in (1..=1 + number % 2).map(|write| (FIRST_KEY + number) * 1000 + write) {
+        let replaced = (number % 2 == 1).then_some(REPLACED);
+        for value in replaced.into_iter().chain([1 + number % (REPLACED - 1)]) {
             match self.client.invoke(&Operation::write(&key, value), Instant::now() + TIMEOUT).await {
                 (Completion::Ok(_), node) => last = Some((value, self.layout.nodes[node].name.clone())),
                 _ => return,
