@@ -140,7 +140,8 @@ pub struct Fault {
 }
 
 /// Every built-in kind of fault.
-fn kinds() -> impl Iterator<Item = FaultKind> + Clone {
+#[doc(hidden)]
+pub fn kinds() -> impl Iterator<Item = FaultKind> + Clone {
     FAMILIES.into_iter().flatten().map(|info| FaultKind(info.name))
 }
 

@@ -61,6 +61,8 @@ pub struct Setup {
     /// Whether it still runs, or was interrupted.
     pub is_unfinished: bool,
     pub accepted: Vec<Accepted>,
+    /// The file with these lines, if the user has named one.
+    pub known_file: Option<String>,
     /// What it has measured and left out, one sentence each.
     pub notes: Vec<String>,
     /// All that it can draw, with counts of zero.
@@ -189,13 +191,17 @@ impl StoredNight {
         }
     }
 
-    /// Gives each failure its command `rafture compare`. `word` returns a run's folder in the store as a word for a shell.
-    pub fn add_comparisons(&mut self, word: &dyn Fn(&str) -> String) {
+    /// Gives each failure its command `rafture compare`. `word` returns a run's folder in the store as a word for a shell, and `flags` follow it.
+    pub fn add_comparisons(&mut self, word: &dyn Fn(&str) -> String, flags: &str) {
         for failure in &mut self.failures {
             let example = self.night.entries.iter().find(|entry| failure.cells.first() == Some(&entry.cell));
             let run = example.and_then(|entry| entry.run.as_deref());
             failure.compare = run.map(|run| {
-                format!("rafture compare {} --signature {} --new PROGRAM", word(run), failure.signature)
+                format!(
+                    "rafture compare {}{flags} --signature {} --new PROGRAM",
+                    word(run),
+                    failure.signature
+                )
             });
         }
     }

@@ -172,6 +172,7 @@ pub fn campaign(
     clean::clean(store.path()).map_err(Error::CleanUp)?;
     let mut folder = NightFolder::open(store.path(), &campaign, shard, arguments.night.as_deref())?;
     (folder.record.setup.is_exploring, folder.record.setup.accepted) = (campaign.is_exploring, accepted);
+    folder.record.setup.known_file = arguments.known.as_ref().map(|file| file.display().to_string());
     let budget = arguments.time_budget.map(|budget| budget.0).or(campaign.time_budget);
     let runner = Runner {
         interrupt: Some(stop()?),

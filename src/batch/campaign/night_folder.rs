@@ -331,7 +331,8 @@ pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
     let setup = Setup { is_unfinished: !record.ended && night.stopped.is_some(), ..record.setup };
     let mut stored = StoredNight::new(night, &entries, before.as_ref(), setup);
     let store = path.ancestors().nth(3).unwrap_or(path);
-    stored.add_comparisons(&|run| quoted(&store.join(run).to_string_lossy()));
+    let known = stored.setup.known_file.as_ref().map(|file| format!(" --known {}", quoted(file)));
+    stored.add_comparisons(&|run| quoted(&store.join(run).to_string_lossy()), &known.unwrap_or_default());
     write(&path.join("summary.md"), &stored.markdown())?;
     write(&path.join("junit.xml"), &stored.junit())?;
     // The store is three folders above the folder of a night.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use rafture_nemesis::fault::{FaultError, FaultKind};
+use rafture_nemesis::fault::{self, FaultKind};
 use rafture_nemesis::toml_file;
 use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::names;
@@ -41,12 +41,11 @@ fn of_feature(feature: &str, own_faults: &dyn Fn() -> BTreeSet<String>) -> Optio
         Some((name, _)) if !name.contains([':', '@']) => return None,
         _ => {
             let kind = features::kind(feature);
-            let right = match kind.parse::<FaultKind>() {
-                Err(FaultError::Unknown { known, .. }) => {
-                    nearest(kind, known.split(", ").map(str::to_owned).chain(own_faults()).collect())
-                }
-                _ => None,
-            };
+            let built_in = fault::kinds().map(|kind| kind.to_string());
+            let right = kind
+                .parse::<FaultKind>()
+                .err()
+                .and_then(|_| nearest(kind, built_in.chain(own_faults()).collect()));
             match right {
                 Some(right) => {
                     format!("the nearest fault is `{right}`; no description in this folder defines `{kind}`")
