@@ -180,7 +180,7 @@ fn faults_reach_a_server_in_the_background_and_its_end_is_a_crash() {
         "if os.fork():\n    sys.exit(0)",
         "first = os.getpid()\nif os.fork(): os._exit(0)\nwhile os.getppid() == first: pass",
     );
-    let crash = ("store.py", "os.fsync(log.fileno())", "os._exit(3)");
+    let crash = ("store.py", "os.fsync(self.log.fileno())", "os._exit(3)");
     check(
         "server_daemonizes",
         &[
@@ -204,7 +204,7 @@ fn a_core_dump_is_kept_if_the_machine_writes_it_into_the_working_directory() {
         let store = folder.path().join("store.py");
         fs::write(
             &store,
-            fs::read_to_string(&store).expect("a file").replace("os.fsync(log.fileno())", "os.abort()"),
+            fs::read_to_string(&store).expect("a file").replace("os.fsync(self.log.fileno())", "os.abort()"),
         )
         .expect("a file");
         let ended = end(rafture(&format!(

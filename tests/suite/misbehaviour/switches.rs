@@ -97,7 +97,7 @@ impl Switch {
     /// The further signatures that this bug can have beside others.
     pub(super) fn consequences(&self) -> &'static [&'static str] {
         match self.signature.split_once('/') {
-            Some(("history", _)) => &[DOUBTFUL, "history/non-linearizable"],
+            Some(("history", _)) => &[DOUBTFUL, "history/non-linearizable", "history/lost-update"],
             Some(("liveness", _)) => {
                 &["liveness/outage", "liveness/no-recovery", "liveness/node-does-not-come-back"]
             }
