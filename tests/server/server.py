@@ -4,14 +4,14 @@
 
 The file `switches` beside it can name more of them. Each switch is one layer around the
 store of `store.py`, so they combine. `tests/suite/misbehaviour/switches.rs` has their
-signatures. A layer counts instead of drawing, so even a short run shows a rare bug.
+signatures. The gaps of a rare bug are bounded, so even a short run shows it.
 """
 
 import collections
 import contextlib
-import itertools
 import json
 import os
+import random
 import signal
 import socket
 import sys
@@ -59,10 +59,20 @@ def layer(table, default=None):
 
 
 def every(period):
-    """Returns a function that is true at each `period`-th call with the same argument."""
-    # From the middle on, so that a night of short runs gets its share too.
-    counts = collections.defaultdict(lambda: itertools.count(period // 2 + 1))
-    return lambda kind=None: next(counts[kind]) % period == 0
+    """Returns a function that is true at about each `period`-th call with the same argument."""
+    # Equal gaps could fall in step with a client, and hit only writes that it replaces.
+    half, gaps = int(period) // 2, random.Random(1)
+    # The first gap is short, so that a night of short runs gets its share too.
+    left = collections.defaultdict(lambda: int(period) - half)
+
+    def is_turn(kind=None):
+        left[kind] -= 1
+        if left[kind] > 0:
+            return False
+        left[kind] = int(period) + gaps.randint(-half, half)
+        return True
+
+    return is_turn
 
 
 def began():
