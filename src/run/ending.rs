@@ -89,13 +89,15 @@ impl LastSteps<'_> {
             return;
         }
         progress.phase.set("asking for service on each key");
-        ending.service = Some(self.prove_service(&mut clients, healed_ns).await);
+        let proof = ending.service.insert(self.prove_service(&mut clients, healed_ns).await);
         let keys = clients.into_keys();
         progress.phase.set("waiting for all nodes");
-        let absent = self.call_roll(healed_ns, down).await;
-        let is_present = |node: &usize| absent.iter().all(|one| one.node != layout.nodes[*node].name);
+        if !self.roll_call.is_blind(proof) {
+            ending.absent = Some(self.call_roll(healed_ns, down).await);
+        }
+        let is_present =
+            |node: &usize| ending.absent.iter().flatten().all(|one| one.node != layout.nodes[*node].name);
         let present = Vec::from_iter((0..layout.nodes.len()).filter(is_present));
-        ending.absent = Some(absent);
         progress.phase.set("last reads");
         load::finish(system, layout, workloads, recorder, keys.clone(), self.patience(ending)).await;
         if let Some(observer) = self.observer {

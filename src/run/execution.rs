@@ -237,7 +237,7 @@ async fn execute_load(
         probes.map(|probes| probes.run(layout, &recorder, &may_be_by_fault, ended.clone())),
     );
     let mut write_once = ending::writes_once(&plan.arguments, system, workloads)
-        .then(|| WriteOnce::new(system, layout, &recorder));
+        .then(|| WriteOnce::new(system, layout, &recorder, load.operation_timeout));
     let clients = load::drive_clients(&load, system, layout, workloads, &recorder, ended.clone());
     let (healed_ns, stopped_ns, stopped_at) = (Cell::new(None), Cell::new(None), Cell::new(None));
     let (shortage, client_failure, calm_ns) = (RefCell::new(None), RefCell::new(None), Cell::new(0));

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rafture_checker::samples::Promise;
 use rafture_nemesis::clock::RunClock;
+use rafture_workloads::load::ServiceProof;
 use rafture_workloads::operation::{Completion, Operation};
 use rafture_workloads::recorder::Recorder;
 use rafture_workloads::systems::{self, Attempt, Layout, Refusal, Route, System};
@@ -83,6 +84,12 @@ impl<'a> RollCall<'a> {
             let refusals = answers.into_iter().filter_map(|answer| answer?.err());
             self.usual.replace(Some(refusals.map(|refusal| without_numbers(&refusal)).collect()));
         }
+    }
+
+    /// Whether its answers would say nothing, because it has only a read, and no node serves that one.
+    pub(super) fn is_blind(&self, proof: &ServiceProof) -> bool {
+        let key = self.read.as_ref().map(|read| &read.steps[0].key);
+        !self.has_status && proof.unserved.iter().any(|streak| streak.is_read && Some(&streak.key) == key)
     }
 
     /// Asks each node until it answers, or until its time is over. Each is asked at least once.

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use regex::Regex;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -73,9 +74,9 @@ fn a_write_with_an_unknown_answer_is_sent_once() {
         let Some(run) = Run::changed(name, &[*more_often], "") else { return };
         run.ends(0, "");
         assert!(run.count("write", "info") > 0, "{name}: {}", run.results["operations"]);
-        // The servers log each write, and no two writes have the same value.
+        // The servers log each write. Those of the keys `k1000`, `k1001`, … are not in the history.
         let log = fs::read_to_string(run.store.path().join("latest/nodes/n1/stderr.log")).expect("a log");
-        let writes = log.matches("SET").count() + log.matches("PUT /").count();
+        let writes = Regex::new(r"(SET|PUT).*\bk\d\b").expect("a pattern").find_iter(&log).count();
         assert!((1..=run.count("write", "invoked")).contains(&(writes as u64)), "{name}: {writes} writes");
     });
 }
@@ -146,11 +147,16 @@ fn a_message_that_nats_rejects_is_not_lost() {
     let checks = case("nats-seq-0/checks");
     // The check must set its limit while the clients still send.
     reserve(Load::Heavy);
-    let flags = format!("--nodes 3 --workload set --rate 40 --time-limit 10s --checks {}", checks.display());
+    let flags = format!(
+        "--nodes 3 --workload set --rate 40 --time-limit 10s --serve-within 3s --checks {}",
+        checks.display()
+    );
     let Some(run) = has_python().then(|| Run::of("nats", &flags)).flatten() else { return };
-    // If the limit comes before the first message, no operation can succeed.
-    let expected = if run.count("add", "ok") == 0 { 3 } else { 0 };
-    run.ends(expected, "");
+    // NATS rejects each later message, which is an outage. If the limit comes before the first one, the run has tested nothing.
+    let (checkers, has_worked) = (&run.results["checkers"], run.count("add", "ok") > 0);
+    run.ends(if has_worked { 1 } else { 3 }, "");
+    assert_eq!(checkers["linearizability"]["verdict"], "valid", "{checkers:#}");
+    assert_eq!(checkers["recovery"]["found"][0]["name"] == "write outage", has_worked, "{checkers:#}");
     assert!(run.count("add", "fail") > 0, "NATS rejected no message");
 }
 

@@ -40,8 +40,8 @@ pub struct Streak {
     pub misses: Vec<Miss>,
     /// What the last request got.
     pub reason: String,
-    /// Whether such a request had got service before.
-    pub has_worked: bool,
+    /// When the last such request with service was invoked, if there was one.
+    pub served_ns: Option<u64>,
     /// When one got service again.
     pub ended_ns: Option<u64>,
 }
@@ -156,7 +156,7 @@ impl Account {
                 f: kind.f.into(),
                 is_read: kind.is_read,
                 key: key.into(),
-                has_worked: served.is_some(),
+                served_ns: served.as_ref().map(|served| served.start),
                 ..Streak::default()
             });
             reason.as_ref().clone_into(&mut streak.reason);

@@ -18,7 +18,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let unread = format!("{} of {all} that were written once could not be read at the end", open + missing);
     let is_explained = evidence.healed_ns.is_none()
         || evidence.service.is_some_and(|proof| !proof.unserved.is_empty())
-        || !keys::may_stay_away(evidence, u64::MAX).is_empty();
+        || !keys::excuses(evidence, u64::MAX, None).is_empty();
     let check = match (lost.is_empty() && open + missing > 0, is_explained) {
         (false, _) => Check::proved(seen),
         // Other checks judge why a key has no service.
@@ -29,27 +29,27 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
         let (seconds, gone) = (evidence.serve_within.as_secs_f64(), lost.len() + missing);
         let fate = format!(
             "no node returned it within {seconds:.1} s without faults: reads got {}. In all, {gone} of {all} were missing",
-            write.instead
+            json!(write.instead)
         );
         violation(LOST_WRITE, write, &fate)
     });
-    let lateness = late.first().map(|write| {
-        violation(
-            STALE_READ,
-            write,
-            &format!("a read at the end got {}, and only a later one got the value", write.instead),
-        )
-    });
+    let wrong_reads =
+        [(STALE_READ, false), ("phantom read", true)].into_iter().filter_map(|(name, is_phantom)| {
+            let write = late.iter().find(|write| write.has_phantom() == is_phantom)?;
+            let fate =
+                format!("a later read got {}, although the value was still there", json!(write.instead));
+            Some(violation(name, write, &fate))
+        });
     // Another workload may allow late reads, and then the registers of its system need not be linearizable.
     let has_registers = evidence
         .workloads
         .iter()
         .any(|one| matches!(one.model(), ModelKind::Register | ModelKind::CasRegister));
-    let (lateness, remark) =
-        if has_registers { (lateness, None) } else { (None, lateness.map(|one| one.evidence)) };
+    let (found, noted): (Vec<_>, Vec<_>) = wrong_reads.partition(|_| has_registers);
+    let remarks = noted.into_iter().map(|one| one.evidence);
     let figures =
         json!({ "kept": kept, "late": late.len(), "missing": lost.len() + missing, "unread": open });
-    Some(check.unless(loss.into_iter().chain(lateness).collect()).remarking(remark).with(figures))
+    Some(check.unless(loss.into_iter().chain(found).collect()).remarking(remarks).with(figures))
 }
 
 fn violation(name: &str, Written { key, value, time_ns, node, .. }: &Written, fate: &str) -> Violation {
@@ -57,6 +57,6 @@ fn violation(name: &str, Written { key, value, time_ns, node, .. }: &Written, fa
         "{name}: {node} acknowledged the write of {key} = {value} at {:.3} s, and nothing has replaced it. But {fate}",
         *time_ns as f64 / 1e9
     );
-    // It has shown only at the end, so it has no time.
+    // Only the end of the run has decided it, so it has no time.
     Violation::new(Kind::History, name, sentence).at(Some(node), None)
 }

@@ -151,7 +151,7 @@ fn with_failures(check: Check, all: &[Failure], history: &History, evidence: &Ev
         faults: evidence.faults,
         serve_within: evidence.serve_within,
         kept: evidence.durability.map_or(0, |keys| keys.kept),
-        has_late: evidence.durability.is_some_and(|keys| !keys.late.is_empty()),
+        has_late: evidence.durability.is_some_and(|keys| keys.late.iter().any(|write| !write.has_phantom())),
         has_lost: evidence.durability.is_some_and(|keys| !keys.lost.is_empty()),
     };
     let (names, mut shown) = (missed_writes::names(all, history, &run), all[0].clone());

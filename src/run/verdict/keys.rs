@@ -12,6 +12,7 @@ use rafture_workloads::service::{MISSES_MIN, Miss, Streak};
 use super::check::Check;
 use super::machine::{Slowness, blame};
 use super::nodes::excusing_fault;
+use super::outages::crashed;
 use super::{Evidence, NO_RECOVERY};
 
 const KEY_OUTAGE: &str = "key outage";
@@ -36,10 +37,11 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
         };
         by_name.entry(name).or_default().push(streak);
     }
-    let (away, mut slow, mut remarks) = (may_stay_away(evidence, u64::MAX), Vec::new(), Vec::new());
+    let (mut slow, mut remarks) = (Vec::new(), Vec::new());
     for (&name, streaks) in &by_name {
         let from_ns = streaks.iter().map(|streak| streak.time().start).min().unwrap_or(proof.time.start);
         let sentence = sentence(streaks, &(from_ns..proof.time.end), "until the end of the run");
+        let away = excuses(evidence, u64::MAX, streaks.iter().filter_map(|streak| streak.served_ns).max());
         // A store may keep a key on only some nodes. An outage of all keys needs a majority, as any other.
         match away.first().filter(|_| name == KEY_OUTAGE || 2 * away.len() >= evidence.nodes.len()) {
             Some(why) => remarks.push(format!("{sentence}, which is no violation: {why}")),
@@ -53,9 +55,14 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
     );
     let check = match proof.unserved.first() {
         // The machine is slow, or the system refuses many requests.
-        Some(streak) if by_name.is_empty() && away.is_empty() => {
+        Some(streak) if by_name.is_empty() && excuses(evidence, u64::MAX, None).is_empty() => {
             let sentence = sentence(&[streak], &streak.time(), "when the run had to end");
             Check::unjudged(Hindrance::TooLittle, sentence).having_seen(seen)
+        }
+        // The crash may hide another reason for that outage.
+        Some(_) if !remarks.is_empty() && crashed(evidence) > 0 => {
+            Check::unjudged(Hindrance::Violation, "a key got no service after a node had crashed")
+                .having_seen(seen)
         }
         None if proof.served.is_empty() => {
             Check::unjudged(Hindrance::TooLittle, "the run ended before it could ask for service on a key")
@@ -78,7 +85,7 @@ pub(super) fn during_run(evidence: &Evidence<'_>) -> Option<Slowness> {
         streak.ended_ns.is_none() && unserved.any(|one| (&one.f, &one.key) == (&streak.f, &streak.key))
     };
     // A key that has never worked may only be slower than the timeout of the load. The proof at the end waits longer.
-    let streaks = evidence.streaks.iter().filter(|streak| streak.has_worked && !is_at_end(streak));
+    let streaks = evidence.streaks.iter().filter(|streak| streak.served_ns.is_some() && !is_at_end(streak));
     let long = Vec::from_iter(streaks.filter_map(|streak| Some((streak, calm_part(evidence, streak)?))));
     let time = long.iter().map(|(_, time)| time.clone()).min_by_key(|time| time.start)?;
     let together = long.iter().filter(|(_, other)| other.start < time.end).map(|(streak, _)| *streak);
@@ -102,16 +109,22 @@ fn calm_part(evidence: &Evidence<'_>, streak: &Streak) -> Option<Range<u64>> {
     streak.misses.chunk_by(continues).find_map(|misses| {
         let time = misses[0].time.start..misses[misses.len() - 1].time.end;
         let is_alone = misses.iter().filter(|miss| miss.is_alone).count() >= MISSES_MIN;
-        (is_alone && time.end - time.start > limit_ns && may_stay_away(evidence, time.end).is_empty())
-            .then_some(time)
+        (is_alone
+            && time.end - time.start > limit_ns
+            && excuses(evidence, time.end, streak.served_ns).is_empty())
+        .then_some(time)
     })
 }
 
-/// One sentence for each node that need not serve at this time.
-pub(super) fn may_stay_away(evidence: &Evidence<'_>, time_ns: u64) -> Vec<String> {
+/// One sentence for each node that need not serve at this time. A key that has got service at `served_ns` did not need a node that had
+/// crashed by then.
+pub(super) fn excuses(evidence: &Evidence<'_>, time_ns: u64, served_ns: Option<u64>) -> Vec<String> {
     let so_far = Vec::from_iter(evidence.faults.iter().filter(|fault| fault.planned_ns < time_ns).cloned());
     let why = |node: &String| {
-        let mut crashes = evidence.downtime.disruptions().filter(|down| down.affected.contains(node));
+        let mut crashes = evidence
+            .downtime
+            .disruptions()
+            .filter(|down| down.affected.contains(node) && served_ns < Some(down.from_ns));
         if crashes.any(|down| down.from_ns < time_ns && down.undone_ns.is_none_or(|ns| ns >= time_ns)) {
             return Some(format!("{node} has crashed"));
         }
@@ -165,7 +178,15 @@ mod tests {
     fn streak(f: &str, seconds: impl Iterator<Item = u64>) -> Streak {
         let miss = |second| Miss { time: second * SECOND..second * SECOND + 1, is_alone: true };
         let (key, reason, misses) = ("k1".into(), "503".into(), seconds.map(miss).collect());
-        Streak { f: f.into(), is_read: f == "read", key, misses, reason, has_worked: true, ended_ns: None }
+        Streak {
+            f: f.into(),
+            is_read: f == "read",
+            key,
+            misses,
+            reason,
+            served_ns: Some(3 * SECOND),
+            ended_ns: None,
+        }
     }
 
     fn fault(kind: &str, seconds: Range<u64>) -> FaultSpan {
@@ -199,6 +220,26 @@ mod tests {
                 ..among_three(evidence, vec![fault(fault_kind, 1..2)])
             });
             assert_eq!(found, expected, "{f}, {served:?}, {fault_kind}");
+        }
+    }
+
+    #[test]
+    fn a_crash_excuses_only_a_key_that_has_not_worked_since() {
+        for (crash_s, expected) in [(2, "liveness/key-outage"), (4, "")] {
+            let down = serde_json::json!({ "node": "n1", "from_ns": crash_s * SECOND, "at_restart": false });
+            let downtime =
+                serde_json::from_value(serde_json::json!({ "crashes": [down] })).expect("a downtime");
+            let (unserved, time) = (vec![streak("write", 6..16)], 6 * SECOND..16 * SECOND);
+            let found = signatures(|evidence| Evidence {
+                service: Some(Box::leak(Box::new(ServiceProof {
+                    unserved,
+                    time,
+                    ..proof(&["read", "write"])
+                }))),
+                downtime: Box::leak(downtime),
+                ..among_three(evidence, Vec::new())
+            });
+            assert_eq!(found, expected);
         }
     }
 

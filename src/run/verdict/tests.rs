@@ -514,12 +514,14 @@ fn what_an_accepted_crash_has_outranked_shows() {
 fn a_key_that_was_written_once_must_be_read_at_the_end() {
     use rafture_workloads::load::Written;
     let (key, node) = ("k1000".to_owned(), "n1".to_owned());
-    let write = vec![Written { key, value: 7, time_ns: SECOND, node, instead: json!(null) }];
+    let write = vec![Written { key, value: 7, time_ns: SECOND, node, instead: Some(json!(null)) }];
+    let phantom = vec![Written { instead: Some(json!(8)), ..write[0].clone() }];
     let kept = Durability { kept: 99, ..Durability::default() };
     for (keys, expected, start) in [
         (kept.clone(), Verdict::Valid, ""),
         (Durability { lost: write.clone(), ..kept.clone() }, Verdict::Invalid, "lost write: n1 acknowledged"),
         (Durability { late: write, ..kept.clone() }, Verdict::Invalid, "stale read: n1 acknowledged"),
+        (Durability { late: phantom, ..kept.clone() }, Verdict::Invalid, "phantom read: n1 acknowledged"),
         (Durability { open: 1, ..kept }, Verdict::Vacuous, "1 of 100 keys that were written once could not"),
     ] {
         let (found, reasons) =

@@ -88,6 +88,11 @@ fn new_runs_with_the_same_bugs_have_the_accepted_signatures() {
     }
     let keys = "[matrix]\noption = ['index=small', 'index=large']\n\
                 [run]\nsystem = 'store.toml'\nfaults = 'power-loss=100ms'\ninterval = '2s'\ntime-limit = '20s'\nrate = 200\nfail-fast = true";
-    // Both releases have written the same `known-failures.txt`.
-    assert_eq!(signatures(&next_night(&Stored::by(FOURTH), keys, 0)["failures"]), SIGNATURES.into());
+    // Both releases have written the same `known-failures.txt`. Its crash ends the first run at once, so the night is `vacuous`.
+    let failures = &next_night(&Stored::by(FOURTH), keys, 3)["failures"];
+    assert_eq!(signatures(failures), SIGNATURES.into());
+    assert!(
+        failures.as_array().expect("a list").iter().all(|one| one["status"] == "accepted"),
+        "{failures:#}"
+    );
 }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::{Clients, Worker};
-use crate::operation::Completion;
+use crate::operation::{Completion, Operation};
 use crate::recorder::Recorder;
 use crate::service::{Kind, Place, Streak, is_service, keys_of};
 use crate::workload::Workload;
@@ -28,8 +28,8 @@ const CLIENTS_MAX: usize = 5;
 const DRAWS: u32 = 64;
 /// An operation on another key counts as so many, and so does one that finds a lock held. More of them would hardly bring the missing kind.
 const FUTILE_DRAW: u32 = 8;
-/// A register is read so often in vain before the proof overwrites it anyway.
-const READS_MAX: u32 = 3;
+/// So many operations are drawn to find one that the proof needs.
+const CHOICES: usize = 8;
 /// The pause after a request without service.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The timeout of the load follows the usual latency. One key may be slower, so each miss doubles its timeout, up to this time.
@@ -53,9 +53,9 @@ struct Target {
     place: Place,
     /// Each with the draws that are left for it. They are restored whenever it is asked.
     kinds: BTreeMap<Kind, u32>,
-    /// The kinds that the proof has asked for in vain.
-    asked: BTreeSet<Kind>,
-    reads_left: u32,
+    /// How often the proof has asked for a kind in vain.
+    asked: BTreeMap<Kind, u32>,
+    needs_read: bool,
     patience: Duration,
 }
 
@@ -110,8 +110,8 @@ impl<'a> Part<'a> {
         let target = |key| Target {
             place: (name, key),
             kinds: kinds.iter().map(|&kind| (kind, DRAWS)).collect(),
-            asked: BTreeSet::new(),
-            reads_left: if overwrites { READS_MAX } else { 0 },
+            asked: BTreeMap::new(),
+            needs_read: overwrites,
             patience: Duration::ZERO,
         };
         let open = RefCell::new(failing.into_iter().chain(others).map(target).collect());
@@ -141,23 +141,35 @@ impl<'a> Part<'a> {
     async fn ask(&self, worker: &mut Worker, target: &mut Target) -> bool {
         let key = &target.place.1;
         // A write would hide that the one before it is lost.
-        let read = (target.reads_left > 0).then(|| self.workload.last(vec![key.clone()]).pop()).flatten();
-        let operation = read.unwrap_or_else(|| worker.next_on(key));
+        let read = std::mem::take(&mut target.needs_read)
+            .then(|| self.workload.last(vec![key.clone()]).pop())
+            .flatten();
+        let operation = read.unwrap_or_else(|| self.draw(worker, target));
         let completion = worker.send(&operation, None, target.patience).await;
         let is_on_key = keys_of(&operation).any(|own| own == key);
         if !is_service(&completion) {
             if is_on_key && let Some(draws_left) = target.kinds.get_mut(&Kind::of(&operation)) {
                 *draws_left = DRAWS;
-                target.asked.insert(Kind::of(&operation));
+                *target.asked.entry(Kind::of(&operation)).or_default() += 1;
             }
-            target.reads_left = target.reads_left.saturating_sub(1);
             target.patience = PATIENCE_MAX.min(2 * target.patience.max(worker.timeout()));
             return false;
         }
         let cost = if is_on_key && matches!(completion, Completion::Ok(_)) { 1 } else { FUTILE_DRAW };
         target.kinds.values_mut().for_each(|draws_left| *draws_left = draws_left.saturating_sub(cost));
-        target.reads_left = 0;
         true
+    }
+
+    /// Prefers the missing kind that was asked least often. So a kind that hangs does not use up the time of the others.
+    fn draw(&self, worker: &mut Worker, target: &Target) -> Operation {
+        let missing =
+            target.kinds.iter().filter(|&(&kind, &left)| left > 0 && !self.has_served(target, kind));
+        let wanted = missing.map(|(&kind, _)| kind).min_by_key(|kind| target.asked.get(kind));
+        let mut drawn = (0..CHOICES).map(|_| worker.next_on(&target.place.1));
+        // A generator may count on it that an operation without steps is sent, as with a watch that it has opened.
+        drawn
+            .find(|one| one.steps.is_empty() || Some(Kind::of(one)) == wanted)
+            .unwrap_or_else(|| worker.next_on(&target.place.1))
     }
 
     fn has_served(&self, target: &Target, kind: Kind) -> bool {
@@ -185,7 +197,7 @@ impl<'a> Part<'a> {
             let is_missing = |kind: &&Kind| target.kinds[*kind] > 0 && !self.has_served(target, **kind);
             let streak =
                 |&kind| self.recorder.service(|account| account.streak(&target.place, kind).cloned());
-            proof.unserved.extend(target.asked.iter().filter(is_missing).filter_map(streak));
+            proof.unserved.extend(target.asked.keys().filter(is_missing).filter_map(streak));
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A register of the workload is soon overwritten. If a read has missed one of its writes, nobody can ask for that write again. So one more
 //! client writes keys of its own during the whole run, and reads them at the end. They are not in the history.
-//! Every second key gets another value first, because a store may lose only the writes that replace a value.
+//! Half of the keys get another value first, because a store may lose only the writes that replace a value.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use crate::operation::{Completion, Operation};
+use crate::operation_timeout::OperationTimeout;
 use crate::recorder::Recorder;
 use crate::systems::{Boxed, Client, Layout, Route, System};
 
@@ -36,6 +37,9 @@ const ADDING_TIME: Duration = Duration::from_secs(2);
 const FIRST_KEY: u64 = 1000;
 /// The first value of a key that gets two. All values are below those of the workloads, so none can be taken for one of theirs.
 const REPLACED: u64 = 999;
+/// A pause of this length may have been an outage.
+const PAUSE_MIN: Duration = Duration::from_millis(150);
+/// The timeout of the reads at the end.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before the keys that are missing are read again.
 const PAUSE: Duration = Duration::from_millis(40);
@@ -52,6 +56,8 @@ pub struct WriteOnce<'a> {
     layout: &'a Arc<Layout>,
     recorder: &'a Recorder,
     client: Box<dyn Client>,
+    /// As for the load, so that a node that hangs costs few keys.
+    timeout: OperationTimeout,
     /// How many keys were begun.
     count: u64,
     written: Vec<Written>,
@@ -68,8 +74,15 @@ pub struct Written {
     pub time_ns: u64,
     /// The node that acknowledged it.
     pub node: String,
-    /// What a read at the end has returned instead, if it has missed the write.
-    pub instead: Value,
+    /// What a read has returned instead, if one has missed the write.
+    pub instead: Option<Value>,
+}
+
+impl Written {
+    /// Whether a read has returned a value that the key never had.
+    pub fn has_phantom(&self) -> bool {
+        self.instead.as_ref().is_some_and(|value| !value.is_null() && *value != REPLACED)
+    }
 }
 
 /// What the reads at the end have shown.
@@ -94,11 +107,24 @@ impl<'a> WriteOnce<'a> {
         system.supports(&Operation::write(&key, 1)) && system.supports(&Operation::read(&key))
     }
 
-    /// A client that has written nothing yet.
-    pub fn new(system: &'a dyn System, layout: &'a Arc<Layout>, recorder: &'a Recorder) -> WriteOnce<'a> {
+    /// A client that has written nothing yet. `timeout` is that of the load, if it has a fixed one.
+    pub fn new(
+        system: &'a dyn System,
+        layout: &'a Arc<Layout>,
+        recorder: &'a Recorder,
+        timeout: Option<Duration>,
+    ) -> WriteOnce<'a> {
         let mut client = system.client(Arc::clone(layout), Route::Leader(0));
         client.allow_backoff();
-        WriteOnce { system, layout, recorder, client, count: 0, written: Vec::new() }
+        WriteOnce {
+            system,
+            layout,
+            recorder,
+            client,
+            timeout: OperationTimeout::new(timeout),
+            count: 0,
+            written: Vec::new(),
+        }
     }
 
     /// Writes keys beside a load of about this `length`, until `stop` is true.
@@ -116,6 +142,7 @@ impl<'a> WriteOnce<'a> {
                     due = DUE_MAX.min(due + KEYS_PER_CHANGE * (changes - earlier));
                     if due > 0 {
                         due -= 1;
+                        self.look_back().await;
                         self.write_key().await;
                     }
                 }
@@ -142,21 +169,38 @@ impl<'a> WriteOnce<'a> {
         let number = self.count;
         self.count += 1;
         let (key, mut last) = (format!("k{}", FIRST_KEY + number), None);
-        let replaced = (number % 2 == 1).then_some(REPLACED);
+        // The choice has no period, so a store that drops each third write cannot always hit a first value.
+        let replaced = (number.count_ones() % 2 == 1).then_some(REPLACED);
         for value in replaced.into_iter().chain([1 + number % (REPLACED - 1)]) {
-            match self.client.invoke(&Operation::write(&key, value), Instant::now() + TIMEOUT).await {
+            match self.send(&Operation::write(&key, value)).await {
                 (Completion::Ok(_), node) => last = Some((value, self.layout.nodes[node].name.clone())),
                 _ => return,
             }
         }
         let time_ns = self.recorder.now();
-        self.written.extend(last.map(|(value, node)| Written {
-            key,
-            value,
-            time_ns,
-            node,
-            instead: Value::Null,
-        }));
+        self.written.extend(last.map(|(value, node)| Written { key, value, time_ns, node, instead: None }));
+    }
+
+    /// A node may be late only just after a fault. So the first request after a pause reads the latest key.
+    async fn look_back(&mut self) {
+        let is_due = |last: &&Written| self.recorder.now() > last.time_ns + PAUSE_MIN.as_nanos() as u64;
+        let Some(read) = self.written.last().filter(is_due).map(|last| Operation::read(&last.key)) else {
+            return;
+        };
+        if let ((Completion::Ok(value), _), Some(last)) = (self.send(&read).await, self.written.last_mut())
+            && value != last.value
+        {
+            last.instead = Some(value);
+        }
+    }
+
+    async fn send(&mut self, operation: &Operation) -> (Completion, usize) {
+        let began = Instant::now();
+        let ended = self.client.invoke(operation, began + self.timeout.at(self.recorder.now())).await;
+        if let Completion::Ok(_) = ended.0 {
+            self.timeout.learn(began.elapsed(), self.recorder.now());
+        }
+        ended
     }
 
     /// Reads all keys. `None` if no write was acknowledged.
@@ -209,7 +253,7 @@ impl<'a> WriteOnce<'a> {
         })
     }
 
-    /// Reads each key until it gets one answer. Returns the writes that this answer has missed.
+    /// Reads each key until it gets one answer. Returns the writes that this read or an earlier one has missed.
     async fn read_each(&mut self, patience: Duration) -> Vec<Written> {
         let are_few = self.system.needs_few_clients() || !self.system.client_command().is_empty();
         let (more, route) = (if are_few { 0 } else { READERS - 1 }, Route::Leader(self.client.node()));
@@ -222,8 +266,10 @@ impl<'a> WriteOnce<'a> {
                 let Some(write) = unread.borrow_mut().pop_back() else { break };
                 let began = Instant::now();
                 match client.invoke(&Operation::read(&write.key), began + TIMEOUT.min(patience)).await.0 {
-                    Completion::Ok(value) if value == write.value => {}
-                    Completion::Ok(value) => missing.push(Written { instead: value, ..write }),
+                    Completion::Ok(value) if value == write.value => {
+                        missing.extend(write.instead.is_some().then_some(write));
+                    }
+                    Completion::Ok(value) => missing.push(Written { instead: Some(value), ..write }),
                     Completion::Fail(_) | Completion::Info(_) => {
                         sleep(INTERVAL).await;
                         unread.borrow_mut().push_front(write);
