@@ -45,7 +45,7 @@ fn check_workload(evidence: &Evidence<'_>, part: Option<&str>, workload: &str, m
                 "keys": online.keys(),
                 "seconds": 0.0,
             });
-            return Check::proved(seen(online.operations() as u64, online.keys() as u64)).with(details);
+            return Check::proved(seen(online.operations(), online.keys() as u64)).with(details);
         }
         _ => None,
     };

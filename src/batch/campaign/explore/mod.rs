@@ -215,15 +215,19 @@ impl Explorer<'_> {
         // The night's own canary is the last one.
         match canary_obstacle.filter(|_| self.needs_own_canary()) {
             Some(NoAnswer::Impossible(why)) => {
-                gaps.extend(setup.planned_canaries.pop().map(|_| Gap::without_canary(&why)))
+                gaps.extend(setup.planned_canaries.pop().map(|_| Gap::without_canary(&why)));
             }
             Some(NoAnswer::Failed(why)) => {
-                setup.planned_canaries.last_mut().into_iter().for_each(|own| own.obstacle = Some(why.clone()))
+                setup
+                    .planned_canaries
+                    .last_mut()
+                    .into_iter()
+                    .for_each(|own| own.obstacle = Some(why.clone()));
             }
             None => {}
         }
         let mut add = |name: &str, verdict, sentence, advice: &str| {
-            gaps.push(Gap::new(name, verdict, sentence, advice))
+            gaps.push(Gap::new(name, verdict, sentence, advice));
         };
         for feature in
             unstarted.iter().filter(|one| !tally.working.contains(*one) && !refused.contains_key(*one))
