@@ -130,7 +130,7 @@ cases! {
     #[ignore = "second tier: waits for a cluster"]
     set_up_step_fails_late,
         [("store.toml", "number == 3\"", "number == 2\", creates = \"db\"")],
-        [("store.toml", "number == 3", "false"), ("server.py", "serve(sys", "sys.argv[2].endswith(sys.argv[1]) and (__import__('time').sleep(2), sys.exit(1))\nserve(sys")];
+        [("store.toml", "number == 3", "false"), ("server.py", "node = Node(", "sys.argv[2].endswith(sys.argv[1]) and (time.sleep(2), sys.exit(1)); node = Node(")];
     #[ignore = "second tier: waits for a cluster"]
     socket_in_deep_workspace,
         [("store.toml", "{node-folder}/admin", "{cluster-folder}/{name}-admin")],
