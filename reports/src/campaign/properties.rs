@@ -199,7 +199,14 @@ fn a_night_is_valid_only_with_evidence_and_no_further_trouble_improves_it() {
         if verdict == Verdict::Valid {
             valid += 1;
             let passed = runs.iter().filter(|run| run.verdict(accepted) == Verdict::Valid).count();
-            assert!(passed == runs.len() || is_exploring && 3 * passed >= 2 * runs.len(), "{about}");
+            let is_emptied = |run: &&Run| {
+                run.verdict(&[]) == Verdict::Invalid && run.verdict(accepted) == Verdict::Vacuous
+            };
+            let others = runs.len() - runs.iter().filter(is_emptied).count();
+            assert!(
+                passed == runs.len() || is_exploring && passed > 0 && 3 * passed >= 2 * others,
+                "{about}"
+            );
             assert!(runs.iter().map(|run| run.work).sum::<f64>() >= WORK_MIN * runs.len() as f64, "{about}");
         }
         for further in [Finding::Unjudged(obstacle(random)), violated("new", None)] {

@@ -279,10 +279,15 @@ impl StoredNight {
             return night;
         }
         // Extreme settings make some runs prove nothing. That is no reason to wake anybody.
-        let open = night.entries.iter().filter(|run| !run.is_conclusive()).map(|run| run.verdict);
+        // Nor is an accepted failure that empties its runs, which the night repeats on purpose. The share of its work limits those.
+        let is_emptied = |(run, own): &(&Entry, &Entry)| {
+            (own.verdict, run.verdict) == (Verdict::Invalid, Verdict::Vacuous)
+        };
+        let counted = night.entries.iter().zip(&self.night.entries).filter(|pair| !is_emptied(pair));
+        let open = counted.clone().filter(|(run, _)| !run.is_conclusive()).map(|(run, _)| run.verdict);
         let has_drawn =
             night.entries.iter().any(|run| run.is_conclusive() && self.drawn_cells.contains(&run.cell));
-        let verdict = match has_drawn && 3 * open.clone().count() <= night.entries.len() {
+        let verdict = match has_drawn && 3 * open.clone().count() <= counted.count() {
             true => Verdict::Valid,
             false => Verdict::worst(open.chain([Verdict::Vacuous])),
         };
