@@ -55,8 +55,9 @@ pub fn names<'f>(failures: &'f [Failure], history: &History, run: &Circumstances
         let has_missed = match own_name(failure) {
             STALE_READ | LOST_WRITE => true,
             "lost element" => culprit(failure, history).is_some_and(|read| is_read_of_set(history, read)),
-            // The checker has no name for a missed write that overlaps the next one. Some of many missed writes are such.
-            "non-linearizable" => has_missed_read && is_read_of_register(failure),
+            // The checker has no name for a missed write that overlaps the next one. Without the other keys, a model of the user may
+            // have given this name to something else.
+            "non-linearizable" => (has_missed_read || run.kept > 0) && is_read_of_register(failure),
             name => name.ends_with("-realtime") && STALE_CYCLES.iter().any(|cycle| name.starts_with(cycle)),
         };
         has_missed.then(|| fate(failure, history, &by_key, run))
@@ -264,6 +265,15 @@ mod tests {
         assert_eq!(named("add 1; add 2; add 3; read [1,3]", KEPT), LOST_WRITE);
         assert_eq!(named("add 1; add 2; read [1]", KEPT), "stale read < history/lost-write");
         assert_eq!(named(&format!("add 1; add 2{}", "; read [1]".repeat(11)), KEPT), LOST_WRITE);
+    }
+
+    #[test]
+    fn a_read_that_misses_one_of_two_concurrent_writes_is_stale_too() {
+        let mut failure = crate::sample::invalid_results().failures().remove(0).1;
+        failure.anomaly = "non-linearizable".into();
+        let failures = [failure];
+        let named = [KEPT, NO_KEYS].map(|run| names(&failures, &History::default(), &run)[0]);
+        assert_eq!(named, [STALE_READ, "non-linearizable"]);
     }
 
     #[test]
