@@ -90,7 +90,7 @@ fn a_night_with_all_switches_off_is_valid() {
 fn a_night_with_only_accepted_bugs_is_valid() {
     if has_python() {
         at_once(&["stale rust", "rare-stale java fatal", "stale-after-restart"], |names| {
-            is_green(&named(names))
+            is_green(&named(names));
         });
     }
 }

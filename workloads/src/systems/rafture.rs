@@ -434,7 +434,9 @@ impl RespProtocol {
                 // It names the leader, or the outcome is unknown. Then another session is opened.
                 Reply::Error(text) => return Ok(Reply::Error(text.replace("UNKNOWN", "TRYAGAIN"))),
                 // The operation was not sent, so this must not pass for its reply.
-                other => return Ok(Reply::Error(format!("TRYAGAIN `{other}` is not the number of a session"))),
+                other => {
+                    return Ok(Reply::Error(format!("TRYAGAIN `{other}` is not the number of a session")));
+                }
             },
         };
         let mut commands = node_commands::commands(operation);
