@@ -118,7 +118,7 @@ impl Observer {
         self.state().highest
     }
 
-    /// The least progress among these nodes. `None` unless the running process of each has answered, and all are in the same term.
+    /// The least progress among these nodes. `None` unless the running process of each has answered, and all terms are the same.
     pub fn common_progress(&self, nodes: &[usize]) -> Option<u64> {
         let state = self.state();
         let current = |&node: &usize| {
@@ -126,7 +126,7 @@ impl Observer {
             (answer.life == life).then_some(&answer.sample)
         };
         let samples: Vec<&Sample> = nodes.iter().map(current).collect::<Option<_>>()?;
-        let agree = samples.iter().all(|sample| sample.term == samples[0].term);
+        let agree = have_one_term(&samples);
         samples.iter().map(|sample| sample.progress().filter(|_| agree)).min()?
     }
 
@@ -240,5 +240,24 @@ impl Observer {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.state.lock().expect("the observer does not panic while it records")
+    }
+}
+
+/// A node may report no term. The followers of ZooKeeper do not.
+fn have_one_term(samples: &[&Sample]) -> bool {
+    let terms = || samples.iter().filter_map(|sample| sample.term);
+    terms().min() == terms().max()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_without_a_term_agrees_with_any_leader() {
+        let [one, two, none] = [r#"{"term":1}"#, r#"{"term":2}"#, "{}"]
+            .map(|text| serde_json::from_str::<Sample>(text).expect("a sample"));
+        assert!(have_one_term(&[&none, &one, &one]));
+        assert!(!have_one_term(&[&none, &one, &two]));
     }
 }
