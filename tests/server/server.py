@@ -145,7 +145,9 @@ def stale_after_restart(node, inner, seconds):
     old = dict(rows[: len(rows) // 2])
 
     def route(method, key, body):
-        if method == "GET" and rows and node.age() < seconds:
+        # On a busy machine, a client gets only one answer in that time. The bug must not get rarer there.
+        is_new = node.age() < seconds or node.requests < 200 * seconds
+        if method == "GET" and rows and is_new:
             return (200, old[key]) if key in old else (404, "")
         return inner(method, key, body)
 

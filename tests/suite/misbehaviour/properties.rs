@@ -187,3 +187,31 @@ fn a_store_that_keeps_each_key_on_one_node_is_valid_and_has_recovery_times() {
         assert!(times["max_ms"].as_f64() > Some(2000.0), "{fault}: {times}");
     });
 }
+
+/// The evidence is there only for a moment after the restart, and the first wrong answer may end the run before the next write.
+#[test]
+#[ignore = "second tier: needs Python"]
+fn reads_that_are_stale_only_after_a_restart_are_not_doubtful() {
+    if !has_python() {
+        return;
+    }
+    let cases = [
+        ("stale-after-restart", "--fail-fast"),
+        ("stale-after-restart", "--keep-going"),
+        ("", "--fail-fast"),
+    ];
+    at_once(&cases, |(switch, flags)| {
+        for faults in ["kill=100ms@all --interval 600ms", "kill=1s@all --interval 1s"] {
+            let server = Server::new(&named(switch), &[], "");
+            let ended = end(&mut server.command(&format!(
+                "run --system store.toml --faults {faults} {flags} --time-limit 3s --serve-within 10s --recovery-time 1s --seed 1 --json"
+            )));
+            let results: Value = serde_json::from_str(&ended.out).expect(&ended.err);
+            let checkers = results["checkers"].as_object().expect("the checkers").values();
+            let found = checkers.filter_map(|checker| checker["found"].as_array()).flatten();
+            let names = BTreeSet::from_iter(found.filter_map(|one| one["name"].as_str()));
+            let expected = BTreeSet::from_iter((!switch.is_empty()).then_some("stale read"));
+            assert_eq!(names, expected, "{switch} {flags} {faults}: {}", results["reasons"]);
+        }
+    });
+}

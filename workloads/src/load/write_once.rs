@@ -37,6 +37,8 @@ const ADDING_TIME: Duration = Duration::from_secs(2);
 const FIRST_KEY: u64 = 1000;
 /// The first value of a key that gets two. All values are below those of the workloads, so none can be taken for one of theirs.
 const REPLACED: u64 = 999;
+/// If so many keys were tried in vain, the report says that the system did not take them.
+const REFUSALS_MIN: u64 = 10;
 /// A pause of this length may have been an outage.
 const PAUSE_MIN: Duration = Duration::from_millis(150);
 /// The timeout of the reads at the end.
@@ -60,6 +62,10 @@ pub struct WriteOnce<'a> {
     timeout: OperationTimeout,
     /// How many keys were begun.
     count: u64,
+    /// When a request has last succeeded.
+    answered_ns: u64,
+    /// Whether there was a pause or a failed request since the latest key was read.
+    has_paused: bool,
     written: Vec<Written>,
 }
 
@@ -123,6 +129,8 @@ impl<'a> WriteOnce<'a> {
             client,
             timeout: OperationTimeout::new(timeout),
             count: 0,
+            answered_ns: 0,
+            has_paused: false,
             written: Vec::new(),
         }
     }
@@ -140,9 +148,12 @@ impl<'a> WriteOnce<'a> {
                     ticks.tick().await;
                     let earlier = std::mem::replace(&mut changes, self.recorder.changes());
                     due = DUE_MAX.min(due + KEYS_PER_CHANGE * (changes - earlier));
+                    // It does not wait for a write of the workload, because a wrong read can end the run before that.
+                    if due > 0 || self.recorder.has_served(self.answered_ns) {
+                        self.look_back().await;
+                    }
                     if due > 0 {
                         due -= 1;
-                        self.look_back().await;
                         self.write_key().await;
                     }
                 }
@@ -158,6 +169,7 @@ impl<'a> WriteOnce<'a> {
     pub fn add_keys(&mut self) -> Boxed<'_, ()> {
         Box::pin(async move {
             let deadline = Instant::now() + ADDING_TIME;
+            self.look_back().await;
             for _ in (self.written.len()..KEYS_ENOUGH).take_while(|_| Instant::now() < deadline) {
                 self.write_key().await;
             }
@@ -173,37 +185,49 @@ impl<'a> WriteOnce<'a> {
         let replaced = (number.count_ones() % 2 == 1).then_some(REPLACED);
         for value in replaced.into_iter().chain([1 + number % (REPLACED - 1)]) {
             match self.send(&Operation::write(&key, value)).await {
-                (Completion::Ok(_), node) => last = Some((value, self.layout.nodes[node].name.clone())),
+                (Completion::Ok(_), node) => last = Some((value, self.answered_ns, node)),
                 _ => return,
             }
+            // The write may have waited for the end of an outage.
+            self.look_back().await;
         }
-        let time_ns = self.recorder.now();
-        self.written.extend(last.map(|(value, node)| Written { key, value, time_ns, node, instead: None }));
+        let Some((value, time_ns, node)) = last else { return };
+        let node = self.layout.nodes[node].name.clone();
+        self.written.push(Written { key, value, time_ns, node, instead: None });
     }
 
-    /// A node may be late only just after a fault. So the first request after a pause reads the latest key.
+    /// A node may be late only just after a fault. So each pause is followed by reads of the latest key, until one gets an answer.
     async fn look_back(&mut self) {
-        let is_due = |last: &&Written| self.recorder.now() > last.time_ns + PAUSE_MIN.as_nanos() as u64;
-        let Some(read) = self.written.last().filter(is_due).map(|last| Operation::read(&last.key)) else {
-            return;
-        };
-        if let ((Completion::Ok(value), _), Some(last)) = (self.send(&read).await, self.written.last_mut())
-            && value != last.value
+        self.note_pause();
+        let latest = self.written.last().filter(|_| self.has_paused);
+        let Some(read) = latest.map(|write| Operation::read(&write.key)) else { return };
+        if let ((Completion::Ok(value), _), Some(latest)) = (self.send(&read).await, self.written.last_mut())
         {
-            last.instead = Some(value);
+            self.has_paused = false;
+            if value != latest.value {
+                latest.instead = Some(value);
+            }
         }
+    }
+
+    fn note_pause(&mut self) {
+        self.has_paused |= self.recorder.now() > self.answered_ns + PAUSE_MIN.as_nanos() as u64;
     }
 
     async fn send(&mut self, operation: &Operation) -> (Completion, usize) {
         let began = Instant::now();
         let ended = self.client.invoke(operation, began + self.timeout.at(self.recorder.now())).await;
+        self.note_pause();
         if let Completion::Ok(_) = ended.0 {
-            self.timeout.learn(began.elapsed(), self.recorder.now());
+            self.answered_ns = self.recorder.now();
+            self.timeout.learn(began.elapsed(), self.answered_ns);
+        } else {
+            self.has_paused = true;
         }
         ended
     }
 
-    /// Reads all keys. `None` if no write was acknowledged.
+    /// Reads all keys. `None` if no write was acknowledged, and too few were tried to say that the system refuses them.
     ///
     /// A write is lost if no node returns it within `limit` after both its acknowledgement and `calm_ns`, the end of the last fault.
     /// Reads that get no answer are repeated for `patience`.
@@ -214,7 +238,9 @@ impl<'a> WriteOnce<'a> {
         patience: Duration,
     ) -> LocalBoxFuture<'a, Option<Durability>> {
         Box::pin(async move {
-            self.written.first()?;
+            if self.written.is_empty() {
+                return (self.count >= REFUSALS_MIN).then(Durability::default);
+            }
             let (count, mut missing) = (self.written.len(), self.read_each(patience).await);
             // What is left there has got no answer.
             let mut found = Durability { open: self.written.len(), ..Durability::default() };
