@@ -10,9 +10,16 @@ use serde_json::json;
 use super::check::Check;
 use super::{Evidence, keys};
 
+/// What the report says instead of this checker, if the system has taken none of these keys.
+pub(super) fn refusal(evidence: &Evidence<'_>) -> Option<String> {
+    let remark = "no write to `k1000` or a later key was acknowledged, so the run cannot tell a lost write from a stale read";
+    evidence.durability.filter(|keys| **keys == Durability::default()).map(|_| remark.into())
+}
+
 /// `None` if the run has no such keys, or has not read them.
 pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
-    let Durability { kept, late, lost, missing, open } = evidence.durability?;
+    let Durability { kept, late, lost, missing, open } =
+        evidence.durability.filter(|_| refusal(evidence).is_none())?;
     let all = counted((kept + lost.len() + missing + open) as u64, "key");
     let seen = format!("{kept} of {all} that were written once");
     let unread = format!("{} of {all} that were written once could not be read at the end", open + missing);

@@ -214,6 +214,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checks {
     name_other_causes(evidence, &mut checks);
     if let Some(operations) = checks.get_mut(OPERATIONS) {
         operations.set(WORK, rounded(load::work(evidence)));
+        operations.remarks.extend(durability::refusal(evidence));
     }
     if let Some(faults) = checks.get_mut(FAULTS).filter(|_| !evidence.assumptions.is_empty()) {
         let all = evidence.assumptions.join(", and that ");

@@ -529,3 +529,11 @@ fn a_key_that_was_written_once_must_be_read_at_the_end() {
         assert!(found == expected && reasons.concat().starts_with(start), "{found}: {reasons:?}");
     }
 }
+
+#[test]
+fn a_system_that_takes_none_of_those_keys_gets_a_note_and_no_proof() {
+    let none = Box::leak(Box::default());
+    let checkers = checkers(|evidence| Evidence { durability: Some(none), ..evidence });
+    assert!(!checkers.contains_key(DURABILITY));
+    assert!(checkers[OPERATIONS].details["remarks"].to_string().contains("`k1000`"));
+}
