@@ -1,6 +1,8 @@
 //! Changes an earlier run so that its nodes crash at the operations on one file.
 
+use rafture_nemesis::fault::FaultKind;
 use rafture_nemesis::schedule::timed::Sequence;
+use rafture_reports::campaign::failures::{Example, Features};
 
 use super::draw::time;
 use super::measure::Measured;
@@ -9,6 +11,19 @@ use crate::batch::campaign::features;
 
 /// These faults bring only the files of a start, of an election and of catching up.
 const OUTAGES: [&str; 7] = ["crash-point", "kill", "power-loss", "pause", "partition", "slow-disk", "reset"];
+
+/// The kinds of faults of a run that may bring other files than an outage does.
+pub(super) fn special_faults(run: &Example) -> Features {
+    let is_special = |name: &&String| name.parse::<FaultKind>().is_ok() && !OUTAGES.contains(&name.as_str());
+    run.features.iter().filter(is_special).cloned().collect()
+}
+
+/// Whether an aimed run has the faults of this example. One with situations has too many, and one node needs only restarts.
+pub(super) fn keeps_faults(example: &Example) -> bool {
+    let mut faults =
+        example.flags.iter().filter(|flag| flag.0 == "faults").flat_map(|flag| flag.1.split(','));
+    !example.features.contains("nodes=1") && !faults.any(|fault| features::kind(fault) == "situation")
+}
 
 /// `example` has used the file. The same seed brings the same requests, and so the same files. The other faults bring the snapshots.
 pub(super) fn at_file(space: &Space, measured: &Measured, example: &Settings, file: &str) -> Settings {

@@ -9,6 +9,8 @@ use rafture_reports::campaign::failures::{Example, Features};
 use rafture_reports::campaign::verdict::is_conclusive;
 use rafture_reports::results::violations::Kind;
 
+use super::aim;
+
 /// A failure with so many runs needs no further example.
 pub(super) const EXAMPLES: usize = 3;
 /// A frequent failure is in at least this share of the runs with one of its features.
@@ -24,6 +26,8 @@ const PRIOR_RUNS: f64 = 2.5;
 
 /// How often the night aims at one file. Some points exist only once in the life of a node.
 const AIMS_MAX: u32 = 4;
+/// A file that fewer runs have used may come only by chance.
+const USERS_MIN: u32 = 2;
 
 /// The violations that end a run although its cluster still works. A crash is not among them: a run could then only wait for the dead node.
 const PASSABLE: [Kind; 3] = [Kind::History, Kind::Rule, Kind::Checks];
@@ -61,7 +65,17 @@ struct Feature {
 struct File {
     /// The cheapest run that has used it, and the cost of that run.
     example: Option<(Example, u64)>,
+    /// The number of runs that have used it, and the faults that all of them had.
+    users: Option<(u32, Features)>,
     aims: u32,
+}
+
+impl File {
+    /// A run proves nothing if it waits for a file that does not come, such as one that only a new member or a rare repair creates.
+    fn can_be_aimed_at(&self) -> bool {
+        let (Some((example, _)), Some((runs, faults))) = (&self.example, &self.users) else { return false };
+        *runs >= USERS_MIN && (faults.is_empty() || aim::keeps_faults(example))
+    }
 }
 
 /// The seconds of all its nodes.
@@ -142,6 +156,8 @@ impl Tally {
             (None, true) => {
                 for name in run.facts.reached.crash_points.keys() {
                     let file = self.files.entry(name.clone()).or_default();
+                    let (runs, faults) = file.users.get_or_insert_with(|| (0, aim::special_faults(example)));
+                    (*runs, *faults) = (*runs + 1, &*faults & &example.features);
                     if file.example.as_ref().is_none_or(|(_, least)| cost(run) <= *least) {
                         file.example = Some((example.clone(), cost(run)));
                     }
@@ -180,7 +196,7 @@ impl Tally {
     pub(super) fn next_file(&mut self) -> Option<(String, Example)> {
         let unhit = |file: &str| self.coverage.crash_points[file].values().filter(|hits| **hits == 0).count();
         let open = self.files.iter_mut().filter(|(name, file)| {
-            file.example.is_some() && file.aims < AIMS_MAX && unhit(name) > 0 && *name != "."
+            file.can_be_aimed_at() && file.aims < AIMS_MAX && unhit(name) > 0 && *name != "."
         });
         let (name, file) = open.min_by_key(|(name, file)| (file.aims, std::cmp::Reverse(unhit(name))))?;
         file.aims += 1;
@@ -295,12 +311,32 @@ mod tests {
     }
 
     #[test]
+    fn no_run_aims_at_a_file_that_it_would_not_bring() {
+        let is_aimed_at = |runs: &[&str]| {
+            let mut tally = Tally::default();
+            for faults in runs {
+                let kinds = faults.split(',').filter(|fault| !fault.starts_with("situation"));
+                let mut run = run(Verdict::Valid, &Vec::from_iter(kinds.chain(["nodes=3"])).join(" "));
+                run.facts.example.flags = vec![("faults".into(), (*faults).into())];
+                run.facts.reached.crash_points.insert("a".into(), [("sync".into(), 0)].into());
+                tally.note(&run, &[]);
+            }
+            tally.next_file().is_some()
+        };
+        let (joining, leading) =
+            ("situation:members-change,kill,membership", "situation:transfer,kill,transfer");
+        assert!(!is_aimed_at(&["crash-point"]) && is_aimed_at(&["crash-point", "crash-point,kill"]));
+        assert!(!is_aimed_at(&[joining, joining]) && is_aimed_at(&[joining, leading]));
+        assert!(is_aimed_at(&[joining, "kill,membership"]), "this example keeps its faults");
+    }
+
+    #[test]
     fn files_take_turns_until_their_crash_points_are_hit() {
         let mut tally = Tally::default();
         let reach = |tally: &mut Tally, file: &str, hits| {
             let mut run = run(Verdict::Valid, "crash-point");
             run.facts.reached.crash_points.insert(file.into(), [(format!("sync {file}"), hits)].into());
-            tally.note(&run, &[]);
+            (0..USERS_MIN).for_each(|_| tally.note(&run, &[]));
             tally.next_file().map(|(file, _)| file).unwrap_or_default()
         };
         let aimed =
