@@ -4,6 +4,8 @@
 //! healthy, a Raft cluster elects a leader and answers, so a long time without a successful operation is a violation.
 //! When the majority changes, the time starts anew: the new majority may need an election first.
 
+use rafture_topology::Topology;
+
 use crate::sorting::{SharedSort, inserted};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -158,7 +160,7 @@ fn majority_windows(
     let changes: BTreeSet<u64> = inserted(changes.filter(|&time| time <= end_ns));
     let changes: Vec<u64> = changes.into_iter().collect();
     let is_majority = |healthy: &[String]| {
-        healthy.len() > nodes.len() / 2 && node.is_none_or(|node| healthy.iter().any(|one| one == node))
+        Topology::new(nodes.len()).can_serve(|number| healthy.contains(&nodes[number])) && node.is_none_or(|node| healthy.iter().any(|one| one == node))
     };
     let mut windows: Vec<(Range<u64>, Vec<String>)> = Vec::new();
     for part in changes.windows(2) {

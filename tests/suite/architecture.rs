@@ -5,14 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 15] = [
+const PARTS: [(&str, &[&str]); 16] = [
+    ("checker/topology", &[]),
     ("node/trace", &[]),
     ("nemesis/duration", &[]),
     ("node/decision", &[]),
     ("node", &["decision", "trace"]),
-    ("checker", &["trace"]),
-    ("nemesis", &["duration"]),
-    ("workloads", &["checker", "duration"]),
+    ("checker", &["topology", "trace"]),
+    ("nemesis", &["duration", "topology"]),
+    ("workloads", &["checker", "duration", "topology"]),
     ("reports", &["checker"]),
     ("simulator/adaptor", &[]),
     ("simulator", &["adaptor", "checker"]),

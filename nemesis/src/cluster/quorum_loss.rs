@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use rafture_topology::Topology;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::{RunClock, monotonic_ns};
@@ -33,7 +34,7 @@ pub(crate) struct Obstacles {
 /// Follows a cluster. Times are those of the monotonic clock, and `u64::MAX` is an end that has not come yet.
 #[derive(Debug, Default)]
 pub(crate) struct QuorumLog {
-    nodes: usize,
+    topology: Topology,
     /// Killed or paused by a fault. A node that crashes by itself is not here: its downtime is the system's.
     stopped: BTreeSet<usize>,
     obstacles: Obstacles,
@@ -42,7 +43,7 @@ pub(crate) struct QuorumLog {
 
 impl QuorumLog {
     pub(super) fn new(nodes: usize) -> QuorumLog {
-        QuorumLog { nodes, ..QuorumLog::default() }
+        QuorumLog { topology: Topology::new(nodes), ..QuorumLog::default() }
     }
 
     pub(super) fn stop(&mut self, nodes: &[usize]) {
@@ -84,15 +85,16 @@ impl QuorumLog {
     /// Whether some node could lead and serve. Its followers need not reach each other, and any of them may forward requests.
     fn has_majority(&self) -> bool {
         let Obstacles { disabled, cut, .. } = &self.obstacles;
-        let usable = (0..self.nodes).filter(|node| !self.stopped.contains(node) && !disabled.contains(node));
+        let is_usable = |node: usize| !self.stopped.contains(&node) && !disabled.contains(&node);
         let are_connected = |from, to| {
             let link = Link { from, to };
             !cut.contains(&link) && !cut.contains(&link.reversed())
         };
-        usable.clone().any(|leader| {
-            let mut group = usable.clone().filter(|&node| are_connected(leader, node));
-            group.clone().count() > self.nodes / 2
-                && group.any(|node| are_connected(node, Link::clients(self.nodes)))
+        let count = self.topology.nodes();
+        (0..count).filter(|&leader| is_usable(leader)).any(|leader| {
+            let follows = |node| is_usable(node) && are_connected(leader, node);
+            self.topology.can_serve(follows)
+                && (0..count).any(|node| follows(node) && are_connected(node, Link::clients(count)))
         })
     }
 }

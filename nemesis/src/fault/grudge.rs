@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rafture_topology::Topology;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -37,7 +38,8 @@ pub fn choose(
     roles: Roles,
     random: &mut ChaCha8Rng,
 ) -> Vec<usize> {
-    let minority = ((count - 1) / 2).max(1);
+    let topology = Topology::new(count);
+    let minority = topology.tolerated_failures().max(1);
     let (wanted, preferred, avoided) = match target {
         Target::Node(NodeNumber(number)) => {
             return available.iter().copied().filter(|node| node + 1 == number).collect();
@@ -48,7 +50,7 @@ pub fn choose(
         }
         Target::One => (1, None, None),
         Target::Minority => (minority, None, None),
-        Target::Majority => (count / 2 + 1, None, None),
+        Target::Majority => (topology.quorum(), None, None),
         Target::All => (count, None, None),
         Target::Leader => (1, roles.leader, None),
         Target::LeaderAndMinority => (minority, roles.leader, None),
@@ -111,7 +113,7 @@ pub fn grudge(shape: Shape, count: usize, chosen: &[usize], random: &mut ChaCha8
         }
         HALVES | MOVING => {
             let order = order();
-            let size = if shape == HALVES { count / 2 } else { (count - 1) / 2 };
+            let size = if shape == HALVES { count / 2 } else { Topology::new(count).tolerated_failures() };
             let minority = &order[..size.max(1)];
             cut(&|link| minority.contains(&link.from) != minority.contains(&link.to))
         }

@@ -35,6 +35,7 @@ mod text;
 
 use std::ops::Deref;
 
+use rafture_topology::Topology;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -245,13 +246,13 @@ impl Fault {
 
     /// The most nodes of a cluster that it can take away from the others.
     pub(crate) fn affected_max(&self, nodes: usize) -> usize {
-        let minority = (nodes.saturating_sub(1) / 2).max(1);
+        let topology = Topology::new(nodes);
         match self.target {
             _ if self.shape == Some(HALVES) => (nodes / 2).max(1),
             _ if self.shape == Some(MOVING) => nodes,
             Target::All => nodes,
-            Target::Majority => nodes / 2 + 1,
-            Target::Minority | Target::LeaderAndMinority => minority,
+            Target::Majority => topology.quorum(),
+            Target::Minority | Target::LeaderAndMinority => topology.tolerated_failures().max(1),
             _ => 1,
         }
     }

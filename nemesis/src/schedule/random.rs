@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use rafture_topology::Topology;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -388,7 +389,7 @@ fn majority_from(faults: &[PlannedFault], nodes: usize, at_ms: u64) -> u64 {
     let is_healthy = |time: &u64| {
         let active = faults.iter().filter(|&planned| (planned.at_ms..=end(planned)).contains(time));
         let affected: usize = active.map(|planned| planned.fault.affected_max(nodes)).sum();
-        nodes.saturating_sub(affected) > nodes / 2
+        affected <= Topology::new(nodes).tolerated_failures()
     };
     times.into_iter().find(is_healthy).expect("after the last end, no fault is active")
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use rafture_topology::Topology;
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::comparison::{Reference, Repeats, Service};
@@ -176,7 +177,7 @@ pub(super) fn failovers(sides: &[RunArguments; 2], typed: &[Flag]) -> Result<Opt
     };
     let faults = Vec::from_iter(FAULTS.into_iter().filter(is_fair)).repeat(ROUNDS);
     let nodes = Plan::new(&sides[1])?.arguments.nodes;
-    let fails_over = nodes >= 3 && !faults.is_empty() && !Guarantees::of(&*system).lacks_safe_failover;
+    let fails_over = Topology::new(nodes).tolerated_failures() > 0 && !faults.is_empty() && !Guarantees::of(&*system).lacks_safe_failover;
     require(
         fails_over,
         "this cluster cannot replace its leader (hint: --nodes 3, or `--faults none` to compare only the latency)",

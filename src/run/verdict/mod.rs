@@ -22,6 +22,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rafture_topology::Topology;
 use rafture_checker::assertions::Assertions;
 use rafture_checker::consistency::Consistency;
 use rafture_checker::history::History;
@@ -134,6 +135,10 @@ pub(super) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
+    fn topology(&self) -> Topology {
+        Topology::new(self.nodes.len())
+    }
+
     /// When the first fault began; the largest number if there was none.
     fn first_fault_ns(&self) -> u64 {
         // A fault that was skipped has no time.

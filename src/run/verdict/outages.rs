@@ -51,7 +51,7 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> Check {
     let Some(healed_ns) = evidence.healed_ns.filter(|_| evidence.failure.is_none()) else {
         return hindered("the run ended before the cluster had time to recover");
     };
-    if crashed(evidence) > 0 && 2 * crashed(evidence) >= evidence.nodes.len() {
+    if crashed(evidence) > evidence.topology().tolerated_failures() {
         return hindered("after its crashes, the cluster has no majority");
     }
     let service = service(evidence);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rafture_topology::Topology;
 use rafture_checker::samples::Promises;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -99,7 +100,7 @@ fn varied(node: usize, settings: &Settings) -> Vec<(&'static str, String)> {
 /// How many of the nodes the cluster begins with. If members will change, the others join it at the start, and the first ones later restart
 /// with options that are out of date.
 fn first_members(nodes: usize, settings: &Settings) -> usize {
-    if settings.varies && settings.changes_members { nodes / 2 + 1 } else { nodes }
+    if settings.varies && settings.changes_members { Topology::new(nodes).quorum() } else { nodes }
 }
 
 impl System for Rafture {

@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
+use rafture_topology::Topology;
+
 use super::Answer;
 
 /// This many steps of the number are remembered. An answer that is older than all of them says nothing.
@@ -50,9 +52,9 @@ impl Majority {
         }
     }
 
-    /// Notes that the node of this answer has all numbers up to `own`. If now more than half of `size` nodes have lacked a number,
+    /// Notes that the node of this answer has all numbers up to `own`. If now a quorum of the `cluster` has lacked a number,
     /// returns where that number was reached, and these nodes.
-    pub(super) fn hold(&mut self, answer: &Answer, own: u64, size: usize) -> Option<(Reached, Vec<String>)> {
+    pub(super) fn hold(&mut self, answer: &Answer, own: u64, cluster: Topology) -> Option<(Reached, Vec<String>)> {
         let known = self.steps.partition_point(|step| step.time < answer.asked).checked_sub(1)?;
         let reached = self.steps[known].number;
         let holder = self.nodes.entry(answer.node.clone()).or_default();
@@ -73,7 +75,7 @@ impl Majority {
         };
         // If gaps have a number in common, the end of one of them is such a number.
         let ends = self.nodes.values().flat_map(|holder| &holder.gaps).map(|gap| *gap.end());
-        let lost = ends.filter(|end| gap.contains(end)).find(|&end| lacking(end).count() > size / 2)?;
+        let lost = ends.filter(|end| gap.contains(end)).find(|&end| lacking(end).count() >= cluster.quorum())?;
         let step = self.steps.get(self.steps.partition_point(|step| step.number < lost))?;
         Some((Reached { number: lost, ..step.clone() }, lacking(lost).collect()))
     }

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use rafture_topology::Topology;
 use serde::{Deserialize, Serialize};
 
 use crate::lines::{self, ParseError};
@@ -212,6 +213,10 @@ pub struct Circumstances {
 }
 
 impl Circumstances {
+    fn topology(&self) -> Topology {
+        Topology::new(self.nodes.len())
+    }
+
     fn during(&self, time: &Range<u64>) -> impl Iterator<Item = &Disturbance> {
         self.disturbances.iter().filter(|one| one.time.start <= time.end && time.start <= one.time.end)
     }

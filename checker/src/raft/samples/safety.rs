@@ -7,6 +7,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use rafture_topology::Topology;
+
 use super::majority::{Majority, Reached};
 use super::{Answer, Promise, Promises, Sample, Violation, Violations};
 use crate::trace::Role;
@@ -17,7 +19,7 @@ const STATES_MAX: usize = 50_000;
 /// Checks the answers of all nodes in the order in which they arrive, so that a violation is found at once.
 pub struct Monitor {
     promises: Promises,
-    size: usize,
+    cluster: Topology,
     nodes: BTreeMap<String, Node>,
     /// The first answer that showed the leader of each term.
     leaders: BTreeMap<u64, Answer>,
@@ -52,7 +54,7 @@ impl Monitor {
     pub fn new(promises: Promises, size: usize) -> Monitor {
         Monitor {
             promises,
-            size,
+            cluster: Topology::new(size),
             nodes: BTreeMap::new(),
             leaders: BTreeMap::new(),
             states: BTreeMap::new(),
@@ -177,7 +179,7 @@ impl Monitor {
                 format!("`{name}` was the leader of term {high}, but is in term {term} after a restart");
             self.report(Promise::Term, now, (name, led.time), sentence);
         }
-        if let Some((Reached { number, node: leader, time }, nodes)) = self.terms.hold(now, term, self.size) {
+        if let Some((Reached { number, node: leader, time }, nodes)) = self.terms.hold(now, term, self.cluster) {
             let sentence = format!(
                 "`{leader}` was the leader of term {number}, but later a majority was in an earlier term: {}",
                 quoted(&nodes)
@@ -201,7 +203,7 @@ impl Monitor {
 
     /// One member may be missing, because a fault removes one at a time. With fewer voters, their majority is none of all nodes.
     fn has_all_voters(&self, sample: &Sample) -> bool {
-        sample.members.as_ref().is_none_or(|voters| voters.len() + 1 >= self.size)
+        sample.members.as_ref().is_none_or(|voters| voters.len() + 1 >= self.cluster.nodes())
     }
 
     fn check_entries(&mut self, now: &Answer) {
@@ -209,7 +211,7 @@ impl Monitor {
         let committed = commit.max(applied);
         // After a snapshot was installed, some logs are empty, and their last index is an old one.
         if let Some(own) = last.and(last.max(committed).max(snapshot)) {
-            if let Some((Reached { number, node, time }, nodes)) = self.entries.hold(now, own, self.size) {
+            if let Some((Reached { number, node, time }, nodes)) = self.entries.hold(now, own, self.cluster) {
                 let sentence = format!(
                     "`{node}` had committed entry {number}, but later the logs of a majority ended before it: {}",
                     quoted(&nodes)

@@ -84,8 +84,7 @@ impl<'c> Stability<'c> {
             let kept_following = node.is_some_and(|node| node.in_step + election / 2 >= current.until);
             kept_following && circumstances.is_healthy(name, &time)
         };
-        let healthy = circumstances.nodes.iter().filter(|name| is_healthy(name)).count();
-        let has_majority = healthy > circumstances.nodes.len() / 2;
+        let has_majority = circumstances.topology().can_serve(|node| is_healthy(&circumstances.nodes[node]));
         let was_leading = current.since < current.until && current.until + election / 2 >= end;
         was_leading && !is_transferred && is_healthy(&current.leader) && has_majority
     }

@@ -140,7 +140,7 @@ impl<'c> Timing<'c> {
         let answers =
             |other: &&Node| other.last.as_ref().is_some_and(|last| last.time + GAP_NS_MAX > now.time);
         let has_majority =
-            1 + self.nodes.values().filter(answers).count() > self.circumstances.nodes.len() / 2;
+            1 + self.nodes.values().filter(answers).count() >= self.circumstances.topology().quorum();
         let credit = if has_majority { credit } else { 0 };
         let lasting = format!("although it and a majority were healthy for {:.1} s", limit as f64 / 1e9);
         let mut found = Vec::new();
@@ -208,7 +208,7 @@ impl<'c> Timing<'c> {
         let circumstances = self.circumstances;
         let healthy_others = self.nodes.keys().filter(|name| circumstances.is_healthy(name, time)).count();
         // A majority is healthy,
-        usize::from(is_healthy) + healthy_others > circumstances.nodes.len() / 2
+        usize::from(is_healthy) + healthy_others >= circumstances.topology().quorum()
             // and no new fault changes which majority that is,
             && !circumstances.during(time).any(|one| time.contains(&one.time.start))
             // and the machine is not overloaded,

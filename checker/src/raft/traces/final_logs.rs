@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use rafture_topology::Topology;
+
 use super::cluster::{Applied, Cluster};
 use super::{Invariant, Violations};
 
@@ -33,8 +35,9 @@ pub(super) fn check(
     let lacking = |index: u64, applied| {
         logs.iter().filter(move |(_, log)| log.as_ref().is_some_and(|log| log.lacks(index, applied)))
     };
+    let quorum = Topology::new(logs.len()).quorum();
     let lost =
-        cluster.applied.iter().filter(|&(&index, applied)| lacking(index, applied).count() > logs.len() / 2);
+        cluster.applied.iter().filter(|&(&index, applied)| lacking(index, applied).count() >= quorum);
     let Some((&index, applied)) = lost.clone().min_by_key(|(index, _)| **index) else { return };
     let nodes: Vec<String> = lacking(index, applied).map(|(node, _)| format!("`{node}`")).collect();
     let sentence = format!(

@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rafture_topology::Topology;
 use rafture_checker::samples::Promises;
 use tokio::time::timeout;
 
@@ -76,7 +77,7 @@ impl System for Redis {
              sentinel parallel-syncs {MASTER} 2\n",
             own.peer.port(),
             first.client.port(),
-            layout.nodes.len() / 2 + 1,
+            Topology::new(layout.nodes.len()).quorum(),
         );
         // Otherwise it asks the master for its replicas only every ten seconds.
         for replica in &layout.nodes[1..] {
