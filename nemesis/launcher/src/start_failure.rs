@@ -61,7 +61,7 @@ pub(super) async fn explain(
         Some(_) => format!("the logs are in `{}`", folder.display()),
         None => "`rafture run` with the same `--system` keeps the whole logs".into(),
     };
-    let is_described = systems::described::is_description(system.name());
+    let is_described = system.as_description().is_some();
     let slow = if is_described { "; if it only starts slowly, raise `start.timeout`" } else { "" };
     format!("{} (hint: {hint}{slow})", parts.join("; "))
 }

@@ -79,6 +79,11 @@ pub trait System: Send + Sync {
     /// Creates a client.
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client>;
 
+    /// Its description, if it has one. All further properties of a system are read from there.
+    #[doc(hidden)]
+    fn as_description(&self) -> Option<described::Description> {
+        None
+    }
     /// Whether its clients can carry out an operation. By default they can do everything that needs only stored values, but
     /// not repeat it.
     fn supports(&self, operation: &Operation) -> bool {

@@ -34,6 +34,8 @@ use super::package::{self, Package, Recipe};
 use plan::Plan;
 pub use shipped::{SHIPPED, Shipped};
 use system::Described;
+#[doc(hidden)]
+pub use system::Description;
 
 /// A description with comments, as `rafture init` writes it.
 pub const EXAMPLE: &str = include_str!("example.toml");

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rafture_checker::samples::{Promise, Promises};
@@ -28,14 +28,13 @@ use crate::systems::{
 /// How often a node is asked whether the next one can start.
 const START_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The name and the plan of each [`Described`] that exists.
-static PLANS: Mutex<Vec<(Weak<str>, Weak<Plan>)>> = Mutex::new(Vec::new());
+/// What a description says. Only this crate can read it.
+#[doc(hidden)]
+pub struct Description(Arc<Plan>);
 
-/// The plan of a system, if it is a description. The released trait has no downcast, and cannot get one. So a system is recognized by
-/// the address of its name, which no other string gets while a `Weak` points to it.
+/// The plan of a system, if it is a description.
 pub(super) fn plan_of(system: &dyn System) -> Option<Arc<Plan>> {
-    let all = PLANS.lock().expect("no panic with the lock");
-    all.iter().find(|(name, _)| std::ptr::eq(name.as_ptr(), system.name()))?.1.upgrade()
+    system.as_description().map(|description| description.0)
 }
 
 /// The trait wants texts that live for ever. Each is kept once, however often its file is read.
@@ -49,7 +48,7 @@ fn leaked(text: &str) -> &'static str {
 
 /// A described program, and what is known about its cluster.
 pub(crate) struct Described {
-    name: Arc<str>,
+    name: String,
     pub(super) summary: &'static str,
     pub(super) plan: Arc<Plan>,
     pub(super) health: Health,
@@ -61,12 +60,9 @@ pub(crate) struct Described {
 
 impl Described {
     pub(super) fn new(name: &str, plan: Plan) -> Described {
-        let (name, plan) = (Arc::<str>::from(name), Arc::new(plan));
-        let mut all = PLANS.lock().expect("no panic with the lock");
-        all.retain(|(name, _)| name.strong_count() > 0);
-        all.push((Arc::downgrade(&name), Arc::downgrade(&plan)));
+        let plan = Arc::new(plan);
         Described {
-            name,
+            name: name.into(),
             summary: "a program that a file describes",
             health: Health::new(&plan),
             plan,
@@ -96,6 +92,10 @@ impl System for Described {
 
     fn summary(&self) -> &'static str {
         self.summary
+    }
+
+    fn as_description(&self) -> Option<Description> {
+        Some(Description(Arc::clone(&self.plan)))
     }
 
     fn launch(&self, node: usize, layout: &Layout, settings: &Settings) -> Launch {
