@@ -10,7 +10,7 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::catalogue::{ELECTION_MS, SEQUENCES, Step, Wait, step};
+use super::catalogue::{ELECTION_MS, FIXED, Step, Wait, step};
 use super::random::{LEAD_MS, MANY_KINDS, are_open};
 use super::{PlannedFault, Schedule, ScheduleError};
 use crate::fault::{FaultSpec, NodeNumber, Requirement, Simulated, Target};
@@ -96,15 +96,10 @@ impl Schedule {
     }
 }
 
-/// A long run fills its time limit, so it takes the sequences whose length is known beforehand.
-fn fixed_sequences() -> Vec<&'static [Step]> {
-    SEQUENCES.iter().filter(|sequence| !sequence.is_steered()).map(|sequence| sequence.1).collect()
-}
-
 impl Draft<'_> {
     /// Adds each sequence once, if it ends before `limit_ms`. The first one finds most bugs, and the others come in random order.
     fn add_round(&mut self, limit_ms: u64) {
-        let mut sequences = fixed_sequences();
+        let mut sequences = Vec::from_iter(FIXED.iter().map(|&(_, steps)| steps));
         sequences.retain(|steps| steps.iter().all(|&Step(_, to_ms, ..)| to_ms <= self.longest_ms));
         sequences[1..].shuffle(&mut self.random);
         for steps in sequences {
@@ -199,7 +194,7 @@ mod tests {
             let schedule = schedule(seed, FAULTS, 120, 5, 300);
             let texts = texts(&schedule);
             assert_eq!(texts[0], "partition:moving@leader", "seed {seed}");
-            for steps in fixed_sequences() {
+            for (_, steps) in FIXED {
                 let text = |Step(_, _, text, _): &Step| text.replace("@one", "@there");
                 let wanted: Vec<String> = steps.iter().map(text).collect();
                 let mut places = texts.windows(steps.len()).zip(&schedule.faults);

@@ -131,7 +131,7 @@ impl Tour {
             own.sort_by_key(|(sequence, _)| !sequence.is_steered());
         }
         own.iter().find_map(|(sequence, _)| self.expand(sequence, random.clone())).ok_or_else(|| {
-            let steps = own.iter().flat_map(|(sequence, _)| sequence.1).flat_map(Step::alternatives).flatten();
+            let steps = own.iter().flat_map(|(sequence, _)| &sequence.1).flat_map(Step::alternatives).flatten();
             let kinds = BTreeSet::from_iter(steps.filter(|spec| !spec.steers()).map(|spec| spec.kind.name));
             let nodes = own.iter().map(|(sequence, _)| sequence.nodes_min()).min().unwrap_or_default();
             let (spec, kinds) = (situation.spec(), Vec::from_iter(kinds).join(","));

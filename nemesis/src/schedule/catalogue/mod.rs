@@ -1,0 +1,98 @@
+//! The sequences of faults that lead to each situation, as data. Nights take all of them, and long runs take those with fixed times.
+//!
+//! A good sequence has two parts. The first reaches the situation. The second lets a client or the observer see the harm, for example by
+//! making the damaged node the leader. No sequence is written for one system or one known bug.
+//!
+//! - `n1` is the leader at the start. `follower` is the same node in each step, unless that node is down or leads.
+//! - The load is light. A `burst` adds the requests that a short state needs: writes in flight at a crash, or reads at a new leader.
+//! - No step may wait for more than the Raft paper guarantees. For example, a leader that can only send may lead for ever.
+//! - `a|b@n2` are alternatives, of which the seed takes one. `none` leaves the step out, and `away` stands for [`AWAY`].
+//! - After a short partition or pause, TCP delivers all that a node has missed. Only a kill or a `reset` makes it need a snapshot.
+
+mod fixed;
+mod ordered;
+mod script;
+
+use std::sync::LazyLock;
+
+use crate::fault::steering::{RESTART, Situation};
+use crate::fault::{FaultSpec, NodeNumber, Target};
+use crate::trigger::RaftEvent;
+pub(super) use fixed::FIXED;
+
+/// The times of the sequences are for this longest election timeout, in milliseconds. They grow with a longer one.
+pub(super) const ELECTION_MS: u64 = 300;
+/// The ways to take a node away. A partition comes most often, because the node keeps its memory and its clients.
+const AWAY: &str = "partition:isolate|partition:isolate|pause|kill";
+
+pub(super) static SEQUENCES: LazyLock<Vec<Sequence>> = LazyLock::new(|| {
+    let fixed = FIXED.iter().map(|&(situation, steps)| Sequence(situation, steps.to_vec()));
+    let ordered = ordered::ORDERED.iter().map(|&(situation, lines)| Sequence(situation, script::steps(lines)));
+    fixed.chain(ordered).collect()
+});
+
+/// Steps in the order of their starts.
+pub(super) struct Sequence(pub(super) Situation, pub(super) Vec<Step>);
+
+/// Its start and its end in milliseconds, its fault, and what it waits for.
+#[derive(Clone, Copy)]
+pub(super) struct Step(pub(super) u64, pub(super) u64, pub(super) &'static str, pub(super) Wait);
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Wait {
+    No,
+    Recovery,
+    /// The node that reports the event is the target.
+    Event(RaftEvent),
+    /// The step has a fact instead of a fault.
+    Fact,
+}
+
+pub(super) const fn step(from_ms: u64, to_ms: u64, fault: &'static str) -> Step {
+    Step(from_ms, to_ms, fault, Wait::No)
+}
+
+impl Step {
+    /// `None` leaves the step out.
+    pub(super) fn alternatives(&self) -> impl Iterator<Item = Option<FaultSpec>> + use<> {
+        let (names, target) = self.2.split_at(self.2.find('@').unwrap_or(self.2.len()));
+        let (names, kind) =
+            (if names == "away" { AWAY } else { names }, if self.3 == Wait::Fact { "wait:" } else { "" });
+        names
+            .split('|')
+            .map(move |name| (name != "none").then(|| [kind, name, target].concat().parse().expect(name)))
+    }
+}
+
+impl Sequence {
+    /// Whether it waits for facts. The others have fixed times.
+    pub(super) fn is_steered(&self) -> bool {
+        self.1.iter().any(|step| step.3 == Wait::Fact)
+    }
+
+    pub(super) fn nodes_min(&self) -> usize {
+        let nodes = self.1.iter().flat_map(Step::alternatives).flatten().map(|spec| match spec.target {
+            None | Some(Target::All) if self.0 == RESTART => 1,
+            Some(Target::Node(NodeNumber(number))) => number.max(3),
+            _ => 3,
+        });
+        nodes.max().unwrap_or(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_are_in_order_and_each_fault_has_a_length() {
+        for Sequence(situation, steps) in &*SEQUENCES {
+            assert!(steps.is_sorted_by_key(|step| step.0), "{}", situation.name);
+            assert!(
+                steps.iter().all(|step| (step.0 < step.1) == (step.3 != Wait::Fact)),
+                "{}",
+                situation.name
+            );
+        }
+    }
+}
