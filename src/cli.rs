@@ -13,7 +13,7 @@ use crate::commands::{
 };
 use crate::error::Error;
 use crate::run::flags::{self, Flag, OnOrOff};
-use crate::run::{RunArguments, exact, warn};
+use crate::run::{Arguments, exact, warn};
 use crate::{interrupt, maelstrom_node, node, tune};
 
 mod help;
@@ -35,7 +35,7 @@ enum Command {
     #[command(args = flags::short_forms())]
     Run {
         #[command(flatten)]
-        arguments: Box<RunArguments>,
+        arguments: Box<Arguments>,
         /// Print the plan; start nothing and write nothing
         #[arg(long)]
         dry_run: bool,
@@ -122,7 +122,7 @@ pub fn main() -> ExitCode {
 /// All commands. Each flag whose value is named `on|off` gets the same spellings.
 fn program() -> clap::Command {
     let spell = |flag: clap::Arg| match flag.get_value_names() {
-        Some([name]) if name == "on|off" => flag.on_or_off(),
+        Some([name]) if name == "on|off" && flag.get_num_args().is_none() => flag.on_or_off(),
         _ => flag,
     };
     Cli::command().mut_subcommands(|command| command.mut_args(spell))
@@ -175,7 +175,7 @@ fn execute(command: Command, typed: &[Flag]) -> Result<Verdict, Error> {
         Command::Replay(arguments) => replay::replay(&arguments),
         Command::Hunt(arguments) => {
             // Its runs write their warnings only into logs that are deleted.
-            run::plan(&RunArguments { exact: true, ..arguments.run.clone() }, typed)?;
+            run::plan(&Arguments { exact: true, ..arguments.run.clone() }, typed)?;
             hunt::hunt(&arguments)
         }
         Command::Record(arguments) => record::record(&arguments),

@@ -160,7 +160,8 @@ fn majority_windows(
     let changes: BTreeSet<u64> = inserted(changes.filter(|&time| time <= end_ns));
     let changes: Vec<u64> = changes.into_iter().collect();
     let is_majority = |healthy: &[String]| {
-        Topology::new(nodes.len()).can_serve(|number| healthy.contains(&nodes[number])) && node.is_none_or(|node| healthy.iter().any(|one| one == node))
+        Topology::new(nodes.len()).can_serve(|number| healthy.contains(&nodes[number]))
+            && node.is_none_or(|node| healthy.iter().any(|one| one == node))
     };
     let mut windows: Vec<(Range<u64>, Vec<String>)> = Vec::new();
     for part in changes.windows(2) {

@@ -1,5 +1,6 @@
 //! Every flag of `run` arrives: from the command line, from a campaign file, through `plan.json`, and from the line that repeats a run.
 
+use std::any::TypeId;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::ffi::OsStringExt;
@@ -7,7 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 use crate::batch::campaign::campaign_file;
-use crate::run::Plan;
+use crate::run::flags::Switch;
+use crate::run::{RunArguments, RunPlan};
 
 /// Each flag with a value that is not its default, as in a campaign file, and then the keys that it needs. `DIR` is a folder.
 const EXAMPLES: &[&str] = &[
@@ -92,7 +94,7 @@ fn words(keys: &str) -> Vec<String> {
 }
 
 /// What a subcommand gets from these arguments.
-fn arguments(subcommand: &str, words: &[String]) -> RunArguments {
+fn arguments(subcommand: &str, words: &[String]) -> Arguments {
     match parse(["rafture", subcommand].into_iter().chain(words.iter().map(String::as_str)))
         .map(|parsed| parsed.command)
     {
@@ -104,7 +106,7 @@ fn arguments(subcommand: &str, words: &[String]) -> RunArguments {
 
 /// All fields, also those that a later version adds.
 #[track_caller]
-fn assert_same(found: &RunArguments, expected: &RunArguments) {
+fn assert_same(found: &Arguments, expected: &Arguments) {
     assert_eq!(format!("{found:?}"), format!("{expected:?}"));
 }
 
@@ -140,7 +142,7 @@ fn no_flag_of_run_gets_lost() {
             if let Some(at) = words.iter().position(|word| is_short && *word == format!("--{name}")) {
                 (words[at], words[at + 1]) = ("--option".into(), format!("{name}={}", words[at + 1]));
             }
-            RunArguments::parse_from(words)
+            Arguments::parse_from(words)
         };
         let expected = by_clap(&line);
         let others = format!("{}\nseed = 7", keys.split_once('\n').unwrap_or_default().1);
@@ -161,14 +163,17 @@ fn no_flag_of_run_gets_lost() {
         }
 
         // The plan fills in what depends on the machine. The command must have that, too.
-        let plan = Plan::new(&expected).expect(example);
+        let plan = RunPlan::new(&expected).expect(example);
         assert_eq!(plan.command.contains(&format!(" --{name}")), !NOT_REPEATED.contains(&name), "{name}");
         let repeated = arguments("run", &shlex::split(&plan.command).expect("a command")[2..]);
-        assert_same(&repeated, &RunArguments { labels: Vec::new(), json: false, ..plan.arguments.clone() });
+        assert_same(&repeated, &Arguments { labels: Vec::new(), json: false, ..plan.arguments.clone() });
 
-        let stored: Plan =
+        let released: RunArguments = serde_json::from_value(serde_json::json!(plan)).expect("arguments");
+        assert_eq!(serde_json::json!(released), serde_json::json!(plan.arguments), "{name}");
+
+        let stored: RunPlan =
             serde_json::from_str(&serde_json::to_string(&plan).expect("JSON")).expect("a plan");
-        assert_same(&stored.arguments, &RunArguments { pack: false, ..repeated });
+        assert_same(&stored.arguments, &Arguments { pack: false, ..repeated });
         assert_eq!(stored.labels.len(), expected.labels.len());
     }
 }
@@ -192,7 +197,8 @@ fn all_booleans_have_the_same_spellings() {
         command.build();
         let is_boolean = |flag: &&clap::Arg| {
             let takes_value = flag.get_num_args().is_some_and(|count| count.takes_values());
-            takes_value && flag.get_value_parser().type_id() == clap::value_parser!(bool).type_id()
+            let parsed = flag.get_value_parser().type_id();
+            takes_value && (parsed == TypeId::of::<bool>() || parsed == TypeId::of::<Switch>())
         };
         for flag in command.get_arguments().filter(is_boolean) {
             let name = flag.get_long().expect("a name");
@@ -209,7 +215,12 @@ fn all_booleans_have_the_same_spellings() {
                         Some(clap::parser::ValueSource::CommandLine),
                         "{line}"
                     );
-                    assert_eq!(matches.get_one(id), Some(&expected), "{line}");
+                    let switch = || Switch::value(&matches.get_one(id).cloned());
+                    assert_eq!(
+                        matches.try_get_one(id).map_or_else(|_| switch(), Option::<&bool>::copied),
+                        Some(expected),
+                        "{line}"
+                    );
                 }
             }
             tried.insert(name.to_owned());
@@ -219,7 +230,7 @@ fn all_booleans_have_the_same_spellings() {
     assert_eq!(Vec::from_iter(tried).join(" "), all);
     let run =
         arguments("run", &["--observer=no", "--self-checks", "--pack=off", "--exact=1"].map(String::from));
-    assert_eq!((run.oracles().observer, run.oracles().self_checks), (Some(false), Some(true)));
+    assert_eq!((run.has_observer(), run.wants_self_checks()), (false, Some(true)));
     assert_eq!((run.pack, run.exact), (false, true));
 }
 

@@ -18,7 +18,7 @@ use crate::error::{Error, require};
 use crate::interrupt;
 use crate::run::exact::{self, Recorded};
 use crate::run::history::read_history;
-use crate::run::{Plan, RunArguments};
+use crate::run::{Arguments, RunPlan};
 
 /// Replay a run that `--exact` has recorded in a deterministic VM
 #[derive(Debug, Args)]
@@ -80,9 +80,9 @@ pub(crate) fn replay(arguments: &ReplayArguments) -> Result<Verdict, Error> {
             let name = Some(format!("{}-future", plan.arguments.run_name()));
             let store = match folder.path().ancestors().nth(2) {
                 Some(store) if !arguments.run.is_file() => store.to_owned(),
-                _ => RunArguments::default().store,
+                _ => Arguments::default().store,
             };
-            let plan = Plan { arguments: RunArguments { name, store, ..plan.arguments.clone() }, ..plan };
+            let plan = RunPlan { arguments: Arguments { name, store, ..plan.arguments.clone() }, ..plan };
             let stop = interrupt::watch("the futures so far are counted")?;
             let mut verdicts = Vec::new();
             for number in 1..=count {

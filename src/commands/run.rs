@@ -9,18 +9,18 @@ use crate::command_line::as_started;
 use crate::error::Error;
 use crate::interrupt;
 use crate::run::flags::Flag;
-use crate::run::{self, Finished, Plan, RunArguments};
+use crate::run::{self, Arguments, Finished, RunPlan};
 use crate::screen::screen;
 
 /// Makes the plan, and warns about the `typed` flags that it ignores.
-pub(crate) fn plan(arguments: &RunArguments, typed: &[Flag]) -> Result<Plan, Error> {
-    let plan = Plan::new(arguments)?;
+pub(crate) fn plan(arguments: &Arguments, typed: &[Flag]) -> Result<RunPlan, Error> {
+    let plan = RunPlan::new(arguments)?;
     run::warn(plan.warnings_for(typed, &*arguments.configured_system()?));
     Ok(plan)
 }
 
 /// Makes one run and prints its results. A dry run only prints its plan.
-pub(crate) fn run(arguments: &RunArguments, typed: &[Flag], is_dry: bool) -> Result<Verdict, Error> {
+pub(crate) fn run(arguments: &Arguments, typed: &[Flag], is_dry: bool) -> Result<Verdict, Error> {
     let plan = plan(arguments, typed)?;
     if is_dry {
         print!("{}", plan.summary(&*arguments.configured_system()?)?);
@@ -32,7 +32,7 @@ pub(crate) fn run(arguments: &RunArguments, typed: &[Flag], is_dry: bool) -> Res
         true => "the VM is switched off, and the run has no result",
         false => "all faults are healed, then the run is checked and reported",
     })?;
-    let Finished { results, folder } = run::run(&plan, std::env::current_exe()?, stop)?;
+    let Finished { results, folder } = run::make(&plan, std::env::current_exe()?, stop)?;
     Ok(print_results(folder.path(), results, arguments.json))
 }
 

@@ -24,7 +24,7 @@ use crate::command_line::as_started;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::interrupt;
-use crate::run::{self, Finished, Plan, RunArguments, SHRUNK_FILE, flags};
+use crate::run::{self, Arguments, Finished, RunPlan, SHRUNK_FILE, flags};
 use crate::trials::{Goal, Outcome, REPEATS, Trials};
 
 /// How often the whole schedule is tried at least, before the failure counts as not repeatable.
@@ -59,7 +59,7 @@ struct Failure {
 
 struct Search<'a> {
     arguments: &'a ShrinkArguments,
-    plan: Plan,
+    plan: RunPlan,
     failures: Vec<Failure>,
     rafture: PathBuf,
     stop: watch::Receiver<bool>,
@@ -149,9 +149,9 @@ pub(crate) fn shrink(
 }
 
 /// Reads the plan of a failed run, the part of its schedule that came before the failure, and the failures.
-fn read_failed_run(folder: &RunFolder) -> Result<(Plan, Schedule, Vec<Failure>), Error> {
+fn read_failed_run(folder: &RunFolder) -> Result<(RunPlan, Schedule, Vec<Failure>), Error> {
     let path = folder.path();
-    let mut plan = Plan::read(folder)?;
+    let mut plan = RunPlan::read(folder)?;
     let results = folder.results()?;
     let (run, verdict) = (path.display(), results.verdict);
     let message = format!("the run `{run}` is {verdict}, and only invalid runs can be shrunk");
@@ -271,7 +271,7 @@ impl Search<'_> {
             return Ok(None);
         }
         self.runs += 1;
-        let finished = run::run(&self.plan_for(schedule), self.rafture.clone(), self.stop.clone());
+        let finished = run::make(&self.plan_for(schedule), self.rafture.clone(), self.stop.clone());
         let results = finished.and_then(Finished::into_results)?;
         let found = failures(&results);
         let has_failed = found.iter().any(|failure| self.failures.contains(failure));
@@ -300,13 +300,13 @@ impl Search<'_> {
         Ok((has_failed || !*self.stop.borrow()).then_some(outcome))
     }
 
-    fn plan_for(&self, schedule: &Schedule) -> Plan {
+    fn plan_for(&self, schedule: &Schedule) -> RunPlan {
         // The run replaces the name by that of the file in its own folder.
         let arguments = self.plan.arguments.with_schedule(Path::new(run::SCHEDULE_FILE));
-        let arguments = RunArguments { disturb: self.disturb(), ..arguments };
+        let arguments = Arguments { disturb: self.disturb(), ..arguments };
         // With the labels of the run, each trial would count as a further failure of its commit and its night.
         let labels = [("trial".to_owned(), "shrink".to_owned())].into();
-        Plan { arguments, labels, schedule: schedule.clone(), ..self.plan.clone() }
+        RunPlan { arguments, labels, schedule: schedule.clone(), ..self.plan.clone() }
     }
 
     fn describe_failures(&self) -> String {
@@ -318,7 +318,7 @@ impl Search<'_> {
         let path = folder.path().join(SHRUNK_FILE);
         let path = relative(&path);
         let Tally { trials: Trials { failed: failures, tries, .. }, related, disturb } = self.best;
-        let arguments = RunArguments { disturb, ..self.plan.arguments.with_schedule(path) };
+        let arguments = Arguments { disturb, ..self.plan.arguments.with_schedule(path) };
         let (file, command) = (path.display(), flags::command_line(&arguments));
         let (before, left) = (self.plan.schedule.faults.len(), best.faults.len());
         let also = match related {

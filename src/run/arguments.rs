@@ -1,4 +1,4 @@
-//! The flags of `rafture run`, each with its value. `flags` makes them from what was typed, and `plan_file` stores them.
+//! The flags of `rafture run`, each with its value. `flags` makes them from what was typed, and `plan` checks them.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,7 +16,8 @@ use rafture_workloads::systems::{self, System};
 use rafture_workloads::workload::{self, Workload};
 use serde::{Deserialize, Serialize};
 
-use super::flags::OnOrOff;
+use super::flags::{OnOrOff, Switch};
+use super::{FaultList, SystemName};
 use crate::duration::{Range, Span, time_limit};
 use crate::error::{Error, require};
 
@@ -29,121 +30,133 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Make one run: start a cluster, inject faults, check the history, write a report
 #[derive(Debug, Clone, Parser)]
-pub struct RunArguments {
+pub(crate) struct Arguments {
     /// System under test (see `rafture systems`); NAME@VERSION installs that version
     #[arg(long, default_value = "rafture", value_name = "NAME")]
-    pub system: String,
+    pub(crate) system: SystemName,
     /// Option of the system (see `rafture systems`); repeatable
     #[arg(long = "option", value_name = "NAME=VALUE")]
-    pub options: Vec<String>,
+    pub(crate) options: Vec<String>,
     /// Another program of the same system, such as an older etcd, or its unpacked archive
     #[arg(long, value_name = "PATH")]
-    pub program: Option<PathBuf>,
+    pub(crate) program: Option<PathBuf>,
     /// Number of nodes
     #[arg(long, default_value_t = 5)]
-    pub nodes: usize,
+    pub(crate) nodes: usize,
     /// What clients do (see `rafture systems`); several at once: `bank,set`
     #[arg(long, default_value = "register", value_name = "NAME")]
-    pub workload: String,
+    pub(crate) workload: String,
     /// What the history must satisfy, such as `sequential` or `snapshot-isolation` [default: the strongest for the workload]
     #[arg(long, value_name = "NAME")]
-    pub consistency: Option<String>,
+    pub(crate) consistency: Option<String>,
     /// Faults, such as `kill@leader,partition`, or `none` [default: kill,pause,partition, power-loss if possible, and more in runs of 45s]
     #[arg(long)]
-    pub faults: Option<String>,
+    pub(crate) faults: Option<FaultList>,
     /// Take the faults from this file; each run stores its own as `schedule.toml`
     #[arg(long = "schedule", value_name = "FILE.toml")]
-    pub schedule_file: Option<PathBuf>,
+    pub(crate) schedule_file: Option<PathBuf>,
     /// Mean time between faults
     #[arg(long, default_value = "2s", value_name = "DURATION", value_parser = time_limit)]
-    pub interval: Span,
+    pub(crate) interval: Span,
     /// How long faults are injected [default: 30s, or as scheduled]
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
-    pub time_limit: Option<Span>,
+    pub(crate) time_limit: Option<Span>,
     /// How long the load continues without faults
     #[arg(long, default_value = "2s", value_name = "DURATION", alias = "quiet", value_parser = time_limit)]
-    pub recovery_time: Span,
+    pub(crate) recovery_time: Span,
     /// Number of clients; `2n` is two per node
     #[arg(long, default_value = "10", value_name = "COUNT")]
-    pub concurrency: String,
+    pub(crate) concurrency: String,
     /// Operations per second (open loop) [default: closed loop]
     #[arg(long, value_name = "PER SECOND")]
-    pub rate: Option<f64>,
+    pub(crate) rate: Option<f64>,
     /// Time until an operation without answer is `info` [default: 200ms, or more while answers are slow]
     #[arg(long, value_name = "DURATION", alias = "patience")]
-    pub operation_timeout: Option<Span>,
+    pub(crate) operation_timeout: Option<Span>,
     /// File with the machines for the nodes, one in each line as for ssh: `root@node1`
     #[arg(long, value_name = "FILE")]
-    pub hosts: Option<PathBuf>,
+    pub(crate) hosts: Option<PathBuf>,
     /// Folder with checks of your own: programs named `anytime_*`, `eventually_*` or `finally_*`, which exit with 1 for a violation
     #[arg(long, value_name = "FOLDER")]
-    pub checks: Option<PathBuf>,
+    pub(crate) checks: Option<PathBuf>,
     /// Seed of operations, schedule and targets [default: random]
     #[arg(long, default_value_t = random_seed(), hide_default_value = true)]
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// Network of the nodes: auto, netns or proxy
     #[arg(long, default_value = "auto")]
-    pub network: String,
+    pub(crate) network: String,
     /// Folder of all runs
     #[arg(long, default_value = "runs", value_name = "FOLDER")]
-    pub store: PathBuf,
+    pub(crate) store: PathBuf,
     /// Record the run in a deterministic VM, so that `rafture replay` repeats it exactly
     #[arg(long, on_or_off(), action = clap::ArgAction::Set, default_value_t, hide_default_value = true)]
-    pub exact: bool,
+    pub(crate) exact: bool,
     /// Give the threads of that VM random priorities, which explores more interleavings
     #[arg(long, value_name = "SEED", value_parser = clap::value_parser!(u64).range(1..))]
-    pub disturb: Option<u64>,
+    pub(crate) disturb: Option<u64>,
     /// Write a file that repeats the run on any machine with QEMU: `rafture replay FILE`
     #[arg(long, on_or_off())]
-    pub pack: bool,
+    pub(crate) pack: bool,
     /// Further file or folder for that VM; repeatable
     #[arg(long, value_name = "PATH")]
-    pub with: Vec<PathBuf>,
+    pub(crate) with: Vec<PathBuf>,
     /// Linux kernel of that VM [default: the installed one, or that of the distribution]
     #[arg(long, value_name = "PATH")]
-    pub kernel: Option<PathBuf>,
+    pub(crate) kernel: Option<PathBuf>,
     /// Name of the run in the store [default: system and workload]
     #[arg(long)]
-    pub name: Option<String>,
+    pub(crate) name: Option<String>,
     /// Files to keep of a valid run; any other run keeps all files
     #[arg(long, value_enum, default_value_t)]
-    pub keep: Keep,
+    pub(crate) keep: Keep,
     /// Label for reports, such as `commit=4f2a9c1`; repeatable
     #[arg(long = "label", value_name = "NAME=VALUE")]
-    pub labels: Vec<String>,
+    pub(crate) labels: Vec<String>,
     /// Range of election timeouts
     #[arg(long, default_value = "150ms..300ms", value_name = "RANGE")]
-    pub election_timeout: Range,
+    pub(crate) election_timeout: Range,
     /// Time between two heartbeats of a leader
     #[arg(long, default_value = "50ms", value_name = "DURATION")]
-    pub heartbeat: Span,
+    pub(crate) heartbeat: Span,
     /// Planted bug to switch on (see `rafture defects`)
     #[arg(long, value_name = "ID")]
-    pub defect: Option<String>,
+    pub(crate) defect: Option<String>,
     /// End the run as soon as a node crashes, or its trace says that it broke a rule
     #[arg(long, on_or_off())]
-    pub fail_fast: bool,
+    pub(crate) fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
     #[arg(long = "trial-crashes", alias = "audit-disks", on_or_off())]
-    pub audit_disks: Option<bool>,
+    pub(crate) audit_disks: Option<bool>,
     /// The built-in nodes get some messages late or twice [default: with `loss`, `duplicate` or `reorder` in --faults]
     #[arg(long, on_or_off())]
-    pub late_messages: Option<bool>,
+    pub(crate) late_messages: Option<bool>,
     /// Longest outage while a majority is healthy [default: 10s; less for a system that promises `quick-recovery`]
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
-    pub serve_within: Option<Span>,
+    pub(crate) serve_within: Option<Span>,
     /// Files that disk faults corrupt or crash at, such as `*.wal`
     #[arg(long, default_value = "*", value_name = "PATTERN")]
-    pub files: String,
+    pub(crate) files: String,
     /// New program for the fault `upgrade`, or NAME@VERSION
     #[arg(long, value_name = "PROGRAM")]
-    pub upgrade_to: Option<PathBuf>,
+    pub(crate) upgrade_to: Option<PathBuf>,
     /// Time limit of each checker
     #[arg(long, default_value = "60s", value_name = "DURATION", value_parser = time_limit)]
-    pub check_time_limit: Span,
+    pub(crate) check_time_limit: Span,
     /// Print one JSON object on one line
     #[arg(long)]
-    pub json: bool,
+    pub(crate) json: bool,
+    /// A program with your own model, which must explain the history
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) model: Option<String>,
+    /// Ask each node for its state during the run, and check the answers [default: on]
+    #[arg(long, switch())]
+    pub(crate) observer: Option<Switch>,
+    /// Built-in nodes check each of their steps, which adds latency [default: on; with --rate, on only if another flag needs them]
+    #[arg(long, switch())]
+    pub(crate) self_checks: Option<Switch>,
+    /// Go on after a violation, so that a known one hides no other. It overrides --fail-fast [default: off]
+    #[arg(long, switch())]
+    pub(crate) keep_going: Option<Switch>,
 }
 
 /// The files that are kept of a valid run.
@@ -161,14 +174,14 @@ pub enum Keep {
     Results,
 }
 
-impl Default for RunArguments {
+impl Default for Arguments {
     /// `rafture run` without any flags.
-    fn default() -> RunArguments {
-        RunArguments::parse_from(["run"])
+    fn default() -> Arguments {
+        Arguments::parse_from(["run"])
     }
 }
 
-impl RunArguments {
+impl Arguments {
     /// The longest outage that any fault may cause while a majority is healthy.
     pub(crate) fn longest_outage(&self) -> Duration {
         self.serve_within.map_or(SERVE_WITHIN, |limit| limit.0)
@@ -176,7 +189,7 @@ impl RunArguments {
 
     /// The name of the run. By default that of the system and the workload; for a program, the name of its file.
     pub(crate) fn run_name(&self) -> String {
-        let (system, version) = systems::package::split(&self.system);
+        let (system, version) = (self.system.without_version(), self.system.version());
         let file = system.rsplit([':', '/']).next().unwrap_or_default();
         let file = file
             .rsplit_once('.')
@@ -200,17 +213,35 @@ impl RunArguments {
         systems::configured(&self.system, &self.system_options()?).map_err(Error::Argument)
     }
 
+    pub(super) fn system_options(&self) -> Result<BTreeMap<String, String>, Error> {
+        self.check_stored_options()?;
+        pairs("option", &self.options)
+    }
+
     pub(super) fn workloads(&self) -> Result<Vec<Box<dyn Workload>>, Error> {
         workload::named(&self.workload).map_err(Error::Argument)
     }
 
     pub(super) fn has_default_interval(&self) -> bool {
-        self.interval.0 == RunArguments::default().interval.0
+        self.interval.0 == Arguments::default().interval.0
     }
 
     /// Whether the nodes are asked for their state, if the system can tell it.
     pub(crate) fn has_observer(&self) -> bool {
-        self.oracles().observer != Some(false)
+        Switch::value(&self.observer) != Some(false)
+    }
+
+    /// `None` if the user has left that to the other flags.
+    pub(crate) fn wants_self_checks(&self) -> Option<bool> {
+        Switch::value(&self.self_checks)
+    }
+
+    pub(super) fn keeps_going(&self) -> bool {
+        Switch::value(&self.keep_going) == Some(true)
+    }
+
+    pub(super) fn fails_fast(&self) -> bool {
+        self.fail_fast && !self.keeps_going()
     }
 
     /// Whether the nodes write traces that are read during the run. Those of other machines would have to be copied here.
@@ -269,14 +300,14 @@ impl RunArguments {
     }
 
     /// The same arguments with the faults from `file`, which also decides how long the run lasts.
-    pub(crate) fn with_schedule(&self, file: &Path) -> RunArguments {
-        let (schedule_file, interval) = (Some(file.to_owned()), RunArguments::default().interval);
-        RunArguments { schedule_file, faults: None, time_limit: None, interval, ..self.clone() }
+    pub(crate) fn with_schedule(&self, file: &Path) -> Arguments {
+        let (schedule_file, interval) = (Some(file.to_owned()), Arguments::default().interval);
+        Arguments { schedule_file, faults: None, time_limit: None, interval, ..self.clone() }
     }
 }
 
 /// A seed of at most nine digits: short enough to type, and unlikely to come twice.
-fn random_seed() -> u64 {
+pub(super) fn random_seed() -> u64 {
     1 + RandomState::new().hash_one(std::process::id()) % 999_999_999
 }
 

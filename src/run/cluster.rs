@@ -13,12 +13,12 @@ use rafture_nemesis::fault::Requirement;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::process::NodeSpec;
 use rafture_nemesis::short_path::ShortPath;
-use rafture_workloads::systems::described::{is_description, operator};
+use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{self, Layout, Settings, Status, System};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use super::Plan;
+use super::RunPlan;
 use crate::command_line::quoted;
 use crate::error::Error;
 
@@ -35,7 +35,7 @@ pub(super) struct TestCluster {
 impl TestCluster {
     /// Sets up the cluster of `plan` below `folder`. No node runs yet.
     pub(super) fn new(
-        plan: &Plan,
+        plan: &RunPlan,
         folder: &Path,
         hosts: Hosts,
         system: Arc<dyn System>,
@@ -44,7 +44,8 @@ impl TestCluster {
     ) -> Result<TestCluster, Error> {
         let nodes = folder.canonicalize()?.join("nodes");
         let mut layout = launcher::layout_on(&hosts, plan.arguments.nodes, &nodes);
-        let may_have_sockets = is_description(system.name()) && !hosts.is_remote() && !plan.arguments.exact;
+        let may_have_sockets =
+            system.as_description().is_some() && !hosts.is_remote() && !plan.arguments.exact;
         let short_path = may_have_sockets.then(|| ShortPath::of(&nodes)).flatten();
         std::fs::create_dir_all(&nodes).map_err(|source| Error::UnwritableFile(nodes, source))?;
         let folders: Vec<PathBuf> = layout.nodes.iter().map(|node| node.folder.clone()).collect();
@@ -125,7 +126,7 @@ impl TestCluster {
                 statuses[node].is_none() && (cluster.is_in_setup(node) || is_early && !cluster.listens(node))
             };
             Ok::<_, Error>(
-                leader.filter(|_| !(is_description(system.name()) && (0..statuses.len()).any(is_late))),
+                leader.filter(|_| !(system.as_description().is_some() && (0..statuses.len()).any(is_late))),
             )
         };
         launcher::await_ready(system, layout, Some(&folders), system.start_timeout(), find_leader).await?;
@@ -159,7 +160,7 @@ fn check_alive(cluster: &mut Cluster) -> Result<(), Error> {
 }
 
 /// How the nodes of a run are configured.
-pub(super) fn settings(plan: &Plan, rafture: &Path) -> Settings {
+pub(super) fn settings(plan: &RunPlan, rafture: &Path) -> Settings {
     let timeout = (plan.arguments.election_timeout.low, plan.arguments.election_timeout.high);
     Settings {
         defect: plan.arguments.defect.clone(),

@@ -20,7 +20,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::sleep;
 
 use super::cluster::TestCluster;
-use super::{Plan, RunArguments, STATUS_TIMEOUT};
+use super::{Arguments, RunPlan, STATUS_TIMEOUT};
 
 /// A node counts as up to date if it is missing at most so many log entries: about one second of load.
 const ENTRIES_MISSING_MAX: u64 = 5000;
@@ -72,7 +72,7 @@ pub(super) fn start_operator(cluster: &TestCluster) -> Option<Arc<Operator>> {
 }
 
 /// How long a system may take for a transfer or a snapshot.
-pub(super) fn command_time(arguments: &RunArguments, system: &dyn System) -> Duration {
+pub(super) fn command_time(arguments: &Arguments, system: &dyn System) -> Duration {
     (2 * arguments.election_timeout_of(system).unwrap_or_default()).clamp(COMMAND_TIMEOUT, COMMAND_TIME_MAX)
 }
 
@@ -88,7 +88,7 @@ pub(super) fn system_command(command: AdminCommand) -> systems::AdminCommand {
 
 impl SystemAdmin {
     pub(super) fn new(
-        plan: &Plan,
+        plan: &RunPlan,
         cluster: &TestCluster,
         observer: Option<Observer>,
         recorder: Recorder,

@@ -1,7 +1,5 @@
 //! What follows the load, when all faults are healed: the proof of service, the roll call, the last reads, and the comparison of the copies.
 
-use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -9,21 +7,19 @@ use futures_util::future::maybe_done;
 use rafture_checker::consistency::Consistency;
 use rafture_checker::models::ModelKind;
 use rafture_checker::samples::Promise;
-use rafture_nemesis::clock::RunClock;
+use rafture_nemesis::cluster::{Cluster, NodeState};
 use rafture_reports::fault::parse_ledger;
 use rafture_workloads::load::{self, Clients, Durability, Replicas, ServiceProof, WriteOnce};
-use rafture_workloads::observer::Observer;
-use rafture_workloads::recorder::Recorder;
-use rafture_workloads::systems::described::is_description;
-use rafture_workloads::systems::{Layout, System};
+use rafture_workloads::systems::System;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 
-use super::progress::Progress;
-use super::quiet::Quiet;
-use super::roll_call::{Absent, RollCall, return_time};
+use super::execution::Healing;
+use super::live::{Live, looking_after, unless};
+use super::record::Record;
+use super::roll_call::{Absent, return_time};
 use super::verdict::{NO_RECOVERY, excusing_fault};
-use super::{Plan, RunArguments, observation, recovery};
+use super::{Arguments, observation, recovery};
 
 /// The last reads are given up if none gets done for this long, or for `--serve-within` if that is longer.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,23 +39,9 @@ pub(super) struct Ending {
     pub(super) durability: Option<Durability>,
 }
 
-pub(super) struct LastSteps<'a> {
-    pub(super) plan: &'a Plan,
-    pub(super) system: &'a dyn System,
-    pub(super) layout: &'a Arc<Layout>,
-    pub(super) workloads: &'a [Box<dyn Workload>],
-    pub(super) recorder: &'a Recorder,
-    pub(super) quiet: &'a Quiet<'a>,
-    pub(super) progress: &'a Progress,
-    pub(super) roll_call: &'a RollCall<'a>,
-    pub(super) observer: Option<&'a Observer>,
-    pub(super) folder: &'a Path,
-    pub(super) clock: RunClock,
-}
-
 /// Whether a run writes keys once. It does not if it may have no such writes, or if their loss may be no violation.
 pub(super) fn writes_once(
-    arguments: &RunArguments,
+    arguments: &Arguments,
     system: &dyn System,
     workloads: &[Box<dyn Workload>],
 ) -> bool {
@@ -68,22 +50,34 @@ pub(super) fn writes_once(
     let is_strict =
         |model| model != ModelKind::Etcd && arguments.consistency_of(model) == Consistency::strongest(model);
     // A program of the user may know no other requests than those of its workload.
-    let has_registers = !is_description(&arguments.system)
+    let has_registers = !arguments.system.is_description()
         || models().any(|model| matches!(model, ModelKind::Register | ModelKind::CasRegister));
-    let is_allowed = recovery::allows_other_writes(arguments) && arguments.oracles().model.is_none();
+    let is_allowed = recovery::allows_other_writes(arguments) && arguments.model.is_none();
     is_allowed && has_registers && models().all(is_strict) && WriteOnce::is_possible(system)
 }
 
-impl LastSteps<'_> {
-    /// Takes all steps. `down` are the nodes that have crashed.
-    pub(super) async fn take(
+impl Live<'_> {
+    /// Takes all steps, unless the run is halted.
+    pub(super) async fn last_steps(&self, clients: Clients, nodes: &mut Cluster, record: &mut Record) {
+        let Some(healed_ns) = record.healed_ns else { return };
+        let down = (0..nodes.len()).filter(|&node| nodes.state(node) == NodeState::Down);
+        let down: Vec<String> = down.map(|node| nodes.name(node).to_owned()).collect();
+        let steps = async {
+            self.examine_cluster(clients, healed_ns, &down, &mut record.ending).await;
+            self.checks.run_last().await;
+        };
+        looking_after(nodes, unless(self.halt.halted.clone(), steps)).await;
+    }
+
+    /// `down` are the nodes that have crashed.
+    async fn examine_cluster(
         &self,
         mut clients: Clients,
         healed_ns: u64,
         down: &[String],
         ending: &mut Ending,
     ) {
-        let LastSteps { plan, system, layout, workloads, recorder, quiet, progress, .. } = *self;
+        let Live { plan, system, layout, workloads, ref recorder, ref quiet, ref progress, .. } = *self;
         // A cluster that has never served again has failed already. Its nodes would use up each further limit.
         if !recorder.has_served(healed_ns) {
             return;
@@ -100,7 +94,7 @@ impl LastSteps<'_> {
         let present = Vec::from_iter((0..layout.nodes.len()).filter(is_present));
         progress.phase.set("last reads");
         load::finish(system, layout, workloads, recorder, keys.clone(), self.patience(ending)).await;
-        if let Some(observer) = self.observer {
+        if let Some(observer) = &self.observer {
             ending.behind = observation::await_catching_up(observer, &present, plan, system, quiet).await;
         }
         if plan.arguments.has_observer() && system.promises().has(Promise::State) {
@@ -109,19 +103,33 @@ impl LastSteps<'_> {
         }
     }
 
-    /// Reads the keys that were written once. `calm_ns` is the end of the last fault.
+    /// Reads the keys that were written once. A run that ends at a wrong answer still needs them, to tell whether a write is lost.
     pub(super) async fn read_keys(
         &self,
-        mut keys: WriteOnce<'_>,
-        has_wrong_answer: bool,
-        calm_ns: u64,
-        ending: &Ending,
-    ) -> Option<Durability> {
+        keys: Option<WriteOnce<'_>>,
+        healing: &Healing,
+        nodes: &mut Cluster,
+        record: &mut Record,
+    ) {
+        let (halt, is_wrong) = (&self.halt, *self.halt.has_wrong_answer.borrow());
+        let is_serving = record.healed_ns.is_none_or(|healed_ns| self.recorder.has_served(healed_ns));
+        let is_disturbed = healing.result.is_err()
+            || halt.shortage.borrow().is_some()
+            || halt.client_failure.borrow().is_some();
+        let Some(mut keys) = keys.filter(|_| is_serving && !is_disturbed && (is_wrong || !halt.is_set()))
+        else {
+            return;
+        };
         self.progress.phase.set("looking for lost writes");
-        if has_wrong_answer {
-            keys.add_keys().await;
-        }
-        keys.read(calm_ns, self.plan.arguments.longest_outage(), self.patience(ending)).await
+        let reading = async {
+            if is_wrong {
+                keys.add_keys().await;
+            }
+            keys.read(healing.calm_ns, self.plan.arguments.longest_outage(), self.patience(&record.ending))
+                .await
+        };
+        record.ending.durability =
+            looking_after(nodes, unless(halt.by_user.clone(), reading)).await.flatten();
     }
 
     async fn prove_service(&self, clients: &mut Clients, healed_ns: u64) -> ServiceProof {

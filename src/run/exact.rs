@@ -23,10 +23,10 @@ use rafture_workloads::systems::package::{CACHE_VARIABLE, user_cache};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::arguments::RunArguments;
-use super::execution::Record;
+use super::arguments::Arguments;
 use super::history::read_history;
-use super::{Plan, check_requirements, own_checks, preview_launch};
+use super::record::Record;
+use super::{RunPlan, check_requirements, own_checks, preview_launch};
 use crate::error::{Error, require};
 
 /// Files of an exact run, in its folder.
@@ -58,7 +58,7 @@ const TOOLS: [&str; 20] = [
 /// What the machine gets.
 #[derive(Debug, Serialize, Deserialize)]
 struct Request {
-    plan: Plan,
+    plan: RunPlan,
     /// The working directory.
     folder: PathBuf,
 }
@@ -97,8 +97,8 @@ pub(crate) fn machines(store: &Path) -> PathBuf {
 }
 
 /// A machine that has booted, with all programs that the run needs.
-pub(crate) fn prepare(plan: &Plan, system: &dyn System, rafture: &Path) -> Result<Booted, Error> {
-    let RunArguments { store, kernel, .. } = &plan.arguments;
+pub(crate) fn prepare(plan: &RunPlan, system: &dyn System, rafture: &Path) -> Result<Booted, Error> {
+    let Arguments { store, kernel, .. } = &plan.arguments;
     let cache = machines(store);
     fs::create_dir_all(&cache).map_err(|source| Error::UnwritableFile(cache.clone(), source))?;
     let kernel = kernel::find(kernel.as_deref(), &cache)?;
@@ -120,13 +120,13 @@ pub(crate) fn prepare(plan: &Plan, system: &dyn System, rafture: &Path) -> Resul
 }
 
 /// The programs and scripts that nodes, clients and checks run.
-fn programs(plan: &Plan, system: &dyn System, rafture: &Path) -> Result<Vec<PathBuf>, Error> {
+fn programs(plan: &RunPlan, system: &dyn System, rafture: &Path) -> Result<Vec<PathBuf>, Error> {
     let arguments = &plan.arguments;
     let launch = preview_launch(plan, system, rafture);
     let scripted = launch.setup.split_whitespace().map(str::to_owned);
     let words = launch.arguments.into_iter().chain(system.client_command().iter().cloned()).chain(scripted);
     let mut programs: Vec<PathBuf> =
-        words.map(PathBuf::from).chain([launch.program, arguments.system_name().into()]).collect();
+        words.map(PathBuf::from).chain([launch.program, arguments.system.without_version().into()]).collect();
     programs.extend(arguments.program.iter().cloned().chain(arguments.upgrade_program()?));
     if let Some(folder) = &arguments.checks {
         programs.extend(own_checks::programs(folder)?);
@@ -140,14 +140,14 @@ fn programs(plan: &Plan, system: &dyn System, rafture: &Path) -> Result<Vec<Path
 
 /// Makes the run of `plan` in the machine. Its files go to `folder`. When `stop` becomes true, the machine is switched off.
 pub(super) fn record(
-    plan: &Plan,
+    plan: &RunPlan,
     machine: &Booted,
     folder: &Path,
     stop: &watch::Receiver<bool>,
 ) -> Result<Record, Error> {
-    let arguments = RunArguments { store: "runs".into(), name: None, ..plan.arguments.clone() };
+    let arguments = Arguments { store: "runs".into(), name: None, ..plan.arguments.clone() };
     // What does not concern the machine must not change what happens there.
-    let plan = Plan {
+    let plan = RunPlan {
         command: String::new(),
         controller: String::new(),
         labels: Default::default(),
@@ -206,7 +206,7 @@ pub(crate) struct Recorded {
     request: Vec<u8>,
     recording: PathBuf,
     /// The plan of the run.
-    pub(crate) plan: Plan,
+    pub(crate) plan: RunPlan,
 }
 
 impl Recorded {
@@ -217,7 +217,7 @@ impl Recorded {
     pub(crate) fn open(run: &Path) -> Result<Recorded, Error> {
         let (file, hint) = (run.join(MACHINE_FILE), " (hint: only runs with `--exact` can be repeated)");
         let name = fs::read_to_string(&file).map_err(|source| Error::UnreadableFile(file, source, hint))?;
-        let plan = Plan::read(&RunFolder::open(run)?)?;
+        let plan = RunPlan::read(&RunFolder::open(run)?)?;
         let packed = Booted::open(&run.join("exact"), PACKED);
         let stored = || run.ancestors().nth(2).and_then(|store| Booted::open(&machines(store), &name));
         if let Some(machine) = packed.or_else(stored) {
@@ -230,14 +230,14 @@ impl Recorded {
         Recorded::new(run, machine, plan)
     }
 
-    fn new(run: &Path, machine: Booted, plan: Plan) -> Result<Recorded, Error> {
+    fn new(run: &Path, machine: Booted, plan: RunPlan) -> Result<Recorded, Error> {
         let file = run.join(REQUEST_FILE);
         let request = fs::read(&file).map_err(|source| Error::UnreadableFile(file, source, ""))?;
         Ok(Recorded { machine, request, recording: run.join(RECORDING_FILE), plan })
     }
 
     fn task(&self) -> Task<'_> {
-        let RunArguments { recovery_time, disturb, .. } = &self.plan.arguments;
+        let Arguments { recovery_time, disturb, .. } = &self.plan.arguments;
         Task {
             request: &self.request,
             disturbance: disturb.unwrap_or(0),
@@ -262,7 +262,7 @@ impl Recorded {
     pub(crate) fn go_on(
         &self,
         moment: &Moment,
-        plan: &Plan,
+        plan: &RunPlan,
         disturbance: u64,
         stop: &watch::Receiver<bool>,
     ) -> Result<Results, Error> {

@@ -2,10 +2,11 @@
 //!
 //! Flags from these sources are joined as text, and then parsed once. So no code here knows what a flag means, and none can lose one.
 //!
-//! Some flags are short for an option of the system: `--topology line` is `--option topology=line`. `--model`, `--observer` and
-//! `--self-checks` are stored in the same way; `oracles` says why.
+//! Some flags are short for an option of the system: `--topology line` is `--option topology=line`.
 
+use std::fmt;
 use std::iter::once;
+use std::str::FromStr;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -15,10 +16,13 @@ use rafture_workloads::systems;
 use rafture_workloads::systems::maelstrom::OPTIONS;
 use serde_json::{Value, json};
 
-use super::arguments::{RunArguments, TIME_LIMIT};
-use super::oracles::{KEEP_GOING, MODEL, OBSERVER, SELF_CHECKS};
+use super::arguments::{Arguments, TIME_LIMIT};
+use super::released;
 use crate::command_line::quoted;
 
+pub(crate) const OBSERVER: &str = "observer";
+pub(crate) const SELF_CHECKS: &str = "self-checks";
+pub(crate) const KEEP_GOING: &str = "keep-going";
 /// A schedule decides these itself.
 pub(crate) const SCHEDULED: [&str; 3] = ["faults", "time-limit", "interval"];
 
@@ -39,11 +43,45 @@ impl Flag {
 /// Gives all booleans the same spellings. It is a trait so that `#[arg(on_or_off())]` can call it.
 pub(crate) trait OnOrOff {
     fn on_or_off(self) -> Arg;
+    /// The same for a [`Switch`].
+    fn switch(self) -> Arg;
 }
 
 impl OnOrOff for Arg {
     fn on_or_off(self) -> Arg {
         self.value_name("on|off").value_parser(boolean).num_args(0..=1).default_missing_value("on")
+    }
+
+    fn switch(self) -> Arg {
+        self.on_or_off().value_parser(Switch::from_str)
+    }
+}
+
+/// A boolean that keeps its spelling, because a line of `known-failures.txt` can name it, as in `observer=false`.
+#[derive(Debug, Clone)]
+pub(crate) struct Switch {
+    is_on: bool,
+    text: String,
+}
+
+impl Switch {
+    /// `None` if the flag was not given.
+    pub(crate) fn value(flag: &Option<Switch>) -> Option<bool> {
+        flag.as_ref().map(|switch| switch.is_on)
+    }
+}
+
+impl FromStr for Switch {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Switch, &'static str> {
+        Ok(Switch { is_on: boolean(text)?, text: text.into() })
+    }
+}
+
+impl fmt::Display for Switch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
     }
 }
 
@@ -61,26 +99,10 @@ pub(crate) fn no_effect(flag: &str, circumstance: &str) -> String {
 }
 
 /// The flags that are short for an option.
-pub(crate) fn short_forms() -> [Arg; 7] {
+pub(crate) fn short_forms() -> [Arg; 3] {
     let [topology, latency, availability] =
         OPTIONS.map(|name| Arg::new(name).long(name).help_heading("Programs for Maelstrom"));
     [
-        Arg::new(MODEL)
-            .long(MODEL)
-            .value_name("PROGRAM")
-            .help("A program with your own model, which must explain the history"),
-        Arg::new(OBSERVER)
-            .long(OBSERVER)
-            .on_or_off()
-            .help("Ask each node for its state during the run, and check the answers [default: on]"),
-        Arg::new(SELF_CHECKS)
-            .long(SELF_CHECKS)
-            .on_or_off()
-            .help("Built-in nodes check each of their steps, which adds latency [default: on; with --rate, on only if another flag needs them]"),
-        Arg::new(KEEP_GOING)
-            .long(KEEP_GOING)
-            .on_or_off()
-            .help("Go on after a violation, so that a known one hides no other. It overrides --fail-fast [default: off]"),
         topology
             .value_name("NAME")
             .help("Neighbours for `broadcast`: grid, line, tree2, tree3, tree4 or total [default: grid]"),
@@ -91,18 +113,14 @@ pub(crate) fn short_forms() -> [Arg; 7] {
     ]
 }
 
-fn is_short_form(name: &str) -> bool {
-    [MODEL, OBSERVER, SELF_CHECKS, KEEP_GOING].contains(&name) || OPTIONS.contains(&name)
-}
-
 /// All flags of `rafture run`.
 pub(crate) fn all() -> clap::Command {
-    RunArguments::command().args(short_forms())
+    Arguments::command().args(short_forms())
 }
 
 /// Whether the flag with this name may be given several times.
 pub(crate) fn is_repeatable(name: &str) -> bool {
-    matches!(action(&RunArguments::command(), name), Some(ArgAction::Append))
+    matches!(action(&Arguments::command(), name), Some(ArgAction::Append))
 }
 
 /// The flags of `run` that a command line has.
@@ -122,25 +140,27 @@ pub(crate) fn typed(line: &ArgMatches) -> Result<Vec<Flag>, clap::Error> {
 }
 
 /// What these flags mean. A system has flags that suit it; they are used where none was typed.
-pub(crate) fn meaning(typed: &[Flag]) -> Result<RunArguments, clap::Error> {
+pub(crate) fn meaning(typed: &[Flag]) -> Result<Arguments, clap::Error> {
     let mut flags = usual(&parse(typed)?, typed.iter().any(|flag| flag.name == "workload"))?;
     flags.retain(|usual| typed.iter().all(|flag| flag.name != usual.name));
     parse(&[&flags, typed].concat())
 }
 
 /// The flags that mean these `arguments`: those that differ from what is usual for the system, and the seed, whose default is random.
-pub(crate) fn of(arguments: &RunArguments) -> Vec<Flag> {
+pub(crate) fn of(arguments: &Arguments) -> Vec<Flag> {
     // Wrong flags in a description are reported when a command line is read.
     let usual = usual(arguments, true).and_then(|flags| parse(&flags)).unwrap_or_default();
     // A program may have left out the time limit, for which the system has another default.
     let time_limit = arguments.time_limit.or(usual.time_limit.and(Some(TIME_LIMIT)));
-    let (given, usual) = (fields(&RunArguments { time_limit, ..arguments.clone() }), fields(&usual));
+    let (given, usual) = (fields(&Arguments { time_limit, ..arguments.clone() }), fields(&usual));
     let mut flags = Vec::new();
-    for known in RunArguments::command().get_arguments() {
+    for known in Arguments::command().get_arguments() {
         let (field, name) = (known.get_id().as_str(), known.get_long().unwrap_or_default());
         if given[field] != usual[field] || name == "seed" {
             flags.extend(texts(&given[field]).into_iter().map(|text| match text.split_once('=') {
-                Some((option, value)) if name == "option" && is_short_form(option) => {
+                Some((option, value))
+                    if name == "option" && (OPTIONS.contains(&option) || released::options::has(option)) =>
+                {
                     Flag::new(option, value)
                 }
                 _ => Flag::new(name, text),
@@ -151,8 +171,8 @@ pub(crate) fn of(arguments: &RunArguments) -> Vec<Flag> {
 }
 
 /// Each field by its name, as in `plan.json`. `json` is missing: it belongs to the command that prints the results.
-fn fields(arguments: &RunArguments) -> Value {
-    // JSON cannot hold a path that is not UTF-8. `Plan::new` refuses such arguments.
+fn fields(arguments: &Arguments) -> Value {
+    // JSON cannot hold a path that is not UTF-8. `RunPlan::new` refuses such arguments.
     let mut fields = serde_json::to_value(arguments).unwrap_or_default();
     fields["labels"] = json!(arguments.labels);
     fields["pack"] = json!(arguments.pack);
@@ -172,7 +192,7 @@ fn texts(field: &Value) -> Vec<String> {
 
 /// The flags as arguments of a process. Each is one argument, so that a value which begins with `--` cannot become a flag.
 pub(crate) fn words(flags: &[Flag]) -> Vec<String> {
-    let run = RunArguments::command();
+    let run = Arguments::command();
     let word = |flag: &Flag| match (action(&run, &flag.name), &*flag.value) {
         (Some(ArgAction::SetTrue), "true") => Some(format!("--{}", flag.name)),
         (Some(ArgAction::SetTrue), "false") => None,
@@ -182,8 +202,10 @@ pub(crate) fn words(flags: &[Flag]) -> Vec<String> {
 }
 
 /// The command that a person can copy to repeat a run. It has no labels: they say where the first run came from.
-pub(crate) fn command_line(arguments: &RunArguments) -> String {
-    let is_switch = |name: &str| RunArguments::try_parse_from(["run", &format!("--{name}")]).is_ok();
+pub(crate) fn command_line(arguments: &Arguments) -> String {
+    let is_switch = |name: &str| {
+        !released::options::has(name) && Arguments::try_parse_from(["run", &format!("--{name}")]).is_ok()
+    };
     let word = |Flag { name, value }: Flag| match &*value {
         "true" if is_switch(&name) => format!(" --{name}"),
         value if value.starts_with('-') => format!(" --{name}={}", quoted(value)),
@@ -197,17 +219,19 @@ fn action<'c>(run: &'c clap::Command, name: &str) -> Option<&'c ArgAction> {
     run.get_arguments().find(|known| known.get_long() == Some(name)).map(clap::Arg::get_action)
 }
 
-fn parse(flags: &[Flag]) -> Result<RunArguments, clap::Error> {
+fn parse(flags: &[Flag]) -> Result<Arguments, clap::Error> {
     let long_form = |flag: &Flag| match flag {
-        Flag { name, value } if is_short_form(name) => Flag::new("option", format!("{name}={value}")),
+        Flag { name, value } if OPTIONS.contains(&&**name) => Flag::new("option", format!("{name}={value}")),
         _ => flag.clone(),
     };
     let flags: Vec<Flag> = flags.iter().map(long_form).collect();
-    RunArguments::try_parse_from(once("run".to_owned()).chain(words(&flags)))
+    let mut arguments = Arguments::try_parse_from(once("run".to_owned()).chain(words(&flags)))?;
+    let options = std::mem::take(&mut arguments.options);
+    Ok(arguments.with_stored_options(options))
 }
 
 /// The usual flags of the system of `given`, as far as they fit its schedule and its workload, if that was chosen.
-fn usual(given: &RunArguments, has_workload: bool) -> Result<Vec<Flag>, clap::Error> {
+fn usual(given: &Arguments, has_workload: bool) -> Result<Vec<Flag>, clap::Error> {
     let system = systems::named(&given.system);
     let line = system.as_ref().map_or("", |system| system.usual_run()).split_whitespace();
     let line = all().try_get_matches_from(once("run").chain(line));
@@ -220,7 +244,7 @@ fn usual(given: &RunArguments, has_workload: bool) -> Result<Vec<Flag>, clap::Er
     let workloads = given.workloads().unwrap_or_default();
     let fits = |asked: Consistency| workloads.iter().any(|workload| asked.fits(workload.model()));
     flags.retain(|flag| match &*flag.name {
-        "consistency" if given.oracles().model.is_some() => false,
+        "consistency" if given.model.is_some() => false,
         "consistency" => !has_workload || flag.value.parse().is_ok_and(fits),
         name => given.schedule_file.is_none() || !SCHEDULED.contains(&name),
     });
@@ -231,7 +255,7 @@ fn usual(given: &RunArguments, has_workload: bool) -> Result<Vec<Flag>, clap::Er
 mod tests {
     use super::*;
 
-    fn arguments(line: &str) -> RunArguments {
+    fn arguments(line: &str) -> Arguments {
         let line = all().get_matches_from(shlex::split(line).expect("a line"));
         meaning(&typed(&line).expect("flags")).expect("arguments")
     }
@@ -241,8 +265,8 @@ mod tests {
         let usual = arguments("run --system galera");
         assert_eq!((usual.nodes, &*usual.workload), (3, "append"));
         assert_eq!(
-            (usual.consistency.as_deref(), usual.faults.as_deref()),
-            (Some("snapshot-isolation"), Some("none"))
+            (usual.consistency.as_deref(), usual.faults),
+            (Some("snapshot-isolation"), Some("none".into()))
         );
         let chosen = arguments("run --system galera --nodes 5 --workload set --schedule my.toml");
         assert_eq!(
@@ -261,7 +285,7 @@ mod tests {
         ] {
             assert_eq!(command_line(&arguments(&format!("run {line}"))), format!("rafture run {line}"));
         }
-        let of_program = RunArguments { time_limit: None, ..arguments("run --system galera --seed 1") };
+        let of_program = Arguments { time_limit: None, ..arguments("run --system galera --seed 1") };
         assert_eq!(command_line(&of_program), "rafture run --system galera --time-limit 30s --seed 1");
     }
 }

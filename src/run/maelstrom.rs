@@ -11,7 +11,7 @@ use rafture_workloads::systems::maelstrom::{self, MaelstromOptions, OPTIONS};
 use rafture_workloads::workload::Workload;
 use serde_json::{Map, json};
 
-use super::arguments::RunArguments;
+use super::arguments::Arguments;
 use super::traces::node_names;
 use crate::error::{Error, require};
 
@@ -19,9 +19,9 @@ use crate::error::{Error, require};
 ///
 /// # Errors
 /// If one of them has a wrong value, or can have no effect.
-pub(super) fn options(arguments: &RunArguments) -> Result<Option<MaelstromOptions>, Error> {
+pub(super) fn options(arguments: &Arguments) -> Result<Option<MaelstromOptions>, Error> {
     let options = arguments.system_options()?;
-    if !is_program(arguments) {
+    if !arguments.system.is_maelstrom() {
         let Some(flag) = OPTIONS.iter().find(|&&name| options.contains_key(name)) else { return Ok(None) };
         let hint = if *flag == "latency" { "--faults delay" } else { "leave it out" };
         return Err(Error::Argument(format!("`--{flag}` is only for programs for Maelstrom (hint: {hint})")));
@@ -35,7 +35,7 @@ pub(super) fn options(arguments: &RunArguments) -> Result<Option<MaelstromOption
 
 /// The default of `--operation-timeout`, if the run needs another one than other systems.
 pub(super) fn operation_timeout(
-    arguments: &RunArguments,
+    arguments: &Arguments,
     workloads: &[Box<dyn Workload>],
 ) -> Result<Option<Duration>, Error> {
     let has_only_registers =
@@ -44,8 +44,8 @@ pub(super) fn operation_timeout(
 }
 
 /// The text of `--faults` or of a schedule, in which a target `n0` has the name of the last node.
-pub(super) fn with_own_names(text: &str, arguments: &RunArguments) -> String {
-    if !is_program(arguments) {
+pub(super) fn with_own_names(text: &str, arguments: &Arguments) -> String {
+    if !arguments.system.is_maelstrom() {
         return text.to_owned();
     }
     let last = format!("n{}", arguments.nodes);
@@ -60,20 +60,17 @@ pub(super) fn with_own_names(text: &str, arguments: &RunArguments) -> String {
 }
 
 /// The sentence that says which node the program calls `n0`.
-pub(super) fn note_on_names(arguments: &RunArguments) -> Option<String> {
+pub(super) fn note_on_names(arguments: &Arguments) -> Option<String> {
     let others = if arguments.nodes > 1 { ", and the other nodes by their own names" } else { "" };
-    is_program(arguments).then(|| format!("the program knows n{} as n0{others}", arguments.nodes))
+    arguments.system.is_maelstrom().then(|| format!("the program knows n{} as n0{others}", arguments.nodes))
 }
 
 /// The numbers of messages, as the details of a checker. `None` if the nodes in `folder` have recorded none.
-pub(super) fn messages(
-    arguments: &RunArguments,
-    folder: &Path,
-    history: &RunHistory,
-) -> Option<CheckerResult> {
+pub(super) fn messages(arguments: &Arguments, folder: &Path, history: &RunHistory) -> Option<CheckerResult> {
     let nodes = node_names(arguments.nodes).into_iter().map(|node| folder.join("nodes").join(node));
-    let counts =
-        (is_program(arguments) && !history.is_empty()).then(|| maelstrom::count_messages(nodes))?.ok()?;
+    let counts = (arguments.system.is_maelstrom() && !history.is_empty())
+        .then(|| maelstrom::count_messages(nodes))?
+        .ok()?;
     let operations = operation_counts(history);
     let per = |operations: u64| (100.0 * counts.between_servers as f64 / operations as f64).round() / 100.0;
     let per_operation = per(operations.values().map(|of_kind| of_kind.invoked).sum());
@@ -92,10 +89,6 @@ pub(super) fn messages(
     Some(CheckerResult { verdict: Verdict::Valid, details })
 }
 
-pub(super) fn is_program(arguments: &RunArguments) -> bool {
-    maelstrom::command_of(&arguments.system).is_some()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -103,11 +96,11 @@ mod tests {
     #[test]
     fn the_target_n0_is_the_last_node_of_a_program_only() {
         let faults = "kill@n0,pause@n3,delay@n0-n1,loss@clients-n0,kill@n01 # n0";
-        let program = RunArguments { system: "maelstrom:cat".into(), ..RunArguments::default() };
+        let program = Arguments { system: "maelstrom:cat".into(), ..Arguments::default() };
         assert_eq!(
             with_own_names(faults, &program),
             "kill@n5,pause@n3,delay@n5-n1,loss@clients-n5,kill@n01 # n0"
         );
-        assert_eq!(with_own_names(faults, &RunArguments::default()), faults);
+        assert_eq!(with_own_names(faults, &Arguments::default()), faults);
     }
 }

@@ -4,13 +4,15 @@
 //! |---|---|
 //! | `flags` | what was typed, and the command that repeats a run |
 //! | `arguments` | the flags of `rafture run`, each with its value |
-//! | `oracles` | `--model`, `--observer` and `--self-checks` as types |
+//! | `system_name`, `fault_list` | the values of `--system` and `--faults` |
 //! | `plan` | what the flags mean, checked before anything starts |
-//! | `plan_file` | how `plan.json` stores them |
+//! | `released` | the public types and `plan.json`, which releases have fixed |
 //! | `packages` | installs the versions that they name |
 //! | `cluster` | the nodes, on top of the launcher |
 //! | `maelstrom` | the flags and figures that only programs for Maelstrom have |
-//! | `execution` | the run itself: load, faults, recording |
+//! | `execution` | the phases of the run itself: load, faults, recovery |
+//! | `live` | what the phases share, and the tasks that watch the run |
+//! | `record` | what is known when the cluster has stopped |
 //! | `ending` | what follows the load: the proof of service, the last reads, the keys that were written once |
 //! | `exact` | the same in an emulated machine, where it repeats exactly |
 //! | `history` | reads the history back from its file |
@@ -38,26 +40,28 @@ mod ending;
 pub(crate) mod exact;
 mod execution;
 mod fault_activity;
+mod fault_list;
 pub(crate) mod flags;
 pub(crate) mod history;
+mod live;
 mod machine_monitor;
 mod maelstrom;
 mod observation;
-mod old_names;
-mod oracles;
 mod own_checks;
 pub(crate) mod packages;
 mod plan;
-mod plan_file;
 pub(crate) mod process;
 mod progress;
 pub(crate) mod quiet;
 mod reached;
+mod record;
 mod recovery;
+mod released;
 pub(crate) mod retention;
 mod roll_call;
 pub(crate) mod seen_leaders;
 mod starvation;
+mod system_name;
 pub(crate) mod traces;
 pub(crate) mod trial;
 mod verdict;
@@ -85,20 +89,21 @@ use rafture_workloads::systems::package::Package;
 use rafture_workloads::systems::{self, Launch, Layout, System, guarantees};
 use tokio::sync::watch;
 
-pub use arguments::RunArguments;
-pub(crate) use arguments::{Keep, pairs, read_text};
+pub(crate) use arguments::{Arguments, Keep, pairs, read_text};
+pub(crate) use fault_list::{FaultList, ListedFault};
+pub(crate) use flags::{KEEP_GOING, OBSERVER, SELF_CHECKS};
+pub(crate) use plan::{RunPlan, SCHEDULE_FILE, SHRUNK_FILE};
 #[expect(deprecated, reason = "programs for the first release use it")]
-pub use old_names::judge;
-pub(crate) use oracles::{KEEP_GOING, OBSERVER, SELF_CHECKS};
-pub use plan::Plan;
-pub(crate) use plan::{SCHEDULE_FILE, SHRUNK_FILE};
+pub use released::old_names::judge;
+pub use released::{Plan, RunArguments, assert_valid, run};
+pub(crate) use system_name::SystemName;
 
 use crate::error::Error;
 use crate::model_program::RunningModel;
 use cluster::TestCluster;
 use cluster_admin::control_runtime;
-use execution::Record;
 use history::{read_checked, read_values};
+use record::Record;
 use verdict::{Evidence, Observed};
 
 /// How long a node may take to answer whether it leads.
@@ -126,14 +131,8 @@ impl Finished {
     }
 }
 
-/// Makes the run of `plan`. `rafture` is the program that is started for built-in nodes. When `stop` becomes true, the run
-/// heals all faults and ends early; it is checked and reported like any other.
-///
-/// A cluster that does not start is a result too, with the verdict `harness`.
-///
-/// # Errors
-/// When this machine does not have what the run needs, or the store cannot be written.
-pub fn run(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
+/// Makes the run of `plan`; see [`run`].
+pub(crate) fn make(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
     plan.arguments.install()?;
     // A thread of its own, because the hosts may move it to another network namespace.
     std::thread::scope(|scope| {
@@ -141,29 +140,6 @@ pub fn run(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result
         let running = thread.spawn_scoped(scope, || run_here(plan, rafture, stop))?;
         running.join().unwrap_or_else(|panic| resume_unwind(panic))
     })
-}
-
-/// Makes a run inside of `cargo test`. It prints nothing. The run is in the store of `arguments`, as after `rafture run`.
-///
-/// A user who is not root needs a user namespace for it: `unshare --map-root-user cargo test`.
-///
-/// # Panics
-/// If the verdict is not `valid`, or the run is not possible. The message has the reasons, the report, and the command that repeats
-/// the run.
-pub fn assert_valid(arguments: &RunArguments) -> Results {
-    let (_stop, stopped) = watch::channel(false);
-    // Only built-in nodes need the program.
-    let finished = Plan::new(arguments).and_then(|plan| run(&plan, PathBuf::from("rafture"), stopped));
-    let Finished { results, folder } = finished.unwrap_or_else(|error| panic!("{error}"));
-    let (verdict, reasons) = (results.verdict, results.reasons.join("\n"));
-    let report = folder.path().join("report.html");
-    assert!(
-        verdict == Verdict::Valid,
-        "{verdict}: {reasons}\nreport: {}\nrepeat: {}",
-        report.display(),
-        results.command
-    );
-    results
 }
 
 /// Shows each warning once, also if this process makes many runs.
@@ -182,16 +158,16 @@ fn preview_layout(nodes: usize) -> Arc<Layout> {
 }
 
 /// How the first node of `plan` would be started.
-pub(crate) fn preview_launch(plan: &Plan, system: &dyn System, rafture: &Path) -> Launch {
+pub(crate) fn preview_launch(plan: &RunPlan, system: &dyn System, rafture: &Path) -> Launch {
     system.launch(0, &preview_layout(plan.arguments.nodes), &cluster::settings(plan, rafture))
 }
 
-fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
+fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
     let began = Instant::now();
     let started = SystemTime::now();
     let system = plan.arguments.configured_system()?;
     warn(plan.warnings(&*system));
-    if let Some(program) = plan.arguments.oracles().model {
+    if let Some(program) = plan.arguments.model.as_deref() {
         // A model that does not even start should not cost a whole run.
         RunningModel::start(program, plan.arguments.check_time_limit.0)?;
     }
@@ -219,7 +195,7 @@ fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Resul
         Place::Machine(_) => exact::NETWORK.to_owned(),
         Place::Here(hosts) => hosts.reason().to_owned(),
     };
-    let RunArguments { nodes, system: system_name, seed, .. } = &plan.arguments;
+    let Arguments { nodes, system: system_name, seed, .. } = &plan.arguments;
     let nodes = counted(*nodes as u64, "node");
     tracing::info!("{name}: {nodes} of {system_name} on {network}, seed {seed}");
     let record = match place {
@@ -242,20 +218,20 @@ fn run_here(plan: &Plan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Resul
 }
 
 /// The text that describes the system, if it is a description.
-pub(crate) fn description(arguments: &RunArguments) -> Option<String> {
-    let name = Some(arguments.system_name()).filter(|name| systems::described::is_description(name))?;
+pub(crate) fn description(arguments: &Arguments) -> Option<String> {
+    let name = arguments.system.is_description().then(|| arguments.system.without_version())?;
     let shipped = systems::described::Shipped::named(name).map(|shipped| shipped.text.to_owned());
     shipped.or_else(|| Path::new(name).is_file().then(|| read_text(Path::new(name), "").ok())?)
 }
 
 /// Whether the store has a run in which the same system has served, with the same description.
-fn has_started_before(arguments: &RunArguments) -> bool {
+fn has_started_before(arguments: &Arguments) -> bool {
     let text = description(arguments);
     let has_served = |run: &RunFolder| {
         std::fs::read_to_string(run.path().join(DESCRIPTION_FILE)).ok() == text
             && run
                 .results()
-                .is_ok_and(|results| results.system == arguments.system && results.throughput > 0.0)
+                .is_ok_and(|results| results.system == *arguments.system && results.throughput > 0.0)
     };
     Store::open(&arguments.store).is_ok_and(|store| {
         store.names().unwrap_or_default().iter().any(|name| store.runs_of(name).iter().rev().any(has_served))
@@ -270,7 +246,7 @@ enum Place {
 
 /// Runs the cluster on `hosts`, with load and faults. Its files go to `folder`.
 fn record(
-    plan: &Plan,
+    plan: &RunPlan,
     folder: &Path,
     hosts: Hosts,
     system: Box<dyn System>,
@@ -306,7 +282,7 @@ pub(crate) fn hand_over(store: &Store, folder: &Path) {
 /// namespaces work.
 ///
 /// This comes before the run has a folder, so that a refused run does not replace the link to the latest run.
-fn check_requirements(plan: &Plan, system: &dyn System) -> Result<Hosts, Error> {
+fn check_requirements(plan: &RunPlan, system: &dyn System) -> Result<Hosts, Error> {
     let missing = |what: String| Err(Error::MissingRequirement(what));
     // Other machines have programs of their own.
     if plan.arguments.program.is_none()
@@ -326,7 +302,7 @@ fn check_requirements(plan: &Plan, system: &dyn System) -> Result<Hosts, Error> 
         Some(machines) => Hosts::remote(&machines)?,
         None => Hosts::open(plan.arguments.network.parse().map_err(Error::Argument)?, plan.arguments.nodes)?,
     };
-    if systems::described::is_description(system.name())
+    if plan.arguments.system.is_description()
         && let Err(error) = hosts.name_nodes()
     {
         tracing::info!(
@@ -350,7 +326,7 @@ fn check_requirements(plan: &Plan, system: &dyn System) -> Result<Hosts, Error> 
 }
 
 /// What the program of the system says about its version, in one line.
-fn version(plan: &Plan, system: &dyn System) -> Option<String> {
+fn version(plan: &RunPlan, system: &dyn System) -> Option<String> {
     let Some(usual) = system.program() else {
         let named = || Some(Package::named(&plan.arguments.system).ok()??.title());
         return system.version().or_else(named).filter(|_| plan.arguments.program.is_none());
@@ -363,15 +339,15 @@ fn version(plan: &Plan, system: &dyn System) -> Option<String> {
 
 /// A majority is not healthy while it is still starting. A limit that the user has set includes that time, and a
 /// system that promises a quick recovery gets none.
-fn restart_allowance(plan: &Plan, system: &dyn System, record: &Record) -> Duration {
+fn restart_allowance(plan: &RunPlan, system: &dyn System, record: &Record) -> Duration {
     let has_limit = plan.arguments.serve_within.is_some() || system.promises().has(Promise::QuickRecovery);
     if has_limit { Duration::ZERO } else { record.downtime.allowance() }
 }
 
 /// How long one election and the return of the clients take at most, with the longest delays that this machine had.
-fn usual_failover(plan: &Plan, system: &dyn System, record: &Record) -> Option<Duration> {
+fn usual_failover(plan: &RunPlan, system: &dyn System, record: &Record) -> Option<Duration> {
     let clients = plan.arguments.operation_timeout.map_or(Duration::ZERO, |timeout| timeout.0);
-    let RunArguments { hosts, serve_within, .. } = &plan.arguments;
+    let Arguments { hosts, serve_within, .. } = &plan.arguments;
     let is_quick = system.promises().has(Promise::QuickRecovery) && hosts.is_none() && serve_within.is_none();
     record
         .machine
@@ -395,7 +371,7 @@ fn overload_time(record: &Record) -> Duration {
 }
 
 /// How far a run came that was stopped `stopped_ns` after its start.
-fn describe_interruption(plan: &Plan, stopped_ns: u64) -> String {
+fn describe_interruption(plan: &RunPlan, stopped_ns: u64) -> String {
     let (stopped, limit) = (Duration::from_nanos(stopped_ns).as_secs_f64(), plan.time_limit().as_secs_f64());
     match stopped < limit {
         true => format!("stopped after {stopped:.1} s of {limit:.1} s"),
@@ -405,7 +381,7 @@ fn describe_interruption(plan: &Plan, stopped_ns: u64) -> String {
 
 /// Judges the record and writes the results, all reports and the entry in the index.
 fn conclude(
-    plan: &Plan,
+    plan: &RunPlan,
     folder: &RunFolder,
     record: &Record,
     network: String,
@@ -439,7 +415,7 @@ fn conclude(
         read_values: &|workload| read_values(&history_file, workload).map_err(|error| error.to_string()),
         online: &record.online,
         workloads: &workloads,
-        is_described: systems::described::is_description(&plan.arguments.system),
+        is_described: plan.arguments.system.is_description(),
         consistency_of: &|model| plan.arguments.consistency_of(model),
         gaps: &record.gaps,
         streaks: &record.streaks,
@@ -447,7 +423,7 @@ fn conclude(
         durability: record.ending.durability.as_ref(),
         planned: plan.time_limit(),
         maelstrom: maelstrom::options(&plan.arguments)?,
-        model_program: plan.arguments.oracles().model,
+        model_program: plan.arguments.model.as_deref(),
         own_checks: &record.own_checks,
         assertions: &traces::assertions(folder.path(), plan.arguments.nodes),
         traces: plan.arguments.reads_traces(&*system).then_some(&traces),
@@ -519,7 +495,7 @@ fn conclude(
         reasons: verdict::reasons(&checkers),
         name: plan.arguments.run_name(),
         run: folder.name(),
-        system: plan.arguments.system.clone(),
+        system: plan.arguments.system.to_string(),
         version: version(plan, &*system),
         workload: plan.arguments.workload.clone(),
         nodes: plan.arguments.nodes,

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::cluster::TestCluster;
 use super::quiet::Quiet;
-use super::{Plan, RunArguments, preview_layout};
+use super::{Arguments, RunPlan, preview_layout};
 use crate::error::Error;
 
 /// All nodes of an emulated machine share one slow processor, so they are asked so many times less often.
@@ -27,7 +27,7 @@ const QUICK_ELECTIONS: u32 = 10;
 const QUICK_MIN: Duration = Duration::from_secs(3);
 
 /// Whether the nodes of a run with these arguments are asked for their state.
-pub(super) fn is_observed(arguments: &RunArguments, system: &dyn System) -> bool {
+pub(super) fn is_observed(arguments: &Arguments, system: &dyn System) -> bool {
     // A sampler connects only when it is asked.
     arguments.has_observer() && system.sampler(preview_layout(1), 0).is_some()
 }
@@ -39,7 +39,7 @@ pub(super) fn can_compare_replicas(system: &dyn System) -> bool {
 
 /// Starts the observer on the host of the controller, if the run has one. It sets `halt` at the first violation.
 pub(super) fn start(
-    plan: &Plan,
+    plan: &RunPlan,
     cluster: &TestCluster,
     folder: &Path,
     clock: RunClock,
@@ -69,7 +69,7 @@ pub(super) fn start(
 }
 
 /// How long a healthy node may stay behind without any progress, apart from the delays of this machine.
-pub(super) fn catch_up_limit(arguments: &RunArguments, system: &dyn System) -> Duration {
+pub(super) fn catch_up_limit(arguments: &Arguments, system: &dyn System) -> Duration {
     let is_quick = system.promises().has(Promise::QuickRecovery) && arguments.serve_within.is_none();
     match arguments.election_timeout_of(system).filter(|_| is_quick) {
         Some(election) => QUICK_MIN.max(QUICK_ELECTIONS * election),
@@ -83,7 +83,7 @@ pub(super) fn catch_up_limit(arguments: &RunArguments, system: &dyn System) -> D
 pub(super) async fn await_catching_up(
     observer: &Observer,
     nodes: &[usize],
-    plan: &Plan,
+    plan: &RunPlan,
     system: &dyn System,
     quiet: &Quiet<'_>,
 ) -> Vec<String> {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use rafture_workloads::systems::package::{self, Package};
 use rafture_workloads::systems::{self, described};
 
-use super::RunArguments;
+use super::Arguments;
 use crate::error::{Error, require};
 
 /// Installs the version in the name of a system, if it has one.
@@ -20,15 +20,10 @@ pub(crate) fn install(package: &Package) -> Result<(), Error> {
     package.install(&|line| tracing::info!("{line}")).map_err(Error::MissingRequirement)
 }
 
-impl RunArguments {
+impl Arguments {
     /// As [`install_system`], for all versions of a run.
     pub(crate) fn install(&self) -> Result<(), Error> {
         self.packages()?.iter().try_for_each(install)
-    }
-
-    /// The value of `--system` without a version.
-    pub(super) fn system_name(&self) -> &str {
-        package::split(&self.system).0
     }
 
     /// The packages of the run, if they fit its other flags.
@@ -54,12 +49,12 @@ impl RunArguments {
     /// `None` if `--upgrade-to` is a path.
     pub(super) fn upgrade_package(&self) -> Result<Option<Package>, Error> {
         let text = self.upgrade_to.as_ref().and_then(|path| path.to_str()).unwrap_or_default();
-        let ((name, version), own) = (package::split(text), self.system_name());
+        let ((name, version), own) = (package::split(text), self.system.without_version());
         if version.is_none() || systems::named(name).is_err() {
             return Ok(None);
         }
         // The file of a user may describe any system.
-        let is_file = described::is_description(own) && described::Shipped::named(own).is_none();
+        let is_file = self.system.is_description() && described::Shipped::named(own).is_none();
         require(
             name == own || is_file,
             &format!("`{own}` cannot be upgraded to a version of `{name}` (hint: --system {name})"),

@@ -10,12 +10,11 @@ use rafture_reports::recovery_time::{Observations, RecoveryTimes, Statuses};
 use rafture_workloads::load::Probes;
 use rafture_workloads::service::Streak;
 use rafture_workloads::systems::System;
-use rafture_workloads::systems::described::is_description;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 
 use super::starvation::Machine;
-use super::{Plan, RunArguments, maelstrom};
+use super::{Arguments, RunPlan};
 
 /// Up to this rate, or with a single client, the user wants a cluster that is often idle. Probes would fill each pause, and hide the bugs that need one.
 const IDLE_RATE: f64 = 8.0;
@@ -56,13 +55,13 @@ impl Availability {
 
 /// Whether a run may have writes outside of its history. A check of the owner and the count of Maelstrom's messages would see them.
 /// On one emulated CPU they would cost too much.
-pub(super) fn allows_other_writes(arguments: &RunArguments) -> bool {
-    !arguments.exact && arguments.checks.is_none() && !maelstrom::is_program(arguments)
+pub(super) fn allows_other_writes(arguments: &Arguments) -> bool {
+    !arguments.exact && arguments.checks.is_none() && !arguments.system.is_maelstrom()
 }
 
 /// `None` if the run has no probes. In a situation, the write that gets lost must be one of the history.
 pub(super) fn probes<'a>(
-    Plan { arguments, schedule, .. }: &Plan,
+    RunPlan { arguments, schedule, .. }: &RunPlan,
     system: &'a dyn System,
     workloads: &[Box<dyn Workload>],
 ) -> Option<Probes<'a>> {
@@ -72,7 +71,7 @@ pub(super) fn probes<'a>(
         return None;
     }
     // A program of the user may know no other requests than those of its workload.
-    let fallback = (!is_description(&arguments.system)).then_some("register");
+    let fallback = (!arguments.system.is_description()).then_some("register");
     let names: Vec<&str> = workloads.iter().map(|workload| workload.name()).chain(fallback).collect();
     Probes::new(system, &names, workloads.len())
 }

@@ -14,7 +14,7 @@ use rafture_reports::store::{RunFolder, Store, StoreError};
 use rafture_workloads::observer::SAMPLES;
 
 use super::arguments::Keep;
-use super::plan::Plan;
+use super::plan::RunPlan;
 
 /// The number of valid runs with the same name that keep their history under [`Keep::Recent`].
 const RECENT_RUNS: usize = 3;
@@ -45,7 +45,7 @@ fn is_recent(run: &RunFolder) -> bool {
     // Most runs of a store have none, and reading files takes much longer.
     run.path().join(RAW_DATA[0]).exists()
         && run.results().is_ok_and(|results| results.verdict == Verdict::Valid)
-        && Plan::read(run).is_ok_and(|plan| plan.arguments.keep == Keep::Recent)
+        && RunPlan::read(run).is_ok_and(|plan| plan.arguments.keep == Keep::Recent)
 }
 
 pub(crate) fn keep_reports(run: &RunFolder) -> Result<(), StoreError> {

@@ -15,12 +15,12 @@ use rafture_nemesis::clock::RunClock;
 use rafture_workloads::load::ServiceProof;
 use rafture_workloads::operation::{Completion, Operation};
 use rafture_workloads::recorder::Recorder;
-use rafture_workloads::systems::{self, Attempt, Layout, Refusal, Route, System};
+use rafture_workloads::systems::{Attempt, Layout, Refusal, Route, System};
 use rafture_workloads::workload::{self, Workload};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::{RunArguments, maelstrom};
+use super::Arguments;
 
 /// How long a node may take for one answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,13 +52,12 @@ pub(super) struct RollCall<'a> {
 
 impl<'a> RollCall<'a> {
     pub(super) fn new(
-        arguments: &RunArguments,
+        arguments: &Arguments,
         system: &'a dyn System,
         layout: &'a Arc<Layout>,
         workloads: &[Box<dyn Workload>],
     ) -> RollCall<'a> {
-        let is_foreign =
-            systems::described::is_description(&arguments.system) || maelstrom::is_program(arguments);
+        let is_foreign = arguments.system.is_description() || arguments.system.is_maelstrom();
         RollCall {
             system,
             layout,
@@ -140,11 +139,7 @@ impl<'a> RollCall<'a> {
 }
 
 /// How long a node is asked, if the faults were healed so long ago.
-pub(super) fn return_time(
-    arguments: &RunArguments,
-    system: &dyn System,
-    since_healing: Duration,
-) -> Duration {
+pub(super) fn return_time(arguments: &Arguments, system: &dyn System, since_healing: Duration) -> Duration {
     let has_limit = arguments.serve_within.is_some() || system.promises().has(Promise::QuickRecovery);
     let for_start = if has_limit { Duration::ZERO } else { RETURN_TIME_MIN.max(system.start_timeout()) };
     arguments.longest_outage().max(for_start.saturating_sub(since_healing))

@@ -20,7 +20,7 @@ use super::cluster_admin::{control_runtime, start_operator};
 use super::deaths::Deaths;
 use super::flags::{self, Flag};
 use super::machine_monitor::MachineMonitor;
-use super::{Plan, check_requirements, process, traces};
+use super::{RunPlan, check_requirements, process, traces};
 use crate::command_line::{as_started, quoted};
 use crate::error::Error;
 use crate::interrupt;
@@ -100,7 +100,7 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     Ok(Verdict::Valid)
 }
 
-fn plan(system: &dyn System, workload: Option<&str>, store: &Path) -> Result<Plan, Error> {
+fn plan(system: &dyn System, workload: Option<&str>, store: &Path) -> Result<RunPlan, Error> {
     let mut typed = vec![
         Flag::new("system", system.name()),
         Flag::new("faults", "none"),
@@ -116,12 +116,12 @@ fn plan(system: &dyn System, workload: Option<&str>, store: &Path) -> Result<Pla
     let refused = |error: clap::Error| {
         Error::Argument(error.to_string().trim_start_matches("error: ").trim_end().into())
     };
-    Plan::new(&flags::meaning(&typed).map_err(refused)?)
+    RunPlan::new(&flags::meaning(&typed).map_err(refused)?)
 }
 
 struct Examination<'a> {
     trial: &'a Trial,
-    plan: &'a Plan,
+    plan: &'a RunPlan,
     /// The first part that does not work. The later failures often follow from it.
     first_failure: Option<String>,
     /// `None` until the cluster has started.

@@ -46,7 +46,9 @@ mod tests {
         for (nodes, tolerated) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2)] {
             let cluster = Topology::new(nodes);
             assert_eq!(cluster.tolerated_failures(), tolerated);
-            assert!(cluster.can_serve(|node| node >= tolerated) && !cluster.can_serve(|node| node > tolerated));
+            assert!(
+                cluster.can_serve(|node| node >= tolerated) && !cluster.can_serve(|node| node > tolerated)
+            );
         }
     }
 }

@@ -11,7 +11,10 @@ use thiserror::Error;
 
 use super::grudge::RING;
 use super::info::Strengths;
-use super::{FAMILIES, Fault, FaultKind, FaultSpec, Shape, Strength, Target, kinds, links, own, steering};
+use super::{
+    FAMILIES, Fault, FaultKind, FaultSpec, NamedLink, NodeNumber, Shape, Strength, Target, kinds, links, own,
+    steering,
+};
 use crate::duration::as_text;
 
 /// Why a text is not a fault, or not one that is possible.
@@ -156,6 +159,46 @@ impl FromStr for FaultSpec {
     }
 }
 
+impl FaultSpec {
+    /// The fault with this text, if its system is not at hand. It takes any name for a kind, and `n0` for a node, as Maelstrom does.
+    /// Another part that is wrong stays open.
+    #[doc(hidden)]
+    pub fn recorded(text: &str) -> FaultSpec {
+        let (fault, target) = split(text, '@');
+        let (fault, strength) = split(fault, '=');
+        let (kind, shape) = split(fault, ':');
+        let node = |name: &str| name.strip_prefix('n')?.parse().ok().map(NodeNumber);
+        let target = target.and_then(|name| {
+            let link = || name.split_once('-').map(|(from, to)| NamedLink { from: node(from), to: node(to) });
+            name.parse().ok().or(node(name).map(Target::Node)).or_else(|| link().map(Target::Link))
+        });
+        let (shape, strength) =
+            (shape.and_then(|name| name.parse().ok()), strength.and_then(|text| text.parse().ok()));
+        FaultSpec { kind: FaultKind::recorded(kind), shape, strength, target }
+    }
+
+    /// Whether its kind has this name.
+    #[doc(hidden)]
+    pub fn is(&self, kind: &str) -> bool {
+        self.kind.0 == kind
+    }
+
+    /// Whether `other` has all that this one names.
+    #[doc(hidden)]
+    pub fn covers(&self, other: &FaultSpec) -> bool {
+        let FaultSpec { kind, shape, strength, target } = *self;
+        let (shape, strength, target) =
+            (shape.or(other.shape), strength.or(other.strength), target.or(other.target));
+        FaultSpec { kind, shape, strength, target } == *other
+    }
+}
+
+impl From<Fault> for FaultSpec {
+    fn from(Fault { kind, shape, strength, target }: Fault) -> FaultSpec {
+        FaultSpec { kind, shape, strength, target: Some(target) }
+    }
+}
+
 impl FromStr for FaultKind {
     type Err = FaultError;
     fn from_str(text: &str) -> Result<FaultKind, FaultError> {
@@ -269,8 +312,7 @@ impl fmt::Display for FaultSpec {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Fault { kind, shape, strength, target } = *self;
-        FaultSpec { kind, shape, strength, target: Some(target) }.fmt(f)
+        FaultSpec::from(*self).fmt(f)
     }
 }
 

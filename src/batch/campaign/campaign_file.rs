@@ -17,7 +17,7 @@ use toml::de::DeValue;
 use super::searches;
 use crate::error::Error;
 use crate::run::flags::{self, Flag};
-use crate::run::{self, Plan, RunArguments, read_text};
+use crate::run::{self, Arguments, RunPlan, read_text};
 
 /// Most runs of one campaign. Its summary is in memory, and people read it.
 const CELLS_MAX: usize = 100_000;
@@ -133,7 +133,7 @@ pub(super) fn read(path: &Path) -> Result<Campaign, Error> {
 /// The campaign of `--system`. It is a file too, so a night can tell whether it continues the same campaign.
 pub(super) fn of_system(system: &str, program: Option<&Path>) -> Result<Campaign, Error> {
     let name =
-        RunArguments { system: system.into(), workload: String::new(), ..RunArguments::default() }.run_name();
+        Arguments { system: system.into(), workload: String::new(), ..Arguments::default() }.run_name();
     // A string of JSON is also one of TOML.
     let line = |key: &str, value: &str| format!("{key} = {}\n", serde_json::json!(value));
     let program = program.map(|path| line("run.program", &path.to_string_lossy())).unwrap_or_default();
@@ -347,12 +347,11 @@ fn parse_canary(kind: Kind, top: &Keys<'_>) -> Result<Canary, TomlError> {
 
 impl Canary {
     /// Turns off the oracles that `run` lacks, unless `[canary]` asks for them. A bug that such an oracle finds says nothing about `run`.
-    fn limit_to_oracles_of(&mut self, run: &Plan) {
+    fn limit_to_oracles_of(&mut self, run: &RunPlan) {
         let Ok(own) = meaning(&self.flags) else { return };
-        let oracles = own.oracles();
         for (name, asked, has_oracle) in [
-            (run::SELF_CHECKS, oracles.self_checks, run.has_self_checks() || own.audit_disks == Some(true)),
-            (run::OBSERVER, oracles.observer, run.arguments.has_observer()),
+            (run::SELF_CHECKS, &own.self_checks, run.has_self_checks() || own.audit_disks == Some(true)),
+            (run::OBSERVER, &own.observer, run.arguments.has_observer()),
         ] {
             if !has_oracle && asked.is_none() {
                 self.flags.push(Flag::new(name, "off"));
@@ -364,8 +363,7 @@ impl Canary {
     fn aim_faults(&mut self) {
         let mut aimed = self.clone();
         aimed.flags.push(Flag::new("faults", "partition:isolate@leader"));
-        let lacks_self_checks =
-            meaning(&self.flags).is_ok_and(|own| own.oracles().self_checks == Some(false));
+        let lacks_self_checks = meaning(&self.flags).is_ok_and(|own| own.wants_self_checks() == Some(false));
         let is_needed = self.defect == CANARY_DEFECT && lacks_self_checks;
         // The run is not possible if `[canary]` has faults of its own, or too few nodes.
         if is_needed && check_run(Kind::Runs, &aimed.flags(Kind::Runs, 1)).is_ok() {
@@ -409,14 +407,14 @@ fn first_line(error: &clap::Error) -> String {
 }
 
 /// What the flags mean, or the first line of clap's message.
-pub(in crate::batch) fn meaning(flags: &[Flag]) -> Result<RunArguments, String> {
+pub(in crate::batch) fn meaning(flags: &[Flag]) -> Result<Arguments, String> {
     flags::meaning(flags).map_err(|error| first_line(&error))
 }
 
 /// Checks that a run with these flags is possible. Returns its plan, unless it is a search.
-fn check_run(kind: Kind, flags: &[Flag]) -> Result<Option<Plan>, String> {
+fn check_run(kind: Kind, flags: &[Flag]) -> Result<Option<RunPlan>, String> {
     match kind {
-        Kind::Runs => Plan::new(&meaning(flags)?).map(Some).map_err(|error| error.to_string()),
+        Kind::Runs => RunPlan::new(&meaning(flags)?).map(Some).map_err(|error| error.to_string()),
         Kind::Searches => searches::check(flags).map(|()| None).map_err(|error| first_line(&error)),
     }
 }
@@ -431,9 +429,9 @@ impl Campaign {
     /// A checksum of the descriptions of its systems.
     pub(super) fn descriptions(&self) -> String {
         let flags = self.axes.iter().flatten().chain(&self.fixed).map(|setting| &setting.flag);
-        let systems = flags.filter(|flag| flag.name == "system").map(|flag| flag.value.clone());
-        let texts = systems
-            .filter_map(|system| run::description(&RunArguments { system, ..RunArguments::default() }));
+        let systems = flags.filter(|flag| flag.name == "system").map(|flag| flag.value.as_str().into());
+        let texts =
+            systems.filter_map(|system| run::description(&Arguments { system, ..Arguments::default() }));
         format!("{:x}", hash(&String::from_iter(texts)))
     }
 
@@ -466,7 +464,8 @@ impl Campaign {
             let flags = self.flags(&combination, 1);
             let adaptor =
                 flags.iter().find(|flag| flag.name == searches::ADAPTOR).map(|flag| flag.value.clone());
-            let system = adaptor.unwrap_or_else(|| meaning(&flags).expect("it was checked").system);
+            let system =
+                adaptor.unwrap_or_else(|| meaning(&flags).expect("it was checked").system.to_string());
             for (run, seed) in (1..).zip(seeds) {
                 let values = combination.iter().map(|setting| setting.flag.value.clone());
                 let title: Vec<String> = values.chain([format!("run {run}")]).collect();

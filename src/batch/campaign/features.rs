@@ -1,70 +1,72 @@
 //! What a run has, as words that a night can count, and that a user can write after `with`.
 
-use std::collections::BTreeSet;
-
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::FaultSpec;
 use rafture_reports::campaign::failures::{Features, POWER_LOSS};
 use rafture_reports::fault::{FaultSpan, restarts_nodes};
 use rafture_workloads::systems::System;
-use rafture_workloads::systems::package;
 
-use crate::run::{KEEP_GOING, Plan, RunArguments};
+use crate::run::{Arguments, FaultList, RunPlan};
 
 /// The features of a run with these faults.
-pub(crate) fn of_run(arguments: &RunArguments, faults: impl Iterator<Item = String>) -> Features {
+pub(crate) fn of_run(arguments: &Arguments, faults: impl Iterator<Item = FaultSpec>) -> Features {
     let cluster =
-        [format!("system={}", package::split(&arguments.system).0), format!("nodes={}", arguments.nodes)];
+        [format!("system={}", arguments.system.without_version()), format!("nodes={}", arguments.nodes)];
     let workloads = arguments.workload.split(',').map(|name| format!("workload={name}"));
-    let options = arguments.options.iter().filter(|option| kind(option) != KEEP_GOING).cloned();
-    let faults = faults.flat_map(|fault| of_fault(&fault));
-    cluster.into_iter().chain(workloads).chain(options).chain(faults).collect()
+    let options = Arguments { keep_going: None, ..arguments.clone() }.stored_options();
+    cluster.into_iter().chain(workloads).chain(options).chain(faults.flat_map(of_fault)).collect()
 }
 
-/// The labels of the faults that may have had an effect. A command that the cluster has not completed can still cause a failure.
-pub(crate) fn effective(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator<Item = String> {
+/// The faults that may have had an effect. A command that the cluster has not completed can still cause a failure.
+pub(crate) fn effective(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator<Item = FaultSpec> {
     let counts = move |fault: &&FaultSpan| {
         fault.applied_ns.is_some() || fault.is_declined && verdict == Verdict::Invalid
     };
-    faults.iter().filter(counts).map(|fault| fault.label.clone())
+    faults.iter().filter(counts).map(|fault| FaultSpec::recorded(&fault.label))
 }
 
-pub(super) fn of_plan(plan: &Plan) -> Features {
-    of_run(&plan.arguments, plan.schedule.injected().map(|fault| fault.to_string()))
+pub(super) fn of_plan(plan: &RunPlan) -> Features {
+    of_run(&plan.arguments, plan.schedule.injected().map(FaultSpec::from))
 }
 
 /// Its kind, and the simpler kinds that it includes. A bug that needs a kill also shows in a power loss.
-pub(super) fn of_fault(fault: &str) -> Vec<String> {
-    let kind = kind(fault);
-    let loses_power = kind == "torn-write" || kind == "crash-point" && !fault.starts_with("crash-point:kill");
+pub(super) fn of_fault(fault: FaultSpec) -> Vec<String> {
+    let kind = fault.kind.to_string();
+    let loses_power =
+        fault.is("torn-write") || fault.is("crash-point") && !killing_crash_point().covers(&fault);
     let included = [
-        restarts_nodes(kind).then_some("kill"),
+        restarts_nodes(&kind).then_some("kill"),
         loses_power.then_some(POWER_LOSS),
-        (kind == "wipe").then_some("membership"),
+        fault.is("wipe").then_some("membership"),
     ];
-    included.into_iter().flatten().chain([kind]).map(str::to_owned).collect()
+    included.into_iter().flatten().map(str::to_owned).chain([kind]).collect()
 }
 
-pub(super) fn kind(fault: &str) -> &str {
-    fault.split([':', '=', '@', '+']).next().unwrap_or_default()
+/// The crash points that lose no data.
+pub(super) fn killing_crash_point() -> FaultSpec {
+    FaultSpec::recorded("crash-point:kill")
+}
+
+/// The name of an option or of a kind of fault, without what follows it.
+pub(super) fn name(feature: &str) -> &str {
+    feature.split([':', '=', '@', '+']).next().unwrap_or_default()
+}
+
+/// The faults that a system gets only if the user asks for them.
+pub(crate) fn avoided(system: &dyn System) -> Vec<FaultSpec> {
+    system.avoided_faults().iter().map(|text| FaultSpec::recorded(text)).collect()
 }
 
 /// Those of these faults that a situation may aim at any node.
-pub(crate) fn faults_for_situations<'f>(
-    faults: impl Iterator<Item = &'f str>,
-    system: &dyn System,
-) -> Vec<FaultSpec> {
-    let has_any_target = |fault: &&str| {
-        system
-            .avoided_faults()
-            .iter()
-            .all(|one| one != fault && !(one.contains('@') && kind(one) == kind(fault)))
+pub(crate) fn faults_for_situations(faults: &FaultList, system: &dyn System) -> Vec<FaultSpec> {
+    let avoided = avoided(system);
+    let has_any_target = |spec: &FaultSpec| {
+        avoided.iter().all(|one| one != spec && !(one.target.is_some() && one.kind == spec.kind))
     };
-    BTreeSet::from_iter(faults.filter(has_any_target))
-        .into_iter()
-        .filter_map(|fault| fault.parse().ok())
-        .filter(|spec: &FaultSpec| spec.target.is_none() && spec.strength.is_none() && !spec.steers())
-        .collect()
+    let is_open = |spec: &FaultSpec| spec.target.is_none() && spec.strength.is_none() && !spec.steers();
+    let faults = FaultList::sorted(faults.to_vec());
+    let untimed = faults.iter().filter(|fault| fault.time_ms.is_none());
+    untimed.map(|fault| fault.spec).filter(has_any_target).filter(is_open).collect()
 }
 
 #[cfg(test)]
@@ -81,7 +83,7 @@ mod tests {
                 ..FaultSpan::default()
             },
         );
-        assert_eq!(Vec::from_iter(effective(&faults, Verdict::Invalid)), ["pause", "transfer"]);
-        assert_eq!(Vec::from_iter(effective(&faults, Verdict::Valid)), ["pause"]);
+        let list = |verdict| FaultList::from_iter(effective(&faults, verdict)).to_string();
+        assert_eq!([Verdict::Invalid, Verdict::Valid].map(list), ["pause,transfer", "pause"]);
     }
 }

@@ -35,7 +35,7 @@ use crate::batch::runner::Shard;
 use crate::command_line::quoted;
 use crate::error::{Error, require};
 use crate::run::process::RunProcess;
-use crate::run::{Plan, RunArguments, flags};
+use crate::run::{Arguments, RunPlan, flags};
 
 /// Names of the labels of each run.
 const CAMPAIGN: &str = "campaign";
@@ -88,14 +88,14 @@ pub(super) struct NightFolder {
 
 impl Cell {
     /// The cell of a drawn run, without its arguments.
-    pub(super) fn drawn(index: usize, run: &RunArguments) -> Cell {
-        let (nodes, faults) =
-            (rafture_reports::counted(run.nodes as u64, "node"), run.faults.as_deref().unwrap_or_default());
+    pub(super) fn drawn(index: usize, run: &Arguments) -> Cell {
+        let nodes = rafture_reports::counted(run.nodes as u64, "node");
+        let faults = run.faults.as_ref().map(ToString::to_string).unwrap_or_default();
         Cell {
             index,
             title: format!("{} · {nodes} · {faults}", run.workload),
             seed: run.seed,
-            system: run.system.clone(),
+            system: run.system.to_string(),
             ..Cell::default()
         }
     }
@@ -108,7 +108,7 @@ impl Cell {
     /// Its result, from the folder of its run.
     pub(super) fn entry(&self, folder: &RunFolder) -> Result<StoredEntry, Error> {
         let (results, faults) = (folder.results()?, folder.faults()?);
-        let arguments: RunArguments = read_json(&folder.path().join("plan.json"))?;
+        let arguments: Arguments = read_json(&folder.path().join("plan.json"))?;
         let mut stored =
             StoredEntry::new(Entry::of(self.index, self.title.clone(), &results, &faults), Some(&results));
         let effective = features::effective(&faults, results.verdict);
@@ -214,7 +214,7 @@ impl NightFolder {
         let runs = self.store.join(&self.record.name);
         for name in names(&runs).into_iter().filter(|name| *name >= began) {
             let Ok(folder) = RunFolder::open(runs.join(&name)) else { continue };
-            let Ok(plan) = Plan::read(&folder) else { continue };
+            let Ok(plan) = RunPlan::read(&folder) else { continue };
             if plan.labels.get(NIGHT) != Some(&self.record.night) {
                 continue;
             }

@@ -40,7 +40,7 @@ fn of_feature(feature: &str, own_faults: &dyn Fn() -> BTreeSet<String>) -> Optio
         }
         Some((name, _)) if !name.contains([':', '@']) => return None,
         _ => {
-            let kind = features::kind(feature);
+            let kind = features::name(feature);
             let built_in = fault::kinds().map(|kind| kind.to_string());
             let right = kind
                 .parse::<FaultKind>()

@@ -8,14 +8,14 @@ use super::{CompareArguments, recipe};
 use crate::duration::Range;
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
-use crate::run::{Plan, RunArguments, cluster, preview_launch, warn};
+use crate::run::{Arguments, RunPlan, cluster, preview_launch, warn};
 
 /// The runs of the old and the new build. They are possible, and their versions are installed.
 pub(super) fn of(
     arguments: &CompareArguments,
-    recipe: Option<&RunArguments>,
+    recipe: Option<&Arguments>,
     typed: &[Flag],
-) -> Result<[RunArguments; 2], Error> {
+) -> Result<[Arguments; 2], Error> {
     let mut changes = [arguments.old.as_deref().map(flag), Some(flag(&arguments.new))];
     let both = match recipe {
         Some(recipe) => recipe.clone(),
@@ -29,7 +29,7 @@ pub(super) fn of(
             !flags::SCHEDULED.contains(&&*flag.name) && flag.name != "schedule",
             "both builds must get the same faults (hint: --faults, beside --old and --new)",
         )?;
-        if flag.name == "program" && systems::maelstrom::command_of(&both.system).is_some() {
+        if flag.name == "program" && both.system.is_maelstrom() {
             *flag = Flag::new("system", format!("maelstrom:{}", flag.value));
         }
     }
@@ -54,7 +54,7 @@ pub(super) fn of(
                 Error::Argument(message)
             });
         }
-        let (plan, system) = (Plan::new(side)?, side.configured_system()?);
+        let (plan, system) = (RunPlan::new(side)?, side.configured_system()?);
         if let Some((flag, circumstance)) =
             change.as_ref().and_then(|flag| Some((flag, plan.ignores(flag, &*system)?)))
         {
@@ -65,8 +65,7 @@ pub(super) fn of(
         }
         warn(plan.warnings_for(typed, &*system));
         side.install()?;
-        launches
-            .push((program_of(&plan, &*system), flags::of(&RunArguments { program: None, ..side.clone() })));
+        launches.push((program_of(&plan, &*system), flags::of(&Arguments { program: None, ..side.clone() })));
     }
     if launches.first() == launches.get(1) {
         warn(["both sides are the same build (hint: --old names the build from before the change)".into()]);
@@ -75,7 +74,7 @@ pub(super) fn of(
 }
 
 /// The file that the nodes execute.
-fn program_of(plan: &Plan, system: &dyn System) -> Option<PathBuf> {
+fn program_of(plan: &RunPlan, system: &dyn System) -> Option<PathBuf> {
     let usual = || {
         let Launch { program, arguments, .. } = preview_launch(plan, system, Path::new("rafture"));
         arguments.into_iter().map(PathBuf::from).find(|word| cluster::is_script(word)).unwrap_or(program)
@@ -103,20 +102,23 @@ fn flag(build: &str) -> Flag {
 }
 
 /// The same run with these flags in place of its own. An empty value leaves a flag out.
-pub(super) fn changed(run: &RunArguments, changes: &[Flag]) -> Result<RunArguments, Error> {
+pub(super) fn changed(run: &Arguments, changes: &[Flag]) -> Result<Arguments, Error> {
     let (mut run, has) = (run.clone(), |name| changes.iter().any(|flag| flag.name == name));
     // Then all flags are named that differ from the usual ones of the other system, so the plan stays the same.
-    changes.iter().filter(|flag| flag.name == "system").for_each(|flag| run.system.clone_from(&flag.value));
+    changes
+        .iter()
+        .filter(|flag| flag.name == "system")
+        .for_each(|flag| run.system = flag.value.as_str().into());
     // These pairs of flags exclude each other.
     run.program.take_if(|_| has("system"));
     run.schedule_file.take_if(|_| has("faults"));
     if has("program") {
-        run.system = package::split(&run.system).0.to_owned();
+        run.system = run.system.without_version().into();
     }
     let is_scheduled = |flag: &Flag| has("schedule") && flags::SCHEDULED.contains(&&*flag.name);
     // Any `--option` replaces all usual options of a system, so each one is named.
     let options = run.options.iter().map(|option| Flag::new("option", option));
-    let others = flags::of(&RunArguments { options: Vec::new(), ..run.clone() });
+    let others = flags::of(&Arguments { options: Vec::new(), ..run.clone() });
     let kept = others
         .into_iter()
         .chain(options)
@@ -143,12 +145,12 @@ mod tests {
     #[test]
     fn a_build_changes_one_flag_and_keeps_the_others() {
         let options = vec!["fsync=off".into(), "snapshots=frequent".into()];
-        let run = RunArguments {
+        let run = Arguments {
             system: "etcd@3.5.15".into(),
             options,
             rate: Some(9.0),
             seed: 1,
-            ..RunArguments::default()
+            ..Arguments::default()
         };
         for (build, before, after) in [
             ("etcd@3.5.16", "@3.5.15", "@3.5.16"),

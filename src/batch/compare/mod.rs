@@ -24,7 +24,7 @@ use crate::command_line::quoted;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
-use crate::run::{KEEP_GOING, RunArguments, hand_over, warn};
+use crate::run::{Arguments, KEEP_GOING, hand_over, warn};
 use crate::{interrupt, workers};
 use recipe::Failure;
 
@@ -61,7 +61,7 @@ pub(crate) struct CompareArguments {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
     #[command(flatten, next_help_heading = "Flags for the runs of both builds")]
-    pub(crate) run: RunArguments,
+    pub(crate) run: Arguments,
 }
 
 /// Makes the comparison and prints it. `typed` are the flags of `run` on the command line.
@@ -92,11 +92,11 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
             *side = builds::changed(side, &[Flag::new(KEEP_GOING, "on")])?;
         }
     }
-    let build = |name: Option<&String>, run: &RunArguments| Build {
+    let build = |name: Option<&String>, run: &Arguments| Build {
         name: name
             .cloned()
             .or_else(|| Some(run.program.as_ref()?.display().to_string()))
-            .unwrap_or_else(|| run.system.clone()),
+            .unwrap_or_else(|| run.system.to_string()),
         command: flags::command_line(run),
         ..Build::default()
     };

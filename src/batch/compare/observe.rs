@@ -15,7 +15,7 @@ use super::recipe::Failure;
 use crate::batch::campaign::features;
 use crate::error::Error;
 use crate::run::history::read_history;
-use crate::run::{RunArguments, quiet};
+use crate::run::{Arguments, quiet};
 
 /// A read has missed a write, and the run has no evidence for one of the [`MISSED_WRITES`].
 const LOST_OR_STALE: &str = "history/lost-or-stale";
@@ -31,7 +31,7 @@ pub(super) struct Question<'a> {
 /// A run that has ended.
 pub(super) struct Run<'a> {
     pub(super) side: Side,
-    pub(super) arguments: &'a RunArguments,
+    pub(super) arguments: &'a Arguments,
     pub(super) results: &'a Results,
     pub(super) faults: &'a [FaultSpan],
     /// Its verdict for people.
@@ -135,7 +135,7 @@ mod tests {
             check: "history".into(),
             has_earlier_name,
             reference: Reference::default(),
-            recipe: RunArguments::default(),
+            recipe: Arguments::default(),
             known: Repeats::default(),
             file: "x".into(),
         }

@@ -19,12 +19,12 @@ use crate::batch::runner::{Runner, child};
 use crate::error::Error;
 use crate::run::flags::{self, Flag};
 use crate::run::process::RunProcess;
-use crate::run::{KEEP_GOING, RunArguments, retention};
+use crate::run::{Arguments, KEEP_GOING, retention};
 use crate::workers::{self, NO_PANIC};
 
 pub(super) struct Setup<'a> {
     /// The runs of the old build and of the new one.
-    pub(super) sides: [RunArguments; 2],
+    pub(super) sides: [Arguments; 2],
     pub(super) question: Question<'a>,
     /// It is also the store of the runs, so they change neither the trends nor the link `latest` of the user's store.
     pub(super) folder: &'a Path,

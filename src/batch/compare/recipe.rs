@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rafture_topology::Topology;
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::comparison::{Reference, Repeats, Service};
 use rafture_reports::results::findings::Proof;
+use rafture_topology::Topology;
 use rafture_workloads::systems::Leadership;
 use rafture_workloads::systems::guarantees::Guarantees;
 
@@ -17,7 +17,7 @@ use crate::batch::journal::{read_json, write_json};
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
 use crate::run::history::read_history;
-use crate::run::{KEEP_GOING, Plan, RunArguments, SCHEDULE_FILE, SHRUNK_FILE};
+use crate::run::{Arguments, KEEP_GOING, RunPlan, SCHEDULE_FILE, SHRUNK_FILE};
 
 /// In the folder of a failed run: how often each recipe has repeated its failure.
 const REPEATS_FILE: &str = "repeats.json";
@@ -39,7 +39,7 @@ pub(super) struct Failure {
     /// Whether release 0.4.0 or an earlier one has named it. Today it may have another signature.
     pub(super) has_earlier_name: bool,
     pub(super) reference: Reference,
-    pub(super) recipe: RunArguments,
+    pub(super) recipe: Arguments,
     /// How often the recipe has failed on builds with the bug.
     pub(super) known: Repeats,
     /// It has the [`Failure::known`] rates.
@@ -72,7 +72,7 @@ impl Failure {
         let reference =
             Reference { signatures: all.iter().cloned().collect(), service: service.unwrap_or_default() };
 
-        let own: RunArguments = read_json(&path.join("plan.json"))?;
+        let own: Arguments = read_json(&path.join("plan.json"))?;
         let shrunk = night_of(path, &results)
             .and_then(|night| night.shrunk(&signature, &format!("{}/{}", results.name, results.run)));
         let (recipe, known) = match shrunk {
@@ -91,17 +91,10 @@ impl Failure {
         };
         // A run may have been copied out of its store.
         let store = path.parent().filter(|runs| runs.ends_with(&results.name)).and_then(Path::parent);
-        let store = store.map_or_else(|| RunArguments::default().store, Path::to_owned);
+        let store = store.map_or_else(|| Arguments::default().store, Path::to_owned);
         let name = Some(results.name);
-        let recipe = RunArguments {
-            store,
-            name,
-            exact: false,
-            disturb: None,
-            with: Vec::new(),
-            kernel: None,
-            ..recipe
-        };
+        let recipe =
+            Arguments { store, name, exact: false, disturb: None, with: Vec::new(), kernel: None, ..recipe };
         let mut failure = Failure {
             signature,
             check,
@@ -144,7 +137,7 @@ impl Failure {
 }
 
 /// A small cluster of `system` at a fixed rate, as far as the `typed` flags leave that open.
-pub(super) fn light_run(system: Option<&Flag>, typed: &[Flag]) -> Result<RunArguments, Error> {
+pub(super) fn light_run(system: Option<&Flag>, typed: &[Flag]) -> Result<Arguments, Error> {
     let usual = campaign_file::meaning(system.cloned().as_slice()).map_err(Error::Argument)?;
     let system = usual.configured_system()?;
     let sizes = Guarantees::of(&*system).cluster_sizes;
@@ -160,7 +153,7 @@ pub(super) fn light_run(system: Option<&Flag>, typed: &[Flag]) -> Result<RunArgu
 }
 
 /// The text of a schedule in which each fault lasts until the clients write again. `None` if the user has chosen the faults.
-pub(super) fn failovers(sides: &[RunArguments; 2], typed: &[Flag]) -> Result<Option<String>, Error> {
+pub(super) fn failovers(sides: &[Arguments; 2], typed: &[Flag]) -> Result<Option<String>, Error> {
     let has = |names: &[&str]| typed.iter().any(|flag| names.contains(&&*flag.name));
     if has(&["faults", "schedule"]) {
         return Ok(None);
@@ -176,8 +169,10 @@ pub(super) fn failovers(sides: &[RunArguments; 2], typed: &[Flag]) -> Result<Opt
         !(is_avoided || *fault == "kill" && system.forgets_when_killed())
     };
     let faults = Vec::from_iter(FAULTS.into_iter().filter(is_fair)).repeat(ROUNDS);
-    let nodes = Plan::new(&sides[1])?.arguments.nodes;
-    let fails_over = Topology::new(nodes).tolerated_failures() > 0 && !faults.is_empty() && !Guarantees::of(&*system).lacks_safe_failover;
+    let nodes = RunPlan::new(&sides[1])?.arguments.nodes;
+    let fails_over = Topology::new(nodes).tolerated_failures() > 0
+        && !faults.is_empty()
+        && !Guarantees::of(&*system).lacks_safe_failover;
     require(
         fails_over,
         "this cluster cannot replace its leader (hint: --nodes 3, or `--faults none` to compare only the latency)",

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::batch::runner::{Done, Runner};
 use crate::duration::{Span, time_limit};
 use crate::error::Error;
-use crate::run::{self, Plan, RunArguments};
+use crate::run::{self, Arguments, RunPlan};
 
 #[derive(Debug, Args)]
 #[group(requires = "measure")]
@@ -81,8 +81,8 @@ pub(super) fn measure(
 }
 
 impl MixArguments {
-    fn plan(&self, mix: &str, defect: &Defect, seed: u64, store: &Path) -> Result<Plan, Error> {
-        Plan::new(&RunArguments {
+    fn plan(&self, mix: &str, defect: &Defect, seed: u64, store: &Path) -> Result<RunPlan, Error> {
+        RunPlan::new(&Arguments {
             faults: Some(mix.into()),
             defect: Some(defect.id.into()),
             seed,
@@ -92,14 +92,14 @@ impl MixArguments {
             store: store.to_owned(),
             name: Some("defects".into()),
             keep: run::Keep::All,
-            ..RunArguments::default()
+            ..Arguments::default()
         })
     }
 
     fn run(&self, mix: &str, defect: &Defect, seed: u64, stop: &watch::Receiver<bool>) -> Done<Results> {
         let scratch = self.store.join(format!(".defects-{}", std::process::id()));
         let plan = self.plan(mix, defect, seed, if self.keep { &self.store } else { &scratch })?;
-        let finished = run::run(&plan, std::env::current_exe()?, stop.clone());
+        let finished = run::make(&plan, std::env::current_exe()?, stop.clone());
         // With `--keep` it does not exist.
         let _ = fs::remove_dir_all(scratch);
         let results = finished?.into_results()?;

@@ -8,7 +8,7 @@ use super::trial::{Method, RUN_MAX, SEEDS_APART, Task};
 use crate::batch::journal::write;
 use crate::duration::Span;
 use crate::error::Error;
-use crate::run::RunArguments;
+use crate::run::Arguments;
 use crate::run::flags::{self, Flag};
 
 const FULL: &str = include_str!("../../../examples/rafture.toml");
@@ -17,7 +17,7 @@ const BARE: &str = include_str!("../../../examples/rafture-bare.toml");
 const SUBCOMMAND: &str = "\"node\",";
 
 /// Writes the description of a node with this bug into `store`, where the command that repeats a run finds it. Returns the first run.
-pub(super) fn arguments(defect: &Defect, task: &Task, store: &Path) -> Result<RunArguments, Error> {
+pub(super) fn arguments(defect: &Defect, task: &Task, store: &Path) -> Result<Arguments, Error> {
     let (kind, text) = if task.method == Method::Bare { ("bare", BARE) } else { ("outside", FULL) };
     let name = format!("{kind}-{defect}");
     let file = store.join(format!("{name}.toml"));

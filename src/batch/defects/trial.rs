@@ -23,7 +23,7 @@ use crate::batch::hunt::Search;
 use crate::commands::sim;
 use crate::duration::Span;
 use crate::error::Error;
-use crate::run::RunArguments;
+use crate::run::Arguments;
 
 /// The searches of one bug begin this far apart, so that they share no seed.
 pub(super) const SEEDS_APART: u64 = 1_000_000;
@@ -188,9 +188,9 @@ impl Trial {
     }
 
     /// The first run with the built-in node.
-    fn built_in(&self, defect: &Defect, store: &Path) -> RunArguments {
+    fn built_in(&self, defect: &Defect, store: &Path) -> Arguments {
         let exact = self.task.method == Method::Exact;
-        RunArguments {
+        Arguments {
             seed: self.task.seed * SEEDS_APART,
             time_limit: Some(Span(RUN_MAX)),
             recovery_time: Span(RECOVERY_TIME),
@@ -201,11 +201,11 @@ impl Trial {
             exact,
             rate: exact.then_some(EXACT_RATE),
             fail_fast: true,
-            ..RunArguments::default()
+            ..Arguments::default()
         }
     }
 
-    fn run_processes(&mut self, first: RunArguments, shrink: Option<Span>) -> Result<(), Error> {
+    fn run_processes(&mut self, first: Arguments, shrink: Option<Span>) -> Result<(), Error> {
         let search = Search::new(first);
         while self.finding.is_none() && (self.runs == 0 || self.left() >= RUN_MIN) {
             let (results, folder) = search.run_next(self.left())?;

@@ -15,7 +15,7 @@ use crate::commands::run::print_results;
 use crate::commands::shrink;
 use crate::duration::{Span, time_limit};
 use crate::error::Error;
-use crate::run::{Plan, RunArguments, exact};
+use crate::run::{Arguments, RunPlan, exact};
 use crate::workers;
 
 pub(crate) use search::Search;
@@ -30,14 +30,14 @@ pub(crate) struct HuntArguments {
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
     #[command(flatten)]
-    pub(crate) run: RunArguments,
+    pub(crate) run: Arguments,
 }
 
 /// Makes runs until one fails or the time is over.
 pub(crate) fn hunt(arguments: &HuntArguments) -> Result<Verdict, Error> {
     // Only the run that fails is packed.
-    let run = RunArguments { exact: true, pack: false, ..arguments.run.clone() };
-    let plan = Plan::new(&run)?;
+    let run = Arguments { exact: true, pack: false, ..arguments.run.clone() };
+    let plan = RunPlan::new(&run)?;
     run.install()?;
     let rafture = std::env::current_exe()?;
     // All runs begin with the same machine.

@@ -11,18 +11,18 @@ use crate::batch::campaign::faults_for_situations;
 use crate::batch::runner::child;
 use crate::duration::Span;
 use crate::error::Error;
-use crate::run::{Plan, RunArguments, flags};
+use crate::run::{Arguments, FaultList, RunPlan, flags};
 
 /// The state of a search. Several threads can make its runs.
 pub(crate) struct Search {
-    arguments: RunArguments,
+    arguments: Arguments,
     /// The number of runs that were started.
     started: AtomicU64,
 }
 
 impl Search {
     /// A search whose first run has these arguments.
-    pub(crate) fn new(arguments: RunArguments) -> Search {
+    pub(crate) fn new(arguments: Arguments) -> Search {
         Search { arguments, started: AtomicU64::new(0) }
     }
 
@@ -39,10 +39,10 @@ impl Search {
         Ok((results, folder))
     }
 
-    fn choose(&self, longest: Duration) -> Result<RunArguments, Error> {
+    fn choose(&self, longest: Duration) -> Result<Arguments, Error> {
         let number = self.started.fetch_add(1, Ordering::Relaxed);
         let seed = self.arguments.seed.wrapping_add(number);
-        let plain = RunArguments {
+        let plain = Arguments {
             seed,
             disturb: self.arguments.exact.then_some(seed.max(1)),
             time_limit: self.arguments.time_limit.map(|limit| Span(limit.0.min(longest))),
@@ -51,14 +51,14 @@ impl Search {
         if number.is_multiple_of(2) || plain.faults.is_some() || plain.schedule_file.is_some() {
             return Ok(plain);
         }
-        let usual = Plan::new(&plain)?.arguments.faults.unwrap_or_default();
-        let allowed = faults_for_situations(usual.split(','), &*plain.configured_system()?);
-        let allowed = Vec::from_iter(allowed.iter().map(ToString::to_string)).join(",");
-        let steered = SITUATIONS
-            .iter()
-            .map(|one| RunArguments { faults: Some(format!("{},{allowed}", one.spec())), ..plain.clone() });
+        let usual = RunPlan::new(&plain)?.arguments.faults.unwrap_or_else(FaultList::none);
+        let allowed = faults_for_situations(&usual, &*plain.configured_system()?);
+        let steered = SITUATIONS.iter().map(|one| Arguments {
+            faults: Some([one.spec()].into_iter().chain(allowed.clone()).collect()),
+            ..plain.clone()
+        });
         // A situation may need more nodes, other faults or more time than the run has.
-        let possible = Vec::from_iter(steered.filter(|run| Plan::new(run).is_ok()));
+        let possible = Vec::from_iter(steered.filter(|run| RunPlan::new(run).is_ok()));
         Ok(possible.iter().cycle().nth(number as usize / 2).cloned().unwrap_or(plain))
     }
 }
@@ -68,8 +68,8 @@ mod tests {
     use super::*;
 
     fn faults(given: Option<&str>) -> [Option<String>; 4] {
-        let search = Search::new(RunArguments { faults: given.map(Into::into), ..RunArguments::default() });
-        [(); 4].map(|()| search.choose(Duration::MAX).expect("a run").faults)
+        let search = Search::new(Arguments { faults: given.map(Into::into), ..Arguments::default() });
+        [(); 4].map(|()| search.choose(Duration::MAX).expect("a run").faults.map(|list| list.to_string()))
     }
 
     #[test]

@@ -230,7 +230,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::run::{Plan, RunArguments};
+    use crate::run::{Arguments, RunPlan};
 
     #[test]
     fn the_manual_has_the_command_and_the_control_of_every_finding() {
@@ -249,10 +249,10 @@ mod tests {
             assert_ne!(finding.flags(Kind::Bug), finding.flags(Kind::Control), "{}", finding.id);
             for kind in [Kind::Bug, Kind::Control] {
                 let line = std::iter::once("run".to_owned()).chain(finding.flags(kind));
-                let mut arguments = RunArguments::try_parse_from(line).expect(&finding.id);
+                let mut arguments = Arguments::try_parse_from(line).expect(&finding.id);
                 // The program may not be installed here.
                 arguments.program = arguments.program.map(|_| "/bin/true".into());
-                Plan::new(&arguments).unwrap_or_else(|error| panic!("{}: {error}", finding.id));
+                RunPlan::new(&arguments).unwrap_or_else(|error| panic!("{}: {error}", finding.id));
             }
         }
     }

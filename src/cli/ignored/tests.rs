@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::is_among;
 use crate::cli::tests::visible_commands;
 use crate::cli::{Command, Parsed, parse, program};
-use crate::run::{Plan, RunArguments, preview_launch};
+use crate::run::{Arguments, RunPlan, preview_launch};
 
 /// The effect of these flags of a run shows in its summary, or in the command of a node.
 const COMPARED: &str =
@@ -33,12 +33,12 @@ fn outcome(line: &str) -> Result<Outcome, Box<dyn std::error::Error>> {
     let Parsed { command, typed, mut warnings } = parse(line.split_whitespace())?;
     let arguments = match command {
         Command::Run { arguments, .. } => *arguments,
-        Command::Hunt(hunt) => RunArguments { exact: true, ..hunt.run },
+        Command::Hunt(hunt) => Arguments { exact: true, ..hunt.run },
         _ => return Ok(Outcome { warnings, effect: None }),
     };
     let system = arguments.configured_system()?;
     // The command repeats every flag, also one without effect.
-    let plan = Plan { command: String::new(), ..Plan::new(&RunArguments { seed: 1, ..arguments })? };
+    let plan = RunPlan { command: String::new(), ..RunPlan::new(&Arguments { seed: 1, ..arguments })? };
     warnings.extend(plan.warnings_for(&typed, &*system));
     let launch = preview_launch(&plan, &*system, Path::new("rafture"));
     let election_timeout = system.election_timeout(plan.arguments.election_timeout.high);

@@ -14,17 +14,17 @@ use rafture_nemesis::schedule::window::{latest_ms, windows};
 use rafture_nemesis::schedule::{Anchor, PlannedFault, SEQUENCES_FROM, Schedule, default_faults, timed};
 use rafture_nemesis::trigger::{RaftEvent, Trigger, TriggerEvent};
 use rafture_workloads::systems::described::operator;
-use rafture_workloads::systems::{self, Leadership, System};
+use rafture_workloads::systems::{Leadership, System};
 
 use crate::duration::Span;
 use crate::error::{Error, require};
-use crate::run::arguments::{RunArguments, TIME_LIMIT, read_text};
+use crate::run::arguments::{Arguments, TIME_LIMIT, read_text};
 use crate::run::cluster_admin::system_command;
 use crate::run::observation::is_observed;
-use crate::run::{flags, maelstrom};
+use crate::run::{FaultList, flags, maelstrom};
 
 /// Makes the schedule. What it chooses for the user goes into `arguments`, so that their command repeats the plan on any machine.
-pub(super) fn schedule(arguments: &mut RunArguments, system: &dyn System) -> Result<Schedule, Error> {
+pub(super) fn schedule(arguments: &mut Arguments, system: &dyn System) -> Result<Schedule, Error> {
     if let Some(file) = &arguments.schedule_file {
         let message = "`--schedule` and `--faults` exclude each other (hint: leave one of them out)";
         require(arguments.faults.is_none(), message)?;
@@ -45,7 +45,7 @@ fn declare_faults(system: &dyn System) -> Result<Vec<String>, Error> {
 }
 
 /// The faults of a run without `--faults`: those that the machine allows and the system does not avoid.
-pub(super) fn choose_faults(arguments: &RunArguments, system: &dyn System) -> Result<String, Error> {
+pub(super) fn choose_faults(arguments: &Arguments, system: &dyn System) -> Result<FaultList, Error> {
     let own = declare_faults(system)?;
     let faults = default_faults::choose(&default_faults::Conditions {
         nodes: arguments.nodes,
@@ -55,36 +55,34 @@ pub(super) fn choose_faults(arguments: &RunArguments, system: &dyn System) -> Re
         forgets_when_killed: system.forgets_when_killed(),
         survives_harsh_faults: system.promises().has(Promise::HarshFaults),
         allows: &|fault| {
-            let schedule = random_schedule(fault, arguments, system);
-            schedule.is_ok_and(|schedule| unknown_role(&schedule, Some(fault), arguments, system).is_none())
+            let alone = FaultList::from(fault);
+            let schedule = random_schedule(&alone, arguments, system);
+            schedule.is_ok_and(|schedule| unknown_role(&schedule, Some(&alone), arguments, system).is_none())
         },
     });
-    let avoided = system.avoided_faults();
-    for name in avoided {
-        fault::parse(name)
-            .map_err(|error| Error::Argument(format!("`avoid-faults` in `{}`: {error}", system.name())))?;
+    let mut avoided = Vec::new();
+    for name in system.avoided_faults() {
+        let refused = |error| Error::Argument(format!("`avoid-faults` in `{}`: {error}", system.name()));
+        avoided.extend(fault::parse(name).map_err(refused)?);
     }
-    let is_named = |fault: &str, name: &String| {
-        fault.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', ':']))
-    };
-    let is_wanted = |fault: &&str| !avoided.iter().any(|name| is_named(fault, name));
-    let mut kept: Vec<&str> = faults.split(',').filter(is_wanted).collect();
-    for name in own.iter().map(String::as_str).filter(is_wanted) {
-        kept.push(name);
+    let is_wanted = |fault: &FaultSpec| !avoided.iter().any(|one| one.covers(fault));
+    let mut kept = Vec::from_iter(FaultList::from(&*faults).iter().map(|fault| fault.spec).filter(is_wanted));
+    for fault in own.iter().map(|name| FaultSpec::recorded(name)).filter(is_wanted) {
+        kept.push(fault);
         // A short run has no room for all.
-        if random_schedule(&kept.join(","), arguments, system).is_err() {
+        if random_schedule(&kept.iter().copied().collect(), arguments, system).is_err() {
             kept.pop();
         }
     }
-    Ok(if kept.is_empty() { "none".into() } else { kept.join(",") })
+    Ok(kept.into_iter().collect())
 }
 
 /// Sets the flags that let the built-in node show more with these faults, unless the user has set them. They stay when the schedule is shrunk.
-fn add_node_flags(arguments: &mut RunArguments, schedule: &Schedule, system: &dyn System) {
+fn add_node_flags(arguments: &mut Arguments, schedule: &Schedule, system: &dyn System) {
     use Simulated::{Duplicate, Loss, PowerLoss, Reorder};
     if system.has_planted_bugs() && arguments.hosts.is_none() && !schedule.loses_synced_data() {
         let needed_by = |faults: &[Simulated]| faults.iter().any(|&what| schedule.has(what)).then_some(true);
-        if arguments.oracles().self_checks != Some(false) {
+        if arguments.wants_self_checks() != Some(false) {
             arguments.audit_disks = arguments.audit_disks.or(needed_by(&[PowerLoss]));
         }
         arguments.late_messages = arguments.late_messages.or(needed_by(&[Loss, Duplicate, Reorder]));
@@ -92,7 +90,7 @@ fn add_node_flags(arguments: &mut RunArguments, schedule: &Schedule, system: &dy
 }
 
 /// Whether the nodes of a run on this machine get network namespaces.
-fn has_namespaces(arguments: &RunArguments) -> bool {
+fn has_namespaces(arguments: &Arguments) -> bool {
     // Namespaces belong to the thread that opens them.
     let open = || Hosts::open(NetworkChoice::Netns, 1).is_ok();
     arguments.exact || arguments.network != "proxy" && thread::spawn(open).join().unwrap_or(false)
@@ -101,7 +99,7 @@ fn has_namespaces(arguments: &RunArguments) -> bool {
 /// The first fault that the system or the arguments do not allow, and why.
 fn missing_requirement<'s>(
     schedule: &'s Schedule,
-    arguments: &RunArguments,
+    arguments: &Arguments,
     system: &dyn System,
 ) -> Option<(&'s PlannedFault, String)> {
     schedule.missing_requirement(&Available::Plan {
@@ -112,12 +110,16 @@ fn missing_requirement<'s>(
 }
 
 /// The schedule for `--faults`.
-fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) -> Result<Schedule, Error> {
+fn random_schedule(
+    faults: &FaultList,
+    arguments: &Arguments,
+    system: &dyn System,
+) -> Result<Schedule, Error> {
     declare_faults(system)?;
-    let list = maelstrom::with_own_names(faults, arguments);
+    let list = maelstrom::with_own_names(&faults.to_string(), arguments);
     let specs = timed::specs(&list).map_err(|error| Error::Argument(error.to_string()))?;
     let limit = arguments.time_limit.unwrap_or(TIME_LIMIT).0;
-    let RunArguments { seed, interval: Span(interval), nodes, .. } = *arguments;
+    let Arguments { seed, interval: Span(interval), nodes, .. } = *arguments;
     let is_steered = specs.iter().any(FaultSpec::steers);
     let election =
         if is_steered { Some(failover(arguments, system)) } else { pace(arguments, system, limit) };
@@ -145,17 +147,15 @@ fn random_schedule(faults: &str, arguments: &RunArguments, system: &dyn System) 
 }
 
 /// Whether a description does not say who leads, so that only the answers to clients can show it.
-pub(in crate::run) fn has_inferred_leader(arguments: &RunArguments, system: &dyn System) -> bool {
-    systems::described::is_description(&arguments.system)
-        && system.leadership() == Leadership::Inferred
-        && arguments.nodes > 1
+pub(in crate::run) fn has_inferred_leader(arguments: &Arguments, system: &dyn System) -> bool {
+    arguments.system.is_description() && system.leadership() == Leadership::Inferred && arguments.nodes > 1
 }
 
-/// See [`super::Plan::unknown_role`]. `faults` is the list from which `schedule` was drawn, or `None` for a schedule file.
+/// See [`super::RunPlan::unknown_role`]. `faults` is the list from which `schedule` was drawn, or `None` for a schedule file.
 pub(super) fn unknown_role(
     schedule: &Schedule,
-    faults: Option<&str>,
-    arguments: &RunArguments,
+    faults: Option<&FaultList>,
+    arguments: &Arguments,
     system: &dyn System,
 ) -> Option<String> {
     let (named, hint) = match (system.leadership(), faults) {
@@ -164,8 +164,8 @@ pub(super) fn unknown_role(
         // Who names a role wants that node, and nobody knows before the run whether clients can see it. A schedule file is different:
         // it may have been recorded with an inferred leader.
         (_, Some(faults)) if has_inferred_leader(arguments, system) => {
-            declare_faults(system).ok()?;
-            (schedule.clone().without_roles(&timed::specs(faults).ok()?), "add `[leader]` to the description")
+            let specs = Vec::from_iter(faults.iter().map(|fault| fault.spec));
+            (schedule.clone().without_roles(&specs), "add `[leader]` to the description")
         }
         _ => return None,
     };
@@ -177,13 +177,13 @@ pub(super) fn unknown_role(
 }
 
 /// The time of a failover, by which the steps of situations are timed: `--interval` if the user gives it, or else the election timeout.
-fn failover(arguments: &RunArguments, system: &dyn System) -> Duration {
+fn failover(arguments: &Arguments, system: &dyn System) -> Duration {
     let is_given = flags::of(arguments).iter().any(|flag| flag.name == "interval");
     arguments.election_timeout_of(system).filter(|_| !is_given).unwrap_or(arguments.interval.0)
 }
 
 /// The election timeout by which faults are timed so that they meet each other. `None` if they come only at random.
-fn pace(arguments: &RunArguments, system: &dyn System, limit: Duration) -> Option<Duration> {
+fn pace(arguments: &Arguments, system: &dyn System, limit: Duration) -> Option<Duration> {
     /// For a description that does not say it: between the usual ones of a teaching Raft and of a server.
     const GUESS: Duration = Duration::from_millis(500);
     /// A run with fewer election timeouts has no room for sequences.
@@ -197,7 +197,7 @@ fn pace(arguments: &RunArguments, system: &dyn System, limit: Duration) -> Optio
     }
     // A user who asks for another interval may know that the system needs it.
     let is_open = flags::of(arguments).iter().all(|flag| flag.name != "interval");
-    let may_guess = has_default_pace && systems::described::is_description(&arguments.system);
+    let may_guess = has_default_pace && arguments.system.is_description();
     let election = election.or(may_guess.then_some(GUESS))?;
     (is_open && limit >= SEQUENCES_FROM.max(SEQUENCE_ELECTIONS * election)).then_some(election)
 }
@@ -217,7 +217,7 @@ fn missing_source(event: RaftEvent, is_observed: bool) -> Option<&'static str> {
 /// The schedule in the file of `--schedule`.
 pub(super) fn read_schedule(
     file: &Path,
-    arguments: &RunArguments,
+    arguments: &Arguments,
     system: &dyn System,
 ) -> Result<Schedule, Error> {
     declare_faults(system)?;

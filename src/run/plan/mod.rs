@@ -24,7 +24,7 @@ use rafture_reports::RunFolder;
 use rafture_workloads::systems::{self, System, package};
 use serde::{Deserialize, Serialize};
 
-use super::arguments::{RunArguments, pairs};
+use super::arguments::{Arguments, pairs};
 use super::flags::command_line;
 use super::maelstrom;
 use crate::error::Error;
@@ -38,29 +38,29 @@ pub(crate) const SHRUNK_FILE: &str = "shrunk.toml";
 
 /// Everything that is needed to repeat a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Plan {
+pub(crate) struct RunPlan {
     /// The version of rafture that made the plan.
-    pub rafture: String,
+    pub(crate) rafture: String,
     /// The command that repeats the run.
-    pub command: String,
+    pub(crate) command: String,
     /// `pid:starttime` of the process that makes the run. If that process is dead, a run without results was aborted.
-    pub controller: String,
+    pub(crate) controller: String,
     /// Labels for reports and lists.
     #[serde(default)]
-    pub labels: BTreeMap<String, String>,
+    pub(crate) labels: BTreeMap<String, String>,
     /// Which fault is injected when, and when the run ends.
-    pub schedule: Schedule,
+    pub(crate) schedule: Schedule,
     /// The flags of the run. Faults that depend on the machine are filled in.
     #[serde(flatten)]
-    pub arguments: RunArguments,
+    pub(crate) arguments: Arguments,
 }
 
-impl Plan {
+impl RunPlan {
     /// The plan for `arguments`.
     ///
     /// # Errors
     /// When an argument is wrong, with a hint what to use instead.
-    pub fn new(arguments: &RunArguments) -> Result<Plan, Error> {
+    pub(crate) fn new(arguments: &Arguments) -> Result<RunPlan, Error> {
         let mut arguments = arguments.clone();
         let labels = pairs("label", &arguments.labels)?;
         maelstrom::options(&arguments)?;
@@ -73,14 +73,14 @@ impl Plan {
         }
         let paths = arguments.program.iter_mut().chain(&mut arguments.upgrade_to);
         for archive in paths.filter(|path| path.is_dir()) {
-            if let Some(found) = package::program_in(archive, package::split(&arguments.system).0) {
+            if let Some(found) = package::program_in(archive, arguments.system.without_version()) {
                 *archive = found;
             }
         }
         validation::check_flags(&arguments, &*system)?;
         let schedule = faults::schedule(&mut arguments, &*system)?;
         validation::check_schedule(&arguments, &schedule)?;
-        Ok(Plan {
+        Ok(RunPlan {
             rafture: env!("CARGO_PKG_VERSION").into(),
             command: command_line(&arguments),
             controller: clean::controller(),
@@ -91,9 +91,9 @@ impl Plan {
     }
 
     /// The plan of a stored run.
-    pub(crate) fn read(folder: &RunFolder) -> Result<Plan, Error> {
+    pub(crate) fn read(folder: &RunFolder) -> Result<RunPlan, Error> {
         let invalid = |error| Error::invalid_json(folder.path().join("plan.json"), &error);
-        let mut plan: Plan = serde_json::from_str(&folder.read("plan.json")?).map_err(invalid)?;
+        let mut plan: RunPlan = serde_json::from_str(&folder.read("plan.json")?).map_err(invalid)?;
         // In the first form of the file, a random schedule has no end.
         plan.schedule.end = plan.schedule.end.or(plan.arguments.time_limit.map(|limit| end_at(limit.0)));
         Ok(plan)
@@ -123,22 +123,21 @@ impl Plan {
     /// Whether the nodes run their self-checks. A run with `--rate` measures latency, so by default it has none unless another flag
     /// needs them.
     pub(crate) fn has_self_checks(&self) -> bool {
-        let RunArguments { system, hosts, rate, defect, fail_fast, audit_disks, .. } = &self.arguments;
+        let Arguments { system, hosts, rate, defect, fail_fast, audit_disks, .. } = &self.arguments;
         let is_needed = defect.is_some() || *fail_fast || *audit_disks == Some(true);
-        let is_wanted = self.arguments.oracles().self_checks.unwrap_or(rate.is_none() || is_needed);
-        system == "rafture" && hosts.is_none() && is_wanted
+        let is_wanted = self.arguments.wants_self_checks().unwrap_or(rate.is_none() || is_needed);
+        &**system == "rafture" && hosts.is_none() && is_wanted
     }
 
     /// A sentence if a fault names a role that no node reports. Such a fault is declined, so that no other node is taken for the role.
     pub(super) fn unknown_role(&self, system: &dyn System) -> Option<String> {
-        unknown_role(&self.schedule, self.arguments.faults.as_deref(), &self.arguments, system)
+        unknown_role(&self.schedule, self.arguments.faults.as_ref(), &self.arguments, system)
     }
 
     /// Whether the user has left the pace of the faults to the suite. Then they follow the time that a restart takes.
     pub(super) fn has_open_pace(&self) -> bool {
-        let is_random = |list: &str| rafture_nemesis::schedule::timed::split(list).1.is_none();
         !self.is_steered()
-            && self.arguments.faults.as_deref().is_some_and(is_random)
+            && self.arguments.faults.as_ref().is_some_and(|list| list.length_ms().is_none())
             && self.arguments.has_default_interval()
     }
 
@@ -155,19 +154,19 @@ impl Plan {
     }
 
     /// How long faults are injected.
-    pub fn time_limit(&self) -> Duration {
+    pub(crate) fn time_limit(&self) -> Duration {
         Duration::from_millis(latest_ms(&self.schedule))
     }
 
     /// The plan for a run in `folder`. If the schedule came from a file, the command names the copy in `folder`, because the
     /// file can change.
-    pub(super) fn in_folder(&self, folder: &Path) -> Plan {
+    pub(super) fn in_folder(&self, folder: &Path) -> RunPlan {
         let arguments = match self.arguments.schedule_file {
             Some(_) => self.arguments.with_schedule(&folder.join(SCHEDULE_FILE)),
             None => self.arguments.clone(),
         };
         let (command, controller) = (command_line(&arguments), clean::controller());
-        Plan { command, controller, arguments, ..self.clone() }
+        RunPlan { command, controller, arguments, ..self.clone() }
     }
 
     /// The text of the schedule file for a run in `folder`.

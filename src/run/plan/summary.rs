@@ -4,13 +4,13 @@ use rafture_nemesis::schedule::PlannedFault;
 use rafture_workloads::systems::System;
 use serde_json::json;
 
-use super::Plan;
+use super::RunPlan;
 use crate::command_line::as_started;
 use crate::duration::Span;
 use crate::error::Error;
-use crate::run::{RunArguments, ending, maelstrom, observation, verdict};
+use crate::run::{Arguments, ending, maelstrom, observation, verdict};
 
-impl Plan {
+impl RunPlan {
     /// The plan for a reader. With `--json`, it is the content of `plan.json` and the key `checkers`.
     pub(crate) fn summary(&self, system: &dyn System) -> Result<String, Error> {
         let checkers = self.checkers(system)?;
@@ -19,10 +19,10 @@ impl Plan {
             object["checkers"] = json!(checkers);
             return Ok(format!("{object}\n"));
         }
-        let RunArguments { system, nodes, workload, seed, recovery_time, .. } = &self.arguments;
+        let Arguments { system, nodes, workload, seed, recovery_time, .. } = &self.arguments;
         let faults: Vec<String> = self.schedule.faults.iter().map(PlannedFault::describe).collect();
         let rows = [
-            ("system", system.clone()),
+            ("system", system.to_string()),
             ("nodes", nodes.to_string()),
             ("workload", workload.clone()),
             ("checks", checkers.join(", ")),
@@ -40,7 +40,7 @@ impl Plan {
     fn checkers(&self, system: &dyn System) -> Result<Vec<String>, Error> {
         let (arguments, mut checkers) = (&self.arguments, Vec::new());
         for workload in arguments.workloads()? {
-            checkers.push(match arguments.oracles().model {
+            checkers.push(match arguments.model.as_deref() {
                 Some(program) => format!("linearizable ({program})"),
                 None => format!("{} ({})", arguments.consistency_of(workload.model()), workload.name()),
             });

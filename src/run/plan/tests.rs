@@ -3,13 +3,17 @@
 use clap::Parser;
 
 use rafture_nemesis::schedule::Anchor;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
 use super::*;
 use crate::run::arguments::TIME_LIMIT;
+use crate::run::flags;
 
-fn plan(flags: &str) -> Result<Plan, String> {
-    let arguments = RunArguments::try_parse_from(std::iter::once("run").chain(flags.split_whitespace()));
-    Plan::new(&arguments.map_err(|error| error.to_string())?).map_err(|error| error.to_string())
+fn plan(flags: &str) -> Result<RunPlan, String> {
+    let arguments = Arguments::try_parse_from(std::iter::once("run").chain(flags.split_whitespace()));
+    RunPlan::new(&arguments.map_err(|error| error.to_string())?).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -39,7 +43,7 @@ fn what_cannot_take_effect_is_a_warning() {
         (format!("{bare} --faults hold:election"), "`hold:election"),
         ("--system galera --faults pause@follower".into(), "`pause@follower` needs the leader, and"),
         ("--pack".into(), "`--pack` has no effect without `--exact`"),
-        ("--system etcd --option self-checks=on".into(), "`--self-checks` has no effect"),
+        ("--system etcd --self-checks on".into(), "`--self-checks` has no effect"),
     ] {
         let warnings = warnings(&flags);
         assert!(matches!(&warnings[..], [only] if only.starts_with(start)), "{flags}: {warnings:?}");
@@ -48,7 +52,7 @@ fn what_cannot_take_effect_is_a_warning() {
     {
         assert_eq!(warnings(&format!("{bare} {flags}")), [""; 0], "{flags}");
     }
-    assert_eq!(warnings("--exact --pack --faults kill@leader --option self-checks=on"), [""; 0]);
+    assert_eq!(warnings("--exact --pack --faults kill@leader --self-checks on"), [""; 0]);
 }
 
 #[test]
@@ -64,8 +68,8 @@ fn the_flag_for_self_checks_wins_over_all_others() {
         ("", true),
         ("--rate 100", false),
         ("--rate 100 --defect mem-log", true),
-        ("--rate 100 --option self-checks=on", true),
-        ("--defect mem-log --option self-checks=off", false),
+        ("--rate 100 --self-checks on", true),
+        ("--defect mem-log --self-checks off", false),
     ] {
         assert_eq!(
             plan(&format!("--faults kill {flags}")).expect(flags).has_self_checks(),
@@ -73,24 +77,64 @@ fn the_flag_for_self_checks_wins_over_all_others() {
             "{flags}"
         );
     }
-    let without = plan("--faults power-loss --option self-checks=off").expect("a plan");
+    let without = plan("--faults power-loss --self-checks off").expect("a plan");
     assert_eq!((without.has_self_checks(), without.arguments.audit_disks), (false, None));
+}
+
+/// The plan of a command line, with the usual flags of its system.
+fn plan_of_line(line: &str) -> Result<RunPlan, Box<dyn std::error::Error>> {
+    let line = flags::all().try_get_matches_from(shlex::split(line).expect("a line").into_iter().skip(1))?;
+    Ok(RunPlan::new(&flags::meaning(&flags::typed(&line)?)?)?)
 }
 
 #[test]
 fn the_command_of_a_plan_makes_the_same_plan() {
-    for flags in [
-        "",
-        "--nodes 3 --seed 7",
-        "--faults power-loss,loss --trial-crashes false",
-        "--system etcd --option read=serializable",
-        "--rate 500 --faults kill@leader --time-limit 90s --name nightly",
-    ] {
-        let one = plan(flags).expect("a plan");
-        let other = plan(one.command.strip_prefix("rafture run").expect("a command")).expect("a plan");
-        let text = |plan: &Plan| serde_json::to_string(plan).expect("plain data");
-        assert_eq!(text(&one), text(&other), "{flags}");
+    const CHOICES: &[&[&str]] = &[
+        &[
+            "--system etcd --option read=serializable",
+            "--system galera",
+            "--system 'maelstrom:cat -u' --latency 5ms",
+            "--system kafka",
+        ],
+        &["--nodes 3", "--nodes 5", "--nodes 7"],
+        &[
+            "--faults none",
+            "--faults 'kill=0.5s@n2, pause'",
+            "--faults kill+0s..1s,pause@n1+2s..2500ms",
+            "--faults situation:restart,kill",
+        ],
+        &["--time-limit 40s", "--time-limit 1.5m"],
+        &["--interval 2s", "--interval 700ms"],
+        &["--rate 12.5", "--rate 500", "--concurrency 2n"],
+        &["--observer off", "--observer", "--option observer=false"],
+        &["--keep-going", "--keep-going=true", "--fail-fast", "--option keep-going=no"],
+        &["--self-checks off", "--late-messages false", "--model ./model.py"],
+        &["--name=-x", "--store 'my runs'", "--keep all"],
+    ];
+    let (mut random, mut plans) = (ChaCha8Rng::seed_from_u64(1), 0);
+    for _ in 0..100 {
+        let chosen =
+            CHOICES.iter().filter_map(|one| one.choose(&mut random).filter(|_| random.random_bool(0.6)));
+        let line = chosen.fold("rafture run".to_owned(), |line, flag| format!("{line} {flag}"));
+        let Ok(one) = plan_of_line(&line) else { continue };
+        let other = plan_of_line(&one.command).expect(&one.command);
+        assert_eq!(serde_json::json!(one), serde_json::json!(other), "{line}");
+        plans += 1;
     }
+    assert!(plans > 50, "only {plans} lines had a plan");
+}
+
+#[test]
+fn a_flag_that_releases_took_as_an_option_is_checked_in_that_form_too() {
+    for (flags, message) in
+        [("--option observer=maybe", "is `on` or `off`"), ("--observer --option observer=on", "given twice")]
+    {
+        let error = plan_of_line(&format!("rafture run {flags}")).expect_err(flags);
+        assert!(error.to_string().contains(message), "{error}");
+    }
+    let arguments =
+        plan_of_line("rafture run --option observer=no --option model=./m").expect("a plan").arguments;
+    assert!(arguments.options.is_empty() && !arguments.has_observer() && arguments.model.is_some());
 }
 
 #[test]
@@ -110,18 +154,19 @@ fn faults_turn_flags_of_the_node_on_unless_the_user_turns_them_off() {
 fn the_default_faults_are_possible_with_any_number_of_nodes() {
     for (nodes, expected) in [(1, "kill,pause"), (2, "kill,pause,partition"), (5, "kill,pause,partition")] {
         let plan = plan(&format!("--time-limit 5s --nodes {nodes}")).expect("a plan");
-        assert_eq!(plan.arguments.faults.as_deref(), Some(expected), "{nodes} nodes");
+        assert_eq!(plan.arguments.faults, Some(expected.into()), "{nodes} nodes");
     }
 }
 
 /// A plan with a schedule in a file. Errors show the path of the file as `FILE`.
-fn plan_with(schedule: &str, flags: &str) -> Result<Plan, String> {
+fn plan_with(schedule: &str, flags: &str) -> Result<RunPlan, String> {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("my schedule.toml");
     std::fs::write(&path, schedule).expect("a file");
     let words = ["run", "--schedule"].into_iter().chain([path.to_str().expect("a path")]);
-    let arguments = RunArguments::try_parse_from(words.chain(flags.split_whitespace()));
-    let plan = Plan::new(&arguments.map_err(|error| error.to_string())?).map_err(|error| error.to_string());
+    let arguments = Arguments::try_parse_from(words.chain(flags.split_whitespace()));
+    let plan =
+        RunPlan::new(&arguments.map_err(|error| error.to_string())?).map_err(|error| error.to_string());
     plan.map_err(|error| error.replace(path.to_str().expect("a path"), "FILE"))
 }
 
@@ -160,7 +205,7 @@ fn a_recorded_schedule_makes_the_same_plan() {
         let command = text.lines().nth(1).and_then(|line| line.strip_prefix("# rafture run")).expect(&text);
         let other = plan(command).expect("a plan");
         assert_eq!(other.schedule.faults, one.schedule.faults, "{command}");
-        let given = |plan: &Plan| (plan.time_limit(), plan.arguments.seed, plan.arguments.nodes);
+        let given = |plan: &RunPlan| (plan.time_limit(), plan.arguments.seed, plan.arguments.nodes);
         assert_eq!(given(&other), given(&one));
         assert_eq!(other.recorded(folder.path()), text);
         assert_eq!(other.in_folder(folder.path()).command, format!("rafture run{command}"));
@@ -182,7 +227,7 @@ fn a_wrong_schedule_is_refused_with_file_line_and_column() {
         ),
         (
             LEADERS,
-            "--system etcd --option observer=off",
+            "--system etcd --observer off",
             "FILE:5:66: `leader-elected` needs a trace or a status, and `etcd` has none in this run (hint: when = { log = \"a line that matches\" })",
         ),
         ("[end]\nat = \"0s\"", "", "FILE:1:1: the schedule is empty (hint: lasts = \"10s\")"),
@@ -219,10 +264,9 @@ fn a_wrong_argument_is_one_line() {
         ("--option a=1 --option a=2", "the option `a` is given twice"),
         ("--system etcd --network proxy", "`etcd` cannot be tested with `--network proxy`"),
         ("--system etcd --defect read-local", "`etcd` has no planted bugs"),
-        ("--system etcd --option observer=maybe", "`--observer` is `on` or `off`"),
-        ("--option self-checks=maybe", "`--self-checks` is `on` or `off`"),
+        ("--self-checks maybe", "`--self-checks` is `on` or `off`"),
         (
-            "--option self-checks=off --faults kill --trial-crashes",
+            "--self-checks off --faults kill --trial-crashes",
             "`--trial-crashes` does not work with `--self-checks off`",
         ),
         ("--system etcd --late-messages", "`--late-messages` is only for the built-in node"),
@@ -263,7 +307,7 @@ fn a_wrong_argument_is_one_line() {
 #[test]
 fn no_fault_of_a_sequence_gives_way_to_a_slow_restart() {
     for (faults, is_open) in [("kill,pause", true), ("kill+0s..1s,pause+1s..2s", false)] {
-        let plan = Plan::new(&RunArguments { faults: Some(faults.into()), ..RunArguments::default() });
+        let plan = RunPlan::new(&Arguments { faults: Some(faults.into()), ..Arguments::default() });
         assert_eq!(plan.expect(faults).has_open_pace(), is_open);
     }
 }

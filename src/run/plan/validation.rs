@@ -11,10 +11,10 @@ use rafture_workloads::systems::{self, System};
 
 use crate::error::{Error, require};
 use crate::model_program::is_program;
-use crate::run::{RunArguments, own_checks};
+use crate::run::{Arguments, own_checks};
 
 /// The checks that need no schedule. They come first, because a schedule cannot be made for a wrong number of nodes.
-pub(super) fn check_flags(arguments: &RunArguments, system: &dyn System) -> Result<(), Error> {
+pub(super) fn check_flags(arguments: &Arguments, system: &dyn System) -> Result<(), Error> {
     require(serde_json::to_value(arguments).is_ok(), "a path is not UTF-8 (hint: use another name)")?;
     arguments.packages()?;
     check_numbers(arguments)?;
@@ -44,7 +44,7 @@ pub(super) fn check_flags(arguments: &RunArguments, system: &dyn System) -> Resu
 }
 
 /// Checks the flags that only work with some faults.
-pub(super) fn check_schedule(arguments: &RunArguments, schedule: &Schedule) -> Result<(), Error> {
+pub(super) fn check_schedule(arguments: &Arguments, schedule: &Schedule) -> Result<(), Error> {
     if let Some(program) = &arguments.upgrade_to {
         require(
             schedule.needs(Requirement::OtherProgram),
@@ -59,18 +59,18 @@ pub(super) fn check_schedule(arguments: &RunArguments, schedule: &Schedule) -> R
         "`--trial-crashes` does not work with faults that destroy synced data (hint: leave it out)",
     )?;
     require(
-        arguments.audit_disks != Some(true) || arguments.oracles().self_checks != Some(false),
+        arguments.audit_disks != Some(true) || arguments.wants_self_checks() != Some(false),
         "`--trial-crashes` does not work with `--self-checks off` (hint: leave one of them out)",
     )
 }
 
 /// Checks that the system, the model, the consistency and the number of clients fit the workloads.
-fn check_workloads(arguments: &RunArguments, system: &dyn System) -> Result<(), Error> {
+fn check_workloads(arguments: &Arguments, system: &dyn System) -> Result<(), Error> {
     let workloads = arguments.workloads()?;
     for workload in &workloads {
         systems::check_support(system, &**workload).map_err(Error::Argument)?;
     }
-    if let Some(program) = arguments.oracles().model {
+    if let Some(program) = arguments.model.as_deref() {
         require(
             is_program(program),
             "`--model` of a run is a program (hint: `--model ./model.py`; `--workload` chooses a built-in model)",
@@ -79,7 +79,7 @@ fn check_workloads(arguments: &RunArguments, system: &dyn System) -> Result<(), 
     }
     if let Some(name) = &arguments.consistency {
         require(
-            arguments.oracles().model.is_none() || name == "linearizable",
+            arguments.model.is_none() || name == "linearizable",
             "a model that is a program is only checked for `linearizable` (hint: leave out --consistency)",
         )?;
         let consistency: Consistency = name.parse().map_err(Error::Argument)?;
@@ -100,7 +100,7 @@ fn check_workloads(arguments: &RunArguments, system: &dyn System) -> Result<(), 
 }
 
 /// Checks what only some systems support.
-fn check_abilities(arguments: &RunArguments, system: &dyn System) -> Result<(), Error> {
+fn check_abilities(arguments: &Arguments, system: &dyn System) -> Result<(), Error> {
     let name = system.name();
     if let Some(defect) = &arguments.defect {
         defect.parse::<Defect>().map_err(Error::Argument)?;
@@ -142,8 +142,8 @@ fn require_program(program: &Path, hint: &'static str) -> Result<(), Error> {
     require(found.is_file(), &format!("`{}` is not a program{hint}", program.display()))
 }
 
-fn check_numbers(arguments: &RunArguments) -> Result<(), Error> {
-    let RunArguments { nodes, rate, heartbeat, election_timeout, .. } = arguments;
+fn check_numbers(arguments: &Arguments) -> Result<(), Error> {
+    let Arguments { nodes, rate, heartbeat, election_timeout, .. } = arguments;
     require(
         (1..=NODES_MAX).contains(nodes),
         &format!("a cluster cannot have {nodes} nodes (hint: 1 to {NODES_MAX})"),

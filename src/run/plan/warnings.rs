@@ -9,15 +9,15 @@ use rafture_checker::models::ModelKind;
 use rafture_nemesis::fault::Requirement;
 use rafture_workloads::systems::System;
 
-use super::{Plan, faults};
+use super::{RunPlan, faults};
 use crate::duration::{Range, Span};
-use crate::run::flags::{self, Flag};
-use crate::run::{RunArguments, observation, preview_launch};
+use crate::run::flags::{self, Flag, Switch};
+use crate::run::{Arguments, observation, preview_launch};
 
 /// A change of a timeout that no system rounds away.
 const LONGER: Duration = Duration::from_secs(10);
 
-impl Plan {
+impl RunPlan {
     /// What the user has asked for and will not get, one line each.
     pub(crate) fn warnings(&self, system: &dyn System) -> Vec<String> {
         self.warnings_for(&flags::of(&self.arguments), system)
@@ -32,7 +32,7 @@ impl Plan {
 
     /// The circumstance in which `flag` has no effect, if this plan has it.
     pub(crate) fn ignores(&self, flag: &Flag, system: &dyn System) -> Option<&'static str> {
-        let (arguments, oracles) = (&self.arguments, self.arguments.oracles());
+        let arguments = &self.arguments;
         Some(match &*flag.name {
             "pack" if arguments.pack && !arguments.exact => "without `--exact`",
             "nodes" if flag.value.parse() != Ok(arguments.nodes) => "with `--hosts`: each host is one node",
@@ -43,8 +43,10 @@ impl Plan {
             "option" if !self.uses_option(&flag.value, system) => "on the reads and watches of this workload",
             "election-timeout" if !self.uses_election_timeout(system) => "on this system",
             "heartbeat" if !self.uses_heartbeat(system) => "on this system",
-            "observer" if oracles.observer == Some(true) && !self.uses_observer(system) => "on this system",
-            "self-checks" if oracles.self_checks == Some(true) && !self.has_self_checks() => {
+            "observer" if Switch::value(&arguments.observer) == Some(true) && !self.uses_observer(system) => {
+                "on this system"
+            }
+            "self-checks" if arguments.wants_self_checks() == Some(true) && !self.has_self_checks() => {
                 "without built-in nodes on this machine"
             }
             _ => return None,
@@ -56,7 +58,7 @@ impl Plan {
         let Some(file) = self.arguments.schedule_file.as_ref().filter(|file| file.is_file()) else {
             return !self.schedule.faults.is_empty();
         };
-        let faster = RunArguments { interval: Span(self.arguments.interval.0 / 4), ..self.arguments.clone() };
+        let faster = Arguments { interval: Span(self.arguments.interval.0 / 4), ..self.arguments.clone() };
         !faults::read_schedule(file, &faster, system).is_ok_and(|other| other == self.schedule)
     }
 
@@ -95,7 +97,7 @@ impl Plan {
     }
 
     /// A described system remembers its latest launch, so the comparison must not use the system of the run.
-    fn starts_nodes_unlike(&self, other: &Plan) -> bool {
+    fn starts_nodes_unlike(&self, other: &RunPlan) -> bool {
         let Ok(system) = self.arguments.configured_system() else { return true };
         let launch = |plan| preview_launch(plan, &*system, Path::new("rafture"));
         launch(self) != launch(other)
@@ -103,6 +105,7 @@ impl Plan {
 
     /// A description can also pass a value in a request after the start, which no launch shows.
     fn describes(&self, placeholder: &str) -> bool {
-        std::fs::read_to_string(self.arguments.system_name()).is_ok_and(|text| text.contains(placeholder))
+        std::fs::read_to_string(self.arguments.system.without_version())
+            .is_ok_and(|text| text.contains(placeholder))
     }
 }

@@ -43,7 +43,10 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
         let sentence = sentence(streaks, &(from_ns..proof.time.end), "until the end of the run");
         let away = excuses(evidence, u64::MAX, streaks.iter().filter_map(|streak| streak.served_ns).max());
         // A store may keep a key on only some nodes. An outage of all keys needs a majority, as any other.
-        match away.first().filter(|_| name == KEY_OUTAGE || away.len() > evidence.topology().tolerated_failures()) {
+        match away
+            .first()
+            .filter(|_| name == KEY_OUTAGE || away.len() > evidence.topology().tolerated_failures())
+        {
             Some(why) => remarks.push(format!("{sentence}, which is no violation: {why}")),
             None => slow.push(Slowness::new(name, proof.time.clone(), evidence.serve_within, sentence)),
         }

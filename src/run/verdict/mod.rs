@@ -22,7 +22,6 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rafture_topology::Topology;
 use rafture_checker::assertions::Assertions;
 use rafture_checker::consistency::Consistency;
 use rafture_checker::history::History;
@@ -37,6 +36,7 @@ use rafture_reports::measure::{RunHistory, operation_counts};
 use rafture_reports::results::findings::{Finding, Hindrance, Proof, RECOVERY, WORK};
 use rafture_reports::results::violations::{Kind, Violation};
 use rafture_reports::results::{CheckerResult, INTERRUPTION};
+use rafture_topology::Topology;
 use rafture_workloads::history_writer::OnlineChecks;
 use rafture_workloads::load::{Durability, Gaps, Replicas, ServiceProof};
 use rafture_workloads::operation::{Completion, Unexpected};

@@ -54,7 +54,12 @@ impl Majority {
 
     /// Notes that the node of this answer has all numbers up to `own`. If now a quorum of the `cluster` has lacked a number,
     /// returns where that number was reached, and these nodes.
-    pub(super) fn hold(&mut self, answer: &Answer, own: u64, cluster: Topology) -> Option<(Reached, Vec<String>)> {
+    pub(super) fn hold(
+        &mut self,
+        answer: &Answer,
+        own: u64,
+        cluster: Topology,
+    ) -> Option<(Reached, Vec<String>)> {
         let known = self.steps.partition_point(|step| step.time < answer.asked).checked_sub(1)?;
         let reached = self.steps[known].number;
         let holder = self.nodes.entry(answer.node.clone()).or_default();
@@ -75,7 +80,8 @@ impl Majority {
         };
         // If gaps have a number in common, the end of one of them is such a number.
         let ends = self.nodes.values().flat_map(|holder| &holder.gaps).map(|gap| *gap.end());
-        let lost = ends.filter(|end| gap.contains(end)).find(|&end| lacking(end).count() >= cluster.quorum())?;
+        let lost =
+            ends.filter(|end| gap.contains(end)).find(|&end| lacking(end).count() >= cluster.quorum())?;
         let step = self.steps.get(self.steps.partition_point(|step| step.number < lost))?;
         Some((Reached { number: lost, ..step.clone() }, lacking(lost).collect()))
     }

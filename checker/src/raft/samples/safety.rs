@@ -179,7 +179,9 @@ impl Monitor {
                 format!("`{name}` was the leader of term {high}, but is in term {term} after a restart");
             self.report(Promise::Term, now, (name, led.time), sentence);
         }
-        if let Some((Reached { number, node: leader, time }, nodes)) = self.terms.hold(now, term, self.cluster) {
+        if let Some((Reached { number, node: leader, time }, nodes)) =
+            self.terms.hold(now, term, self.cluster)
+        {
             let sentence = format!(
                 "`{leader}` was the leader of term {number}, but later a majority was in an earlier term: {}",
                 quoted(&nodes)

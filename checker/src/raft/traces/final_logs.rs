@@ -36,8 +36,7 @@ pub(super) fn check(
         logs.iter().filter(move |(_, log)| log.as_ref().is_some_and(|log| log.lacks(index, applied)))
     };
     let quorum = Topology::new(logs.len()).quorum();
-    let lost =
-        cluster.applied.iter().filter(|&(&index, applied)| lacking(index, applied).count() >= quorum);
+    let lost = cluster.applied.iter().filter(|&(&index, applied)| lacking(index, applied).count() >= quorum);
     let Some((&index, applied)) = lost.clone().min_by_key(|(index, _)| **index) else { return };
     let nodes: Vec<String> = lacking(index, applied).map(|(node, _)| format!("`{node}`")).collect();
     let sentence = format!(

@@ -1,7 +1,11 @@
 //! The sequences with fixed times, in milliseconds. Their length is known beforehand, so a long run can fill its time limit with them.
 
 use super::{Step, Wait, step};
-use crate::fault::steering::{Situation, BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, LATE_MESSAGES, MEMBERS_CHANGE, NEW_LEADER_WAITS, OLD_LEADER, OLD_LOG, PARTIAL, RESTART, RIVALS, SHORT_LOG, TRANSFER, UNSYNCED};
+use crate::fault::steering::{
+    BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, LATE_MESSAGES, MEMBERS_CHANGE,
+    NEW_LEADER_WAITS, OLD_LEADER, OLD_LOG, PARTIAL, RESTART, RIVALS, SHORT_LOG, Situation, TRANSFER,
+    UNSYNCED,
+};
 use crate::trigger::RaftEvent;
 
 /// Their order decides what a seed means.

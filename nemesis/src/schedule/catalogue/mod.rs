@@ -27,7 +27,8 @@ const AWAY: &str = "partition:isolate|partition:isolate|pause|kill";
 
 pub(super) static SEQUENCES: LazyLock<Vec<Sequence>> = LazyLock::new(|| {
     let fixed = FIXED.iter().map(|&(situation, steps)| Sequence(situation, steps.to_vec()));
-    let ordered = ordered::ORDERED.iter().map(|&(situation, lines)| Sequence(situation, script::steps(lines)));
+    let ordered =
+        ordered::ORDERED.iter().map(|&(situation, lines)| Sequence(situation, script::steps(lines)));
     fixed.chain(ordered).collect()
 });
 

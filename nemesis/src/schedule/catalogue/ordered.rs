@@ -4,7 +4,11 @@
 //! there is another one, lets it go on, and waits for a write.
 
 use super::script::{HEAL_ALL, Line, THEN, at_ms, brief, heal, start, wait};
-use crate::fault::steering::{Situation, BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, FRESH_VOTE, LATE_MESSAGES, MEMBERS_CHANGE, MEMBERS_MISSED, MEMBERS_RESTART, MINORITY, NEW_LEADER_WAITS, OLD_LEADER, OLD_LOG, PARTIAL, RESTART, RIVALS, SECOND_TERM, SHORT_LOG, SPLIT_VOTE, TRANSFER, UNSYNCED};
+use crate::fault::steering::{
+    BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, FRESH_VOTE, LATE_MESSAGES, MEMBERS_CHANGE,
+    MEMBERS_MISSED, MEMBERS_RESTART, MINORITY, NEW_LEADER_WAITS, OLD_LEADER, OLD_LOG, PARTIAL, RESTART,
+    RIVALS, SECOND_TERM, SHORT_LOG, SPLIT_VOTE, Situation, TRANSFER, UNSYNCED,
+};
 
 /// Enough for a snapshot under the small thresholds that tests use. Many servers keep some entries behind a snapshot, and need more.
 const MANY_WRITES: &str = "writes=70ops|writes=160ops";

@@ -60,7 +60,8 @@ pub(super) fn steps(script: &[Line]) -> Vec<Step> {
                 steps.push(Step(now_ms, now_ms + PHASE_MS, fault, Wait::No));
             }
             Line::Heal(which) => {
-                let is_meant = |fault: &str| fault.starts_with(which) || fault.rsplit('@').next() == Some(which);
+                let is_meant =
+                    |fault: &str| fault.starts_with(which) || fault.rsplit('@').next() == Some(which);
                 let oldest = active.iter().position(|&place| is_meant(steps[place].2)).expect(which);
                 steps[active.remove(oldest)].1 = now_ms;
             }

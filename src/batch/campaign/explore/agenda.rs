@@ -10,7 +10,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::measure::Measured;
-use super::space::Settings;
+use super::settings::Settings;
 use super::tally::Key;
 use super::weights::{MISSED_VISIT, TOUR_SHARE, TOUR_USUAL_SHARE};
 use super::{Explorer, State, aim, draw, random_faults, tour};
@@ -100,7 +100,7 @@ impl Agenda {
     /// One frequent failure may fill the queue, so the run with the least tried faults comes first.
     fn next_retry(&mut self) -> Option<Retry> {
         let kinds = |run: &Retry| {
-            Vec::from_iter(run.settings.faults().into_iter().map(|fault| features::kind(fault).to_owned()))
+            Vec::from_iter(run.settings.faults().iter().map(|fault| fault.spec.kind.to_string()))
         };
         let tries = |place: &usize| {
             kinds(&self.alone[*place]).iter().map(|kind| self.retried.get(kind).copied()).min()
@@ -118,12 +118,11 @@ impl Task {
         let Task::Run(settings) = self else {
             return if matches!(self, Task::Alone(_) | Task::Start(_)) { Gate::ALONE } else { 1.0 };
         };
-        let number = |name: &str| settings.get(name)?.parse::<f64>().ok();
-        let nodes = number("nodes").unwrap_or(3.0);
+        let nodes = settings.nodes.unwrap_or(3) as f64;
         let capacity = measured.capacity * (3.0 / nodes).min(draw::SPEEDUP_MAX);
-        let busy = number("rate").map_or(1.0, |rate| (rate / capacity).min(1.0));
+        let busy = settings.rate.map_or(1.0, |rate| (rate / capacity).min(1.0));
         // A slow start takes a whole core, even if the cluster has a single node.
-        let has_slow_starts = measured.starts_slowly() && draw::restarts_nodes(&settings.faults());
+        let has_slow_starts = measured.starts_slowly() && draw::restarts_nodes(settings.faults());
         0.2 * if has_slow_starts { nodes.max(3.0) } else { nodes } + 2.0 * busy
     }
 }

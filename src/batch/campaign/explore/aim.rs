@@ -1,13 +1,14 @@
 //! Changes an earlier run so that its nodes crash at the operations on one file.
 
-use rafture_nemesis::fault::FaultKind;
-use rafture_nemesis::schedule::timed::Sequence;
+use rafture_nemesis::fault::{FaultKind, FaultSpec, NodeNumber, Target};
 use rafture_reports::campaign::failures::{Example, Features};
 
-use super::draw::time;
+use super::draw::{lasting, length, time};
 use super::measure::Measured;
-use super::space::{Settings, Space};
+use super::settings::Settings;
+use super::space::Space;
 use crate::batch::campaign::features;
+use crate::run::{FaultList, ListedFault};
 
 /// These faults bring only the files of a start, of an election and of catching up.
 const OUTAGES: [&str; 7] = ["crash-point", "kill", "power-loss", "pause", "partition", "slow-disk", "reset"];
@@ -20,39 +21,43 @@ pub(super) fn special_faults(run: &Example) -> Features {
 
 /// Whether an aimed run has the faults of this example. One with situations has too many, and one node needs only restarts.
 pub(super) fn keeps_faults(example: &Example) -> bool {
-    let mut faults =
-        example.flags.iter().filter(|flag| flag.0 == "faults").flat_map(|flag| flag.1.split(','));
-    !example.features.contains("nodes=1") && !faults.any(|fault| features::kind(fault) == "situation")
+    let mut lists = example.flags.iter().filter(|flag| flag.0 == "faults");
+    !example.features.contains("nodes=1") && !lists.any(|flag| FaultList::from(&*flag.1).has("situation"))
 }
 
 /// `example` has used the file. The same seed brings the same requests, and so the same files. The other faults bring the snapshots.
 pub(super) fn at_file(space: &Space, measured: &Measured, example: &Settings, file: &str) -> Settings {
     let ((situations, mut faults), settings) =
         (example.situations_and_faults(), example.clone().with("files", file));
-    let shape = if faults.iter().any(|fault| fault.starts_with("crash-point:kill")) { ":kill" } else { "" };
-    let sequence = Sequence::parse(example.get("faults").unwrap_or_default()).ok().flatten();
-    let nodes = example.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(space.usual.nodes);
+    let killing = features::killing_crash_point();
+    let shape = killing.shape.filter(|_| faults.iter().any(|fault| killing.covers(&fault.spec)));
+    let points = FaultSpec { shape, target: Some(Target::All), ..killing };
+    let sequence_ms = example.faults.as_ref().and_then(FaultList::length_ms);
+    let nodes = example.nodes.unwrap_or(space.usual.nodes);
     let length_s = (4.0 * measured.failover_s).max(3.0);
-    let needs_its_faults = nodes > 1
-        && situations.is_empty()
-        && faults.iter().any(|fault| !OUTAGES.contains(&features::kind(fault)));
-    if sequence.is_none() && !needs_its_faults && space.has_fault("kill") {
-        return with_restarts(settings, measured, nodes, shape, length_s);
+    let is_outage = |fault: &ListedFault| OUTAGES.iter().any(|kind| fault.spec.is(kind));
+    let needs_its_faults = nodes > 1 && situations.is_empty() && !faults.iter().all(is_outage);
+    if sequence_ms.is_none() && !needs_its_faults && space.faults.has("kill") {
+        return with_restarts(settings, measured, nodes, points, length_s);
     }
     // Some files are used only at a start, and the crashes at other files no longer cause one.
-    let (aimed, restart) = match sequence.map(|one| one.length_ms()) {
-        Some(ms) => (
-            format!("crash-point{shape}@all+0s..{ms}ms"),
-            format!("kill@one+{}ms..{}ms", ms / 2, ms / 2 + 100),
+    let (aimed, restart) = match sequence_ms {
+        Some(ms) => {
+            (ListedFault::during(points, 0..ms), ListedFault::during(kill(Target::One), ms / 2..ms / 2 + 100))
+        }
+        None => (
+            FaultSpec { strength: Some(length(length_s)), ..points }.into(),
+            lasting("kill", 0.1, Target::One).into(),
         ),
-        None => (format!("crash-point{shape}={}@all", time(length_s)), "kill=100ms@one".to_owned()),
     };
-    faults.retain(|fault| features::kind(fault) != "crash-point");
-    faults.extend(space.has_fault("kill").then_some(restart.as_str()));
-    faults.push(&aimed);
-    faults.sort_unstable();
-    faults.dedup();
-    settings.with_faults(&faults)
+    faults.retain(|fault| fault.spec.kind != points.kind);
+    faults.extend(space.faults.has("kill").then_some(restart));
+    faults.push(aimed);
+    settings.with_faults(FaultList::sorted(faults))
+}
+
+fn kill(target: Target) -> FaultSpec {
+    FaultSpec { target: Some(target), ..FaultSpec::recorded("kill") }
 }
 
 /// Without fixed times, a node seldom starts or catches up while its crash points are armed. Here the last node falls behind, and all restart.
@@ -60,23 +65,20 @@ fn with_restarts(
     settings: Settings,
     measured: &Measured,
     nodes: usize,
-    shape: &str,
+    points: FaultSpec,
     length_s: f64,
 ) -> Settings {
     let (pause_s, back_s) = ((1.5 * measured.restart_s).max(2.0), length_s / 2.0);
     let armed_s = back_s + back_s.max(1.5 * measured.restart_s);
     let (back_ms, armed_ms) = ((1e3 * back_s) as u64, (1e3 * armed_s) as u64);
-    let mut faults = vec![format!("crash-point{shape}@all+0s..{armed_ms}ms")];
-    faults.extend((1..=nodes).map(|node| {
+    let kills = (1..=nodes).map(|node| {
         let from_ms = if node == nodes && nodes > 2 { 100 } else { back_ms };
-        format!("kill@n{node}+{from_ms}ms..{}ms", back_ms + 100)
-    }));
+        ListedFault::during(kill(Target::Node(NodeNumber(node))), from_ms..back_ms + 100)
+    });
+    let faults = [ListedFault::during(points, 0..armed_ms)].into_iter().chain(kills);
     let round_s = pause_s + armed_s + 0.1;
     let limit_s = (round_s * (15.0 / round_s).ceil()).ceil();
-    settings
-        .with("faults", faults.join(","))
-        .with("interval", time(pause_s))
-        .with("time-limit", time(limit_s))
+    settings.with_faults(faults.collect()).with("interval", time(pause_s)).with("time-limit", time(limit_s))
 }
 
 #[cfg(test)]
@@ -90,22 +92,18 @@ mod tests {
         let space = Space::new(&campaign_file::parse(file).expect("a campaign")).expect("a space");
         let measured = Measured { failover_s: 0.5, restart_s: 1.0, ..Measured::default() };
         for (nodes, faults, expected) in [
-            (1, "crash-point,pause", "crash-point@all+0s..3000ms,kill@n1+1500ms..1600ms"),
-            (1, "crash-point:kill", "crash-point:kill@all+0s..3000ms,kill@n1+1500ms..1600ms"),
+            (1, "crash-point,pause", "crash-point@all+0s..3s,kill@n1+1500ms..1600ms"),
+            (1, "crash-point:kill", "crash-point:kill@all+0s..3s,kill@n1+1500ms..1600ms"),
             (
                 3,
                 "crash-point,pause",
-                "crash-point@all+0s..3000ms,kill@n1+1500ms..1600ms,kill@n2+1500ms..1600ms,kill@n3+100ms..1600ms",
+                "crash-point@all+0s..3s,kill@n1+1500ms..1600ms,kill@n2+1500ms..1600ms,kill@n3+100ms..1600ms",
             ),
             (3, "crash-point,wipe", "crash-point=3s@all,kill=100ms@one,wipe"),
         ] {
-            let aimed = at_file(
-                &space,
-                &measured,
-                &space.plain().with("nodes", nodes).with("faults", faults),
-                "log-*",
-            );
-            assert_eq!(aimed.get("faults"), Some(expected));
+            let aimed =
+                at_file(&space, &measured, &space.plain().with_nodes(nodes).with("faults", faults), "log-*");
+            assert_eq!(aimed.faults, Some(expected.into()));
             assert!(space.plan(&aimed).is_ok());
         }
     }

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::disk;
+use rafture_nemesis::fault::FaultSpec;
 use rafture_reports::campaign::Canary;
 use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::signature::Symptom;
@@ -12,10 +13,10 @@ use rafture_reports::campaign::verdict::PlannedCanary;
 use rafture_reports::results::violations::{Kind, LOST_OR_STALE, LOST_WRITE, STALE_READ, Violation};
 
 use super::draw::time;
-use super::space::Settings;
+use super::settings::Settings;
 use super::{Explorer, Made, Purpose};
 use crate::error::Error;
-use crate::run::KEEP_GOING;
+use crate::run::{FaultList, KEEP_GOING, ListedFault};
 
 /// Each with what it does. They take turns. An empty cluster shows its loss most surely, but may lack the tables that its first start has
 /// made, and then its run waits for a minute in vain.
@@ -83,7 +84,8 @@ impl Explorer<'_> {
     /// `None` if a client process may not have written anything by then.
     fn brief_run(&self, fault: &str) -> Option<Settings> {
         let limit = time(LOAD_S - 1.0 + self.state().measured.restart_s);
-        let run = self.canary_run(&format!("{fault}+500ms..2s")).with("time-limit", limit);
+        let once = ListedFault::during(FaultSpec::recorded(fault), 500..2000);
+        let run = self.canary_run(fault).with_faults(FaultList::from_iter([once])).with("time-limit", limit);
         (self.space.system.client_command().is_empty() && self.space.plan(&run).is_ok()).then_some(run)
     }
 
@@ -113,7 +115,7 @@ impl Explorer<'_> {
             return Ok(None);
         };
         let run = self.brief_run(fault).filter(|_| number == 1).unwrap_or_else(|| self.canary_run(fault));
-        let (mut settings, wait_s) = (run.with("seed", self.seed(number)), self.short_wait_s());
+        let (mut settings, wait_s) = (run.with_seed(self.seed(number)), self.short_wait_s());
         wait_s.into_iter().for_each(|wait_s| settings.set("serve-within", time(wait_s)));
         let mut made = self.make(&settings, Purpose::Canary)?;
         let (verdict, entry) = (made.stored.verdict(self.accepted()), made.stored.entry.clone());

@@ -2,15 +2,21 @@
 //!
 //! Most times are multiples of what the night has measured, so nothing here knows a system.
 
+use std::time::Duration;
+
+use rafture_nemesis::fault::{FaultSpec, Strength, Target};
 use rafture_workloads::workload;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::measure::Measured;
-use super::space::{Settings, Space};
+use super::settings::Settings;
+use super::space::Space;
 use super::weights::{self, Profile, Table, WORKLOAD_RATE_MIN};
 use crate::batch::campaign::features;
+use crate::duration::Span;
+use crate::run::ListedFault;
 
 /// The timeout that clients get on a quick cluster, if no flag sets it.
 const USUAL_TIMEOUT_S: f64 = 0.5;
@@ -26,16 +32,23 @@ pub(super) struct Draw<'a> {
     profile: &'static Profile,
 }
 
-/// A duration as a flag has it, to a tenth of a second.
-pub(super) fn time(seconds: f64) -> String {
-    match (seconds * 10.0).round().max(1.0) as u64 {
-        tenths if tenths.is_multiple_of(10) => format!("{}s", tenths / 10),
-        tenths => format!("{tenths}00ms"),
-    }
+/// A duration for a flag, to a tenth of a second.
+pub(super) fn time(seconds: f64) -> Span {
+    Span(Duration::from_millis(100 * (seconds * 10.0).round().max(1.0) as u64))
 }
 
-pub(super) fn restarts_nodes(faults: &[impl AsRef<str>]) -> bool {
-    faults.iter().any(|fault| features::of_fault(fault.as_ref()).contains(&"kill".into()))
+/// The strength of a fault that lasts this long.
+pub(super) fn length(seconds: f64) -> Strength {
+    Strength::Micros(time(seconds).0.as_micros() as u64)
+}
+
+/// The fault of this kind, with that length and a target.
+pub(super) fn lasting(kind: &str, seconds: f64, target: Target) -> FaultSpec {
+    FaultSpec { strength: Some(length(seconds)), target: Some(target), ..FaultSpec::recorded(kind) }
+}
+
+pub(super) fn restarts_nodes(faults: &[ListedFault]) -> bool {
+    faults.iter().any(|fault| features::of_fault(fault.spec).contains(&"kill".into()))
 }
 
 impl<'a> Draw<'a> {
@@ -58,8 +71,8 @@ impl<'a> Draw<'a> {
             .choose_weighted(&mut random, |(_, variety)| variety.max(&2).pow(profile.variety_power));
         let settings = space
             .plain()
-            .with("seed", seed)
-            .with("nodes", nodes)
+            .with_seed(seed)
+            .with_nodes(nodes)
             .with("workload", &workload.expect("there is a workload").0);
         let mut draw = Draw { space, measured, random, nodes, settings, profile };
         draw.axes();
@@ -86,8 +99,8 @@ impl<'a> Draw<'a> {
         random.set_stream(1);
         for flag in self.space.axes.iter().filter_map(|axis| axis.choose(&mut random)) {
             self.settings.set(&flag.name, &flag.value);
-            self.nodes = flag.value.parse().ok().filter(|_| flag.name == "nodes").unwrap_or(self.nodes);
         }
+        self.nodes = self.settings.nodes.unwrap_or(self.nodes);
     }
 
     fn options(&mut self) {
@@ -120,7 +133,7 @@ impl<'a> Draw<'a> {
         let (usual, expected) = (&self.space.usual, rate.unwrap_or_else(|| self.share_of_capacity(1.0)));
         // A rate in the usual flags cannot be taken back, so it is raised to the capacity.
         if rate.or(usual.rate).is_some() {
-            self.settings.set("rate", expected);
+            self.settings.rate = Some(expected);
         }
         if self.space.system.client_command().is_empty() {
             // Each workload needs both routes to each node.

@@ -6,18 +6,19 @@ use std::thread;
 
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::cluster::SLOW_START;
+use rafture_nemesis::fault::{FaultSpec, Target};
 use rafture_reports::Results;
 use rafture_reports::campaign::verdict::Gap;
 use rafture_reports::text_drawing::plain;
 use rafture_workloads::systems::guarantees;
 use serde::{Deserialize, Serialize};
 
-use super::draw::time;
-use super::space::Settings;
+use super::draw::{lasting, time};
+use super::settings::Settings;
 use super::{Explorer, Made, Purpose};
 use crate::duration::Span;
 use crate::error::Error;
-use crate::run::RunArguments;
+use crate::run::{Arguments, FaultList};
 
 /// Below this election timeout, the scheduler of a shared machine decides the elections.
 const ELECTION_MS_MIN: u64 = 100;
@@ -64,15 +65,16 @@ impl Explorer<'_> {
         let (space, usual) = (&self.space, &self.space.usual);
         // A client process spends its first seconds on its start.
         let limit = if space.system.client_command().is_empty() { "2s" } else { WARM_UP };
-        let described = space.plain().with("time-limit", limit).with("seed", self.seed(1));
+        let described = space.plain().with("time-limit", limit).with_seed(self.seed(1));
         let Some(first) = self.first_run(&described)? else { return Ok(None) };
         let stated = space.system.election_timeout(usual.election_timeout.high);
         let election_s = stated.map_or(1.0, |longest| longest.as_secs_f64());
-        let (leader, pause_s) = (if space.knows_leader() { "leader" } else { "one" }, 2.0 * election_s);
-        let failover = || self.outage_s("pause", &format!("={}@{leader}", time(pause_s)), 1.2 * pause_s, 0.0);
+        let (leader, pause_s) =
+            (if space.knows_leader() { Target::Leader } else { Target::One }, 2.0 * election_s);
+        let failover = || self.outage_s(lasting("pause", pause_s, leader), 1.2 * pause_s, 0.0);
         // With slow elections, clients get through only after this short run, so they need time then.
         let (interval_s, after_s) = ((3.0 * election_s).min(6.0), (3.0 * election_s - 6.0).min(15.0));
-        let restart = || self.outage_s("kill", "=200ms@all", interval_s, after_s);
+        let restart = || self.outage_s(lasting("kill", 0.2, Target::All), interval_s, after_s);
         let only_waits = election_s >= SLOW_ELECTION_S && first.seconds - first.time_limit_s < election_s;
         let (failover, restart) = match only_waits && self.night.runner.jobs > 1 {
             true => thread::scope(|scope| {
@@ -85,7 +87,7 @@ impl Explorer<'_> {
         let results = self.fastest(first, described)?;
         let slowest_ms = results.latency.values().map(|latency| latency.p99_ms).fold(0.0, f64::max);
         let (safe_ms, default) =
-            (ELECTION_MS_MIN.max(10 * (slowest_ms / 2.0).ceil() as u64), RunArguments::default());
+            (ELECTION_MS_MIN.max(10 * (slowest_ms / 2.0).ceil() as u64), Arguments::default());
         let is_open = (usual.election_timeout.low, usual.heartbeat.0)
             == (default.election_timeout.low, default.heartbeat.0)
             && !space.is_given("election-timeout")
@@ -112,7 +114,7 @@ impl Explorer<'_> {
                 results.throughput
             )],
         };
-        if !space.has_fault("power-loss") {
+        if !space.faults.has("power-loss") {
             measured.notes.push("No run has a power loss: the file, the system or this machine rules it out (see `rafture doctor`).".into());
         }
         Ok(Some(measured))
@@ -154,7 +156,7 @@ impl Explorer<'_> {
             settings.set("time-limit", WARM_UP);
         }
         let rate = self.space.usual.rate.filter(|_| !self.space.is_given("rate"));
-        let higher = rate.map(|rate| settings.clone().with("rate", (RATE_FACTOR * rate).min(100_000.0)));
+        let higher = rate.map(|rate| settings.clone().with_rate((RATE_FACTOR * rate).min(100_000.0)));
         // In a short night, the canary and the drawn runs need the time more.
         let fits = |settings: &Settings| {
             let length_s = self.space.plan(settings).map_or(0.0, |(plan, _)| plan.time_limit().as_secs_f64());
@@ -169,28 +171,27 @@ impl Explorer<'_> {
     }
 
     pub(super) fn light(&self) -> Settings {
-        self.space.plain().with("rate", self.space.usual.rate.unwrap_or(100.0)).with("seed", self.seed(1))
+        self.space.plain().with_rate(self.space.usual.rate.unwrap_or(100.0)).with_seed(self.seed(1))
     }
 
     /// The median outage under one fault. `None` if the night has no such fault, or the cluster has not recovered.
     /// The second value says whether the nodes have competed for the CPUs.
     fn outage_s(
         &self,
-        kind: &str,
-        details: &str,
+        fault: FaultSpec,
         interval_s: f64,
         after_s: f64,
     ) -> Result<(Option<f64>, bool), Error> {
         let limit = Span(std::time::Duration::from_secs_f64(interval_s.ceil().max(4.0)));
         let mut settings = self
             .light()
-            .with("faults", format!("{kind}{details}"))
+            .with_faults(FaultList::from_iter([fault]))
             .with("interval", time(interval_s))
             .with("time-limit", limit);
         if after_s > 1.0 {
             settings.set("recovery-time", time(after_s));
         }
-        if !self.space.faults.iter().any(|fault| fault == kind)
+        if !self.space.has_open(&fault.kind.to_string())
             || self.space.plan(&settings).is_err()
             || self.is_over()
         {

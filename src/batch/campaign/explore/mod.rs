@@ -2,6 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `settings` | what the night has chosen for one run |
 //! | `space` | all runs that are possible, and fair to the system |
 //! | `measure` | the first runs, which give the pace |
 //! | `canary` | whether the set-up can see a lost write |
@@ -24,6 +25,7 @@ mod measure;
 mod random_faults;
 mod refusals;
 mod retry;
+mod settings;
 mod shrink;
 mod space;
 mod tally;
@@ -56,7 +58,8 @@ use canary::NoAnswer;
 pub(super) use canary::own_canary;
 use measure::Measured;
 pub(super) use refusals::started_before;
-use space::{Settings, Space};
+use settings::Settings;
+use space::Space;
 use tally::{Key, Tally};
 
 /// The most clusters on one core.
@@ -309,8 +312,7 @@ impl Explorer<'_> {
                     .explained
                     .extend(old.shrunk.as_ref().filter(|shrunk| shrunk.failed > 0).map(|_| key.clone()));
                 let settings = self.space.settings_of(&old.example);
-                let is_own =
-                    self.shard.has(settings.get("seed").and_then(|seed| seed.parse().ok()).unwrap_or(0));
+                let is_own = self.shard.has(settings.seed.unwrap_or(0) as usize);
                 state.agenda.earlier.extend(is_own.then_some((key, settings)));
             }
         }

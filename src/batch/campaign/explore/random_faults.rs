@@ -1,13 +1,14 @@
 //! Draws a run with few kinds of random faults and extreme settings (swarm testing: Groce and others, ISSTA 2012).
 
-use rafture_nemesis::fault::{FaultSpec, Strength};
+use rafture_nemesis::fault::{FaultSpec, Strength, Target};
 use rand::seq::IndexedRandom;
 
-use super::draw::{Draw, restarts_nodes, time};
+use super::draw::{Draw, length, restarts_nodes, time};
 use super::measure::Measured;
-use super::space::{Settings, Space};
+use super::settings::Settings;
+use super::space::Space;
 use super::weights::{self, Load};
-use crate::batch::campaign::features;
+use crate::run::{FaultList, ListedFault};
 
 /// From this length on, a run has the sequences of faults in `docs/faults.md`.
 const LONG_S: f64 = 50.0;
@@ -22,7 +23,7 @@ const RECOVERY_MAX_S: f64 = 20.0;
 
 /// An entry of `--faults`.
 struct Drawn {
-    text: String,
+    fault: ListedFault,
     /// How long it may keep the cluster from serving, if that is fixed.
     outage_s: Option<f64>,
 }
@@ -76,21 +77,18 @@ impl Draw<'_> {
             self.settings.set("interval", time(interval_s));
         }
         let recovery_s = (failover_s * self.pick(weights::RECOVERY_TIMES)).clamp(1.0, RECOVERY_MAX_S);
-        let mut texts = Vec::from_iter(faults.iter().map(|fault| fault.text.as_str()));
-        texts.sort_unstable();
-        texts.dedup();
         self.settings = self
             .settings
             .clone()
             .with("time-limit", time(limit_s))
             .with("recovery-time", time(recovery_s))
-            .with_faults(&texts);
+            .with_faults(FaultList::sorted(faults.into_iter().map(|drawn| drawn.fault).collect()));
     }
 
-    fn kinds(&mut self, is_long: bool) -> Vec<String> {
+    fn kinds(&mut self, is_long: bool) -> Vec<ListedFault> {
         let (nodes, all) = (self.nodes, &self.space.faults);
-        let weight = |fault: &String| {
-            let kind = weights::kind(features::kind(fault));
+        let weight = |fault: &ListedFault| {
+            let kind = weights::kind(&fault.spec.kind.to_string());
             if nodes < kind.nodes_min { 0 } else { kind.weight }
         };
         if is_long {
@@ -102,13 +100,13 @@ impl Draw<'_> {
     }
 
     /// A kind of fault with a shape, a length and a target. Each of these may stay open.
-    fn aimed(&mut self, name: &str, longest_s: f64) -> Drawn {
-        let (kind, is_single) = (weights::kind(name), self.nodes == 1);
-        if kind.shapes.is_empty() {
-            return as_given(name);
+    fn aimed(&mut self, given: &ListedFault, longest_s: f64) -> Drawn {
+        let (kind, is_single) = (weights::kind(&given.spec.kind.to_string()), self.nodes == 1);
+        if kind.shapes.is_empty() || *given != FaultSpec::of(given.spec.kind).into() {
+            return as_given(given);
         }
         // Its targets serve between their crashes.
-        let is_crash_point = name == "crash-point";
+        let is_crash_point = given.spec.is("crash-point");
         let has_length =
             !kind.lengths.is_empty() && (!is_single || is_crash_point) && !self.chance(weights::OPEN_LENGTH);
         let length_s =
@@ -118,28 +116,29 @@ impl Draw<'_> {
         } else {
             weights::TARGETS_WITHOUT_ROLES
         }) {
-            _ if is_single => "",
+            _ if is_single => None,
             // With a fixed length, faults follow each other closely. At all nodes, they would leave no time to serve.
-            "@all" if name == "partition" || has_length && !is_crash_point => "",
+            Some(Target::All) if given.spec.is("partition") || has_length && !is_crash_point => None,
             target => target,
         };
-        let stops_service =
-            if is_crash_point { is_single && self.measured.starts_slowly() } else { target != "@follower" };
-        let length = length_s.map(|length_s| format!("={}", time(length_s))).unwrap_or_default();
-        Drawn {
-            text: [name, self.pick(kind.shapes), &length, target].concat(),
-            outage_s: length_s.filter(|_| stops_service),
-        }
+        let stops_service = if is_crash_point {
+            is_single && self.measured.starts_slowly()
+        } else {
+            target != Some(Target::Follower)
+        };
+        let (shape, strength) = (self.pick(kind.shapes).parse().ok(), length_s.map(length));
+        let fault = FaultSpec { shape, strength, target, ..given.spec }.into();
+        Drawn { fault, outage_s: length_s.filter(|_| stops_service) }
     }
 }
 
 /// A campaign file can give a fault with its length.
-fn as_given(text: &str) -> Drawn {
-    let outage_s = match text.parse() {
-        Ok(FaultSpec { strength: Some(Strength::Micros(micros)), .. }) => Some(micros as f64 / 1e6),
+fn as_given(fault: &ListedFault) -> Drawn {
+    let outage_s = match (fault.spec.strength, &fault.time_ms) {
+        (Some(Strength::Micros(micros)), None) => Some(micros as f64 / 1e6),
         _ => None,
     };
-    Drawn { text: text.into(), outage_s }
+    Drawn { fault: fault.clone(), outage_s }
 }
 
 #[cfg(test)]
@@ -147,7 +146,7 @@ mod tests {
     use rafture_reports::campaign::failures::Features;
 
     use super::*;
-    use crate::batch::campaign::campaign_file;
+    use crate::batch::campaign::{campaign_file, features};
     use crate::duration::Span;
 
     /// The features of each possible run among the first seeds.
@@ -192,7 +191,7 @@ mod tests {
             ..Measured::default()
         };
         let runs = (1..60).map(|seed| run(&space, &measured, seed));
-        let runs = runs.filter(|run| restarts_nodes(&run.faults()));
+        let runs = runs.filter(|run| restarts_nodes(run.faults()));
         let intervals =
             runs.map(|run| run.get("interval")?.parse::<Span>().ok().map(|span| span.0.as_secs()));
         assert!(intervals.min().flatten() > Some(8));

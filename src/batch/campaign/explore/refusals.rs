@@ -7,7 +7,7 @@ use rafture_reports::campaign::failures::{Accepted, Features};
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::results::violations::{Kind, Violation};
 
-use super::space::Settings;
+use super::settings::Settings;
 use super::{Explorer, MEASURED_FILE, Made, Purpose};
 use crate::batch::campaign::features;
 use crate::batch::campaign::night_folder::{self, NightFolder};
@@ -90,12 +90,11 @@ impl Explorer<'_> {
     /// Tries each setting alone that has never worked.
     fn find_refused_settings(&self, settings: &Settings) -> Result<Option<String>, Error> {
         let options = self.space.changed_options(settings).into_iter().map(|(option, _)| option);
-        let mut all =
-            Vec::from_iter(options.chain(settings.get("nodes").map(|nodes| format!("nodes={nodes}"))));
+        let mut all = Vec::from_iter(options.chain(settings.nodes.map(|nodes| format!("nodes={nodes}"))));
         workers::for_each(all.iter(), self.night.runner.jobs.min(2 * workers::processors()), |feature| {
             if self.is_refused(feature)? {
                 // The other values of an unknown option fail too, and each would spoil a drawn run.
-                let name = features::kind(feature);
+                let name = features::name(feature);
                 for value in self.space.options.get(name).into_iter().flatten().skip(1) {
                     self.is_refused(&format!("{name}={value}"))?;
                 }
@@ -108,7 +107,7 @@ impl Explorer<'_> {
     }
 
     fn bare_start(&self) -> Settings {
-        self.space.plain().with("rate", 20).with("time-limit", "100ms").with("recovery-time", "0s")
+        self.space.plain().with_rate(20.0).with("time-limit", "100ms").with("recovery-time", "0s")
     }
 
     fn start_with(&self, feature: &str) -> Settings {

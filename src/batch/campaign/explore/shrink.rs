@@ -5,16 +5,19 @@
 use std::collections::BTreeSet;
 
 use rafture_checker::verdict::Verdict;
+use rafture_nemesis::fault::FaultSpec;
 use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::failures::{POWER_LOSS, Shrunk};
 
 use super::draw::time;
-use super::space::{Settings, Space};
+use super::settings::Settings;
+use super::space::Space;
 use super::weights::TOUR_S;
 use super::{Explorer, Purpose};
 use crate::batch::campaign::features;
 use crate::batch::gate::Gate;
 use crate::error::Error;
+use crate::run::{FaultList, ListedFault};
 use crate::trials::{Goal, Outcome, REPEATS, Trials};
 
 /// The most trials of smaller runs for one failure.
@@ -80,9 +83,10 @@ impl Explorer<'_> {
         of_best.repeat(Goal::Rate(RATE_TRIALS_MAX), || trial(&best))?;
         (shrunk.failed, shrunk.tries) = (of_best.failed, of_best.tries);
         shrunk.needs_power_loss = needs_power_loss && shrunk.failed > 1;
+        let texts = best.texts();
         let named = ["workload", "nodes", "faults", "files"]
             .iter()
-            .filter_map(|name| Some(format!("{name}={}", best.get(name)?)));
+            .filter_map(|&name| Some(format!("{name}={}", texts.get(name)?)));
         let options = self.space.changed_options(&best).into_iter().map(|(option, _)| option);
         shrunk.needs = named.chain(options).map(|need| format!("`{need}`")).collect();
         Ok((shrunk.tries > 0).then_some(shrunk))
@@ -98,15 +102,16 @@ fn smaller(space: &Space, run: &Settings) -> Vec<(String, Settings)> {
         |step: &str, settings: Settings| all.extend((settings != *run).then(|| (step.to_owned(), settings)));
     // A situation repeats until the time limit, so it also gets more attempts in a shorter list.
     for half in situations.chunks(situations.len().div_ceil(2).max(1)) {
-        add(&half.join(","), run.clone().with_faults(&[half, &kinds].concat()));
+        let step = FaultList::from_iter(half.to_vec()).to_string();
+        add(&step, run.clone().with_faults([half, &kinds].concat().into_iter().collect()));
     }
     // The time limit of a tour is several times its length.
     let calm = if situations.is_empty() { run.clone() } else { run.clone().with("time-limit", time(TOUR_S)) };
-    add("faults", calm.without("files").with_faults(&[]));
+    add("faults", calm.without("files").with_faults(FaultList::none()));
     // Fewer nodes make each further trial cheaper.
-    let nodes = run.get("nodes").and_then(|nodes| nodes.parse().ok()).unwrap_or(1);
+    let nodes = run.nodes.unwrap_or(1);
     for fewer in [3, 1].into_iter().filter(|fewer| *fewer < nodes && space.sizes.contains(fewer)) {
-        add(&format!("nodes={fewer}"), run.clone().with("nodes", fewer));
+        add(&format!("nodes={fewer}"), run.clone().with_nodes(fewer));
     }
     let workloads = Vec::from_iter(run.get("workload").unwrap_or_default().split(','));
     for half in workloads.chunks(workloads.len().div_ceil(2)).map(|half| half.join(",")) {
@@ -114,23 +119,24 @@ fn smaller(space: &Space, run: &Settings) -> Vec<(String, Settings)> {
     }
     add("options", space.with_plain_options(run.clone()));
     for fault in kinds.iter().filter(|_| faults.len() > 1) {
-        add(
-            fault,
-            run.clone().with_faults(&Vec::from_iter(faults.iter().copied().filter(|other| other != fault))),
-        );
+        let others = faults.iter().filter(|other| *other != fault).cloned();
+        add(&fault.to_string(), run.clone().with_faults(others.collect()));
     }
-    let as_kill = |fault: &&str| match features::of_fault(fault).contains(&POWER_LOSS.into()) {
-        true if features::kind(fault) == "crash-point" => {
-            format!("crash-point:kill{}", &fault[fault.find(['=', '@', '+']).unwrap_or(fault.len())..])
-        }
-        true => format!("kill{}", &fault[fault.find(['=', '@', '+']).unwrap_or(fault.len())..]),
-        false => (*fault).to_owned(),
-    };
-    if !faults.is_empty() {
-        add(KILLS, run.clone().with("faults", Vec::from_iter(faults.iter().map(as_kill)).join(",")));
+    if faults.iter().any(|fault| as_kill(fault) != *fault) {
+        add(KILLS, run.clone().with_faults(faults.iter().map(as_kill).collect()));
     }
     for (option, plain) in options.iter().filter(|_| options.len() > 1) {
         add(option, run.clone().with("option", plain));
     }
     all
+}
+
+/// The same fault without its loss of data, if it has one.
+fn as_kill(fault: &ListedFault) -> ListedFault {
+    let FaultSpec { kind, shape, .. } = match features::of_fault(fault.spec).contains(&POWER_LOSS.into()) {
+        true if fault.spec.is("crash-point") => features::killing_crash_point(),
+        true => FaultSpec::recorded("kill"),
+        false => fault.spec,
+    };
+    ListedFault { spec: FaultSpec { kind, shape, ..fault.spec }, ..fault.clone() }
 }

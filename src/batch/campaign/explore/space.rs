@@ -9,14 +9,15 @@ use rafture_nemesis::schedule::steered::Tour;
 use rafture_reports::campaign::coverage::{Coverage, Visits};
 use rafture_reports::campaign::failures::{Example, POWER_LOSS};
 use rafture_workloads::systems::guarantees::{self, GivesUp, Guarantees};
-use rafture_workloads::systems::{Leadership, System, maelstrom};
+use rafture_workloads::systems::{Leadership, System};
 use rafture_workloads::workload;
 
+use super::settings::{Settings, key};
 use crate::batch::campaign::campaign_file::{Campaign, meaning};
 use crate::batch::campaign::features;
 use crate::error::Error;
 use crate::run::flags::Flag;
-use crate::run::{Plan, RunArguments};
+use crate::run::{Arguments, FaultList, ListedFault, RunPlan};
 
 /// The flags that a night chooses.
 const DRAWN: &str = "nodes workload option rate concurrency operation-timeout election-timeout heartbeat faults files interval \
@@ -32,16 +33,12 @@ const FURTHER_FAULTS: [(&str, &str); 5] = [
     ("membership", "wipe"),
 ];
 /// These faults cause no failover.
-const MILD_FAULTS: [&str; 2] = ["delay=20ms", "slow-disk=20ms"];
-
-/// Values of flags by name. An option is under `option NAME`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Settings(BTreeMap<String, String>);
+const MILD_FAULTS: &str = "delay=20ms,slow-disk=20ms";
 
 pub(super) struct Space {
     pub(super) system: Box<dyn System>,
     /// The run that the file and the usual flags of the system make.
-    pub(super) usual: RunArguments,
+    pub(super) usual: Arguments,
     fixed: Vec<Flag>,
     pub(super) axes: Vec<Vec<Flag>>,
     pub(super) sizes: Vec<usize>,
@@ -49,53 +46,8 @@ pub(super) struct Space {
     pub(super) workloads: Vec<(String, usize)>,
     /// The first value is the plain one: the default, unless that gives up a guarantee.
     pub(super) options: BTreeMap<&'static str, Vec<&'static str>>,
-    pub(super) faults: Vec<String>,
+    pub(super) faults: FaultList,
     guarantees: Guarantees,
-}
-
-impl Settings {
-    pub(super) fn with(mut self, name: &str, value: impl ToString) -> Settings {
-        self.set(name, value);
-        self
-    }
-
-    pub(super) fn set(&mut self, name: &str, value: impl ToString) {
-        let value = value.to_string();
-        self.0.insert(key(name, &value), value);
-    }
-
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
-    }
-
-    pub(super) fn without(mut self, name: &str) -> Settings {
-        self.0.remove(name);
-        self
-    }
-
-    pub(super) fn faults(&self) -> Vec<&str> {
-        self.get("faults")
-            .into_iter()
-            .flat_map(|list| list.split(','))
-            .filter(|fault| *fault != "none")
-            .collect()
-    }
-
-    /// The situations in its list of faults, and the rest of that list.
-    pub(super) fn situations_and_faults(&self) -> (Vec<&str>, Vec<&str>) {
-        self.faults().into_iter().partition(|fault| fault.parse().is_ok_and(|spec: FaultSpec| spec.steers()))
-    }
-
-    pub(super) fn with_faults(self, faults: &[&str]) -> Settings {
-        self.with("faults", if faults.is_empty() { "none".into() } else { faults.join(",") })
-    }
-}
-
-fn key(name: &str, value: &str) -> String {
-    match value.split_once('=') {
-        Some((option, _)) if name == "option" => format!("option {option}"),
-        _ => name.to_owned(),
-    }
 }
 
 impl Space {
@@ -113,14 +65,13 @@ impl Space {
             fixed.extend(options);
         }
         let system = usual.configured_system()?;
-        let (guarantees, (sizes, workloads, options, faults)) = (Guarantees::of(&*system), <_>::default());
+        let (guarantees, faults, (sizes, workloads, options)) =
+            (Guarantees::of(&*system), FaultList::none(), <_>::default());
         let mut space = Space { system, usual, fixed, axes, sizes, workloads, options, faults, guarantees };
         (space.sizes, space.workloads, space.options) =
             (space.possible_sizes(), space.fair_workloads(), space.safe_options());
         space.faults = match listed_faults {
-            Some(list) => {
-                Settings::default().with("faults", list.value).faults().into_iter().map(Into::into).collect()
-            }
+            Some(list) => list.value.as_str().into(),
             None => space.fair_faults()?,
         };
         Ok(space)
@@ -144,8 +95,8 @@ impl Space {
     fn fair_workloads(&self) -> Vec<(String, usize)> {
         let usual = &self.usual;
         let is_special = WEAK_WORKLOADS.contains(&&*usual.workload)
-            || usual.oracles().model.is_some()
-            || maelstrom::command_of(&usual.system).is_some();
+            || usual.model.is_some()
+            || usual.system.is_maelstrom();
         let only = (self.is_given("workload") || is_special)
             .then_some(&*usual.workload)
             .or(self.guarantees.workload);
@@ -178,33 +129,37 @@ impl Space {
     }
 
     /// The default faults of a long run are those that this machine allows, and that the system should survive.
-    fn fair_faults(&self) -> Result<Vec<String>, Error> {
+    fn fair_faults(&self) -> Result<FaultList, Error> {
         let long = meaning(&self.flags(&self.plain())).map_err(Error::Argument)?;
         let time_limit = Some(crate::duration::Span(std::time::Duration::from_secs(120)));
         let chosen =
-            Plan::new(&RunArguments { faults: None, time_limit, upgrade_to: None, ..long })?.arguments.faults;
-        let mut all = Vec::from_iter(chosen.as_deref().unwrap_or_default().split(','));
+            RunPlan::new(&Arguments { faults: None, time_limit, upgrade_to: None, ..long })?.arguments.faults;
+        let mut all = Vec::from_iter(chosen.iter().flat_map(|list| list.iter()).map(|fault| fault.spec));
         for (known, further) in FURTHER_FAULTS {
-            all.extend(all.contains(&known).then_some(further));
+            all.extend(all.contains(&FaultSpec::recorded(known)).then(|| FaultSpec::recorded(further)));
         }
         if self.guarantees.lacks_safe_failover {
-            all = MILD_FAULTS.into_iter().filter(|fault| all.contains(&features::kind(fault))).collect();
+            let mild = FaultList::from(MILD_FAULTS);
+            all = mild
+                .iter()
+                .map(|fault| fault.spec)
+                .filter(|mild| all.contains(&FaultSpec::of(mild.kind)))
+                .collect();
         }
-        let is_avoided = |fault: &str| {
-            features::of_fault(fault).iter().any(|name| self.system.avoided_faults().contains(name))
-        };
+        let is_avoided =
+            |fault| features::of_fault(fault).iter().any(|name| self.system.avoided_faults().contains(name));
         let all = all.into_iter().map(|fault| {
-            if fault == "crash-point" && is_avoided(fault) { "crash-point:kill" } else { fault }
+            if fault.is("crash-point") && is_avoided(fault) { features::killing_crash_point() } else { fault }
         });
-        Ok(all.filter(|fault| *fault != "none" && !is_avoided(fault)).map(Into::into).collect())
+        Ok(all.filter(|&fault| !is_avoided(fault)).collect())
     }
 
     /// A situation chooses targets and strengths by itself. So it cannot use a fault for which the user has limited those.
     pub(super) fn faults_for_situations(&self) -> Vec<FaultSpec> {
         // Lossy links need the same network namespaces.
-        let clients = (self.has_fault("loss") && self.faults.contains(&"partition".into()))
-            .then_some("partition:clients");
-        features::faults_for_situations(self.faults.iter().map(String::as_str).chain(clients), &*self.system)
+        let clients = (self.faults.has("loss") && self.has_open("partition"))
+            .then(|| ListedFault::from(FaultSpec::recorded("partition:clients")));
+        features::faults_for_situations(&self.faults.iter().cloned().chain(clients).collect(), &*self.system)
     }
 
     /// Those for which the night has the nodes and the faults.
@@ -217,8 +172,9 @@ impl Space {
         SITUATIONS.iter().copied().filter(|one| !self.is_given("faults") && is_possible(one)).collect()
     }
 
-    pub(super) fn has_fault(&self, kind: &str) -> bool {
-        self.faults.iter().any(|fault| features::kind(fault) == kind)
+    /// Whether the night may use this kind of fault with any shape, strength and target.
+    pub(super) fn has_open(&self, kind: &str) -> bool {
+        self.faults.contains(&FaultSpec::recorded(kind).into())
     }
 
     /// `option` is `NAME=VALUE`.
@@ -237,11 +193,11 @@ impl Space {
     /// The simplest run: about three nodes, the usual workload, plain options, and no faults.
     pub(super) fn plain(&self) -> Settings {
         let plain = Settings::default()
-            .with("nodes", self.plain_size())
+            .with_nodes(self.plain_size())
             .with("workload", &self.workloads[0].0)
             .with("recovery-time", "1s");
         let plain = self.axes.iter().fold(plain, |plain, axis| plain.with(&axis[0].name, &axis[0].value));
-        self.with_plain_options(plain).with_faults(&[])
+        self.with_plain_options(plain).with_faults(FaultList::none())
     }
 
     pub(super) fn with_plain_options(&self, settings: Settings) -> Settings {
@@ -265,8 +221,8 @@ impl Space {
         };
         // A stored run leaves out what is usual.
         let mut settings =
-            Settings::default().with("nodes", self.usual.nodes).with("workload", &self.usual.workload);
-        self.usual.faults.iter().for_each(|faults| settings.set("faults", faults));
+            Settings::default().with_nodes(self.usual.nodes).with("workload", &self.usual.workload);
+        settings.faults.clone_from(&self.usual.faults);
         for option in self.system.options().iter().filter(|option| self.options.contains_key(option.name)) {
             settings.set("option", format!("{}={}", option.name, option.values[0]));
         }
@@ -284,20 +240,23 @@ impl Space {
             self.system.options().iter().any(|one| value == format!("{}={}", one.name, one.values[0]))
         };
         // After a crash, a run would only wait for a dead cluster.
-        let all =
-            settings.clone().with("fail-fast", settings.get("fail-fast").unwrap_or("true")).0.into_iter();
+        let all = settings
+            .clone()
+            .with("fail-fast", settings.get("fail-fast").unwrap_or("true"))
+            .texts()
+            .into_iter();
         let chosen = all.filter(|(name, value)| !is_fixed(name) && !is_default(value));
         let chosen = chosen.map(|(name, value)| Flag::new(name.split(' ').next().unwrap_or_default(), value));
         self.fixed.iter().cloned().chain(chosen).collect()
     }
 
     /// The plan for these settings, and the flags that have an effect on it. An error says why the night must not make it.
-    pub(super) fn plan(&self, settings: &Settings) -> Result<(Plan, Vec<Flag>), Error> {
+    pub(super) fn plan(&self, settings: &Settings) -> Result<(RunPlan, Vec<Flag>), Error> {
         let mut flags = self.flags(settings);
-        if settings.faults().iter().all(|fault| features::kind(fault) != "upgrade") {
+        if !settings.faults().iter().any(|fault| fault.spec.is("upgrade")) {
             flags.retain(|flag| flag.name != "upgrade-to");
         }
-        let plan = Plan::new(&meaning(&flags).map_err(Error::Argument)?)?;
+        let plan = RunPlan::new(&meaning(&flags).map_err(Error::Argument)?)?;
         flags.retain(|flag| plan.ignores(flag, &*self.system).is_none());
         let loses_durability = self.system.options().iter().any(|option| {
             let chosen =
@@ -305,15 +264,15 @@ impl Space {
             let value = chosen.cloned().unwrap_or_else(|| format!("{}={}", option.name, option.values[0]));
             self.gives_up_durability(&value)
         });
-        let shapes = self.system.avoided_faults().iter().filter(|name| name.contains([':', '@']));
-        let is_avoided = |fault: String| {
-            shapes.clone().any(|avoided| match avoided.split_once('@') {
-                Some((start, target)) => fault.starts_with(start) && fault.ends_with(&format!("@{target}")),
-                None => fault.starts_with(avoided),
-            })
-        };
+        // The user may ask for a whole kind that the system avoids.
+        let mut avoided = features::avoided(&*self.system);
+        avoided.retain(|one| one.shape.is_some() || one.target.is_some());
         let is_unfair = loses_durability && features::of_plan(&plan).contains(POWER_LOSS)
-            || plan.schedule.faults.iter().any(|planned| is_avoided(planned.fault.to_string()));
+            || plan
+                .schedule
+                .faults
+                .iter()
+                .any(|planned| avoided.iter().any(|one| one.covers(&planned.fault.into())));
         match is_unfair {
             true => Err(Error::Argument(
                 "the system does not guarantee to survive these faults with these options".into(),
@@ -344,7 +303,7 @@ impl Space {
         possible.settings.extend(sizes.chain(workloads).chain(options).map(|setting| (setting, 0)));
         possible
             .faults
-            .extend(self.faults.iter().map(|fault| (features::kind(fault).to_owned(), BTreeMap::new())));
+            .extend(self.faults.iter().map(|fault| (fault.spec.kind.to_string(), BTreeMap::new())));
         possible
             .situations
             .extend(self.situations().iter().map(|one| (one.name.into(), Visits::none(one.what))));

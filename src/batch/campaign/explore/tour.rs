@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use rafture_nemesis::fault::FaultSpec;
 use rafture_nemesis::fault::steering::Situation;
 use rafture_nemesis::schedule::steered::Tour;
 
 use super::draw::{Draw, time};
 use super::measure::Measured;
-use super::space::{Settings, Space};
+use super::settings::Settings;
+use super::space::Space;
 use super::weights::{OPERATIONS_PER_FAILOVER, TOUR, TOUR_LOAD_MAX, TOUR_RATE_MIN, TOUR_S, TOUR_USUAL_SHARE};
 
 /// A wait has time for several failovers. With this share of a restart as the time of a failover, it also has time for a restart.
@@ -57,10 +57,10 @@ pub(super) fn run(
         }
     }
     let (length, used) = needs(&chosen, draw.nodes).filter(|_| !chosen.is_empty())?;
-    let list = chosen.iter().map(|one| one.spec()).chain(used).map(|spec: FaultSpec| spec.to_string());
+    let list = chosen.iter().map(|one| one.spec()).chain(used);
     let rate = (draw.pick(OPERATIONS_PER_FAILOVER) / measured.failover_s).max(TOUR_RATE_MIN);
     draw.clients(Some(rate.min(draw.share_of_capacity(TOUR_LOAD_MAX)).ceil()));
-    draw.settings.set("faults", Vec::from_iter(list).join(","));
+    draw.settings.faults = Some(list.collect());
     draw.settings.set("interval", time(failover.as_secs_f64()));
     draw.settings.set("time-limit", time(length.max(longest).as_secs_f64().ceil()));
     Some((draw.finish(), chosen))

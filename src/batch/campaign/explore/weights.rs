@@ -2,6 +2,8 @@
 //!
 //! Measure a change with `rafture record regressions --nights`, and do not look at the regressions that are held out.
 
+use rafture_nemesis::fault::Target;
+
 pub(super) type Table<T> = &'static [(T, u32)];
 
 /// The share of the drawn runs that visit situations. The others have random faults, which find what nobody has thought of.
@@ -131,12 +133,12 @@ pub(super) fn kind(name: &str) -> Kind {
     match name {
         // Each crash tries another point, and a server has hundreds.
         "crash-point" => {
-            Kind { weight: 5, shapes: &[("", 1), (":kill", 1)], lengths: &[(3.0, 1), (6.0, 1)], ..PLAIN }
+            Kind { weight: 5, shapes: &[("", 1), ("kill", 1)], lengths: &[(3.0, 1), (6.0, 1)], ..PLAIN }
         }
         // Restarts and elections run most of the code for recovery.
         "kill" => Kind {
             weight: 4,
-            shapes: &[("", 3), (":gentle", 1)],
+            shapes: &[("", 3), ("gentle", 1)],
             lengths: &[(0.2, 2), (2.0, 1), (6.0, 1)],
             ..PLAIN
         },
@@ -145,10 +147,10 @@ pub(super) fn kind(name: &str) -> Kind {
         "partition" => Kind {
             weight: 4,
             nodes_min: 2,
-            shapes: &[("", 1), (":isolate", 2)],
+            shapes: &[("", 1), ("isolate", 2)],
             lengths: &[(0.5, 1), (2.0, 1), (4.0, 1), (10.0, 1)],
         },
-        "slow-disk" => Kind { shapes: &[("", 2), (":hang", 1), (":stall", 1)], ..PLAIN },
+        "slow-disk" => Kind { shapes: &[("", 2), ("hang", 1), ("stall", 1)], ..PLAIN },
         "torn-write" => AIMED,
         // TCP hides most of these from the server.
         "delay" | "loss" => Kind { weight: 1, nodes_min: 2, ..AIMED },
@@ -158,6 +160,8 @@ pub(super) fn kind(name: &str) -> Kind {
     }
 }
 
-/// Leader and follower run different code. `""` leaves the target to the run.
-pub(super) const TARGETS: Table<&str> = &[("", 1), ("@leader", 2), ("@follower", 2), ("@all", 1)];
-pub(super) const TARGETS_WITHOUT_ROLES: Table<&str> = &[("", 1), ("@one", 1), ("@all", 1)];
+/// Leader and follower run different code. `None` leaves the target to the run.
+pub(super) const TARGETS: Table<Option<Target>> =
+    &[(None, 1), (Some(Target::Leader), 2), (Some(Target::Follower), 2), (Some(Target::All), 1)];
+pub(super) const TARGETS_WITHOUT_ROLES: Table<Option<Target>> =
+    &[(None, 1), (Some(Target::One), 1), (Some(Target::All), 1)];

@@ -1,7 +1,6 @@
 //! What `rafture::run` exported in the first release. New code does not use it.
 
-use super::arguments::RunArguments;
-use super::plan::Plan;
+use super::{Plan, RunArguments};
 
 /// The plan had the flags as fields of its own, such as `plan.seed`.
 #[doc(hidden)]

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::arguments::{Keep, RunArguments};
 use crate::duration::{Range, Span};
+use crate::run::arguments::{Arguments, Keep};
 
 /// The keys of `plan.json` that come from flags. A new key needs a default, because older files do not have it.
 #[derive(Serialize, Deserialize)]
@@ -69,7 +69,7 @@ enum Either<Second, First> {
 macro_rules! convert {
     ($from:ident => $to:ident { $($own:tt)* }) => {
         convert!($from => $to { $($own)* }
-            system program nodes workload consistency schedule_file interval time_limit rate hosts checks seed network
+            program nodes workload consistency schedule_file interval time_limit rate hosts checks seed network
             exact disturb with kernel name election_timeout heartbeat defect fail_fast audit_disks late_messages
             serve_within files upgrade_to check_time_limit)
     };
@@ -78,12 +78,13 @@ macro_rules! convert {
     };
 }
 
-impl Serialize for RunArguments {
+impl Serialize for Arguments {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let given = self.clone();
         convert!(given => StoredArguments {
-            options: Either::Second(given.options),
-            faults: given.faults,
+            system: given.system.to_string(),
+            options: Either::Second(self.stored_options()),
+            faults: given.faults.map(|list| list.to_string()),
             recovery_time: Some(given.recovery_time),
             concurrency: Either::Second(given.concurrency),
             operation_timeout: given.operation_timeout,
@@ -96,27 +97,34 @@ impl Serialize for RunArguments {
     }
 }
 
-impl<'de> Deserialize<'de> for RunArguments {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RunArguments, D::Error> {
+impl<'de> Deserialize<'de> for Arguments {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Arguments, D::Error> {
         let stored = StoredArguments::deserialize(deserializer)?;
-        Ok(convert!(stored => RunArguments {
-            options: match stored.options {
-                Either::Second(options) => options,
-                Either::First(map) => map.iter().map(|(name, value)| format!("{name}={value}")).collect(),
-            },
-            faults: stored.faults.filter(|faults| !faults.is_empty()),
+        let options = match stored.options {
+            Either::Second(options) => options,
+            Either::First(map) => map.iter().map(|(name, value)| format!("{name}={value}")).collect(),
+        };
+        let arguments = convert!(stored => Arguments {
+            system: stored.system.as_str().into(),
+            options: Vec::new(),
+            model: None,
+            observer: None,
+            self_checks: None,
+            keep_going: None,
+            faults: stored.faults.as_deref().filter(|faults| !faults.is_empty()).map(Into::into),
             recovery_time: stored.recovery_time.or(stored.quiet).ok_or(<D::Error as de::Error>::missing_field("recovery_time"))?,
             concurrency: match stored.concurrency {
                 Either::Second(text) => text,
                 Either::First(number) => number.to_string(),
             },
             operation_timeout: stored.operation_timeout.or(stored.patience),
-            store: stored.store.unwrap_or_else(|| RunArguments::default().store),
+            store: stored.store.unwrap_or_else(|| Arguments::default().store),
             keep: stored.keep.unwrap_or(Keep::All),
             // The plan has the labels. The other two concern one command, and not the runs that `shrink` or `replay` make from its plan.
             labels: Vec::new(),
             pack: false,
             json: false,
-        }))
+        });
+        Ok(arguments.with_stored_options(options))
     }
 }
