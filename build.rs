@@ -4,15 +4,19 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-const FOLDERS: [&str; 2] = ["adaptors", "examples"];
-/// What builds and runs leave in these folders.
+const ADAPTORS: &str = "adaptors";
+const EXAMPLES: &str = "examples/.bundled";
+/// What builds and runs leave among the adaptors.
 const LEFT_OUT: [&str; 3] = ["target", "runs", "__pycache__"];
 
 fn main() -> io::Result<()> {
+    println!("cargo::rerun-if-changed={ADAPTORS}\ncargo::rerun-if-changed={EXAMPLES}");
     let mut list = String::new();
-    for folder in FOLDERS {
-        println!("cargo::rerun-if-changed={folder}");
-        add(Path::new(folder), &mut list)?;
+    add(Path::new(ADAPTORS), &mut list)?;
+    for name in fs::read_to_string(EXAMPLES)?.lines().filter(|line| !line.starts_with('#')) {
+        let path = Path::new(EXAMPLES).with_file_name(name);
+        println!("cargo::rerun-if-changed={}", path.display());
+        let _ = writeln!(list, "({path:?}, {:?}),", fs::read_to_string(&path)?);
     }
     let output = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
     fs::write(output.join("bundle.rs"), format!("&[\n{list}]"))

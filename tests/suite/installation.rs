@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::adaptors::{assert_ends, has, with};
-use crate::command::{Ended, end};
+use crate::command::{Ended, end, skip};
 use crate::programs::write_script;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -116,4 +116,15 @@ fn shipped_adaptors_and_their_known_findings_need_no_checkout() {
     assert_ends(&search("raft", ""), 4, "one of async-raft, etcd-raft, hashicorp-raft, lab, noraft");
     write_script(&folder.path().join("lab"), "echo my own >&2");
     assert_ends(&search("lab", ""), 4, "my own");
+}
+
+#[test]
+fn the_program_carries_the_examples_of_the_repository_and_no_other_file() {
+    let tracked = Command::new("git").args(["ls-files", ":!.bundled"]).current_dir("examples").output();
+    let Some(tracked) = tracked.ok().filter(|ended| ended.status.success()) else {
+        return skip("this is no checkout of git");
+    };
+    let listed = fs::read_to_string("examples/.bundled").expect("the list");
+    let listed = Vec::from_iter(listed.lines().filter(|line| !line.starts_with('#')));
+    assert_eq!(listed, Vec::from_iter(String::from_utf8_lossy(&tracked.stdout).lines()));
 }
