@@ -264,7 +264,7 @@ fn a_wrong_argument_is_one_line() {
         ("--option a=1 --option a=2", "the option `a` is given twice"),
         ("--system etcd --network proxy", "`etcd` cannot be tested with `--network proxy`"),
         ("--system etcd --defect read-local", "`etcd` has no planted bugs"),
-        ("--self-checks maybe", "`--self-checks` is `on` or `off`"),
+        ("--option self-checks=maybe", "`--self-checks` is `on` or `off`"),
         (
             "--self-checks off --faults kill --trial-crashes",
             "`--trial-crashes` does not work with `--self-checks off`",
