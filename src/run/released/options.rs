@@ -2,6 +2,8 @@
 //!
 //! `RunArguments`, `plan.json` and the features of a night have that form, and `--option` accepts it.
 
+use rafture_workloads::systems::maelstrom::OPTIONS;
+
 use crate::error::{Error, require};
 use crate::run::arguments::{Arguments, pairs};
 use crate::run::flags::{KEEP_GOING, OBSERVER, SELF_CHECKS};
@@ -20,7 +22,11 @@ impl Arguments {
         let switches = SWITCHES.into_iter().zip([&self.observer, &self.self_checks, &self.keep_going]);
         let switches = switches.filter_map(|(name, switch)| Some(format!("{name}={}", switch.as_ref()?)));
         let model = self.model.iter().map(|program| format!("{MODEL}={program}"));
-        self.options.iter().cloned().chain(model).chain(switches).collect()
+        // `compare` stores its rates under the words of a command, so their order must stay.
+        let is_short =
+            |option: &String| option.split_once('=').is_some_and(|(name, _)| OPTIONS.contains(&name));
+        let (short, plain): (Vec<_>, Vec<_>) = self.options.iter().cloned().partition(is_short);
+        plain.into_iter().chain(model).chain(switches).chain(short).collect()
     }
 
     /// The opposite. A flag that is wrong or given twice stays an option, so that its plan is refused.
