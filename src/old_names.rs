@@ -1,4 +1,4 @@
-//! Modules that the first release exported. New code does not use them. Those of [`crate::run`] are in `run/old_names.rs`.
+//! Modules that the first release exported. New code does not use them. Those of [`crate::run`] are in `run/released/old_names.rs`.
 
 #![doc(hidden)]
 

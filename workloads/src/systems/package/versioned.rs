@@ -9,6 +9,7 @@ use rafture_checker::samples::Promises;
 use super::Package;
 use crate::bench::BenchConnection;
 use crate::operation::Operation;
+use crate::systems::described::Description;
 use crate::systems::elections::ElectionEvent;
 use crate::systems::timing::{Timing, TimingConfig, TimingLimits};
 use crate::systems::{
@@ -55,6 +56,7 @@ impl System for Versioned {
     }
 
     forward! {
+        as_description() -> Option<Description>;
         name() -> &str;
         summary() -> &'static str;
         status<'a>(node: &'a NodeLayout, timeout: Duration) -> Boxed<'a, Option<Status>>;
