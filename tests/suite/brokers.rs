@@ -76,7 +76,7 @@ fn kafka_keeps_what_it_has_acknowledged() {
     let store = tempfile::tempdir().expect("a folder");
     let schedule = store.path().join("faults.toml");
     fs::write(&schedule, SCHEDULE).expect("a file");
-    // With rolled segments, Kafka does lose records: docs/findings/kafka-retention-after-power-loss.md.
+    // With rolled segments, Kafka does lose records: reproducers/kafka/kafka-retention-after-power-loss.md.
     let line = format!(
         "--system kafka@4.4.0 --option roll-ms=604800000 --schedule {} --rate 30 --serve-within 90s --seed 1",
         schedule.display()

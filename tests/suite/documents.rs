@@ -1,7 +1,7 @@
 //! The links and examples in the documents are true. The examples of `docs/extending.md` are real code: each one names its file, and must
 //! appear there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,17 +12,19 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The Markdown files in a folder and below it.
+/// The Markdown files in a folder and below it, without those that a build has left there.
 fn pages(folder: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let paths = paths.filter(|path| !path.ends_with("target"));
     let paths = paths.flat_map(|path| if path.is_dir() { pages(&path) } else { vec![path] });
     paths.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect()
 }
 
-/// The pages of the manual, and the two beside the README.
+/// The pages of the manual, the findings and the measurements, and the two beside the README.
 fn pages_below_the_readme() -> Vec<PathBuf> {
     let beside = ["ARCHITECTURE.md", "CHANGELOG.md"].map(|name| root().join(name));
-    pages(&root().join("docs")).into_iter().chain(beside).collect()
+    let folders = ["docs", "reproducers", "benches"].map(|name| root().join(name));
+    folders.iter().flat_map(|folder| pages(folder)).chain(beside).collect()
 }
 
 /// A page without its blocks of code.
@@ -52,11 +54,11 @@ fn anchors(page: &Path) -> Vec<String> {
 
 #[test]
 fn the_index_links_every_page() {
-    let lists =
-        ["README.md", "docs/README.md", "docs/findings/README.md"].map(|page| links(&root().join(page)));
-    let linked: Vec<PathBuf> = lists.into_iter().flatten().map(|(file, _)| file).collect();
+    let lists = ["README.md", "docs/README.md", "reproducers/README.md"];
+    let links = lists.into_iter().flat_map(|page| links(&root().join(page)));
+    let linked: Vec<PathBuf> = links.filter_map(|(file, _)| file.canonicalize().ok()).collect();
     let mut missing = pages_below_the_readme();
-    missing.retain(|page| !linked.contains(page));
+    missing.retain(|page| !linked.contains(&page.canonicalize().expect("a page")));
     assert!(missing.is_empty(), "the index does not link {missing:?}");
 }
 
@@ -132,14 +134,14 @@ fn words(page: &str) -> String {
 
 #[test]
 fn the_count_of_findings_follows_from_their_tables() {
-    let index = root().join("docs/findings/README.md");
+    let index = root().join("reproducers/README.md");
     let text = prose(&index);
     let rows_before = |heading: &str| -> Vec<Vec<&str>> {
         let lines = text.split_once(heading).expect("a heading").0.lines();
         let rows = lines.filter(|line| line.starts_with('|') && line.contains(".md)"));
         rows.map(|line| line.split('|').map(str::trim).skip(1).collect()).collect()
     };
-    assert_eq!(rows_before("## Without a page").len() + 1, pages(&root().join("docs/findings")).len());
+    assert_eq!(rows_before("## Without a page").len() + 1, pages(&root().join("reproducers")).len());
     let worst = rows_before("## The cluster stops");
     assert!(worst.iter().all(|cells| cells[5].starts_with('[')), "each needs a reproducer");
     let systems = BTreeSet::from_iter(worst.iter().map(|cells| cells[0].split(' ').next()));
@@ -152,7 +154,25 @@ fn the_count_of_findings_follows_from_their_tables() {
             unreported.len()
         ),
     ];
-    for page in ["README.md", "docs/findings/README.md"] {
+    for page in ["README.md", "docs/findings.md"] {
         assert!(claims.iter().all(|claim| words(page).contains(claim)), "{page}: {claims:?}");
+    }
+}
+
+#[test]
+fn the_table_of_findings_in_the_manual_follows_from_the_full_list() {
+    let (list, manual) = (prose(&root().join("reproducers/README.md")), prose(&root().join("docs/findings.md")));
+    let harms = ["A write is lost", "An answer is wrong", "The cluster stops", "A node stops"];
+    let mut counts: BTreeMap<&str, [usize; 4]> = BTreeMap::new();
+    for (column, harm) in harms.into_iter().enumerate() {
+        let section = list.split("\n## ").find(|section| section.starts_with(harm)).expect(harm);
+        for row in section.lines().filter(|line| line.starts_with('|') && line.contains(".md)")) {
+            counts.entry(row.split(' ').nth(1).expect("a system")).or_default()[column] += 1;
+        }
+    }
+    for (system, counts) in counts {
+        let cells = counts.map(|count| if count == 0 { "–".into() } else { count.to_string() }).join(" | ");
+        let row = manual.lines().find(|line| line.starts_with(&format!("| {system} "))).expect(system);
+        assert!(row.ends_with(&format!(" | {cells} |")), "{row} must end with {cells}");
     }
 }

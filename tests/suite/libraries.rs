@@ -1,25 +1,28 @@
 //! The adaptors of other people's libraries in Rust and Python. Those in Go are in `go.rs`.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::adaptors::{assert_ends, findings, has, shipped, with};
 use crate::command::end;
+
+/// The cases in the folders of all systems below `reproducers`.
+fn cases_of_findings() -> Vec<PathBuf> {
+    let paths =
+        |folder: PathBuf| fs::read_dir(folder).expect("a folder").map(|file| file.expect("a file").path());
+    let systems = paths(Path::new(env!("CARGO_MANIFEST_DIR")).join("reproducers")).filter(|path| path.is_dir());
+    systems.flat_map(paths).filter(|file| file.extension().is_some_and(|end| end == "json")).collect()
+}
 
 /// The adaptor builds, a short search finds only what its file `known.txt` has, and the case of each of its findings fails as its page says.
 fn assert_has_known_findings(name: &str) {
     let (folder, adaptor) = (tempfile::tempdir().expect("a folder"), shipped(name).join("run"));
     let mut search = with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", &adaptor);
     assert_ends(&end(search.arg("--known").arg(shipped(name).join("known.txt"))), 0, "in 100 runs of ");
-    let pages = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/findings")).expect("a folder");
     let mut replayed = 0;
-    for case in pages
-        .flatten()
-        .map(|file| file.path())
-        .filter(|file| file.extension().is_some_and(|end| end == "json"))
-    {
-        let link = format!("({})", case.file_name().expect("a name").display());
-        let row = include_str!("../../docs/findings/README.md").lines().find(|row| row.contains(&link));
+    for case in cases_of_findings() {
+        let link = format!("/{})", case.file_name().expect("a name").display());
+        let row = include_str!("../../reproducers/README.md").lines().find(|row| row.contains(&link));
         let page = fs::read_to_string(case.with_extension("md"))
             .ok()
             .or(row.map(Into::into))

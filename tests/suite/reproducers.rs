@@ -1,4 +1,4 @@
-//! Each reproducer of `docs/findings` shows its bug without rafture, and its control passes.
+//! Each reproducer in `reproducers` shows its bug without rafture, and its control passes.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -26,7 +26,7 @@ fn assert_reproduces(end: &str, program: &str, arguments: fn(&str, &str) -> Stri
         return;
     }
     reserve(Load::Heavy);
-    let links = include_str!("../../docs/findings/README.md").split("(../../reproducers/").skip(1);
+    let links = include_str!("../../reproducers/README.md").split("[test](").skip(1);
     let files =
         Vec::from_iter(links.filter_map(|rest| rest.split_once(')')?.0.strip_suffix(end)?.split_once('/')));
     assert!(!files.is_empty());
@@ -94,7 +94,8 @@ fn script(system: &str, name: &str) -> Option<Command> {
         let folders = program.parent().map(PathBuf::from).into_iter().chain(env::split_paths(&inherited));
         command.env("PATH", env::join_paths(folders).expect("folders"));
     }
-    command.arg(root().join(format!("docs/findings/{name}.py")));
+    let (folder, _version) = system.split_once('@').expect("a version");
+    command.arg(root().join(format!("reproducers/{folder}/{name}.py")));
     Some(command)
 }
 
