@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures which published bugs the simulator finds with default flags (docs/track-record.md).
+"""Measures which published bugs the simulator finds with default flags (benches/published-bugs.md).
 
 Usage: benches/defaults.py RAFTURE FOLDER FIRST_SEED [BUG ...]
 

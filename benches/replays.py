@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures whether an adaptor is deterministic (docs/track-record.md).
+"""Measures whether an adaptor is deterministic (benches/adaptors.md).
 
 Usage: benches/replays.py RAFTURE ADAPTOR CASES
 

@@ -1,6 +1,6 @@
-//! Draws how the time and the memory of checkers grow, from the measurements in `docs/checking`.
+//! Draws how the time and the memory of checkers grow, from the measurements in `benches/checking`.
 //!
-//! `cargo run --release -p rafture-reports --example growth -- docs/checking`
+//! `cargo run --release -p rafture-reports --example growth -- benches/checking`
 //!
 //! It reads one file `growth-NAME.csv` for each checker, as the benchmark `checking` of the checker writes them, and writes
 //! `length.svg`, `clients.svg` and `info.svg` into the same folder. A picture has a row for each kind of history, with time at the left

@@ -221,7 +221,7 @@ mod tests {
 
     const SEED: u64 = 20_261_126;
 
-    /// The median outages, in milliseconds, of 200 runs with different seeds. docs/stored-runs.md has the command.
+    /// The median outages, in milliseconds, of 200 runs with different seeds. benches/recovery-accuracy.md has the command.
     fn recorded() -> Vec<f64> {
         values(include_str!("../testdata/recovery_p50_of_200_equal_runs.txt"))
     }

@@ -54,7 +54,7 @@ fn anchors(page: &Path) -> Vec<String> {
 
 #[test]
 fn the_index_links_every_page() {
-    let lists = ["README.md", "docs/README.md", "reproducers/README.md"];
+    let lists = ["README.md", "docs/README.md", "docs/findings.md", "docs/track-record.md", "reproducers/README.md"];
     let links = lists.into_iter().flat_map(|page| links(&root().join(page)));
     let linked: Vec<PathBuf> = links.filter_map(|(file, _)| file.canonicalize().ok()).collect();
     let mut missing = pages_below_the_readme();

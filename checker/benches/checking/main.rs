@@ -1,4 +1,4 @@
-//! Measures the time and the memory of checks. It produces the figures in `docs/checker-speed.md`.
+//! Measures the time and the memory of checks. It produces the figures in `benches/checker-speed.md`.
 //!
 //!     cargo bench -p rafture-checker --bench checking -- [FILTER] [--growth] [--into FOLDER]
 //!         [--time-limit SECONDS] [--with NAME=COMMAND]… [--only-others] [--logs FOLDER]

@@ -18,7 +18,7 @@ use crate::duration::Span;
 const INTRODUCTION: &str = "\
 # How soon planted bugs are found
 
-`rafture defects measure` wrote this page. `docs/planted-bugs.md` explains the methods and the columns.
+`rafture defects measure` wrote this page. `benches/planted-bugs.md` explains the methods and the columns.
 ";
 
 /// All searches for one bug, with the same method and budget.
@@ -196,8 +196,7 @@ mod tests {
     /// The store behind the manual is not in the repository. So the results are read from its table, and all counts must follow.
     #[test]
     fn the_manual_has_a_row_for_each_bug_and_its_counts_follow_from_the_rows() {
-        let manual = include_str!("../../../docs/planted-bugs.md");
-        let readme = Vec::from_iter(include_str!("../../../README.md").split_whitespace()).join(" ");
+        let manual = include_str!("../../../benches/planted-bugs.md");
         let methods = [("outside", 3, 2), ("bare", 3, 2), ("general", 5, 1)];
         for (column, (method, tier_max, seeds)) in methods.into_iter().enumerate() {
             let finds = |defect: &Defect| {
@@ -215,10 +214,10 @@ mod tests {
             let searches = format!("{} of {}", finds.iter().sum::<usize>(), bugs * seeds);
             let summary = format!("| `{method}` | **{found} of {bugs}** | {searches} |");
             assert!(manual.contains(&summary), "{summary}");
-            if method != "general" {
-                assert!(readme.contains(&format!("We planted {bugs} bugs")), "{summary}");
-                assert!(readme.contains(&format!("find **{found}**")), "{summary}");
-            }
+            let claim = format!("**{found} of the {bugs}**");
+            let (record, readme) = (include_str!("../../../docs/track-record.md"), include_str!("../../../README.md"));
+            assert!(method == "general" || record.contains(&claim), "{claim}");
+            assert!(method != "outside" || readme.contains(&claim), "{claim}");
         }
     }
 }

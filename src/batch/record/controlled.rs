@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_the_command_and_the_control_of_every_finding() {
-        let manual = include_str!("../../../docs/server-failures.md");
+        let manual = include_str!("../../../benches/server-failures.md");
         assert!(manual.contains(INTRODUCTION));
         for Finding { what, run, control, .. } in all() {
             for text in [what, format!("\nrafture run {run}\n"), format!("Control `{control}`")] {

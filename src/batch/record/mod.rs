@@ -123,7 +123,7 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
     let unknown =
         |name: &&String| !names.contains(&name.as_str()) && rows.iter().all(|row| row.bug.id != **name);
     if let Some(name) = arguments.only.iter().find(unknown) {
-        let hint = format!("one of {}, or a bug of docs/track-record.md", names.join(", "));
+        let hint = format!("one of {}, or a bug of benches/published-bugs.md", names.join(", "));
         return Err(Error::Argument(format!("there is no finding `{name}` (hint: {hint})")));
     }
     rows.retain(|row| arguments.has_row(row));
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_measurement_replaces_the_results_in_the_manual_and_keeps_the_method() {
-        let manual = include_str!("../../../docs/server-failures.md");
+        let manual = include_str!("../../../benches/server-failures.md");
         let new = page(&[None, Some("two\n".into())], manual);
         let headings = |page: &str| page.matches("\n## ").count();
         assert_eq!(headings(&new), headings(manual));

@@ -239,11 +239,11 @@ mod tests {
     #[test]
     fn the_track_record_has_every_bug_and_its_counts_follow_from_its_rows() {
         let (page, systems) =
-            (include_str!("../../../docs/track-record.md"), bugs::systems(&[]).expect("the files"));
+            (include_str!("../../../benches/published-bugs.md"), bugs::systems(&[]).expect("the files"));
         let (mut nights, mut aimed, mut simulated) = (Vec::new(), Vec::new(), Vec::new());
         for Row { bug, .. } in bugs::rows(&systems).into_iter().filter(|row| !row.bug.is_regression()) {
-            let command = format!("`rafture record {}` |", bug.id);
-            let line = page.lines().find(|line| line.ends_with(&command)).expect(&command);
+            let id = format!("`{}` |", bug.id);
+            let line = page.lines().find(|line| line.ends_with(&id)).expect(&id);
             assert!(line.contains(&bug.source), "{line}");
             let if_fixed = |result| bug.good.as_ref().map(|_| result);
             match Vec::from_iter(line.split(" | "))[2..] {
@@ -255,10 +255,11 @@ mod tests {
                 _ => panic!("{line}"),
             }
         }
-        for results in [nights, aimed, simulated] {
+        for (results, is_in_readme) in [(nights, true), (aimed, false), (simulated, true)] {
             let found = results.iter().filter(|result| result.starts_with("**found**")).count();
             let claim = format!("**{found} of the {}**", results.len());
-            assert!(page.contains(&claim) && include_str!("../../../README.md").contains(&claim), "{claim}");
+            assert!(include_str!("../../../docs/track-record.md").contains(&claim), "{claim}");
+            assert!(!is_in_readme || include_str!("../../../README.md").contains(&claim), "{claim}");
         }
     }
 

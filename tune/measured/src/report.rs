@@ -133,7 +133,7 @@ pub fn report(
         record["longer_open_bucket"] = json!({ "false_elections_per_hour": per_hour, "timing": recommended });
     }
     section.paragraphs.push(
-        "The model was compared with etcd and Consul on disks that stall. Real outages were longer than predicted, and much longer if stalls were frequent (see docs/tuning-accuracy.md).".into(),
+        "The model was compared with etcd and Consul on disks that stall. Real outages were longer than predicted, and much longer if stalls were frequent (see benches/tuning-accuracy.md).".into(),
     );
     if let Some((setting, (count, seconds))) = current.zip(measurements.leader_changes()) {
         let predicted = setting.false_elections_per_hour * seconds / 3600.0;
