@@ -115,7 +115,7 @@ pub enum ModelKind {
     Lease,
     /// `write v`, and `watch` → the values since the last `watch` of the client, as in Jepsen's workload `watch`.
     Watch,
-    /// Ranges, transactions, leases and watches of one etcd; `docs/etcd-reference.md` and the header of `models/etcd/request.rs` list them.
+    /// Ranges, transactions, leases and watches of one etcd; `docs/etcd.md` and the header of `models/etcd/request.rs` list them.
     Etcd,
 }
 

@@ -63,7 +63,7 @@ impl<'h> Call<'h> {
         let f = history.f(operation);
         let error = |problem: String| {
             let message =
-                format!("invalid `{f}` of etcd: {problem} (hint: docs/etcd-reference.md has the format)");
+                format!("invalid `{f}` of etcd: {problem} (hint: docs/etcd.md has the format)");
             ShapeError { line: operation.line(), message }
         };
         let known = METHODS.iter().find(|(name, _)| *name == f);

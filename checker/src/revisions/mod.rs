@@ -1,4 +1,4 @@
-//! Checks a history of calls of etcd's API. `docs/etcd-reference.md` has the format.
+//! Checks a history of calls of etcd's API. `docs/etcd.md` has the format.
 //!
 //! Each response names a revision, and revisions give the order of all writes. So there is no search, and the time is nearly linear.
 //! Each anomaly is certain. If a write with an unknown outcome stays unseen, the keys that it may have changed are checked only in part
