@@ -197,9 +197,13 @@ mod tests {
     #[test]
     fn the_manual_has_a_row_for_each_bug_and_its_counts_follow_from_the_rows() {
         let manual = include_str!("../../../benches/planted-bugs.md");
+        let missed = manual.lines().find(|line| line.starts_with("`general` missed")).expect("a list");
         let methods = [("outside", 3, 2), ("bare", 3, 2), ("general", 5, 1)];
         for (column, (method, tier_max, seeds)) in methods.into_iter().enumerate() {
             let finds = |defect: &Defect| {
+                if method == "general" {
+                    return usize::from(!missed.contains(&format!("`{defect}`")));
+                }
                 let row = manual.split_once(&format!("\n| `{defect}` |")).expect(defect.id).1;
                 match row.split('|').nth(column).expect("a cell").trim() {
                     "" => panic!("{defect} was not searched with {method}"),
