@@ -3,7 +3,7 @@
 /// The users that [`Method::AuthEnable`] creates besides `root`.
 pub(crate) const USERS: [&str; 2] = ["alice", "bob"];
 
-/// The kind of such an operation. `docs/etcd-reference.md` has the values.
+/// The kind of such an operation. `docs/etcd.md` has the values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Method {
     Range,
