@@ -54,7 +54,8 @@ fn anchors(page: &Path) -> Vec<String> {
 
 #[test]
 fn the_index_links_every_page() {
-    let lists = ["README.md", "docs/README.md", "docs/findings.md", "docs/track-record.md", "reproducers/README.md"];
+    let lists =
+        ["README.md", "docs/README.md", "docs/findings.md", "docs/track-record.md", "reproducers/README.md"];
     let links = lists.into_iter().flat_map(|page| links(&root().join(page)));
     let linked: Vec<PathBuf> = links.filter_map(|(file, _)| file.canonicalize().ok()).collect();
     let mut missing = pages_below_the_readme();
@@ -161,7 +162,8 @@ fn the_count_of_findings_follows_from_their_tables() {
 
 #[test]
 fn the_table_of_findings_in_the_manual_follows_from_the_full_list() {
-    let (list, manual) = (prose(&root().join("reproducers/README.md")), prose(&root().join("docs/findings.md")));
+    let (list, manual) =
+        (prose(&root().join("reproducers/README.md")), prose(&root().join("docs/findings.md")));
     let harms = ["A write is lost", "An answer is wrong", "The cluster stops", "A node stops"];
     let mut counts: BTreeMap<&str, [usize; 4]> = BTreeMap::new();
     for (column, harm) in harms.into_iter().enumerate() {

@@ -10,7 +10,8 @@ use crate::command::end;
 fn cases_of_findings() -> Vec<PathBuf> {
     let paths =
         |folder: PathBuf| fs::read_dir(folder).expect("a folder").map(|file| file.expect("a file").path());
-    let systems = paths(Path::new(env!("CARGO_MANIFEST_DIR")).join("reproducers")).filter(|path| path.is_dir());
+    let systems =
+        paths(Path::new(env!("CARGO_MANIFEST_DIR")).join("reproducers")).filter(|path| path.is_dir());
     systems.flat_map(paths).filter(|file| file.extension().is_some_and(|end| end == "json")).collect()
 }
 

@@ -62,8 +62,7 @@ impl<'h> Call<'h> {
     pub(super) fn of(history: &'h History, operation: &'h Operation) -> Result<Call<'h>, ShapeError> {
         let f = history.f(operation);
         let error = |problem: String| {
-            let message =
-                format!("invalid `{f}` of etcd: {problem} (hint: docs/etcd.md has the format)");
+            let message = format!("invalid `{f}` of etcd: {problem} (hint: docs/etcd.md has the format)");
             ShapeError { line: operation.line(), message }
         };
         let known = METHODS.iter().find(|(name, _)| *name == f);

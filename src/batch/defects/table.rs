@@ -219,7 +219,8 @@ mod tests {
             let summary = format!("| `{method}` | **{found} of {bugs}** | {searches} |");
             assert!(manual.contains(&summary), "{summary}");
             let claim = format!("**{found} of the {bugs}**");
-            let (record, readme) = (include_str!("../../../docs/track-record.md"), include_str!("../../../README.md"));
+            let (record, readme) =
+                (include_str!("../../../docs/track-record.md"), include_str!("../../../README.md"));
             assert!(method == "general" || record.contains(&claim), "{claim}");
             assert!(method != "outside" || readme.contains(&claim), "{claim}");
         }
