@@ -242,7 +242,7 @@ mod tests {
             (include_str!("../../../benches/published-bugs.md"), bugs::systems(&[]).expect("the files"));
         let (mut nights, mut aimed, mut simulated) = (Vec::new(), Vec::new(), Vec::new());
         for Row { bug, .. } in bugs::rows(&systems).into_iter().filter(|row| !row.bug.is_regression()) {
-            let id = format!("`{}` |", bug.id);
+            let id = format!("| `{}` |", bug.id);
             let line = page.lines().find(|line| line.ends_with(&id)).expect(&id);
             assert!(line.contains(&bug.source), "{line}");
             let if_fixed = |result| bug.good.as_ref().map(|_| result);
