@@ -33,7 +33,7 @@ ovsdb-server                    openvswitch-common
 END
     python3 -c 'import pysyncobj' 2>/dev/null || python3 -m pip install -q --break-system-packages pysyncobj
     python3 -c 'import grpc_reflection, grpc_tools' 2>/dev/null || python3 -m pip install -q --break-system-packages grpcio-reflection grpcio-tools
-    # Debian does not have these. Nomad 1.6 is its last version with an open-source licence.
+    # Debian does not have these. Later versions of Nomad are not open source.
     local program package
     while read -r program package; do
         command -v "$program" >/dev/null || micromamba create -qy -p "$servers/$program" -c conda-forge "$package" </dev/null
