@@ -28,7 +28,10 @@ impl Machine {
             note(file, fs::read_to_string(file).unwrap_or_default());
         }
         for folder in ["/sys/class/net", "/run/netns", "/dev/shm", "/dev/mqueue", "/run/lock"] {
-            note(folder, names(Path::new(folder)).join(" "));
+            let mut found = names(Path::new(folder));
+            // No run starts an adaptor. These folders belong to a `rafture sim` that somebody runs beside the tests.
+            found.retain(|name| !name.starts_with("rafture-adaptor-"));
+            note(folder, found.join(" "));
         }
         note("cgroups", cgroups().join("\n"));
         note("nftables", format!("{:?}", filter_tables()));
