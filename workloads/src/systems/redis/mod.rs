@@ -13,8 +13,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rafture_topology::Topology;
 use rafture_checker::samples::Promises;
+use rafture_topology::Topology;
 use tokio::time::timeout;
 
 use super::client::{self, Attempt, Protocol, Refusal};
