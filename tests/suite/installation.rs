@@ -119,7 +119,7 @@ fn shipped_adaptors_and_their_known_findings_need_no_checkout() {
 }
 
 #[test]
-fn the_program_carries_the_examples_of_the_repository_and_no_other_file() {
+fn the_list_of_bundled_examples_has_exactly_the_tracked_files() {
     let tracked = Command::new("git").args(["ls-files", ":!.bundled"]).current_dir("examples").output();
     let Some(tracked) = tracked.ok().filter(|ended| ended.status.success()) else {
         return skip("this is no checkout of git");
