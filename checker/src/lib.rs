@@ -33,6 +33,8 @@ pub mod consistency;
 #[doc(hidden)]
 pub mod counterexamples;
 mod describe;
+#[doc(hidden)]
+pub mod effect;
 pub mod failure;
 pub mod history;
 mod integrity;

@@ -412,6 +412,7 @@ fn conclude(
     };
     let mut checks = verdict::judge(&Evidence {
         history: &record.history,
+        topology: plan.topology(),
         read_values: &|workload| read_values(&history_file, workload).map_err(|error| error.to_string()),
         online: &record.online,
         workloads: &workloads,

@@ -49,14 +49,4 @@ impl Method {
     pub(crate) fn name(self) -> &'static str {
         NAMES.iter().find(|(_, method)| *method == self).expect("the table is complete").0
     }
-
-    /// Whether it goes through the log.
-    pub(crate) fn is_change(self) -> bool {
-        !self.is_local() && !matches!(self, Method::Range | Method::ReadTxn | Method::Hashes)
-    }
-
-    /// Whether a member answers it without a quorum.
-    pub(crate) fn is_local(self) -> bool {
-        matches!(self, Method::SerializableRange | Method::WatchStream | Method::Defragment)
-    }
 }

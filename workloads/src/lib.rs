@@ -5,6 +5,7 @@
 //! | module | what it is |
 //! |---|---|
 //! | [`operation`] | one operation, from its invocation to its completion, and its events in a history |
+//! | `footprint` | whether an operation writes, and its keys |
 //! | [`workload`] | which operations clients choose, one file for each workload |
 //! | [`systems`] | how a system under test is started and used, one file for each system |
 //! | [`recorder`] | the history while it grows |
@@ -49,6 +50,7 @@ macro_rules! registry {
 pub mod bench;
 mod endpoint;
 mod etcd_method;
+mod footprint;
 pub mod history_writer;
 pub mod load;
 pub mod node_commands;

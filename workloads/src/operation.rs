@@ -10,7 +10,7 @@ use std::time::Duration;
 use rafture_checker::history::{Event, EventKind, Process};
 use serde_json::{Value, json};
 
-use crate::etcd_method::Method;
+use crate::footprint::Footprint;
 
 /// What a client asks a system to do.
 #[derive(Debug, Clone)]
@@ -238,10 +238,7 @@ impl Operation {
 
     /// Whether the operation changes nothing.
     pub fn is_read(&self) -> bool {
-        match &self.steps[..] {
-            [] => !Method::named(self.f).is_some_and(Method::is_change),
-            steps => !steps.iter().any(|step| step.access.is_change()),
-        }
+        !Footprint::of(self).kind.effect.writes()
     }
 
     /// The event for the start of the operation, or for its end if there is a `completion`.
@@ -266,12 +263,6 @@ impl Operation {
             is_final: self.is_final,
         }
     }
-}
-
-/// Whether a success of this kind of operation shows that the cluster serves. It does not if a node answers without a quorum.
-#[doc(hidden)]
-pub fn shows_service(f: &str) -> bool {
-    !Method::named(f).is_some_and(Method::is_local)
 }
 
 fn last_result(operation: &Operation, mut results: Vec<Value>) -> Value {

@@ -9,14 +9,16 @@ use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use rafture_checker::effect::Effect;
 use rafture_checker::history::{Event, EventKind, Process};
 use rafture_checker::write_gaps::WriteGaps;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
+use crate::footprint::Footprint;
 use crate::load::Gaps;
-use crate::operation::{Completion, Operation, shows_service};
+use crate::operation::{Completion, Operation};
 use crate::service::{Account, Streak};
 
 /// If more bytes than this wait to be taken, clients pause. They can record nearly 100 MB per second, so the file is less than
@@ -135,11 +137,12 @@ impl Recorder {
         match completion {
             Completion::Ok(_) => {
                 inner.counts.ok += 1;
-                if !operation.is_read() {
+                let effect = Footprint::of(operation).kind.effect;
+                if effect.writes() {
                     (inner.changes, inner.latest_change_ns) = (inner.changes + 1, time_ns);
                     inner.write_gaps.acknowledge(time_ns);
                 }
-                if shows_service(operation.f) {
+                if effect != Effect::Local {
                     inner.latest_success_started_ns = inner.latest_success_started_ns.max(Some(started_ns));
                 }
             }

@@ -6,9 +6,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use rafture_checker::effect::Effect;
 use serde::{Deserialize, Serialize};
 
-use crate::operation::{Completion, Operation, Unexpected, shows_service};
+use crate::footprint::{Footprint, Kind};
+use crate::operation::{Completion, Operation, Unexpected};
 
 /// The account forgets half of its keys when it has this many. A workload may use each key only once.
 const KEYS_MAX: usize = 4096;
@@ -16,13 +18,6 @@ const KEYS_MAX: usize = 4096;
 const GRAIN_NS: u64 = 50_000_000;
 /// Fewer failed requests in a row can be chance, for example at a node that is down.
 pub const MISSES_MIN: usize = 5;
-
-/// A kind of operation. A transaction that only reads is another kind than one that writes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Kind {
-    pub(crate) f: &'static str,
-    pub(crate) is_read: bool,
-}
 
 /// The name of the workload if a run has several, and a key. An operation without steps has the empty key.
 pub(crate) type Place = (Option<&'static str>, String);
@@ -82,23 +77,12 @@ struct Requests {
     streak: Option<Streak>,
 }
 
-impl Kind {
-    pub(crate) fn of(operation: &Operation) -> Kind {
-        Kind { f: operation.f, is_read: operation.is_read() }
-    }
-}
-
 pub(crate) fn is_service(completion: &Completion) -> bool {
     match completion {
         Completion::Ok(_) => true,
         Completion::Fail(_) => *completion == Unexpected.into(),
         Completion::Info(_) => false,
     }
-}
-
-/// The keys on which an operation asks for service.
-pub(crate) fn keys_of(operation: &Operation) -> impl Iterator<Item = &str> {
-    operation.steps.iter().map(|step| &*step.key).chain(operation.steps.is_empty().then_some(""))
 }
 
 impl Streak {
@@ -124,10 +108,11 @@ impl Account {
         completion: &Completion,
         time: Range<u64>,
     ) {
-        if !shows_service(operation.f) {
+        let footprint = Footprint::of(operation);
+        if footprint.kind.effect == Effect::Local {
             return;
         }
-        let (kind, own) = (Kind::of(operation), self.workloads.entry(workload).or_default());
+        let (kind, own) = (footprint.kind, self.workloads.entry(workload).or_default());
         let failure = match completion {
             Completion::Fail(reason) | Completion::Info(reason) if !is_service(completion) => Some(reason),
             _ => None,
@@ -135,7 +120,7 @@ impl Account {
         if failure.is_none() {
             own.served_ns.insert(kind, time.end);
         }
-        for key in keys_of(operation) {
+        for key in footprint.keys() {
             if !own.keys.contains_key(key) {
                 own.add(key);
             }
@@ -154,7 +139,7 @@ impl Account {
             }
             let streak = streak.get_or_insert_with(|| Streak {
                 f: kind.f.into(),
-                is_read: kind.is_read,
+                is_read: !kind.effect.writes(),
                 key: key.into(),
                 served_ns: served.as_ref().map(|served| served.start),
                 ..Streak::default()
@@ -260,7 +245,7 @@ mod tests {
     #[test]
     fn a_comparison_that_does_not_match_is_service() {
         let (account, place) = (account("ccccccX"), (None, "x".to_owned()));
-        let [cas, write] = ["cas", "write"].map(|f| Kind { f, is_read: false });
+        let [cas, write] = ["cas", "write"].map(|f| Kind { f, effect: Effect::Write });
         assert!(account.has_served(&place, cas, 6 * TENTH) && !account.has_served(&place, cas, 7 * TENTH));
         assert_eq!(account.kinds(None), [cas]);
         assert_eq!(account.streak(&place, write).map(|streak| &*streak.reason), Some("503"));

@@ -34,7 +34,7 @@ pub(crate) struct Obstacles {
 /// Follows a cluster. Times are those of the monotonic clock, and `u64::MAX` is an end that has not come yet.
 #[derive(Debug, Default)]
 pub(crate) struct QuorumLog {
-    topology: Topology,
+    pub(crate) topology: Topology,
     /// Killed or paused by a fault. A node that crashes by itself is not here: its downtime is the system's.
     stopped: BTreeSet<usize>,
     obstacles: Obstacles,

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use rafture_topology::Topology;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -156,7 +155,7 @@ impl Injector<'_> {
                 let new_entries = u64::from(hiding.is_empty());
                 let count = self.context.cluster.len();
                 let healthy: Vec<usize> = (0..count).filter(|node| !affected.contains(node)).collect();
-                if !Topology::new(count).can_serve(|node| healthy.contains(&node)) {
+                if !self.context.cluster.quorum.topology.can_serve(|node| healthy.contains(&node)) {
                     return Ok(true);
                 }
                 match (self.context.admin.common_progress(&healthy).await, goal) {

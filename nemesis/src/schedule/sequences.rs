@@ -134,11 +134,11 @@ impl Draft<'_> {
     /// The fault of a step. `None` if it was not asked for, or needs more than the faults that were.
     fn plan(
         &mut self,
-        &Step(from_ms, to_ms, text, wait): &Step,
+        step @ &Step(from_ms, to_ms, _, wait): &Step,
         scale: f64,
         seed: u64,
     ) -> Option<PlannedFault> {
-        let spec: FaultSpec = text.parse().expect("the faults of the sequences are valid");
+        let spec = step.alternatives().next().flatten().expect("a step with fixed times has one fault");
         let fault = spec.deck(self.nodes, &mut self.random)[0];
         let is_asked = self.specs.iter().any(|asked| asked.kind == fault.kind);
         // Lossy links need namespaces, too.

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use rafture_checker::effect::Effect;
 use rafture_checker::sorting::SharedSort;
 use serde::Serialize;
 
@@ -110,7 +111,7 @@ impl Samples {
             .requests()
             .filter(|one| one.is_ok && WARM_UP_NS < one.invoked_ns && one.completed_ns < calm_ns)
         {
-            let measure = if request.f == "read" { Measure::Read } else { Measure::Write };
+            let measure = if Effect::named(request.f).writes() { Measure::Write } else { Measure::Read };
             all.entry(measure)
                 .or_default()
                 .push((request.completed_ns - request.invoked_ns).max(1) as f64 / 1e6);

@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
+use rafture_checker::effect::Effect;
 use rafture_checker::failure::Failure;
 use rafture_checker::history::{Datum, History, Operation, Outcome, Values};
 
@@ -114,7 +115,7 @@ fn is_read_of_set(history: &History, operation: &Operation) -> bool {
 
 /// The index of the last write of a counterexample.
 fn last_write(failure: &Failure) -> Option<u32> {
-    failure.operations.iter().rfind(|one| !one.culprit && one.f != "read")?.index
+    failure.operations.iter().rfind(|one| !one.culprit && Effect::named(&one.f).writes())?.index
 }
 
 fn operation(history: &History, index: Option<u32>) -> Option<&Operation> {

@@ -7,7 +7,6 @@ use rafture_reports::RunFolder;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::comparison::{Reference, Repeats, Service};
 use rafture_reports::results::findings::Proof;
-use rafture_topology::Topology;
 use rafture_workloads::systems::Leadership;
 use rafture_workloads::systems::guarantees::Guarantees;
 
@@ -169,8 +168,7 @@ pub(super) fn failovers(sides: &[Arguments; 2], typed: &[Flag]) -> Result<Option
         !(is_avoided || *fault == "kill" && system.forgets_when_killed())
     };
     let faults = Vec::from_iter(FAULTS.into_iter().filter(is_fair)).repeat(ROUNDS);
-    let nodes = RunPlan::new(&sides[1])?.arguments.nodes;
-    let fails_over = Topology::new(nodes).tolerated_failures() > 0
+    let fails_over = RunPlan::new(&sides[1])?.topology().tolerated_failures() > 0
         && !faults.is_empty()
         && !Guarantees::of(&*system).lacks_safe_failover;
     require(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use rafture_checker::check::Outcome;
+use rafture_checker::effect::Effect;
 use rafture_checker::history::{self, ClockSteps, Datum, History, Operation, OtherReading};
 use rafture_checker::models::ModelKind;
 use rafture_checker::statistics::{self, Counts};
@@ -139,7 +140,7 @@ pub(super) fn final_marks(
 fn with_final_reads(history: &History) -> Option<History> {
     let mut marked = history.clone();
     let mut clients = BTreeSet::new();
-    let is_read = |operation: &&mut Operation| history.f(operation) == "read";
+    let is_read = |operation: &&mut Operation| !Effect::named(history.f(operation)).writes();
     for read in marked.operations.iter_mut().rev().take_while(is_read) {
         read.is_final = read.outcome == history::Outcome::Ok && clients.insert(read.process);
     }

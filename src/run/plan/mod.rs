@@ -30,6 +30,7 @@ use super::maelstrom;
 use crate::error::Error;
 pub(super) use faults::has_inferred_leader;
 use faults::{choose_faults, end_at, unknown_role};
+use rafture_topology::Topology;
 
 /// Name of the schedule in the folder of its run.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.toml";
@@ -118,6 +119,11 @@ impl RunPlan {
             }
         }
         Ok(schedule.as_postponed(|id| injected(id).map(|fault| fault.planned_ns / 1_000_000)))
+    }
+
+    /// The nodes, and which of them must be healthy for the cluster to serve.
+    pub(crate) fn topology(&self) -> Topology {
+        Topology::new(self.arguments.nodes)
     }
 
     /// Whether the nodes run their self-checks. A run with `--rate` measures latency, so by default it has none unless another flag

@@ -45,7 +45,7 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
         // A store may keep a key on only some nodes. An outage of all keys needs a majority, as any other.
         match away
             .first()
-            .filter(|_| name == KEY_OUTAGE || away.len() > evidence.topology().tolerated_failures())
+            .filter(|_| name == KEY_OUTAGE || away.len() > evidence.topology.tolerated_failures())
         {
             Some(why) => remarks.push(format!("{sentence}, which is no violation: {why}")),
             None => slow.push(Slowness::new(name, proof.time.clone(), evidence.serve_within, sentence)),

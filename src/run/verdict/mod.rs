@@ -114,6 +114,7 @@ pub(super) struct Evidence<'a> {
     /// The start of the run, by the monotonic clock that the traces use.
     pub(super) clock_start_ns: u64,
     pub(super) nodes: &'a [String],
+    pub(super) topology: Topology,
     /// How long the cluster may take until an operation succeeds, while a majority of nodes is healthy.
     pub(super) serve_within: Duration,
     /// How long one election and the return of the clients take at most, if that is known. Then shorter outages count, too.
@@ -135,10 +136,6 @@ pub(super) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    fn topology(&self) -> Topology {
-        Topology::new(self.nodes.len())
-    }
-
     /// When the first fault began; the largest number if there was none.
     fn first_fault_ns(&self) -> u64 {
         // A fault that was skipped has no time.

@@ -3,13 +3,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use rafture_checker::effect::Effect;
 use rafture_checker::outages::{Disruption, Outage, Service};
 use rafture_nemesis::fault::FaultKind;
 use rafture_nemesis::injector::DECLINED;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::operation_counts;
 use rafture_reports::results::findings::Hindrance;
-use rafture_workloads::operation::shows_service;
 use serde_json::json;
 
 use super::machine::{Slowness, blame};
@@ -51,7 +51,7 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> Check {
     let Some(healed_ns) = evidence.healed_ns.filter(|_| evidence.failure.is_none()) else {
         return hindered("the run ended before the cluster had time to recover");
     };
-    if crashed(evidence) > evidence.topology().tolerated_failures() {
+    if crashed(evidence) > evidence.topology.tolerated_failures() {
         return hindered("after its crashes, the cluster has no majority");
     }
     let service = service(evidence);
@@ -108,7 +108,7 @@ fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
         stops_nodes: fault.kind.parse().is_ok_and(|kind: FaultKind| kind.stops_nodes),
         is_declined: fault.is_declined,
     });
-    let kinds = operation_counts(history).into_keys().filter(|f| shows_service(f));
+    let kinds = operation_counts(history).into_keys().filter(|f| Effect::named(f) != Effect::Local);
     // After the load, clients ask only for what is still missing. That says nothing about the pace of the cluster.
     let end_ns = evidence.service.map_or(u64::MAX, |proof| proof.time.start);
     let of_load = |f: &str| history.attempts(f).filter(|&(invoked_ns, _)| invoked_ns < end_ns).collect();

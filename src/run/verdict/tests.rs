@@ -98,6 +98,7 @@ fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checke
         healed_ns: Some(4_000_000_000),
         clock_start_ns: 0,
         nodes: &[],
+        topology: Topology::default(),
         serve_within: Duration::from_secs(10),
         usual_failover: None,
         machine: &Machine::default(),
@@ -108,7 +109,8 @@ fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checke
         interruption: None,
         failure: None,
     };
-    stored(judge(&change(evidence)))
+    let evidence = change(evidence);
+    stored(judge(&Evidence { topology: Topology::new(evidence.nodes.len()), ..evidence }))
 }
 
 fn check(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>, expected: Verdict, reason: &str) {

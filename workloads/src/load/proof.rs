@@ -15,9 +15,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::{Clients, Worker};
+use crate::footprint::{Footprint, Kind};
 use crate::operation::{Completion, Operation};
 use crate::recorder::Recorder;
-use crate::service::{Kind, Place, Streak, is_service, keys_of};
+use crate::service::{Place, Streak, is_service};
 use crate::workload::Workload;
 
 /// The proof takes this many keys whose last request got no service, and as many other keys.
@@ -146,11 +147,12 @@ impl<'a> Part<'a> {
             .flatten();
         let operation = read.unwrap_or_else(|| self.draw(worker, target));
         let completion = worker.send(&operation, None, target.patience).await;
-        let is_on_key = keys_of(&operation).any(|own| own == key);
+        let footprint = Footprint::of(&operation);
+        let is_on_key = footprint.keys().any(|own| own == key);
         if !is_service(&completion) {
-            if is_on_key && let Some(draws_left) = target.kinds.get_mut(&Kind::of(&operation)) {
+            if is_on_key && let Some(draws_left) = target.kinds.get_mut(&footprint.kind) {
                 *draws_left = DRAWS;
-                *target.asked.entry(Kind::of(&operation)).or_default() += 1;
+                *target.asked.entry(footprint.kind).or_default() += 1;
             }
             target.patience = PATIENCE_MAX.min(2 * target.patience.max(worker.timeout()));
             return false;
@@ -168,7 +170,7 @@ impl<'a> Part<'a> {
         let mut drawn = (0..CHOICES).map(|_| worker.next_on(&target.place.1));
         // A generator may count on it that an operation without steps is sent, as with a watch that it has opened.
         drawn
-            .find(|one| one.steps.is_empty() || Some(Kind::of(one)) == wanted)
+            .find(|one| one.steps.is_empty() || Some(Footprint::of(one).kind) == wanted)
             .unwrap_or_else(|| worker.next_on(&target.place.1))
     }
 
@@ -185,10 +187,10 @@ impl<'a> Part<'a> {
                 match proof
                     .served
                     .iter_mut()
-                    .find(|(f, is_read, _)| (&**f, *is_read) == (kind.f, kind.is_read))
+                    .find(|(f, is_read, _)| (&**f, *is_read) == (kind.f, !kind.effect.writes()))
                 {
                     Some((.., count)) => *count += 1,
-                    None => proof.served.push((kind.f.into(), kind.is_read, 1)),
+                    None => proof.served.push((kind.f.into(), !kind.effect.writes(), 1)),
                 }
             }
         }

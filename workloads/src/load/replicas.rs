@@ -53,8 +53,7 @@ pub fn compare_replicas<'a>(
             |model| matches!(model, ModelKind::Register | ModelKind::CasRegister | ModelKind::Counter);
         for (workload, keys) in workloads.iter().zip(keys).filter(|(workload, _)| is_plain(workload.model()))
         {
-            let reads =
-                last_operations(&**workload, keys).into_iter().filter(|operation| operation.f == "read");
+            let reads = last_operations(&**workload, keys).into_iter().filter(Operation::is_read);
             open.extend(reads.take(KEYS_MAX).map(|read| (read, None, Instant::now())));
         }
         let (count, deadline) = (open.len(), Instant::now() + limit);
