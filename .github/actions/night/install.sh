@@ -27,7 +27,7 @@ key_of_archive() {
 key_of_sources() (
     [ -x "$root/.ci/build-static" ] || fail "\`$root\` does not have the sources of rafture (hint: give the input \`archive\`)"
     cd "$root"
-    { uname -m && find .cargo .ci/build-static ./* \( -name target -o -name runs \) -prune -o -type f -exec sha256sum {} +; } | LC_ALL=C sort | sha256sum | cut -c 1-64
+    { uname -m && find .ci/build-static ./* \( -name target -o -name runs \) -prune -o -type f -exec sha256sum {} +; } | LC_ALL=C sort | sha256sum | cut -c 1-64
 )
 
 unpack() {
