@@ -3,50 +3,21 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use tempfile::TempDir;
-
-use crate::adaptors::has;
-use crate::command::{Ended, end};
+use crate::command::{Ended, Folder, end, has};
 
 const COMMIT: &str = "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm a --allow-empty";
 const PASS_ALL: &str = ". .ci/steps.sh; . .ci/parts.sh; for name in ${parts[@]}; do record_pass $name; done";
-const SOURCE: &str = "\
-pub trait Named {
-    fn name(&self) -> u8;
-    fn forget(&self) {}
-}
 
-pub struct Open(Inner);
-struct Inner(u16);
-
-/// A comment.
-pub fn long(
-    first: u32,
-) -> u64 {
-    if first > 0 {
-        return 1;
-    }
-    2
-}
-
-pub enum Last {
-    Variant,
-}
-";
-
-/// A small repository with our scripts. The part `fixed` has only inputs, and `t0` to `t3` take turns. All have passed.
-struct Repository(TempDir);
+/// A small repository with our scripts. The parts `t0` to `t3` take turns, and all have passed.
+struct Repository(Folder);
 
 impl Repository {
     fn new() -> Option<Repository> {
-        has("git", "--version").then_some(())?;
-        let repository = Repository(tempfile::tempdir().expect("a folder"));
+        has("git", &["--version"]).then_some(())?;
+        let repository = Repository(Folder::new());
         repository.run(&format!(
-            r#"git init -q; mkdir -p .ci/parts src fixed
-            cp "$OURS"/{{run,full,semver,*.sh,*.awk}} .ci; cp "$OURS/parts/public-items" .ci/parts
-            echo '{SOURCE}' >src/lib.rs; touch Cargo.toml Cargo.lock fixed/{{a,b}} t{{0..3}}
-            echo 'inputs=(fixed)' >.ci/parts/fixed
-            for n in 0 1 2 3; do echo "inputs=(t$n) turn=$n" >.ci/parts/t$n; done
+            r#"git init -q; mkdir -p .ci/parts; cp "$OURS"/{{run,full,*.sh}} .ci; touch file
+            for n in 0 1 2 3; do echo "turn=$n" >.ci/parts/t$n; done
             {COMMIT}; {PASS_ALL}; {COMMIT}"#
         ));
         Some(repository)
@@ -62,7 +33,7 @@ impl Repository {
 
     fn run(&self, script: &str) -> String {
         let ended = self.try_to_run(script);
-        assert_eq!(ended.code, 0, "{script}: {}{}", ended.out, ended.err);
+        assert_eq!(ended.code, 0, "{script}: {ended}");
         ended.out
     }
 
@@ -71,26 +42,21 @@ impl Repository {
         let log = self.run(&format!("{change}; bash .ci/run --dry-run; git reset -q --hard; git clean -qfd"));
         let due = log.lines().filter_map(|line| line.strip_prefix("ci: runs ")?.split(':').next());
         let due = Vec::from_iter(due.map(str::to_owned));
-        assert_eq!(due.len() + log.matches("ci: leaves out ").count(), 6, "{log}");
+        assert_eq!(due.len() + log.matches("ci: leaves out ").count(), 4, "{log}");
         due
     }
 }
 
 #[test]
-fn a_part_runs_if_an_input_changes_or_its_record_is_missing() {
+fn a_part_runs_in_its_turn_after_any_change_or_if_its_record_is_missing() {
     let Some(repository) = Repository::new() else { return };
     assert_eq!(repository.due_after(":"), [""; 0]);
-    for change in
-        ["echo >fixed/a", "touch fixed/new", "rm fixed/a", "chmod +x fixed/a", "echo >>.ci/parts/fixed"]
-    {
-        assert_eq!(repository.due_after(change), ["fixed", "t2"], "{change}");
+    for change in ["echo >file", "touch new", "rm file", "chmod +x file", "echo >>.ci/parts/t0"] {
+        assert_eq!(repository.due_after(change), ["t2"], "{change}");
     }
-    assert_eq!(repository.due_after("echo >t0"), ["t0", "t2"]);
     assert_eq!(repository.due_after("sed -i '/^t1/s/ [0-9]*$//' .ci/passed"), ["t1"]);
-    assert_eq!(repository.due_after("rm .ci/passed").len(), 6);
-    assert_eq!(repository.run("bash .ci/full --dry-run").matches("ci: runs ").count(), 6);
-    let renamed = repository.try_to_run("mv fixed moved; bash .ci/run --dry-run");
-    assert!(renamed.code != 0 && renamed.err.contains("'fixed'"), "{}", renamed.err);
+    assert_eq!(repository.due_after("rm .ci/passed").len(), 4);
+    assert_eq!(repository.run("bash .ci/full --dry-run").matches("ci: runs ").count(), 4);
 }
 
 #[test]
@@ -101,21 +67,6 @@ fn each_part_has_its_turn_in_four_commits_and_an_old_record_excuses_none() {
     assert_eq!(Vec::from_iter(BTreeSet::from_iter(turns)), all);
     assert_eq!(repository.due_after("git clone -q --depth 2 \"file://$PWD\" .git/a; cd .git/a"), all);
     assert_eq!(repository.due_after(&format!("for _ in {{1..15}}; do {COMMIT}; done")), all);
-}
-
-#[test]
-fn public_items_are_compared_after_a_change_of_any_declaration() {
-    let Some(repository) = Repository::new() else { return };
-    let is_compared = |word: &str| {
-        let due = repository.due_after(&format!("sed -i 's/{word}/other/' src/lib.rs"));
-        due.contains(&"public-items".to_owned())
-    };
-    for word in ["u8", "forget", "Open", "u16", "u32", "u64", "Variant"] {
-        assert!(is_compared(word), "{word}");
-    }
-    for word in ["comment", "return", "\\b2"] {
-        assert!(!is_compared(word), "{word}");
-    }
 }
 
 #[test]
