@@ -1,7 +1,7 @@
 //! A run does not change the machine. A controller that is killed or interrupted at any time leaves no process, device or mount
 //! behind, and its history so far can be checked.
 
-#[expect(dead_code, reason = "the other tests use the rest")]
+#[expect(dead_code, unused_imports, unused_macros, reason = "the other tests use the rest")]
 mod command;
 mod machine;
 
@@ -223,6 +223,5 @@ fn a_run_with_all_faults_that_keep_synced_data_is_valid() {
     let faults =
         Vec::from_iter(possible_faults(store.path()).split(',').filter(|fault| !lossy.contains(fault)));
     let arguments = "--nodes 5 --time-limit 40s --interval 1s --seed 14 --faults";
-    let (code, results) = command::run(store.path(), &format!("{arguments} {}", faults.join(",")));
-    assert_eq!(code, 0, "{}", results["reasons"]);
+    command::Run::plain(&format!("{arguments} {}", faults.join(","))).assert_ends(0, "");
 }

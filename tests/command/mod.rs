@@ -1,14 +1,22 @@
 //! Runs the `rafture` binary as a user does.
 
+mod folder;
+mod run;
 mod slots;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::thread;
+use std::time::{Duration, Instant};
+use std::{fmt, fs, thread};
 
+pub(crate) use folder::Folder;
+pub(crate) use run::Run;
 use serde_json::Value;
 pub(crate) use skipped_tests::skip;
 pub(crate) use slots::{Load, reserve};
+
+/// Timeout for everything that a test waits for.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// `rafture` with these arguments, separated by spaces.
 pub(crate) fn rafture(arguments: &str) -> Command {
@@ -32,39 +40,106 @@ pub(crate) fn end(command: &mut Command) -> Ended {
     Ended { code: status.code().unwrap_or(-1), out: text(stdout), err: text(stderr) }
 }
 
-/// `rafture run` in `store`. If the test does not choose the load, it is low, so that several tests can run at the same time.
-/// Built-in nodes have their self-checks, which `--rate` would turn off.
-fn run_in(store: &Path, arguments: &[&str]) -> Ended {
-    let chooses_load = arguments.iter().any(|argument| ["--rate", "--concurrency"].contains(argument));
-    let load: &[&str] = if chooses_load { &[] } else { &["--rate", "200"] };
-    let is_built_in = arguments.windows(2).all(|pair| pair[0] != "--system" || pair[1] == "rafture");
-    let chooses_checks = arguments.iter().any(|argument| ["--self-checks", "--hosts"].contains(argument));
-    let checks: &[&str] = if is_built_in && !chooses_checks { &["--self-checks", "on"] } else { &[] };
-    end(rafture("run --json --store").arg(store).args(arguments).args(load).args(checks))
-}
-
-/// Makes a run in `store`. Returns its exit code and its results.
-pub(crate) fn run(store: &Path, arguments: &str) -> (i32, Value) {
-    results(&run_in(store, &arguments.split_whitespace().collect::<Vec<_>>()))
-}
-
-/// Like [`run`], or `None` if this machine does not have what the run needs.
-pub(crate) fn run_if_possible(store: &Path, arguments: &[&str]) -> Option<(i32, Value)> {
-    try_run(store, arguments).inspect_err(|lack| skip(lack)).ok()
-}
-
-/// Like [`run`], or what this machine lacks for the run.
-pub(crate) fn try_run(store: &Path, arguments: &[&str]) -> Result<(i32, Value), String> {
-    let ended = run_in(store, arguments);
-    if ended.code == 4 && ended.err.contains("cannot run here") {
-        return Err(ended.err);
+impl Ended {
+    #[track_caller]
+    pub(crate) fn with_code(self, code: i32) -> Ended {
+        assert!(self.code == code, "not {code}, but {self}");
+        self
     }
-    Ok(results(&ended))
+
+    /// The text may be in either stream.
+    #[track_caller]
+    pub(crate) fn assert_says(&self, code: i32, text: &str) {
+        let has_text = self.out.contains(text) || self.err.contains(text);
+        assert!(self.code == code && has_text, "not {code} and `{text}`, but {self}");
+    }
+
+    /// The exit code is 254, and the only output is one error line with all these texts.
+    #[track_caller]
+    pub(crate) fn assert_refused(&self, texts: &[&str]) {
+        let is_one_line = self.out.is_empty() && self.err.trim_end().lines().count() == 1;
+        let has_texts = texts.iter().all(|text| self.err.contains(text));
+        assert!(self.code == 254 && is_one_line && has_texts, "not refused with {texts:?}, but {self}");
+    }
+
+    #[track_caller]
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {self}"))
+    }
+
+    pub(crate) fn lacks_something(&self) -> bool {
+        self.code == 4 && self.err.contains("cannot run here")
+    }
+
+    /// Skips the test if this machine does not have what the command needs.
+    pub(crate) fn if_possible(self) -> Option<Ended> {
+        if self.lacks_something() {
+            skip(&self.err);
+        }
+        (!self.lacks_something()).then_some(self)
+    }
 }
 
-fn results(ended: &Ended) -> (i32, Value) {
-    let results = serde_json::from_str(&ended.out);
-    (ended.code, results.unwrap_or_else(|error| panic!("{error}: {}{}", ended.out, ended.err)))
+impl fmt::Display for Ended {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "exit code {}:\n{}{}", self.code, self.out, self.err)
+    }
+}
+
+/// Leaves the test unless the condition holds. The condition itself records the skip.
+macro_rules! need {
+    ($condition:expr) => {
+        if !$condition {
+            return;
+        }
+    };
+}
+pub(crate) use need;
+
+/// Whether a program succeeds with these arguments. Skips the test if not.
+pub(crate) fn has(program: &str, arguments: &[&str]) -> bool {
+    let works = Command::new(program).args(arguments).output().is_ok_and(|ended| ended.status.success());
+    if !works {
+        skip(&format!("`{program} {}` does not work here", arguments.join(" ")));
+    }
+    works
+}
+
+pub(crate) fn has_python() -> bool {
+    has("python3", &["--version"])
+}
+
+pub(crate) fn has_disk_faults() -> bool {
+    rafture_nemesis::disk::missing_requirement().inspect(|reason| skip(reason)).is_none()
+}
+
+pub(crate) fn in_repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+}
+
+/// Waits for a fact, for [`TIMEOUT`] at most.
+#[track_caller]
+pub(crate) fn wait_for<T>(what: &str, found: impl FnMut() -> Option<T>) -> T {
+    wait_within(TIMEOUT, what, found)
+}
+
+#[track_caller]
+pub(crate) fn wait_within<T>(limit: Duration, what: &str, mut found: impl FnMut() -> Option<T>) -> T {
+    let end = Instant::now() + limit;
+    loop {
+        if let Some(found) = found() {
+            return found;
+        }
+        assert!(Instant::now() < end, "{what}: not within {limit:?}");
+        thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// The command lines that name a folder. Null bytes separate their words.
+pub(crate) fn processes_with(folder: &Path) -> impl Iterator<Item = String> {
+    let processes = fs::read_dir("/proc").expect("processes").flatten();
+    let lines = processes.filter_map(|process| fs::read_to_string(process.path().join("cmdline")).ok());
+    lines.filter(|line| line.contains(folder.to_str().expect("a path")))
 }
 
 /// Runs the task for all items at the same time, as far as there are free slots.

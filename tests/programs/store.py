@@ -1,12 +1,17 @@
 """A one-node store for the tests of faults. It speaks RESP. Words after its host and port choose how it behaves."""
 
 import asyncio
+import ctypes
+import itertools
 import os
 import sys
 import time
 
+from clock import end_at_a_jump
+
 HABITS = sys.argv[3:]
 values: dict[str, str] = {}
+writes = itertools.count(1)
 
 
 def load() -> None:
@@ -20,16 +25,23 @@ def load() -> None:
         values.update(line.split() for line in file)
 
 
+def sync(file: int) -> None:
+    if "syncfs" in HABITS:
+        assert ctypes.CDLL(None).syncfs(file) == 0
+    else:
+        os.fsync(file)
+
+
 def save() -> None:
     """Replaces the file. With `no-data-sync`, it relies on ext4 to write the data before the rename."""
     with open("new", "w") as file:
         file.writelines(f"{key} {value}\n" for key, value in values.items())
         file.flush()
         if "no-data-sync" not in HABITS:
-            os.fsync(file.fileno())
+            sync(file.fileno())
     os.rename("new", "values")
     folder = os.open(".", os.O_RDONLY)
-    os.fsync(folder)
+    sync(folder)
     os.close(folder)
 
 
@@ -43,6 +55,11 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
         if words[0] == "SET":
             values[words[1]] = words[2]
             save()
+            if "timeout" in HABITS:
+                print(*words, file=sys.stderr, flush=True)
+                if next(writes) % 5 == 0:
+                    reply = "-TIMEOUT no reply from the replicas yet"
+                    await asyncio.sleep(0.1)
         elif words[0] == "GET":
             value = values.get(words[1])
             reply = "$-1" if value is None else f"${len(value)}\r\n{value}"
@@ -56,5 +73,7 @@ async def main() -> None:
     await server.serve_forever()
 
 
+if "clock" in HABITS:
+    end_at_a_jump()
 load()
 asyncio.run(main())

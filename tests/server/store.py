@@ -21,8 +21,9 @@ class Web(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
         code, text = self.server.route(self.command, self.path, body)
         self.send_response(code)
-        if code == 307:
-            self.send_header("Location", f"http://{text}{self.path}")
+        if code in (303, 307):
+            host = text or self.headers["Host"]
+            self.send_header("Location", f"http://{host}{self.path}")
         self.send_header("Content-Length", len(text))
         self.end_headers()
         self.wfile.write(text.encode())
@@ -56,7 +57,7 @@ class Store:
 
 
 def listen(address, route, bind=None):
-    """`route` gets the method, the path and the body. It returns a status and a body, which for 307 is an address."""
+    """`route` gets the method, the path and the body. It returns a status and a body, which for a redirect is an address."""
     host, port = address.split(":")
     server = Server((bind or host, int(port)), Web)
     server.route = route

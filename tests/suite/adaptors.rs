@@ -9,19 +9,11 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::command::{Ended, end, rafture, skip};
+use crate::command::{Ended, Folder, at_once, end, has, has_python, need, rafture};
 use crate::programs::write_script;
 
 pub(crate) fn shipped(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("adaptors").join(name)
-}
-
-pub(crate) fn has(program: &str, argument: &str) -> bool {
-    let is_there = Command::new(program).arg(argument).output().is_ok();
-    if !is_there {
-        skip(&format!("`{program}` is not installed"));
-    }
-    is_there
 }
 
 /// A command in `folder`, with an adaptor.
@@ -35,23 +27,9 @@ pub(crate) fn findings(ended: &Ended) -> Vec<Value> {
     ended.out.lines().map(|line| serde_json::from_str(line).expect("each line is a finding")).collect()
 }
 
-#[track_caller]
-pub(crate) fn assert_ends(ended: &Ended, code: i32, text: &str) {
-    let Ended { out, err, .. } = ended;
-    assert!(
-        ended.code == code && (out.contains(text) || err.contains(text)),
-        "exit code {}\n{out}{err}",
-        ended.code
-    );
-}
-
 /// The Raft of `rafture init --adaptor python` in `folder`, with some lines changed. Returns its command.
 pub(crate) fn lab_with(folder: &Path, changes: &[(&str, &str)]) -> &'static str {
-    assert_ends(
-        &end(rafture("init --adaptor python").current_dir(folder)),
-        0,
-        "doctor --adaptor adaptor/run",
-    );
+    end(rafture("init --adaptor python").current_dir(folder)).assert_says(0, "doctor --adaptor adaptor/run");
     let file = folder.join("adaptor/adaptor.py");
     let change = |text: String, (old, new): &(&str, &str)| {
         assert_eq!(text.matches(old).count(), 1, "{old}");
@@ -68,15 +46,13 @@ pub(crate) const VOTES_TWICE: (&str, &str) = (" and self.vote in (None, candidat
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_finding_is_small_repeats_has_a_page_and_can_be_accepted() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     let (folder, search) = (folder.path(), "sim --seeds 300 --threads 1 --json");
     let adaptor = lab_with(folder, &[VOTES_TWICE, ("\"name\": \"lab\"", "\"name\": \"<b>lab</b>\"")]);
     let found = end(&mut with(folder, search, adaptor));
-    assert_ends(&found, 1, "1 new finding");
-    let [finding] = &findings(&found)[..] else { panic!("{}", found.out) };
+    found.assert_says(1, "1 new finding");
+    let [finding] = &findings(&found)[..] else { panic!("{found}") };
     assert_eq!((&finding["check"], &finding["signature"]), (&"vote".into(), &"vote/vote".into()));
     assert!(finding["steps"].as_u64().is_some_and(|steps| steps <= 5), "{finding}");
     let page = fs::read_to_string(folder.join(finding["page"].as_str().expect("a path"))).expect("a page");
@@ -90,9 +66,9 @@ fn a_finding_is_small_repeats_has_a_page_and_can_be_accepted() {
     let command =
         finding["command"].as_str().and_then(|command| command.strip_prefix("rafture ")).expect("a command");
     let again = end(rafture(command).arg("--trace").current_dir(folder));
-    assert_ends(&again, 1, finding["sentence"].as_str().expect("a sentence"));
+    again.assert_says(1, finding["sentence"].as_str().expect("a sentence"));
     let case = format!("sim --case {}", finding["case"].as_str().expect("a path"));
-    assert_ends(&end(&mut with(folder, &case, shipped("lab/run"))), 0, "the case passes with lab");
+    end(&mut with(folder, &case, shipped("lab/run"))).assert_says(0, "the case passes with lab");
 
     fs::write(folder.join("known.txt"), &found.out).expect("a file");
     let accepted = end(rafture(command).args(["--known", "known.txt", "--json"]).current_dir(folder));
@@ -102,10 +78,8 @@ fn a_finding_is_small_repeats_has_a_page_and_can_be_accepted() {
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_frequent_bug_does_not_hide_a_rare_one() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     // Each restart fails. The other bug needs a repeated message.
     let at_restart = (
         "            self.term, self.vote = saved[\"term\"]",
@@ -117,97 +91,95 @@ fn a_frequent_bug_does_not_hide_a_rare_one() {
     let runs = |signature: &str| {
         findings(&found).iter().find(|line| line["signature"] == signature).map(|line| line["runs"].as_u64())
     };
-    assert!(runs("progress/match-falls/append-reply").is_some(), "{}", found.out);
+    assert!(runs("progress/match-falls/append-reply").is_some(), "{found}");
     // More than half of all cases would have a kill.
     let restarts = runs("failure/adaptor.py-KeyError-in-__init__-trem/start").flatten();
-    assert!(restarts.is_some_and(|runs| runs < 30), "{}", found.out);
+    assert!(restarts.is_some_and(|runs| runs < 30), "{found}");
 }
 
 #[test]
 fn a_search_looks_for_some_signatures_within_its_processor_time() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let search = |flags: &str| {
         let flags = format!("sim --defect mem-vote --set self-checks=false --threads 1 --json {flags}");
         end(&mut with(folder.path(), &flags, "rafture"))
     };
     let found = search("--look-for ^term --processor-time 1m");
     let new: Vec<Value> = findings(&found).into_iter().filter(|line| line["known"] == false).collect();
-    assert_ends(&found, 1, "1 new finding and 1 known");
+    found.assert_says(1, "1 new finding and 1 known");
     assert_eq!((&new[0]["check"], &new[0]["after"]), (&"term".into(), &serde_json::json!([])));
     assert!(new[0]["processor_seconds"].as_f64().is_some_and(|seconds| seconds > 0.0), "{}", new[0]);
     // A pattern with a typo matches nothing, and the violations are still there.
     let missed = search("--look-for ^trem --seeds 20 --plain");
-    assert_ends(&missed, 1, "invalid: nothing that --look-for asks for, but ");
+    missed.assert_says(1, "invalid: nothing that --look-for asks for, but ");
     let lines = findings(&missed);
     assert!(!lines.is_empty() && lines.iter().all(|line| line["known"] == false && line["sought"] == false));
     let case =
         format!("sim --defect mem-vote --look-for ^trem --case {}", new[0]["case"].as_str().expect("a path"));
-    assert_ends(&end(&mut with(folder.path(), &case, "rafture")), 1, "term");
+    end(&mut with(folder.path(), &case, "rafture")).assert_says(1, "term");
     let correct = "sim --look-for ^term --processor-time 300ms";
-    assert_ends(&end(&mut with(folder.path(), correct, "rafture")), 0, "valid: no new finding in ");
-    assert_ends(&search("--look-for ("), 254, "`(` is no regular expression");
+    end(&mut with(folder.path(), correct, "rafture")).assert_says(0, "valid: no new finding in ");
+    search("--look-for (").assert_says(254, "`(` is no regular expression");
 }
 
 #[test]
 fn a_seed_repeats_a_search_of_several_runs() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let steps = |flags: &str| {
         let ended = end(&mut with(folder.path(), &format!("sim {flags} --seeds 2 --threads 1"), "rafture"));
-        assert_ends(&ended, 0, "no new finding in 2 runs");
+        ended.assert_says(0, "no new finding in 2 runs");
         ended.out.split(" steps").next().expect("a line").to_owned()
     };
     assert_eq!(steps("--seed 7"), steps("--first 7"));
     assert_ne!(steps("--seed 7"), steps("--seed 8"));
-    assert_ends(&end(&mut rafture("sim --seed 7 --seeds 2")), 254, "hint: `--first`");
+    end(&mut rafture("sim --seed 7 --seeds 2")).assert_says(254, "hint: `--first`");
 }
 
 #[test]
 fn a_known_finding_does_not_hide_another_bug_with_its_signature() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let search = |known: &str| {
-        fs::write(folder.path().join("known.txt"), known).expect("a file");
+        folder.write("known.txt", known);
         let flags =
             "sim --defect read-local --set self-checks=false --seeds 150 --threads 1 --known known.txt";
         end(&mut with(folder.path(), flags, "rafture"))
     };
     let of_raft_rs = search(&fs::read_to_string(shipped("raft-rs/known.txt")).expect("a file"));
-    assert_ends(&of_raft_rs, 1, "the known findings of `raft-rs` are not accepted");
+    of_raft_rs.assert_says(1, "the known findings of `raft-rs` are not accepted");
     // Some cases of this bug have a lease too. The search must go on until one has none.
     let tied = search("fresh-read with lease=true\nfresh-read with lease=false kill hold pause loss clock");
-    assert_ends(&tied, 1, "\nfresh-read in ");
+    tied.assert_says(1, "\nfresh-read in ");
     let all_needs = search("fresh-read with read");
-    assert_ends(&all_needs, 0, "no new finding and 1 known");
+    all_needs.assert_says(0, "no new finding and 1 known");
     assert!(!all_needs.err.contains("warning"), "{}", all_needs.err);
     // The files of 0.2.0 have only signatures.
-    assert_ends(&search("fresh-read"), 0, "the known line `fresh-read` hides every bug");
+    search("fresh-read").assert_says(0, "the known line `fresh-read` hides every bug");
 }
 
 /// The lab with these changes is a legal Raft. It gets a warning whose signature begins like this, and that is an error on request.
 fn assert_is_only_warned(signature: &str, changes: &[(&str, &str)]) {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     let (folder, search) = (folder.path(), "sim --seeds 40 --threads 1 --json");
     let adaptor = lab_with(folder, changes);
     let is_it = |line: &Value| line["signature"].as_str().is_some_and(|own| own.starts_with(signature));
     let warned = end(&mut with(folder, search, adaptor));
-    assert_ends(&warned, 0, "valid: no new finding, with ");
+    warned.assert_says(0, "valid: no new finding, with ");
     let warning = findings(&warned).into_iter().find(is_it).unwrap_or_else(|| panic!("{}", warned.out));
     assert!(warning["warning"] == true && warning["stricter_than_safety"].is_string(), "{warning}");
 
     // The case fails as it is, and also in the form that 0.2.0 has stored.
     let file = folder.join(warning["case"].as_str().expect("a path"));
     let replay = || end(with(folder, "sim", adaptor).arg("--case").arg(&file));
-    assert_ends(&replay(), 1, &format!("\n{signature}"));
+    replay().assert_says(1, &format!("\n{signature}"));
     let mut case: Value = serde_json::from_slice(&fs::read(&file).expect("a case")).expect("JSON");
     assert!(case.as_object_mut().and_then(|case| case.remove("warnings")).is_some());
     fs::write(&file, case.to_string()).expect("a file");
-    assert_ends(&replay(), 1, "this rule is stricter than safety");
+    replay().assert_says(1, "this rule is stricter than safety");
 
     let strict = end(with(folder, search, adaptor).arg("--strict"));
-    assert_ends(&strict, 1, "1 new finding");
-    assert!(findings(&strict).iter().all(|line| line["warning"] == false), "{}", strict.out);
+    strict.assert_says(1, "1 new finding");
+    assert!(findings(&strict).iter().all(|line| line["warning"] == false), "{strict}");
 }
 
 const NO_EMPTY_ENTRY: (&str, &str) = ("self.append(0, step)", "self.send_heartbeats(step)");
@@ -274,22 +246,18 @@ fn a_witness_that_counts_its_entries_as_applied_is_legal() {
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_witness_that_says_so_is_legal_also_in_a_strict_search() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     let says = ("\"role\": self.role,", "\"role\": self.role, \"witness\": self.me == 3,");
     let adaptor = lab_with(folder.path(), &[NEVER_CAMPAIGNS, APPLIES_NOTHING, says]);
     let ended = end(&mut with(folder.path(), "sim --seeds 60 --threads 1 --strict", adaptor));
-    assert_ends(&ended, 0, "no new finding in 60 runs");
+    ended.assert_says(0, "no new finding in 60 runs");
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn the_bugs_beside_the_legal_variants_are_errors() {
-    if !has("python3", "--version") {
-        return;
-    }
+    need!(has_python());
     let only_leaders_apply =
         (APPLIES_NOTHING.0, "while self.applied < self.commit and self.role == \"leader\":");
     let bugs = [
@@ -298,34 +266,32 @@ fn the_bugs_beside_the_legal_variants_are_errors() {
         ("catch-up/behind", vec![only_leaders_apply]),
     ];
     for (signature, changes) in bugs {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = Folder::new();
         let adaptor = lab_with(folder.path(), &changes);
         let ended = end(&mut with(folder.path(), "sim --seeds 300 --threads 1 --json", adaptor));
         let is_error = |line: &Value| {
             line["signature"].as_str().is_some_and(|own| own.starts_with(signature))
                 && line["stricter_than_safety"].is_null()
         };
-        assert!(ended.code == 1 && findings(&ended).iter().any(is_error), "{signature}: {}", ended.out);
+        assert!(ended.code == 1 && findings(&ended).iter().any(is_error), "{signature}: {ended}");
     }
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn the_doctor_shows_the_first_step_that_differs() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     let adaptor = lab_with(folder.path(), &[("step.random %", "__import__(\"random\").getrandbits(32) %")]);
     let ended = end(&mut with(folder.path(), "doctor", adaptor));
-    assert_ends(&ended, 4, "two runs of one case first differ at step 4");
-    assert!(ended.out.contains("yes restarts"), "{}", ended.out);
+    ended.assert_says(4, "two runs of one case first differ at step 4");
+    assert!(ended.out.contains("yes restarts"), "{ended}");
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn an_adaptor_that_breaks_the_protocol_is_named_and_not_accused() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let described = |more: &str| {
         format!(r#"read l; echo '{{"protocol":1,"name":"x","election_timeout":300000{more}}}'; "#)
     };
@@ -353,18 +319,18 @@ fn an_adaptor_that_breaks_the_protocol_is_named_and_not_accused() {
         (replies(r#"{"status":{"role":"boss"}}"#), "unknown variant `boss`"),
         (replies(r#"{"status":{"commit":99999999999}}"#), "count entries from 1"),
     ];
-    crate::command::at_once(&cases, |(adaptor, message)| {
+    at_once(&cases, |(adaptor, message)| {
         let ended = end(&mut with(folder.path(), "sim --threads 1 --json", adaptor));
-        assert_ends(&ended, 4, message);
+        ended.assert_says(4, message);
         assert_eq!(ended.out, "", "{adaptor}");
     });
     let idle = end(&mut with(folder.path(), "sim --seeds 3 --without serves,majority", replies("{}")));
-    assert_ends(&idle, 3, "no request was ever done");
+    idle.assert_says(3, "no request was ever done");
 }
 
 #[test]
 fn an_adaptor_that_dies_is_a_finding_only_if_that_repeats() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let search = |at_proposal: &str| {
         let adaptor = format!(
             r#"read l; echo '{{"protocol":1,"name":"x","election_timeout":300000}}'
@@ -373,30 +339,29 @@ fn an_adaptor_that_dies_is_a_finding_only_if_that_repeats() {
         end(&mut with(folder.path(), "sim --jobs 1 --seeds 3", adaptor))
     };
     let always = search("echo boom >&2; exit 7");
-    assert_ends(&always, 1, "failure/died/propose");
-    assert_ends(&always, 1, "exit code 7; it wrote: boom");
-    assert_ends(&search("mkdir once && exit 7"), 4, "ended with exit code 7");
+    always.assert_says(1, "failure/died/propose");
+    always.assert_says(1, "exit code 7; it wrote: boom");
+    search("mkdir once && exit 7").assert_says(4, "ended with exit code 7");
 }
 
 #[test]
 fn two_causes_of_one_signature_each_get_a_case() {
     let adaptor = r#"read l; echo '{"protocol":1,"name":"x","election_timeout":300000,"calls":["one","two"],"without":["serves","majority"]}'
         while read l; do case $l in *'"call"'*) echo '{"error":"boom"}';; *) echo '{}';; esac; done"#;
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let ended = end(&mut with(folder.path(), "sim --jobs 1 --seeds 40 --keep-going --json", adaptor));
-    let [finding] = &findings(&ended)[..] else { panic!("{}{}", ended.out, ended.err) };
-    let text = |of: &Value| {
-        fs::read_to_string(folder.path().join(of["case"].as_str().expect("a path"))).expect("a case")
-    };
+    let [finding] = &findings(&ended)[..] else { panic!("{ended}") };
+    let text =
+        |of: &Value| fs::read_to_string(folder.join(of["case"].as_str().expect("a path"))).expect("a case");
     let (other, lacked) = (&finding["others"][0], finding["others"][0]["without"][0].to_string());
     assert!(text(finding).contains(&lacked) && !text(other).contains(&lacked), "{finding}");
 }
 
 #[test]
 fn wrong_flags_and_files_are_refused_with_a_hint() {
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::write(folder.path().join("known"), "once\nlost write\n").expect("a file");
-    fs::write(folder.path().join("later.json"), r#"{"case": 2}"#).expect("a file");
+    let folder = Folder::new();
+    folder.write("known", "once\nlost write\n");
+    folder.write("later.json", r#"{"case": 2}"#);
     for (flags, message) in [
         ("--without kil", "unknown name `kil`"),
         ("--faults wipe", "`wipe` is no fault for this adaptor"),
@@ -409,40 +374,33 @@ fn wrong_flags_and_files_are_refused_with_a_hint() {
         ("--trace", "needs a single run"),
         ("--workload set", "cannot be used with"),
     ] {
-        assert_ends(&end(&mut with(folder.path(), &format!("sim {flags}"), "rafture")), 254, message);
+        end(&mut with(folder.path(), &format!("sim {flags}"), "rafture")).assert_says(254, message);
     }
-    assert_ends(&end(&mut rafture("sim --keep-going")), 254, "--adaptor");
-    assert_ends(&end(&mut with(folder.path(), "sim --defect fig8", "cat")), 254, "for the built-in node");
+    end(&mut rafture("sim --keep-going")).assert_says(254, "--adaptor");
+    end(&mut with(folder.path(), "sim --defect fig8", "cat")).assert_says(254, "for the built-in node");
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_search_ends_at_ctrl_c_and_leaves_nothing() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     // The adaptor interrupts rafture at its third run, and says where its files are.
     let interrupts = "import os\n\ndef reset(runs=[]):\n    runs.append(1)\n    if len(runs) == 3:\n        \
                       open('../left', 'w').write(f\"{os.environ['RAFTURE_SCRATCH']} /proc/{os.getpid()}\")\n        \
                       os.kill(os.getppid(), 2)\n\nserve(DESCRIPTION, Node, reset)";
     lab_with(folder.path(), &[("if __name__ == \"__main__\":\n    serve(DESCRIPTION, Node)", interrupts)]);
-    assert_ends(
-        &end(&mut with(folder.path(), "sim --threads 1 --budget 10m", "exec adaptor/run")),
-        2,
-        "interrupted",
-    );
-    let left = fs::read_to_string(folder.path().join("left")).expect("the third run has begun");
+    end(&mut with(folder.path(), "sim --threads 1 --budget 10m", "exec adaptor/run"))
+        .assert_says(2, "interrupted");
+    let left = folder.read("left");
     assert!(left.split(' ').all(|path| !Path::new(path).exists()), "{left}");
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_search_that_is_killed_leaves_the_case_of_its_finding() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     let (folder, search) = (folder.path(), "sim --seeds 300 --threads 1 --keep-going");
     // The adaptor kills rafture as soon as there is a case.
     let kills = "import glob\nimport os\n\ndef reset():\n    \
@@ -460,14 +418,10 @@ fn a_search_that_is_killed_leaves_the_case_of_its_finding() {
         None
     );
     let [case] = &files()[..] else { panic!("{:?}", files()) };
-    assert_ends(&end(with(folder, "sim", "exec adaptor/run").arg("--case").arg(case)), 1, "voted for both");
+    end(with(folder, "sim", "exec adaptor/run").arg("--case").arg(case)).assert_says(1, "voted for both");
 
     fs::remove_file(case).expect("a file");
-    assert_ends(
-        &end(&mut with(folder, "sim --seeds 300 --threads 1", "exec adaptor/run")),
-        1,
-        "1 new finding",
-    );
+    end(&mut with(folder, "sim --seeds 300 --threads 1", "exec adaptor/run")).assert_says(1, "1 new finding");
     assert_eq!(files(), Vec::<PathBuf>::new());
 }
 
@@ -477,62 +431,47 @@ fn each_beginning_works() {
     for (language, program, version) in
         [("python", "python3", "--version"), ("go", "go", "version"), ("rust", "cargo", "--version")]
     {
-        if !has(program, version) {
+        if !has(program, &[version]) {
             continue;
         }
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = Folder::new();
         let init =
             || end(rafture(&format!("init --adaptor {language}")).arg("my adaptor").current_dir(&folder));
-        assert_ends(&init(), 0, "'my adaptor/run'");
-        assert_ends(&init(), 254, "exists already");
+        init().assert_says(0, "'my adaptor/run'");
+        init().assert_says(254, "exists already");
         if language == "rust" {
-            let manifest = fs::read_to_string(folder.path().join("my adaptor/Cargo.toml")).expect("a file");
+            let manifest = folder.read("my adaptor/Cargo.toml");
             assert!(manifest.contains("rafture-adaptor = { path = \"rafture-adaptor\" }"), "{manifest}");
         }
-        assert_ends(&end(&mut with(folder.path(), "doctor", "my adaptor/run")), 0, "all parts work");
-        assert_ends(
-            &end(&mut with(folder.path(), "sim --seeds 60 --threads 1", "my adaptor/run")),
-            0,
-            "no new finding in 60 runs",
-        );
+        end(&mut with(folder.path(), "doctor", "my adaptor/run")).assert_says(0, "all parts work");
+        end(&mut with(folder.path(), "sim --seeds 60 --threads 1", "my adaptor/run"))
+            .assert_says(0, "no new finding in 60 runs");
     }
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn the_lab_passes_the_scenarios_that_it_has_the_features_for() {
-    if !has("python3", "--version") {
-        return;
-    }
+    need!(has_python());
     let ended = end(&mut with(Path::new("."), "sim --scenario all", shipped("lab/run")));
-    assert_ends(&ended, 0, "skipped: it needs `snapshot`");
-    assert!(ended.out.matches(" valid: ").count() >= 20, "{}", ended.out);
-    assert_ends(
-        &end(&mut with(Path::new("."), "sim --scenario snapshot-basic", shipped("lab/run"))),
-        3,
-        "skipped",
-    );
+    ended.assert_says(0, "skipped: it needs `snapshot`");
+    assert!(ended.out.matches(" valid: ").count() >= 20, "{ended}");
+    end(&mut with(Path::new("."), "sim --scenario snapshot-basic", shipped("lab/run")))
+        .assert_says(3, "skipped");
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn shards_of_searches_make_one_night() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let file = "name = 'sim'\n[matrix]\ndefect = ['ok-regrant', 'mem-vote']\n[run]\nadaptor = 'rafture'\nseeds = 200\nset = ['self-checks=false']\n";
-    fs::write(folder.path().join("night.toml"), file).expect("a file");
-    let command = |arguments: &str| end(rafture(arguments).current_dir(&folder));
-    assert_ends(
-        &command("campaign night.toml --night one --shard 1/2 --store a"),
-        0,
-        "`read-local` was found",
-    );
-    assert_ends(
-        &command("campaign night.toml --night one --shard 2/2 --store b"),
-        1,
-        "--defect mem-vote --case b/sim/findings/",
-    );
-    assert_ends(&command("campaign merge a b --store all"), 1, "1 invalid");
-    let night = folder.path().join("all/sim/nights/one");
+    folder.write("night.toml", file);
+    let command = |arguments: &str| folder.end(arguments);
+    command("campaign night.toml --night one --shard 1/2 --store a").assert_says(0, "`read-local` was found");
+    command("campaign night.toml --night one --shard 2/2 --store b")
+        .assert_says(1, "--defect mem-vote --case b/sim/findings/");
+    command("campaign merge a b --store all").assert_says(1, "1 invalid");
+    let night = folder.join("all/sim/nights/one");
     let read = |name: &str| fs::read_to_string(night.join(name)).expect("a summary");
     let page = read("night.html");
     let link = page
@@ -545,19 +484,19 @@ fn shards_of_searches_make_one_night() {
     );
     assert!(read("junit.xml").contains("<failure"));
 
-    fs::write(folder.path().join("night.toml"), format!("{file}workload = 'set'\n")).expect("a file");
-    assert_ends(&command("campaign night.toml"), 254, "night.toml:8:1: unknown key `workload`");
+    folder.write("night.toml", format!("{file}workload = 'set'\n"));
+    command("campaign night.toml").assert_says(254, "night.toml:8:1: unknown key `workload`");
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_warning_fails_a_night_only_on_request() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let file = "name = 'sim'\n[run]\nadaptor = 'rafture'\ndefect = 'match-regress'\nseeds = 100\nset = ['self-checks=false']\n";
     for (is_strict, code, text) in [(false, 0, "`read-local` was found"), (true, 1, "1 invalid")] {
-        fs::write(folder.path().join("night.toml"), format!("{file}strict = {is_strict}\n")).expect("a file");
+        folder.write("night.toml", format!("{file}strict = {is_strict}\n"));
         let night = format!("campaign night.toml --store {is_strict}");
-        assert_ends(&end(rafture(&night).current_dir(&folder)), code, text);
+        folder.end(&night).assert_says(code, text);
     }
 }
 
@@ -566,7 +505,7 @@ fn a_warning_fails_a_night_only_on_request() {
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn shipped_adaptors_report_progress_while_they_wait() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let folder = folder.path();
     assert!(Command::new("cp").arg("-R").arg(shipped("")).arg(folder).status().expect("cp").success());
     for tool in ["go", "cargo"] {

@@ -3,17 +3,11 @@
 use std::fs;
 use std::net::TcpListener;
 
-use crate::command::{end, rafture};
+use crate::command::{Folder, end, rafture};
 
-/// Expects exit code 254 and one line that contains all these texts.
+#[track_caller]
 fn refused(arguments: &str, expected: &[&str]) {
-    let ended = end(&mut rafture(arguments));
-    assert_eq!(ended.code, 254, "{arguments}: {}{}", ended.out, ended.err);
-    assert_eq!(ended.err.trim_end().lines().count(), 1, "{arguments}: {}", ended.err);
-    for text in expected {
-        assert!(ended.err.contains(text), "{arguments}: `{text}` is not in: {}", ended.err);
-    }
-    assert_eq!(ended.out, "", "{arguments}: standard output is for results");
+    end(&mut rafture(arguments)).assert_refused(expected);
 }
 
 #[test]
@@ -30,30 +24,26 @@ fn bad_arguments_of_a_run() {
     refused("run --defect typo", &["unknown defect `typo`", "read-local"]);
     refused("run --time-limit 1s", &["do not fit into 1s", "hint: at least 1.5s"]);
     refused("run --store /proc/nowhere", &["cannot write the store `/proc/nowhere`"]);
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     refused(&format!("run --name ../up --store {}", store.path().display()), &["../up"]);
 }
 
 #[test]
 fn a_dry_run_prints_the_plan_and_its_warnings_and_writes_nothing() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let line = "run --dry-run --system nats --faults kill --seed 7 --heartbeat 50ms";
-    let text = end(rafture(line).current_dir(&folder));
+    let text = folder.end(line);
     assert_eq!(text.err, "warning: `--heartbeat` has no effect on this system (hint: leave it out)\n");
     for row in
         ["system    nats\nnodes     3\nworkload  set\n", "(set), crashes", "seed      7\n", "fault-0: kill"]
     {
-        assert!(text.out.contains(row), "{row}: {}", text.out);
+        assert!(text.out.contains(row), "{row}: {text}");
     }
     let json = end(rafture(line).arg("--json").current_dir(&folder));
     let plan: rafture::run::Plan = serde_json::from_str(&json.out).expect("a plan");
-    assert!(plan.schedule.faults.iter().all(|fault| text.out.contains(&fault.describe())), "{}", text.out);
+    assert!(plan.schedule.faults.iter().all(|fault| text.out.contains(&fault.describe())), "{text}");
     for ended in [text, json] {
-        assert!(
-            ended.code == 0 && !ended.out.contains("valid") && !ended.out.contains("dry-run"),
-            "{}",
-            ended.out
-        );
+        assert!(ended.code == 0 && !ended.out.contains("valid") && !ended.out.contains("dry-run"), "{ended}");
     }
     assert_eq!(fs::read_dir(&folder).expect("a folder").count(), 0);
     refused("run --dry-run --faults meteor", &["unknown fault `meteor`"]);
@@ -63,7 +53,7 @@ fn a_dry_run_prints_the_plan_and_its_warnings_and_writes_nothing() {
 fn flags_that_a_scenario_ignores_get_a_warning_each() {
     let simulate = |flags: &str| {
         let ended = end(&mut rafture(&format!("sim --scenario minority-leader --json {flags}")));
-        let results: serde_json::Value = serde_json::from_str(&ended.out).expect("an object");
+        let results = ended.json();
         (
             results["scenarios"][0]["bytes"].as_u64().expect("a count"),
             ended.err.matches("has no effect").count(),
@@ -76,12 +66,12 @@ fn flags_that_a_scenario_ignores_get_a_warning_each() {
 
 #[test]
 fn bad_campaigns() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("night.toml");
+    let folder = Folder::new();
+    let path = folder.join("night.toml");
     let file = path.display().to_string();
     let check = |text: &str, expected: &[&str]| {
         fs::write(&path, text).expect("a file");
-        let store = folder.path().join("runs");
+        let store = folder.join("runs");
         refused(&format!("campaign {file} --store {}", store.display()), expected);
         assert!(!store.exists(), "there is no run yet");
     };
@@ -134,21 +124,21 @@ fn bad_campaigns() {
     refused(&format!("campaign {file} --label commit"), &["invalid label `commit`"]);
     refused("campaign /nowhere.toml", &["cannot read `/nowhere.toml`"]);
     refused(
-        &format!("campaign merge /nowhere --store {}", folder.path().join("merged").display()),
+        &format!("campaign merge /nowhere --store {}", folder.join("merged").display()),
         &["`/nowhere` is not a store"],
     );
 }
 
 #[test]
 fn bad_schedules() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("night.toml");
+    let folder = Folder::new();
+    let path = folder.join("night.toml");
     let file = path.display().to_string();
     let check = |text: &str, expected: &[&str]| {
         fs::write(&path, text).expect("a file");
-        let store = folder.path().join("runs").display().to_string();
+        let store = folder.join("runs").display().to_string();
         refused(&format!("run --store {store} --schedule {file}"), expected);
-        assert!(!folder.path().join("runs").exists(), "there is no run yet");
+        assert!(!folder.join("runs").exists(), "there is no run yet");
     };
     let named = |rest: &str| format!("rafture: {file}:{rest}");
     check(
@@ -169,7 +159,7 @@ fn bad_schedules() {
 fn a_port_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = taken.local_addr().expect("an address");
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let data = folder.path().display();
     let arguments = format!(
         "node --id n1 --client {address} --peer 127.0.0.1:0 --data {data} --members n1=127.0.0.1:1/{address}"
@@ -179,8 +169,8 @@ fn a_port_in_use() {
 
 #[test]
 fn bad_histories() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("history.jsonl");
+    let folder = Folder::new();
+    let path = folder.join("history.jsonl");
     let file = path.display().to_string();
     let line = |index: u64, kind: &str| {
         format!(r#"{{"index":{index},"time":{index},"process":3,"type":"{kind}","f":"read","value":null}}"#)
@@ -198,7 +188,7 @@ fn bad_histories() {
     check(String::new(), "1:1: no events");
     check("\u{89}PNG\r\n".into(), "1:1: unknown format, or not a history");
     check([line(1, "invoke"), line(0, "ok")].join("\n"), "2:1: the index goes back from 1 to 0");
-    let archive = folder.path().join("history\u{1b}.zip");
+    let archive = folder.join("history\u{1b}.zip");
     std::fs::write(&archive, "PK\u{3}\u{4}").expect("room");
     refused(
         &format!("check {}", archive.display()),
@@ -210,7 +200,7 @@ fn bad_histories() {
     fs::write(&path, &packed[..packed.len() / 2]).expect("a file");
     refused(&format!("check {file}"), &[&file]);
     refused("check /dev/zero", &["/dev/zero:1:1: unknown format, or not a history"]);
-    let empty = tempfile::tempdir().expect("a folder");
+    let empty = Folder::new();
     refused(&format!("check {}", empty.path().display()), &["is a folder without a history"]);
     refused("check /nowhere/history.jsonl", &["cannot read `/nowhere/history.jsonl`"]);
     refused("report /nowhere", &["/nowhere"]);
@@ -227,28 +217,28 @@ fn an_initial_value_that_the_model_ignores_gets_a_warning() {
     fs::write(&file, ["invoke", "ok"].map(event).join("\n")).expect("a history");
     for (model, expected) in [("register", (0, false)), ("counter", (1, true))] {
         let ended = end(rafture("check --initial 5 --model").arg(model).arg(file.path()));
-        assert_eq!((ended.code, ended.err.contains("`--initial` has no effect")), expected, "{}", ended.err);
+        assert_eq!((ended.code, ended.err.contains("`--initial` has no effect")), expected, "{ended}");
     }
 }
 
 #[test]
 fn a_cut_last_line_is_left_out_with_a_notice() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("history.jsonl");
+    let folder = Folder::new();
+    let path = folder.join("history.jsonl");
     let line = r#"{"index":0,"time":0,"process":3,"type":"invoke","f":"read","value":null}"#;
     fs::write(&path, format!("{line}\n{}", &line[..30])).expect("a file");
     let ended = end(rafture("check").arg(&path));
-    assert!(ended.out.contains("vacuous") && ended.out.contains("no operation succeeded"), "{}", ended.out);
-    assert!(ended.err.contains("line 2 is truncated and was left out"), "{}", ended.err);
+    assert!(ended.out.contains("vacuous") && ended.out.contains("no operation succeeded"), "{ended}");
+    assert!(ended.err.contains("line 2 is truncated and was left out"), "{ended}");
 }
 
 #[test]
 fn completions_and_manual_pages_know_all_commands() {
     let completions = end(&mut rafture("completions bash"));
     assert!(completions.code == 0 && completions.out.contains("--recovery-time"), "{}", completions.err);
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     assert_eq!(end(rafture("man").arg(folder.path())).code, 0);
-    let page = fs::read_to_string(folder.path().join("rafture-run.1")).expect("a page");
+    let page = folder.read("rafture-run.1");
     assert!(page.contains("recovery\\-time"), "{page}");
 }
 

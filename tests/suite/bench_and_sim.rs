@@ -5,21 +5,16 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::command::{Ended, end, rafture};
-use crate::node::{Running, wait_for};
-
-fn json(ended: &Ended) -> Value {
-    serde_json::from_str(&ended.out).unwrap_or_else(|error| panic!("{error}: {}{}", ended.out, ended.err))
-}
+use crate::command::{Ended, Folder, end, processes_with, rafture, wait_for};
+use crate::node::Running;
 
 #[test]
 fn two_clusters_are_measured_in_turns_and_leave_no_files() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let arguments =
         "bench --system rafture,rafture --f mixed --concurrency 4 --keys 50 --duration 1s --rounds 2 --json";
-    let ended = end(rafture(arguments).arg("--folder").arg(folder.path()));
-    assert_eq!(ended.code, 0, "{}", ended.err);
-    let measured = json(&ended);
+    let ended = end(rafture(arguments).arg("--folder").arg(folder.path())).with_code(0);
+    let measured = ended.json();
     for name in ["rafture", "rafture-2"] {
         let figures = &measured[name];
         assert!(figures["ok"].as_u64().is_some_and(|ok| ok > 10), "{name}: {measured}");
@@ -34,18 +29,17 @@ fn two_clusters_are_measured_in_turns_and_leave_no_files() {
 
 #[test]
 fn an_open_loop_keeps_to_its_rate() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let arguments = "bench --rate 100 --concurrency 8 --keys 50 --duration 2s --rounds 1 --json";
-    let ended = end(rafture(arguments).arg("--folder").arg(folder.path()));
-    assert_eq!(ended.code, 0, "{}", ended.err);
-    let ok = json(&ended)["rafture"]["ok"].as_u64().expect("a number");
+    let ended = end(rafture(arguments).arg("--folder").arg(folder.path())).with_code(0);
+    let ok = ended.json()["rafture"]["ok"].as_u64().expect("a number");
     // 200 operations at random times: six standard deviations are 85.
     assert!((115..=285).contains(&ok), "{ok} operations in two seconds");
 }
 
 #[test]
 fn the_nodes_of_a_benchmark_get_its_timing_and_its_seed() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let place = folder.path().canonicalize().expect("a path").display().to_string();
     let flags = |seed: u64| {
         let mut bench = rafture(&format!(
@@ -54,12 +48,7 @@ fn the_nodes_of_a_benchmark_get_its_timing_and_its_seed() {
         let own = format!("{place}/{seed}");
         fs::create_dir(&own).expect("a folder");
         let _bench = Running(bench.args(["--folder", &own]).stderr(Stdio::null()).spawn().expect("a start"));
-        let line = wait_for("a node", || {
-            let processes = fs::read_dir("/proc").expect("processes").flatten();
-            let mut lines =
-                processes.filter_map(|process| fs::read_to_string(process.path().join("cmdline")).ok());
-            lines.find(|line| line.contains("\0node\0") && line.contains(&own))
-        });
+        let line = wait_for("a node", || processes_with(own.as_ref()).find(|line| line.contains("\0node\0")));
         ["--election-timeout", "--heartbeat", "--seed"]
             .map(|flag| line.split('\0').skip_while(|word| *word != flag).nth(1).expect(flag).to_owned())
     };
@@ -98,17 +87,14 @@ fn bad_arguments_are_refused_in_one_line() {
         ("sim --seed 1 --vary 400/cpu/1", "`cpu` cannot be simulated"),
         ("defects measure meteor", "unknown defect `meteor`"),
     ] {
-        let ended = end(&mut rafture(arguments));
-        assert_eq!(ended.code, 254, "{arguments}: {}{}", ended.out, ended.err);
-        assert_eq!(ended.err.trim_end().lines().count(), 1, "{arguments}: {}", ended.err);
-        assert!(ended.err.contains(hint), "{arguments}: `{hint}` is not in: {}", ended.err);
+        end(&mut rafture(arguments)).assert_refused(&[hint]);
     }
 }
 
 #[test]
 fn the_simulation_is_valid_without_a_planted_bug_and_invalid_with_one() {
     let ended = end(&mut rafture("sim --seeds 4 --time-limit 10s --json"));
-    let result = json(&ended);
+    let result = ended.json();
     assert_eq!(
         (ended.code, &result["verdict"], &result["seeds"]),
         (0, &"valid".into(), &4.into()),
@@ -117,7 +103,7 @@ fn the_simulation_is_valid_without_a_planted_bug_and_invalid_with_one() {
     assert!(result["acknowledged"].as_u64().is_some_and(|count| count > 100), "{result}");
 
     let ended = end(&mut rafture("sim --seeds 4 --time-limit 20s --defect mem-vote --json"));
-    let result = json(&ended);
+    let result = ended.json();
     assert_eq!((ended.code, &result["verdict"]), (1, &"invalid".into()), "{result}");
     let text = |name: &str| result[name].as_str().unwrap_or_default().to_owned();
     assert!(!text("finding").is_empty() && text("command").contains("--defect mem-vote"), "{result}");
@@ -125,12 +111,12 @@ fn the_simulation_is_valid_without_a_planted_bug_and_invalid_with_one() {
     // The printed command repeats the failure.
     let command = text("command");
     let again = end(&mut rafture(command.strip_prefix("rafture ").expect("a command")));
-    assert_eq!(again.code, 1, "{command}: {}", again.out);
-    assert!(again.out.contains(&text("finding")), "{command}: {}", again.out);
+    assert_eq!(again.code, 1, "{command}: {again}");
+    assert!(again.out.contains(&text("finding")), "{command}: {again}");
 }
 
 fn json_lines(ended: &Ended) -> Vec<Value> {
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    assert_eq!(ended.code, 0, "{ended}");
     ended.out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
 }
 
@@ -146,7 +132,7 @@ fn planted_bugs_and_legal_changes_are_listed() {
 
 #[test]
 fn a_measured_bug_has_a_command_that_repeats_it() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let mut measure = rafture("defects measure single-change --sim --seeds 1 --json --store");
     let row = json_lines(&end(measure.arg(folder.path()))).remove(0);
     assert!(row["found"] == 1 && row["seeds"] == 1 && row["median_s"].is_f64(), "{row}");
@@ -155,29 +141,27 @@ fn a_measured_bug_has_a_command_that_repeats_it() {
     let again = end(&mut rafture(command.expect("a command")));
     assert!(
         again.code == 1 && again.err.contains(row["finding"].as_str().expect("a text")),
-        "{row}: {}",
-        again.err
+        "{row}: {again}"
     );
 }
 
 #[test]
 fn a_measurement_continues_where_it_stopped() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let searches = |flags: &str| {
         let command = format!("defects measure read-any correct --store . --output page.md {flags}");
-        let ended = end(rafture(&command).current_dir(folder.path()));
-        assert_eq!(ended.code, 0, "{}", ended.err);
+        let ended = folder.end(&command).with_code(0);
         ended.err.lines().count()
     };
     assert_eq!(searches("--seeds 1 --budget 500ms"), 2);
     // A full disk has cut the last line off.
-    let file = folder.path().join("defects.jsonl");
+    let file = folder.join("defects.jsonl");
     let text = std::fs::read(&file).expect("results");
     std::fs::write(&file, &text[..text.len() - 9]).expect("a file");
     assert_eq!(searches("--seeds 2 --budget 500ms"), 3);
     assert_eq!(searches("--seeds 2 --budget 500ms"), 0);
     assert_eq!(searches("--seeds 1 --budget 600ms"), 2, "another budget is another search");
-    let page = std::fs::read_to_string(folder.path().join("page.md")).expect("a page");
+    let page = std::fs::read_to_string(folder.join("page.md")).expect("a page");
     assert!(
         page.contains("| `read-any` | 1 | 2 of 2 |") && page.contains("| `correct` | 0 | 0 of 2 |"),
         "{page}"
@@ -193,7 +177,7 @@ fn a_scenario_fails_only_with_its_planted_bug() {
 #[test]
 fn scenarios_are_listed_and_run_as_json_with_and_without_an_adaptor() {
     for (flags, own_key) in [("", "bytes"), (" --adaptor rafture", "warnings")] {
-        let sim = |name: &str| json(&end(&mut rafture(&format!("sim --json --scenario {name}{flags}"))));
+        let sim = |name: &str| end(&mut rafture(&format!("sim --json --scenario {name}{flags}"))).json();
         let listed = &sim("list")["scenarios"][0];
         assert!(listed["source"].is_string() && listed["summary"].is_string(), "{listed}");
         let played = &sim(listed["scenario"].as_str().expect("a name"))["scenarios"][0];
@@ -203,9 +187,9 @@ fn scenarios_are_listed_and_run_as_json_with_and_without_an_adaptor() {
 
 #[test]
 fn a_finding_has_the_name_of_its_rule_and_keeps_its_signature() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let search = "sim --adaptor rafture --defect nondet-apply --option self-checks=false --seeds 2 --jobs 1";
-    let sim = |flags: &str| end(rafture(&format!("{search} {flags}")).current_dir(&folder));
+    let sim = |flags: &str| folder.end(&format!("{search} {flags}"));
     let found = sim("--plain").out;
     assert!(found.contains("\nstate/hash") && found.contains("rule state-machine-safety: "), "{found}");
     for name in ["state-machine-safety", "state"] {

@@ -5,8 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::command::{Load, end, rafture, reserve, run_if_possible};
-use crate::own_system::has_python;
+use crate::command::{Folder, Load, Run, end, has_python, rafture, reserve};
 
 /// The exit code and the results of a case, whose server has this quirk. `flags` replace those from `--workload` on.
 fn run_case(name: &str, quirk: &str, flags: Option<&str>) -> Option<(i32, Value)> {
@@ -14,11 +13,11 @@ fn run_case(name: &str, quirk: &str, flags: Option<&str>) -> Option<(i32, Value)
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/run-cases").join(name);
     let case = fs::read_to_string(folder.join("case.txt")).expect("a case");
     let (start, own) = case.lines().next().and_then(|line| line.split_once("--workload")).expect("a command");
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let mut command =
         rafture(&format!("{start} --json --recovery-time 500ms --workload {}", flags.unwrap_or(own)));
     let ended = end(command.arg("--store").arg(store.path()).env("QUIRK", quirk).current_dir(folder));
-    Some((ended.code, serde_json::from_str(&ended.out).expect(&ended.err)))
+    Some((ended.code, ended.json()))
 }
 
 /// The same for one workload. Returns the result of the checker of its history.
@@ -73,18 +72,10 @@ fault = [
 #[ignore = "second tier: another system"]
 fn kafka_keeps_what_it_has_acknowledged() {
     reserve(Load::Alone);
-    let store = tempfile::tempdir().expect("a folder");
-    let schedule = store.path().join("faults.toml");
-    fs::write(&schedule, SCHEDULE).expect("a file");
     // With rolled segments, Kafka does lose records: reproducers/kafka/kafka-retention-after-power-loss.md.
-    let line = format!(
-        "--system kafka@4.4.0 --option roll-ms=604800000 --schedule {} --rate 30 --serve-within 90s --seed 1",
-        schedule.display()
-    );
-    let Some((code, results)) = run_if_possible(store.path(), &Vec::from_iter(line.split(' '))) else {
-        return;
-    };
-    assert_eq!(code, 0, "{}", results["reasons"]);
+    let flags = "--system kafka@4.4.0 --option roll-ms=604800000 --rate 30 --serve-within 90s --seed 1";
+    let Some(run) = Run::scheduled(SCHEDULE, flags) else { return };
+    let results = run.assert_ends(0, "");
     for fault in ["pause", "partition", "power-loss"] {
         assert_eq!(results["faults"][fault]["proven"], 1, "{:#}", results["faults"]);
     }

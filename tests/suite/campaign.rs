@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::command::{Ended, end, rafture};
+use crate::command::{Folder, end, processes_with, wait_within};
 
 /// Short runs without faults, and a canary that one kill finds.
 const CALM: &str = "[run]\nfaults = \"none\"\ntime-limit = \"1s\"\nrecovery-time = \"100ms\"\nrate = 300\nnodes = 3\n\
@@ -17,35 +17,16 @@ const CALM: &str = "[run]\nfaults = \"none\"\ntime-limit = \"1s\"\nrecovery-time
 /// So many runs that the campaign is not complete after ten interruptions.
 const RUNS: usize = 20;
 
-/// A campaign file and its store.
-struct TestCampaign {
-    folder: tempfile::TempDir,
+/// A folder with this campaign file as `night.toml`. Its store is `runs`.
+fn campaign(file: &str) -> Folder {
+    Folder::with(&[("night.toml", file)])
 }
 
-impl TestCampaign {
-    fn new(file: &str) -> TestCampaign {
-        let folder = tempfile::tempdir().expect("a folder");
-        fs::write(folder.path().join("night.toml"), file).expect("a file");
-        TestCampaign { folder }
-    }
-
-    fn store(&self) -> PathBuf {
-        self.folder.path().join("runs")
-    }
-
-    fn command(&self, arguments: &str) -> std::process::Command {
-        let mut command = rafture("campaign");
-        command.arg(self.folder.path().join("night.toml")).arg("--store").arg(self.store());
-        command.args(arguments.split_whitespace());
-        command
-    }
-
-    fn run(&self, arguments: &str) -> (Ended, Value) {
-        let ended = end(self.command(arguments).arg("--json"));
-        let results = serde_json::from_str(&ended.out);
-        let results = results.unwrap_or_else(|error| panic!("{error}: {}{}", ended.out, ended.err));
-        (ended, results)
-    }
+/// Makes a night, which must end with this code. Returns its JSON.
+#[track_caller]
+fn night(campaign: &Folder, flags: &str, code: i32) -> Value {
+    let mut command = campaign.command(&format!("campaign night.toml --json {flags} --store"));
+    end(command.arg(campaign.join("runs"))).with_code(code).json()
 }
 
 /// Runs in a store, by the cell they are for.
@@ -66,39 +47,28 @@ fn cells(store: &Path, name: &str) -> BTreeMap<String, Vec<PathBuf>> {
 #[test]
 #[ignore = "second tier: a long run"]
 fn a_killed_campaign_continues_without_losing_or_repeating_runs() {
-    let campaign = TestCampaign::new(&format!("name = \"night\"\n[matrix]\nseeds = {RUNS}\n{CALM}"));
+    let campaign = campaign(&format!("name = \"night\"\n[matrix]\nseeds = {RUNS}\n{CALM}"));
     for kill in 0..10_u64 {
-        let mut command = campaign.command("--jobs 2");
+        let mut command = campaign.command("campaign night.toml --jobs 2 --store");
+        command.arg(campaign.join("runs"));
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a campaign");
         // Kill at many different times. The golden ratio spreads them evenly.
         let share = (kill as f64 * 0.618_034).fract();
         std::thread::sleep(Duration::from_millis(300 + (share * 3000.0) as u64));
         child.kill().and_then(|()| child.wait()).expect("it dies");
     }
-    let (ended, results) = campaign.run("--jobs 2");
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let results = night(&campaign, "--jobs 2", 0);
     assert_eq!(results["night"]["entries"].as_array().map(Vec::len), Some(RUNS), "{results}");
-    let cells = cells(&campaign.store(), "night");
+    let cells = cells(&campaign.join("runs"), "night");
     assert_eq!(cells.len(), RUNS, "the canary's runs are gone as well: {cells:?}");
     for (cell, runs) in &cells {
         assert_eq!(runs.len(), 1, "cell {cell} was run more than once: {runs:?}");
         assert!(runs[0].join("results.json").exists(), "cell {cell} is not complete");
     }
-    let nights = fs::read_dir(campaign.store().join("night/nights")).expect("nights").count();
+    let nights = fs::read_dir(campaign.join("runs").join("night/nights")).expect("nights").count();
     assert_eq!(nights, 1, "it is still the same night");
-    let store = campaign.store().display().to_string();
-    let deadline = Instant::now() + Duration::from_secs(5);
-    while !processes_with(&store).is_empty() {
-        assert!(Instant::now() < deadline, "{:?} still run", processes_with(&store));
-    }
-}
-
-/// Processes whose command line names the store.
-fn processes_with(store: &str) -> Vec<String> {
-    let processes = fs::read_dir("/proc").expect("a proc").flatten().map(|entry| entry.path());
-    let line = |path: PathBuf| fs::read(path.join("cmdline")).ok();
-    let lines = processes.filter_map(line).map(|line| String::from_utf8_lossy(&line).replace('\0', " "));
-    lines.filter(|line| line.contains(store)).collect()
+    let are_gone = || processes_with(campaign.path()).next().is_none().then_some(());
+    wait_within(Duration::from_secs(5), "the end of all processes", are_gone);
 }
 
 #[test]
@@ -107,16 +77,15 @@ fn failed_runs_keep_all_files_and_are_in_every_summary() {
     let file = "name = \"night\"\n[matrix]\nseeds = [3, 4]\nworkload = [\"register\", \"cas-register\"]\n\
                 [run]\ndefect = \"mem-log\"\nfaults = \"kill@all\"\ninterval = \"500ms\"\ntime-limit = \"4s\"\nnodes = 3\n\
                 [canary]\ndefect = \"mem-log\"\nfaults = \"kill@all\"\ntime-limit = \"4s\"\ninterval = \"500ms\"\n";
-    let campaign = TestCampaign::new(file);
-    let (ended, results) = campaign.run("--label commit=4f2a9c1");
-    assert_eq!(ended.code, 1, "{}{}", ended.out, ended.err);
+    let campaign = campaign(file);
+    let results = night(&campaign, "--label commit=4f2a9c1", 1);
     let folder = PathBuf::from(results["folder"].as_str().expect("a folder"));
     let entries = results["night"]["entries"].as_array().expect("entries");
     assert_eq!(entries.len(), 4);
     let failed: Vec<&Value> = entries.iter().filter(|entry| entry["verdict"] == "invalid").collect();
     assert!(!failed.is_empty(), "{results}");
     for entry in &failed {
-        let run = campaign.store().join(entry["run"].as_str().expect("a run"));
+        let run = campaign.join("runs").join(entry["run"].as_str().expect("a run"));
         assert!(run.join("nodes/n1/stderr.log").exists(), "failed runs keep all files");
         let stored: Value =
             serde_json::from_slice(&fs::read(run.join("results.json")).expect("results")).expect("json");
@@ -135,24 +104,22 @@ fn failed_runs_keep_all_files_and_are_in_every_summary() {
     );
 
     // The next night knows which failures are not new.
-    let (ended, next) = campaign.run("--night next");
-    assert_eq!(ended.code, 1, "{}{}", ended.out, ended.err);
+    let next = night(&campaign, "--night next", 1);
     let before = &next["night"]["before"];
     assert_eq!(before["night"], results["night"]["night"], "{next}");
     assert!(before["causes"].as_array().is_some_and(|causes| !causes.is_empty()), "{before}");
     let summary =
-        fs::read_to_string(campaign.store().join("night/nights/next/summary.md")).expect("a summary");
+        fs::read_to_string(campaign.join("runs").join("night/nights/next/summary.md")).expect("a summary");
     assert!(summary.contains("| known |") || summary.contains("may still be there"), "{summary}");
 }
 
 #[test]
 fn the_usual_canary_is_found_without_self_checks_if_the_night_has_none() {
-    let campaign = TestCampaign::new(
+    let campaign = campaign(
         "name = 'night'\n[run]\nfaults = 'none'\ntime-limit = '1s'\nrecovery-time = '100ms'\nrate = 100\nnodes = 1\n\
          [canary]\ntime-limit = '8s'\nnodes = 3\n",
     );
-    let (ended, results) = campaign.run("");
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let results = night(&campaign, "", 0);
     let canary = &results["night"]["canaries"][0];
     let says = |key: &str, text: &str| canary[key].as_str().expect(key).contains(text);
     assert!(says("command", "--self-checks off") && !says("sentence", "self-check"), "{canary}");
@@ -160,12 +127,11 @@ fn the_usual_canary_is_found_without_self_checks_if_the_night_has_none() {
 
 #[test]
 fn a_campaign_that_does_not_find_its_canary_is_vacuous() {
-    let campaign = TestCampaign::new(
+    let campaign = campaign(
         "name = \"night\"\n[run]\nfaults = \"none\"\ntime-limit = \"1s\"\nrecovery-time = \"100ms\"\nrate = 300\nnodes = 3\n\
          [canary]\ndefect = \"no-fsync-log\"\nfaults = \"none\"\ntime-limit = \"1s\"\ntries = 1\n",
     );
-    let (ended, results) = campaign.run("");
-    assert_eq!(ended.code, 3, "{}{}", ended.out, ended.err);
+    let results = night(&campaign, "", 3);
     assert_eq!(results["night"]["entries"][0]["verdict"], "valid", "{results}");
     assert_eq!(results["night"]["canaries"][0]["is_found"], false, "{results}");
 }
@@ -173,9 +139,8 @@ fn a_campaign_that_does_not_find_its_canary_is_vacuous() {
 #[test]
 fn several_runs_are_made_at_the_same_time() {
     let run = CALM.replacen("1s", "3s", 1);
-    let campaign = TestCampaign::new(&format!("name = \"night\"\n[matrix]\nseeds = 2\n{run}"));
-    let (ended, _) = campaign.run("--jobs 2");
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let campaign = campaign(&format!("name = \"night\"\n[matrix]\nseeds = 2\n{run}"));
+    night(&campaign, "--jobs 2", 0);
     let span = |run: &Path| {
         let results = fs::read(run.join("results.json")).expect("results");
         let results: Value = serde_json::from_slice(&results).expect("JSON");
@@ -183,39 +148,33 @@ fn several_runs_are_made_at_the_same_time() {
         let start_s = number("clock_start_ns") / 1e9;
         start_s..start_s + number("time_limit_s")
     };
-    let spans: Vec<_> = cells(&campaign.store(), "night").values().map(|runs| span(&runs[0])).collect();
+    let spans: Vec<_> = cells(&campaign.join("runs"), "night").values().map(|runs| span(&runs[0])).collect();
     let [one, other] = &spans[..] else { panic!("two runs, not {spans:?}") };
     assert!(one.start < other.end && other.start < one.end, "one after the other: {spans:?}");
 }
 
 #[test]
 fn shards_are_merged_into_one_night() {
-    let campaign = TestCampaign::new(&format!("name = \"night\"\n[matrix]\nseeds = 3\n{CALM}"));
-    let stores = [1, 2].map(|shard| campaign.folder.path().join(format!("shard{shard}")));
-    for (shard, store) in (1..).zip(&stores) {
-        let mut command = rafture("campaign");
-        command.arg(campaign.folder.path().join("night.toml")).arg("--store").arg(store);
-        let ended = end(command.args(["--night", "tonight", "--shard", &format!("{shard}/2")]));
-        assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let campaign = campaign(&format!("name = \"night\"\n[matrix]\nseeds = 3\n{CALM}"));
+    for shard in [1, 2] {
+        campaign
+            .end(&format!("campaign night.toml --store shard{shard} --night tonight --shard {shard}/2"))
+            .with_code(0);
     }
-    let merge = || {
-        let mut command = rafture("campaign merge");
-        end(command.args(&stores).arg("--store").arg(campaign.store()))
-    };
-    let merged = merge();
-    assert_eq!(merged.code, 0, "{}{}", merged.out, merged.err);
-    assert!(merged.out.contains("3 of 3 runs: 3 valid"), "{}", merged.out);
-    let cells = cells(&campaign.store(), "night");
+    let merge = || campaign.end("campaign merge shard1 shard2 --store runs");
+    let merged = merge().with_code(0);
+    assert!(merged.out.contains("3 of 3 runs: 3 valid"), "{merged}");
+    let cells = cells(&campaign.join("runs"), "night");
     assert_eq!(cells.values().map(Vec::len).collect::<Vec<usize>>(), [1, 1, 1], "{cells:?}");
-    let part = campaign.store().join("night/.merging-999999999-half");
+    let part = campaign.join("runs").join("night/.merging-999999999-half");
     fs::create_dir_all(&part).expect("a folder");
     let again = merge();
     assert!(!part.exists(), "the rest of a killed merge is deleted");
-    assert!(again.out.starts_with("0 runs copied, 3 were there already"), "{}", again.out);
+    assert!(again.out.starts_with("0 runs copied, 3 were there already"), "{again}");
 
     // The canary of one shard does not answer for another.
     let (answer, aside) =
-        (stores[1].join("night/nights/tonight/canaries.json"), campaign.folder.path().join("aside"));
+        (campaign.join("shard2/night/nights/tonight/canaries.json"), campaign.join("aside"));
     fs::rename(&answer, &aside).expect("a file");
     let lacking = merge();
     assert!(lacking.code == 3 && lacking.out.contains("lack it: 2/2"), "{}", lacking.out);
@@ -225,19 +184,15 @@ fn shards_are_merged_into_one_night() {
 
 #[test]
 fn a_campaign_stops_after_too_many_failures() {
-    let campaign = TestCampaign::new(
-        "name = \"night\"\nstop-after = 1\njobs = 1\n[matrix]\nseeds = [3, 4, 5, 6]\n\
-         [run]\nnodes = 3\nfaults = \"none\"\ntime-limit = \"1s\"\nsystem = \"rafture\"\nupgrade-to = \"/bin/false\"\n",
-    );
+    let wrong = "name = \"night\"\nstop-after = 1\njobs = 1\n[matrix]\nseeds = [3, 4, 5, 6]\n\
+         [run]\nnodes = 3\nfaults = \"none\"\ntime-limit = \"1s\"\nsystem = \"rafture\"\nupgrade-to = \"/bin/false\"\n";
     // A wrong combination is refused before the first run.
-    let ended = end(&mut campaign.command(""));
-    assert_eq!(ended.code, 254, "{}", ended.err);
+    campaign(wrong).end("campaign night.toml").with_code(254);
     let file = "name = \"night\"\nstop-after = 1\njobs = 1\n[matrix]\nseeds = [3, 4, 5, 6, 7, 8]\n\
          [run]\ndefect = \"mem-log\"\nfaults = \"kill@all\"\ninterval = \"500ms\"\ntime-limit = \"4s\"\nnodes = 3\n\
          [canary]\ndefect = \"mem-log\"\nfaults = \"kill@all\"\ntime-limit = \"4s\"\ninterval = \"500ms\"\n";
-    let campaign = TestCampaign::new(file);
-    let (ended, results) = campaign.run("");
-    assert_eq!(ended.code, 1, "{}", ended.err);
+    let campaign = campaign(file);
+    let results = night(&campaign, "", 1);
     let entries = results["night"]["entries"].as_array().expect("entries");
     assert!(entries.len() < 6, "{results}");
     assert!(
@@ -249,9 +204,9 @@ fn a_campaign_stops_after_too_many_failures() {
 #[test]
 fn each_combination_gets_a_run_before_any_gets_its_second() {
     let file = "name = \"night\"\njobs = 1\n[matrix]\nadaptor = [\"rafture\"]\nnodes = [3, 5]\nseeds = 2\n[run]\nseeds = 5\n";
-    let (ended, _) = TestCampaign::new(file).run("");
-    let place = |title: &str| ended.err.find(title).unwrap_or_else(|| panic!("{title}: {}", ended.err));
-    assert!(["3 · run 1", "5 · run 1", "3 · run 2", "5 · run 2"].map(place).is_sorted(), "{}", ended.err);
+    let ended = campaign(file).end("campaign night.toml --json");
+    let place = |title: &str| ended.err.find(title).unwrap_or_else(|| panic!("{title}: {ended}"));
+    assert!(["3 · run 1", "5 · run 1", "3 · run 2", "5 · run 2"].map(place).is_sorted(), "{ended}");
 }
 
 /// One short run of one node.
@@ -260,36 +215,30 @@ const BRIEF: &str =
 
 #[test]
 fn a_night_whose_canary_is_turned_off_is_valid_and_says_so() {
-    let campaign = TestCampaign::new(&format!("name = 'night'\ncanary = false\n{BRIEF}"));
-    let known = campaign.folder.path().join("known.txt");
-    fs::write(&known, "history/lost-update # long ago").expect("a file");
-    let (ended, results) = campaign.run(&format!("--known {}", known.display()));
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let campaign = campaign(&format!("name = 'night'\ncanary = false\n{BRIEF}"));
+    let known = campaign.write("known.txt", "history/lost-update # long ago");
+    let results = night(&campaign, &format!("--known {}", known.display()), 0);
     assert_eq!(results["night"]["canaries"], Value::Array(Vec::new()));
     assert_eq!(results["unmatched"][0]["signature"], "history/lost-update", "{results}");
     let page = Path::new(results["folder"].as_str().expect("a folder")).join("night.html");
     let page = fs::read_to_string(page).expect("a page");
     let first_screen = page.split_once("What to do now").expect("an overview").0;
     assert!(first_screen.contains("turns it off") && first_screen.contains("history/lost-update"));
-    assert_eq!(end(&mut TestCampaign::new("name = 'night'\ncanary = true").command("")).code, 254);
+    self::campaign("name = 'night'\ncanary = true").end("campaign night.toml").with_code(254);
 }
 
 #[test]
 fn accept_warns_of_a_name_that_cannot_exist_and_adds_the_line() {
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::write(folder.path().join("mine.toml"), "[faults.seal]").expect("a file");
+    let folder = Folder::new();
+    folder.write("mine.toml", "[faults.seal]");
     for (line, right) in [
         ("history/lost-write --with powerloss", Some("`power-loss`")),
         ("history/lost-writes", Some("`history/lost-write`")),
         ("history/lost-write --with power-loss --with seal", None),
     ] {
-        let ended = end(rafture(&format!("campaign accept {line} --reason later")).current_dir(&folder));
-        assert!(ended.code == 0 && ended.out.contains("added"), "{}{}", ended.out, ended.err);
-        assert!(
-            right.map_or(ended.err.is_empty(), |right| ended.err.contains(right)),
-            "{line}: {}",
-            ended.err
-        );
+        let ended = folder.end(&format!("campaign accept {line} --reason later"));
+        assert!(ended.code == 0 && ended.out.contains("added"), "{ended}");
+        assert!(right.map_or(ended.err.is_empty(), |right| ended.err.contains(right)), "{line}: {ended}");
     }
 }
 

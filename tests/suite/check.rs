@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::command::{Ended, end, rafture};
+use crate::command::{Ended, Folder, end, rafture};
 
 const VALID: &str = r#"{"index":0,"time":10,"process":1,"type":"invoke","f":"write","key":"x","value":1,"node":"n1"}
 {"index":1,"time":20,"process":2,"type":"invoke","f":"read","key":"x","value":null}
@@ -28,13 +28,11 @@ fn write_gz(path: &Path, text: &str) {
 
 #[test]
 fn every_format_and_packing_has_the_same_history() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let plain = folder.path().join("plain");
-    fs::write(&plain, VALID).expect("a file");
+    let folder = Folder::new();
+    let plain = folder.write("plain", VALID);
     let converted = |to: &str, from: &Path| {
-        let ended = with(&format!("history convert --to {to}"), &[from]);
-        assert_eq!(ended.code, 0, "{}", ended.err);
-        let path = folder.path().join(to);
+        let ended = with(&format!("history convert --to {to}"), &[from]).with_code(0);
+        let path = folder.join(to);
         fs::write(&path, ended.out).expect("a file");
         path
     };
@@ -46,16 +44,15 @@ fn every_format_and_packing_has_the_same_history() {
     );
     let jsonl = converted("jsonl", &edn);
     assert_eq!(fs::read_to_string(&jsonl).expect("text"), VALID, "conversion does not change the history");
-    let packed = folder.path().join("packed.gz");
+    let packed = folder.join("packed.gz");
     write_gz(&packed, VALID);
     for file in [&plain, &edn, &jsonl, &packed] {
         let ended = with("check --json", &[file]);
         assert_eq!(ended.code, 0, "{}: {}", file.display(), ended.err);
-        let outcome: serde_json::Value = serde_json::from_str(&ended.out).expect("an object");
+        let outcome = ended.json();
         assert_eq!((&outcome["operations"], &outcome["model"]), (&2.into(), &"register".into()), "{outcome}");
     }
-    let shown = with("history show", &[&packed]);
-    assert_eq!(shown.code, 0, "{}", shown.err);
+    let shown = with("history show", &[&packed]).with_code(0);
     for line in [
         "format     jsonl",
         "model      register",
@@ -63,7 +60,7 @@ fn every_format_and_packing_has_the_same_history() {
         "keys       1",
         "processes  2",
     ] {
-        assert!(shown.out.contains(line), "`{line}` is not in {}", shown.out);
+        assert!(shown.out.contains(line), "`{line}` is not in {shown}");
     }
 }
 
@@ -78,8 +75,8 @@ const TWO_KEYS: &str = r#"{"index":0,"time":10,"process":1,"type":"invoke","f":"
 
 #[test]
 fn a_part_of_a_history_can_be_checked() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (whole, part) = (folder.path().join("whole"), folder.path().join("part"));
+    let folder = Folder::new();
+    let (whole, part) = (folder.join("whole"), folder.join("part"));
     fs::write(&whole, TWO_KEYS).expect("a file");
     // Arguments, the events that remain, and the exit code of their check.
     let cases = [
@@ -94,9 +91,9 @@ fn a_part_of_a_history_can_be_checked() {
     for (arguments, places, code) in cases {
         let arguments = format!("history cut {arguments} --output {}", part.display());
         let ended = with(&arguments, &[&whole]);
-        assert_eq!((ended.code, &*ended.out), (0, ""), "{arguments}: {}", ended.err);
+        assert_eq!((ended.code, &*ended.out), (0, ""), "{arguments}: {ended}");
         let is_warned = arguments.contains("--from") || arguments.contains("--process");
-        assert_eq!(ended.err.contains("the part can be invalid"), is_warned, "{arguments}: {}", ended.err);
+        assert_eq!(ended.err.contains("the part can be invalid"), is_warned, "{arguments}: {ended}");
         let lines: Vec<&str> = TWO_KEYS.lines().collect();
         let expected = places.iter().zip(0..).map(|(&place, index): (&usize, usize)| {
             lines[place].replace(&format!("\"index\":{place},"), &format!("\"index\":{index},")) + "\n"
@@ -108,7 +105,7 @@ fn a_part_of_a_history_can_be_checked() {
         [("--key z", "the history has no key `z`"), ("--process 9", "the history has no process 9")]
     {
         let ended = with(&format!("history cut {arguments}"), &[&whole]);
-        assert!(ended.code == 254 && ended.err.contains(expected), "{arguments}: {}", ended.err);
+        assert!(ended.code == 254 && ended.err.contains(expected), "{arguments}: {ended}");
     }
 }
 
@@ -129,24 +126,24 @@ const REPORT: [(&str, &str); 3] = [
 
 #[test]
 fn a_report_of_etcd_can_be_a_folder_or_one_of_its_files() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let write = |lie: (&str, &str)| {
         for (name, text) in REPORT {
-            let path = folder.path().join(name);
+            let path = folder.join(name);
             fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
             fs::write(path, text.replace(lie.0, lie.1)).expect("a file");
         }
     };
     write(("", ""));
-    let part = folder.path().join(REPORT[1].0);
+    let part = folder.join(REPORT[1].0);
     for file in [folder.path(), &part] {
         let ended = with("check --json", &[file]);
-        let outcome: serde_json::Value = serde_json::from_str(&ended.out).expect("an object");
-        assert_eq!((ended.code, &outcome["model"]), (0, &"etcd".into()), "{}{}", ended.out, ended.err);
+        let outcome = ended.json();
+        assert_eq!((ended.code, &outcome["model"]), (0, &"etcd".into()), "{ended}");
         assert_eq!((&outcome["operations"], &outcome["format"]), (&3.into(), &"etcd-report".into()));
     }
     // Converted, it is still the same operations on the same model.
-    let converted = folder.path().join("converted");
+    let converted = folder.join("converted");
     assert_eq!(with(&format!("history convert --output {}", converted.display()), &[folder.path()]).code, 0);
     assert_eq!(with("check", &[&converted]).code, 0);
     write((r#""Value":"1"},"Mod"#, r#""Value":"2"},"Mod"#));
@@ -157,8 +154,7 @@ fn a_report_of_etcd_can_be_a_folder_or_one_of_its_files() {
     let ended = with("check", &[folder.path()]);
     assert!(
         ended.code == 254 && ended.err.contains("client-2/operations.json:1:1: the file ends within"),
-        "{}",
-        ended.err
+        "{ended}"
     );
 }
 
@@ -178,19 +174,18 @@ fn large(folder: &Path) -> std::path::PathBuf {
 
 #[test]
 fn more_than_the_memory_limit_is_unknown() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let path = large(folder.path());
-    let ended = with("check --memory-limit 5", &[&path]);
-    assert_eq!(ended.code, 2, "{}{}", ended.out, ended.err);
+    let ended = with("check --memory-limit 5", &[&path]).with_code(2);
     for expected in [
         "the memory limit was reached while reading; ",
         "GB of text had been read",
         "hint: a higher `--memory-limit`",
     ] {
-        assert!(ended.out.contains(expected), "`{expected}` is not in {}", ended.out);
+        assert!(ended.out.contains(expected), "`{expected}` is not in {ended}");
     }
     let ended = with("check --json --memory-limit 5", &[&path]);
-    let outcome: serde_json::Value = serde_json::from_str(&ended.out).expect("an object");
+    let outcome = ended.json();
     assert_eq!(outcome["verdict"], "unknown", "{outcome}");
     assert!(outcome["operations"].as_u64().is_some_and(|count| count > 1000 && count < 300_000), "{outcome}");
 }
@@ -198,8 +193,8 @@ fn more_than_the_memory_limit_is_unknown() {
 /// Additions with unknown outcome, and a read that no combination of them explains.
 #[test]
 fn a_search_that_reaches_a_limit_is_unknown_with_a_hint() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("history.jsonl");
+    let folder = Folder::new();
+    let path = folder.join("history.jsonl");
     let mut text = String::new();
     let mut line = |process: usize, kind: &str, f: &str, value: serde_json::Value| {
         let index = text.lines().count();
@@ -226,16 +221,16 @@ fn a_search_that_reaches_a_limit_is_unknown_with_a_hint() {
     ] {
         let start = std::time::Instant::now();
         let ended = with(&format!("check --model counter {arguments}"), &[&path]);
-        assert_eq!(ended.code, 2, "{arguments}: {}{}", ended.out, ended.err);
-        assert!(ended.out.contains(reason), "{arguments}: {}", ended.out);
+        assert_eq!(ended.code, 2, "{arguments}: {ended}");
+        assert!(ended.out.contains(reason), "{arguments}: {ended}");
         assert!(start.elapsed().as_secs() < 30, "{arguments}: {:?}", start.elapsed());
     }
 }
 
 #[test]
 fn a_witness_is_accepted_and_a_wrong_one_is_not() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (history, witness) = (folder.path().join("history"), folder.path().join("witness"));
+    let folder = Folder::new();
+    let (history, witness) = (folder.join("history"), folder.join("witness"));
     fs::write(&history, VALID).expect("a file");
     let arguments = format!("check --witness {}", witness.display());
     assert_eq!(with(&arguments, &[&history]).code, 0);
@@ -243,25 +238,21 @@ fn a_witness_is_accepted_and_a_wrong_one_is_not() {
     assert_eq!(text, "{\"model\":\"register\",\"initial\":null}\n{\"key\":\"x\",\"order\":[0,1]}\n");
     let verify = || with("history verify", &[&history, &witness]);
     let ended = verify();
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    assert_eq!(ended.code, 0, "{ended}");
     fs::write(&witness, text.replace("[0,1]", "[1,0]")).expect("a file");
     let ended = verify();
-    assert_eq!(ended.code, 2, "{}", ended.out);
-    assert!(
-        ended.out.contains("operation 1 (read) cannot have its result at this position"),
-        "{}",
-        ended.out
-    );
+    assert_eq!(ended.code, 2, "{ended}");
+    assert!(ended.out.contains("operation 1 (read) cannot have its result at this position"), "{ended}");
     fs::write(&witness, text.replace("[0,1]", "[0,7]")).expect("a file");
     let ended = verify();
-    assert_eq!(ended.code, 254, "{}", ended.out);
-    assert!(ended.err.contains("witness:2:1: event 7 of the history is not an invocation"), "{}", ended.err);
+    assert_eq!(ended.code, 254, "{ended}");
+    assert!(ended.err.contains("witness:2:1: event 7 of the history is not an invocation"), "{ended}");
 }
 
 #[test]
 fn the_model_is_found_by_the_names_of_operations() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("history.edn");
+    let folder = Folder::new();
+    let path = folder.join("history.edn");
     let check = |text: &str| {
         fs::write(&path, text).expect("a file");
         with("check --json", &[&path])
@@ -269,26 +260,22 @@ fn the_model_is_found_by_the_names_of_operations() {
     let queue = "{:process 0 :type :invoke :f :enqueue :value 1}\n{:process 0 :type :ok :f :enqueue :value 1}\n\
                  {:process 0 :type :invoke :f :dequeue}\n{:process 0 :type :ok :f :dequeue :value 2}\n";
     let ended = check(queue);
-    assert!(ended.code == 1 && ended.out.contains(r#""model":"queue""#), "{}{}", ended.out, ended.err);
+    assert!(ended.code == 1 && ended.out.contains(r#""model":"queue""#), "{ended}");
     let ended = check("{:process 0 :type :invoke :f :fly}");
     assert_eq!(ended.code, 254);
-    assert!(ended.err.contains("no model has the operations `fly` (hint: --model NAME)"), "{}", ended.err);
+    assert!(ended.err.contains("no model has the operations `fly` (hint: --model NAME)"), "{ended}");
     let ended = check("{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value 0}\n");
-    assert_eq!(ended.code, 0, "a register of Knossos may hold 0 at first: {}", ended.out);
+    assert_eq!(ended.code, 0, "a register of Knossos may hold 0 at first: {ended}");
     let ended = check("{:process 0 :type :invoke :f :read}\n{:process 0, :type \n");
-    assert!(
-        ended.code == 3 && ended.err.contains("line 2: the file ends within the history"),
-        "{}",
-        ended.err
-    );
+    assert!(ended.code == 3 && ended.err.contains("line 2: the file ends within the history"), "{ended}");
     let ended = check("{:process 0 :type :invoke :f :read}\n  {:process 0, :type :maybe}\n");
-    assert!(ended.code == 254 && ended.err.contains(":2:3: `type` is not one of"), "{}", ended.err);
+    assert!(ended.code == 254 && ended.err.contains(":2:3: `type` is not one of"), "{ended}");
 }
 
 #[test]
 fn a_closed_output_ends_the_command_without_a_message() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("history.jsonl");
+    let folder = Folder::new();
+    let file = folder.join("history.jsonl");
     // Much more than fits into a pipe.
     let invoke = |number: u64| {
         let process = 10 + number;
@@ -334,7 +321,7 @@ fn assert_right_verdicts(cases: &str) {
             _ => "error",
         };
         if found != right {
-            wrong.push(format!("{file} {arguments}: {found}, not {right}\n{}{}", ended.out, ended.err));
+            wrong.push(format!("{file} {arguments}: {found}, not {right}\n{ended}"));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -342,30 +329,29 @@ fn assert_right_verdicts(cases: &str) {
 
 #[test]
 fn a_history_without_success_is_vacuous_for_every_model() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("history.jsonl");
+    let folder = Folder::new();
+    let file = folder.join("history.jsonl");
     for f in ["read", "generate", "enqueue"] {
         let line = format!(r#"{{"process":1,"type":"invoke","f":"{f}","value":null}}"#);
         fs::write(&file, format!("{line}\n{}\n", line.replace("invoke", "fail"))).expect("a file");
         let ended = with("check", &[&file]);
-        assert_eq!(ended.code, 3, "{f}: {}{}", ended.out, ended.err);
+        assert_eq!(ended.code, 3, "{f}: {ended}");
     }
 }
 
 #[test]
 fn a_file_that_cannot_be_read_does_not_stop_the_others() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let [good, broken, last] = ["good", "broken", "last"].map(|name| folder.path().join(name));
+    let folder = Folder::new();
+    let [good, broken, last] = ["good", "broken", "last"].map(|name| folder.join(name));
     fs::write(&good, VALID).expect("a file");
     fs::write(&broken, "{\"process\":1}\n").expect("a file");
     fs::write(&last, VALID).expect("a file");
-    let ended = with("check", &[&good, &broken, &last]);
-    assert_eq!(ended.code, 254, "{}", ended.err);
+    let ended = with("check", &[&good, &broken, &last]).with_code(254);
     for (file, verdict) in [(&good, "valid"), (&broken, "error"), (&last, "valid")] {
         let line = format!("{}: {verdict}", file.display());
-        assert!(ended.out.contains(&line), "`{line}` is not in {}", ended.out);
+        assert!(ended.out.contains(&line), "`{line}` is not in {ended}");
     }
-    assert!(ended.err.contains("1 of 3 files could not be checked"), "{}", ended.err);
+    assert!(ended.err.contains("1 of 3 files could not be checked"), "{ended}");
 }
 
 const NAMED: &str = "{:process :writer :type :invoke :f :write :value 5}
@@ -376,22 +362,21 @@ const NAMED: &str = "{:process :writer :type :invoke :f :write :value 5}
 
 #[test]
 fn the_folder_of_a_run_is_its_history() {
-    let store = tempfile::tempdir().expect("a folder");
-    let run = store.path().join("latest");
+    let store = Folder::new();
+    let run = store.join("latest");
     fs::create_dir(&run).expect("a folder");
     fs::write(run.join("history.edn"), NAMED).expect("a file");
     fs::write(run.join("test.jepsen"), "JEPSEN").expect("a file");
     for path in [store.path(), &run] {
-        let ended = with("check", &[path]);
-        assert_eq!(ended.code, 1, "{}", ended.err);
-        assert!(ended.err.contains("history.edn"), "{}", ended.err);
+        let ended = with("check", &[path]).with_code(1);
+        assert!(ended.err.contains("history.edn"), "{ended}");
         // Clients have their names in the sentence and in the drawing.
         for expected in ["client reader read 4", "\nclient reader  ├─"] {
-            assert!(ended.out.contains(expected), "{}", ended.out);
+            assert!(ended.out.contains(expected), "{ended}");
         }
     }
     fs::remove_file(run.join("history.edn")).expect("it was there");
     write_gz(&run.join("history.edn.gz"), NAMED);
     let ended = with("check", &[&run]);
-    assert!(ended.code == 1 && ended.err.contains("history.edn.gz"), "{}", ended.err);
+    assert!(ended.code == 1 && ended.err.contains("history.edn.gz"), "{ended}");
 }

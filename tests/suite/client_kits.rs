@@ -7,30 +7,28 @@ use std::process::{Command, Stdio};
 
 use rafture_workloads::systems::described::kits::KITS;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::command::{Ended, Load, end, rafture, reserve, run_if_possible, skip};
-use crate::own_system::has_python;
+use crate::command::{Ended, Folder, Load, Run, end, has_python, need, rafture, reserve, skip};
 
 /// The body of `write` in the kit for Python.
 const WRITE: &str = r#"self.call(f"SET {key} {value}")"#;
 
-struct Kit(TempDir);
+struct Kit(Folder);
 
 impl Kit {
     fn new(language: &str) -> Kit {
         reserve(Load::Heavy);
-        let kit = Kit(tempfile::tempdir().expect("a folder"));
+        let kit = Kit(Folder::new());
         assert_eq!(kit.command(&format!("init --client {language}")).code, 0);
         kit
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join("client").join(name)
+        self.0.join("client").join(name)
     }
 
     fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.path(name)).expect(name)
+        self.0.read(&format!("client/{name}"))
     }
 
     fn with(self, name: &str, old: &str, new: &str) -> Kit {
@@ -45,7 +43,8 @@ impl Kit {
 
     fn run(&self, flags: &str) -> Option<(i32, Value)> {
         let line = format!("--system {} --rate 100 --seed 1 {flags}", self.path("store.toml").display());
-        run_if_possible(&self.path("runs"), &Vec::from_iter(line.split(' ')))
+        let ended = Run::command(&self.path("runs"), &line).if_possible()?;
+        Some((ended.code, ended.json()))
     }
 }
 
@@ -99,9 +98,7 @@ reply = client.reply
 client.reply = lambda message, fields: reply(message, {**fields, "sent": bool(sent)})
 client.Connection = Connection
 client.main()"#;
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     let kit = Kit::new("python");
     let mut python = Command::new("python3");
     python.args(["-c", driver]).current_dir(kit.path("")).stderr(Stdio::null());

@@ -1,23 +1,18 @@
 //! `rafture compare`, on builds of the built-in node that lose their data at a restart, and on builds of the server of the tests.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
 
-use crate::command::{end, rafture, skip};
+use crate::command::{Folder, end, has_python, need, rafture};
+use crate::programs::write_script;
 
 /// Returns the exit code and the JSON.
 fn compare(folder: &Path, arguments: &str) -> (i32, Value) {
     let ended = end(rafture(&format!("compare --json {arguments}")).current_dir(folder));
-    (ended.code, serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{}", ended.err)))
-}
-
-fn write_program(path: &Path, script: &str) {
-    fs::write(path, format!("#!/bin/sh\n{script}\n")).expect("a file");
-    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("a file");
+    (ended.code, ended.json())
 }
 
 /// A build of the built-in node. One in `period` of its clusters loses its data at a restart. With 0, none does.
@@ -28,33 +23,26 @@ fn write_build(path: &Path, period: u32) {
         if [ -e "$data.started" ]; then [ $(($(wc -l <{count}) % {period})) = 0 ] && rm -r "${{data:?}}"/*; echo >>{count}; fi
         touch "$data.started" {count}"#
     );
-    write_program(path, &format!("{}\nexec {node} \"$@\"", if period == 0 { "" } else { &bug }));
+    write_script(path, &format!("{}\nexec {node} \"$@\"", if period == 0 { "" } else { &bug }));
 }
 
 /// A folder whose `runs/latest` has a lost write of the build `./bad`.
-fn failed_run(period: u32) -> Option<tempfile::TempDir> {
-    let folder = tempfile::tempdir().expect("a folder");
-    write_build(&folder.path().join("bad"), period);
-    fs::write(folder.path().join("mine.toml"), include_str!("../../examples/rafture-bare.toml"))
-        .expect("a file");
+fn failed_run(period: u32) -> Option<Folder> {
+    let folder = Folder::new();
+    write_build(&folder.join("bad"), period);
+    folder.write("mine.toml", include_str!("../../examples/rafture-bare.toml"));
     let run = "run --system mine.toml --program ./bad --nodes 1 --workload set --rate 80 --operation-timeout 2s --faults kill@n1+0s..50ms --interval 800ms --time-limit 1s --recovery-time 200ms";
-    let ended = end(rafture(run).current_dir(&folder));
-    if ended.err.contains("cannot run here") {
-        skip(ended.err.trim_end());
-        return None;
-    }
-    assert_eq!(ended.code, 1, "{}{}", ended.err, ended.out);
+    folder.end(run).if_possible()?.with_code(1);
     Some(folder)
 }
 
 #[test]
 fn a_failure_is_fixed_only_if_the_old_build_fails_and_the_new_one_works() {
     let Some(folder) = failed_run(1) else { return };
-    let (folder, latest) =
-        (folder.path(), || folder.path().join("runs/latest").canonicalize().expect("a link"));
+    let (folder, latest) = (folder.path(), || folder.join("runs/latest").canonicalize().expect("a link"));
     let run = latest();
     write_build(&folder.join("good"), 0);
-    write_program(&folder.join("broken"), "echo no such flag >&2; exit 1");
+    write_script(&folder.join("broken"), "echo no such flag >&2; exit 1");
     for (arguments, expected, words) in [
         ("--new ./good --jobs 2", (0, "fixed"), "the new one 0 of"),
         ("--new ./bad", (1, "still-there"), ""),
@@ -99,12 +87,12 @@ fn git_bisect_finds_the_commit_of_a_bug_that_shows_in_each_third_run() {
     let git = |arguments: &str| {
         let arguments = format!("-c user.name=test -c user.email=test@example.invalid {arguments}");
         let ended = end(Command::new("git").args(arguments.split(' ')).current_dir(&folder));
-        assert_eq!(ended.code, 0, "{arguments}: {}{}", ended.err, ended.out);
+        assert_eq!(ended.code, 0, "{arguments}: {ended}");
         ended.out
     };
     git("init");
     for number in 0..5 {
-        write_build(&folder.path().join("server"), if number < 3 { 0 } else { 3 });
+        write_build(&folder.join("server"), if number < 3 { 0 } else { 3 });
         git("add server");
         git(&format!("commit --allow-empty -m {number}"));
     }
@@ -119,17 +107,13 @@ fn git_bisect_finds_the_commit_of_a_bug_that_shows_in_each_third_run() {
 const SHORT: &str = "--system store.toml --faults none --time-limit 1s --recovery-time 200ms";
 
 /// A folder with that server. For each of these switches, `SWITCH.py` is a build that has it.
-fn builds(names: &str) -> Option<tempfile::TempDir> {
-    let folder = tempfile::tempdir().expect("a folder");
-    for file in ["server.py", "store.py", "store.toml"] {
-        let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/server");
-        fs::copy(server.join(file), folder.path().join(file)).expect("a file");
-    }
+fn builds(names: &str) -> Option<Folder> {
+    let folder = Folder::copy_of(&["server"]);
     for name in names.split(' ') {
         let text = format!("from server import main\n\nmain('{name}')\n");
-        fs::write(folder.path().join(format!("{name}.py")), text).expect("a file");
+        folder.write(&format!("{name}.py"), text);
     }
-    crate::own_system::has_python().then_some(folder)
+    has_python().then_some(folder)
 }
 
 /// A build whose store answers with this Python expression.
@@ -143,8 +127,8 @@ fn write_variant(folder: &Path, name: &str, answer: &str, switches: &str) {
 
 /// Makes `runs/latest`, and returns the arguments that compare its only failure.
 fn fail(folder: &Path, build: &str) -> &'static str {
-    let ended = end(rafture(&format!("run {SHORT} --keep-going --program ./{build}.py")).current_dir(folder));
-    assert_eq!(ended.code, 1, "{}{}", ended.err, ended.out);
+    end(rafture(&format!("run {SHORT} --keep-going --program ./{build}.py")).current_dir(folder))
+        .with_code(1);
     "runs/latest --jobs 2"
 }
 
@@ -213,18 +197,11 @@ fn a_bisection_of_times_calls_a_slower_commit_bad_and_skips_a_broken_one() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn another_script_keeps_its_interpreter() {
-    if !crate::own_system::has_python() {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::write(folder.path().join("new.py"), "raise SystemExit('the new script')").expect("a file");
+    need!(has_python());
+    let folder = Folder::new();
+    folder.write("new.py", "raise SystemExit('the new script')");
     let description = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/http-store/store.toml");
     let ended =
         end(rafture("run --program ./new.py --faults none --system").arg(description).current_dir(&folder));
-    assert!(
-        ended.out.split_whitespace().collect::<String>().contains("thenewscript"),
-        "{}{}",
-        ended.err,
-        ended.out
-    );
+    assert!(ended.out.split_whitespace().collect::<String>().contains("thenewscript"), "{ended}");
 }

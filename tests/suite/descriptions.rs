@@ -1,42 +1,32 @@
 //! Descriptions with a status, commands and steps: those that are shipped, `rafture init --like`, and `rafture doctor FILE.toml`.
 
 use std::fs;
-use std::path::Path;
 
-use serde_json::Value;
-
-use crate::command::{Ended, Load, at_once, end, rafture, reserve, run_if_possible, skip};
-use crate::own_system::has_python;
-
-fn in_repository(path: &str) -> String {
-    format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))
-}
-
-fn samples(store: &Path) -> String {
-    fs::read_to_string(store.join("latest/samples.jsonl")).expect("samples")
-}
+use crate::command::{
+    Ended, Folder, Load, Run, at_once, end, has_python, in_repository, need, rafture, reserve,
+};
 
 #[test]
 #[ignore = "second tier: another system"]
 fn the_doctor_tries_a_copy_of_a_shipped_description() {
-    let folder = tempfile::tempdir().expect("a folder");
-    assert_eq!(end(rafture("init --like dqlite").current_dir(&folder)).code, 0);
-    let text = fs::read_to_string(folder.path().join("dqlite.toml")).expect("a copy");
+    let folder = Folder::new();
+    assert_eq!(folder.end("init --like dqlite").code, 0);
+    let text = folder.read("dqlite.toml");
     let Some(Ended { code, out, err }) = doctor(&text) else { return };
     assert!(code == 0 && out.contains(r#"{"role":"leader"}"#) && out.contains("yes add"), "{out}{err}");
 }
 
 #[test]
 fn a_shipped_description_is_copied_with_its_script() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let init = |arguments: &str| end(rafture(&format!("init {arguments}")).current_dir(&folder));
+    let folder = Folder::new();
+    let init = |arguments: &str| folder.end(&format!("init {arguments}"));
     assert_eq!((init("--like ovsdb").code, init("--like ovsdb second").code), (0, 0));
-    let read = |name: &str| fs::read_to_string(folder.path().join(name)).expect(name);
+    let read = |name: &str| fs::read_to_string(folder.join(name)).expect(name);
     assert!(read("ovsdb.toml").contains("ovsdb_client.py") && read("ovsdb_client.py").contains("transact"));
     // A script that the user has changed stays, and no description is left without its script.
-    fs::write(folder.path().join("ovsdb_client.py"), "mine").expect("a file");
+    folder.write("ovsdb_client.py", "mine");
     assert_eq!((init("--like ovsdb third").code, read("ovsdb_client.py")), (254, "mine".into()));
-    assert!(!folder.path().join("third.toml").exists());
+    assert!(!folder.join("third.toml").exists());
     assert!(init("--like ratis").code == 0 && read("RatisClient.java").contains("class Kit"));
     assert!(init("--like chess").err.contains("(hint: one of consul, "));
     assert!(end(&mut rafture("systems")).out.contains("install: apt-get install go-dqlite"));
@@ -44,14 +34,8 @@ fn a_shipped_description_is_copied_with_its_script() {
 
 /// What the doctor says about a description. `None` if it cannot run here.
 pub(crate) fn doctor(text: &str) -> Option<Ended> {
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::write(folder.path().join("my.toml"), text).expect("a file");
-    let ended = end(rafture("doctor my.toml").current_dir(&folder).env("TMPDIR", folder.path()));
-    if ended.err.contains("cannot run here") {
-        skip(&ended.err);
-        return None;
-    }
-    Some(ended)
+    let folder = Folder::with(&[("my.toml", text)]);
+    end(folder.command("doctor my.toml").env("TMPDIR", folder.path())).if_possible()
 }
 
 #[test]
@@ -74,12 +58,10 @@ fn the_doctor_tries_each_part_of_the_built_in_node() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn the_doctor_shows_an_answer_that_does_not_fit_and_infers_the_leader() {
-    if !has_python() {
-        return;
-    }
-    let case = in_repository("tests/run-cases/leader-unknown");
-    let text = fs::read_to_string(format!("{case}/store.toml")).expect("a description");
-    let text = text.replace("../../server/server.py", &in_repository("tests/server/server.py"));
+    need!(has_python());
+    let text = include_str!("../run-cases/leader-unknown/store.toml");
+    let text =
+        text.replace("../../server/server.py", &in_repository("tests/server/server.py").to_string_lossy());
     let Some(Ended { code, out, .. }) =
         doctor(&text.replace("missing = [404]", "missing = [404]\nvalue = 'answer + 1'"))
     else {
@@ -96,11 +78,7 @@ fn the_doctor_shows_an_answer_that_does_not_fit_and_infers_the_leader() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn steps_run_and_the_log_gives_a_status_and_fatal_lines() {
-    if !has_python() {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
-    let store = in_repository("tests/programs/store.py");
+    let store = in_repository("tests/programs/store.py").display().to_string();
     let text = format!(
         r#"client = "resp"
 flags = "--nodes 1 --faults none --rate 50 --time-limit 1s --recovery-time 1s"
@@ -111,20 +89,17 @@ start.after-node = [{{ resp = ["SET", "seen", "{{number}}"] }}, {{ resp = ["GET"
 status = {{ log = '(?<role>\w+) in (?<term>\d+)', role = "answer.role", term = "answer.term" }}
 "#
     );
-    let file = folder.path().join("my.toml");
-    fs::write(&file, text).expect("a file");
-    let Some((code, results)) = run_if_possible(folder.path(), &["--system", &file.display().to_string()])
+    let Some(run) = Run::in_folder(Folder::with(&[("my.toml", &text)]), "run --system my.toml --rate 200")
     else {
         return;
     };
-    assert_eq!(code, 1, "{results:#}");
-    assert!(results["reasons"].to_string().contains("n1 logged a fatal line: PANIC at n1"), "{results:#}");
-    assert!(samples(folder.path()).contains(r#""term":7"#), "{results:#}");
+    let results = run.assert_ends(1, "n1 logged a fatal line: PANIC at n1");
+    assert!(run.file("samples.jsonl").contains(r#""term":7"#), "{results:#}");
 }
 
 #[test]
 fn wrong_flags_and_faults_in_a_description_are_one_line() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     for (key, expected) in [
         ("flags = '--nodse 3'", "`flags` in `my.toml`: unexpected argument '--nodse'"),
         ("flags = '--nodes many'", "`flags` in `my.toml`: invalid value 'many'"),
@@ -134,10 +109,8 @@ fn wrong_flags_and_faults_in_a_description_are_one_line() {
         ("faults.seal.apply.resp = ['A']\nflags = '--faults sael'", "snapshot, seal)"),
         ("options.a.values = [1, 2]\nflags = '--option a=3'", "cannot be `3` (hint: one of 1, 2)"),
     ] {
-        fs::write(folder.path().join("my.toml"), format!("client = 'resp'\n{key}\nnode.command = ['cat']"))
-            .expect("a file");
-        let Ended { code, err, .. } = end(rafture("run --nodes 1 --system my.toml").current_dir(&folder));
-        assert!(code == 254 && err.contains(expected) && err.lines().count() == 1, "{code}: {err}");
+        folder.write("my.toml", format!("client = 'resp'\n{key}\nnode.command = ['cat']"));
+        folder.end("run --nodes 1 --system my.toml").assert_refused(&[expected]);
     }
 }
 
@@ -169,34 +142,28 @@ proof = { resp = ["SET", "proof", "1"], ok = "'OOM' in text" }
 undo = { resp = ["CONFIG", "SET", "maxmemory", "0"] }
 "#;
 
-/// Runs a system with a schedule. Returns the exit code, the results and the ledger.
-fn run_schedule(store: &Path, system: &str, schedule: &str) -> Option<(i32, Value, String)> {
-    let file = store.join("schedule.toml").display().to_string();
-    fs::write(&file, schedule).expect("a file");
-    let flags = ["--system", system, "--schedule", &file, "--rate", "30", "--seed", "1"];
-    let (code, results) = run_if_possible(store, &flags)?;
-    Some((code, results, fs::read_to_string(store.join("latest/faults.jsonl")).unwrap_or_default()))
+/// Runs a description with a schedule. The description is gone afterwards.
+fn run_described(text: &str, schedule: &str) -> Option<Run> {
+    let folder = Folder::new();
+    Run::scheduled(
+        schedule,
+        &format!("--system {} --rate 30 --seed 1", folder.write("my.toml", text).display()),
+    )
 }
 
-fn run_redis(store: &Path, text: &str) -> Option<(i32, Value, String)> {
-    let file = store.join("my.toml").display().to_string();
-    fs::write(&file, text).expect("a file");
-    let schedule = r#"fault = [{ fault = "full", at = "1s", for = "300ms" }, { fault = "kill", at = "3s", for = "200ms" }]"#;
-    run_schedule(store, &file, schedule)
-}
+const FULL_THEN_KILL: &str =
+    r#"fault = [{ fault = "full", at = "1s", for = "300ms" }, { fault = "kill", at = "3s", for = "200ms" }]"#;
 
 #[test]
 #[ignore = "second tier: another system"]
 fn a_server_with_tls_and_a_password_survives_a_restart_and_a_fault_of_its_own() {
-    let store = tempfile::tempdir().expect("a folder");
-    let Some((code, results, ledger)) = run_redis(store.path(), LOCKED_REDIS) else { return };
-    assert!(code == 0 && results["faults"]["full"]["proven"] == 1, "{results:#}");
+    let Some(run) = run_described(LOCKED_REDIS, FULL_THEN_KILL) else { return };
+    let (results, ledger) = (run.assert_ends(0, ""), run.file("faults.jsonl"));
+    assert_eq!(results["faults"]["full"]["proven"], 1, "{results:#}");
     assert!(ledger.contains(r#""undo":"CONFIG SET maxmemory 0""#) && ledger.contains("OOM"), "{ledger}");
     // A stored run needs no description.
-    fs::remove_file(store.path().join("my.toml")).expect("a file");
-    assert_eq!(end(rafture("report").arg(store.path().join("latest"))).code, 0);
-    let page = fs::read_to_string(store.path().join("latest/report.html")).expect("a report");
-    assert!(page.contains("full@"));
+    run.store.end("report latest").with_code(0);
+    assert!(run.file("report.html").contains("full@"));
 }
 
 #[test]
@@ -211,11 +178,8 @@ fn a_wrong_fault_is_never_valid_and_accuses_nobody() {
     // The handshakes of three runs at once would overload a busy machine.
     let plain = LOCKED_REDIS.replace("tls = {}", "tls.ports = []").replace("tls-port", "port");
     at_once(&cases, |&(right, wrong, expected, reason)| {
-        let store = tempfile::tempdir().expect("a folder");
-        let Some((code, results, _)) = run_redis(store.path(), &plain.replace(right, wrong)) else {
-            return;
-        };
-        assert!(code == expected && results["reasons"].to_string().contains(reason), "{wrong}: {results:#}");
+        let Some(run) = run_described(&plain.replace(right, wrong), FULL_THEN_KILL) else { return };
+        run.assert_ends(expected, reason);
     });
 }
 
@@ -246,7 +210,6 @@ fn the_doctor_shows_progress_options_kept_values_and_faults() {
 #[ignore = "second tier: another system"]
 fn vault_survives_faults_and_is_unsealed_after_each_restart() {
     reserve(Load::Heavy);
-    let store = tempfile::tempdir().expect("a folder");
     let schedule = r#"fault = [
         { fault = "rotate-key", at = "2s", for = "1s" },
         { fault = "kill@follower", at = "3s", for = "1s" },
@@ -255,20 +218,16 @@ fn vault_survives_faults_and_is_unsealed_after_each_restart() {
         { fault = "seal", at = "19s", for = "1s" },
         { fault = "power-loss@all", at = "25s", for = "1s" },
     ]"#;
-    let Some((code, results, ledger)) = run_schedule(store.path(), "vault", schedule) else { return };
-    assert_eq!(code, 0, "{} {ledger}", results["reasons"]);
-    assert!(
-        results["faults"]["seal"]["proven"] == 1 && samples(store.path()).contains(r#""role":"leader""#),
-        "{results:#}"
-    );
+    let Some(run) = Run::scheduled(schedule, "--system vault --rate 30 --seed 1") else { return };
+    let results = run.assert_ends(0, "");
+    assert_eq!(results["faults"]["seal"]["proven"], 1, "{results:#}");
+    assert!(run.file("samples.jsonl").contains(r#""role":"leader""#), "{results:#}");
 }
 
 #[test]
 #[ignore = "second tier: needs Python"]
 fn requests_over_https_have_the_client_certificate_and_the_token_of_the_latest_start() {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     let text = r#"client = "http"
 flags = "--nodes 1 --concurrency 2 --operation-timeout 5s --recovery-time 3s --serve-within 30s"
 tls.client-name = "tester"
@@ -278,31 +237,24 @@ start.after-each-start = [{ path = "/login", keep.token = "answer.tester" }]
 http.read = { path = "/{key}", missing = [404] }
 http.write = { method = "PUT", path = "/{key}", body = "{value}" }
 "#;
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("my.toml").display().to_string();
-    fs::write(&file, text.replace("STORE", &in_repository("tests/programs/https_store.py"))).expect("a file");
+    let text = text.replace("STORE", &in_repository("tests/programs/https_store.py").to_string_lossy());
     let schedule = r#"fault = [{ fault = "kill", at = "3s", for = "200ms" }]"#;
-    let Some((code, results, _)) = run_schedule(folder.path(), &file, schedule) else { return };
-    assert_eq!(code, 0, "{} {}", results["reasons"], results["operations"]);
+    let Some(run) = run_described(&text, schedule) else { return };
+    run.assert_ends(0, "");
 }
 
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_server_gets_large_values_only_with_the_option_that_its_placeholder_adds() {
-    if !has_python() {
-        return;
-    }
-    let store = tempfile::tempdir().expect("a folder");
-    let text = fs::read_to_string(in_repository("tests/small-store/store.toml")).expect("a description");
-    let text = text.replace("server.py", &in_repository("tests/small-store/server.py"));
-    let file = store.path().join("my.toml").display().to_string();
-    fs::write(&file, text.replace("{value}", "{value}{value-padding}")).expect("a file");
+    let folder = Folder::copy_of(&["small-store"]);
+    folder.edit("store.toml", "{value}", "{value}{value-padding}");
     for sizes in ["small", "mixed"] {
-        let flags = format!("--option value-sizes={sizes} --faults none --time-limit 3s --keep all --seed 1");
-        let flags = Vec::from_iter(["--system", &file].into_iter().chain(flags.split(' ')));
-        let Some((code, results)) = run_if_possible(store.path(), &flags) else { return };
-        assert_eq!(code, 0, "{}", results["reasons"]);
-        let log = fs::read_to_string(store.path().join("latest/nodes/n1/data/changes.log")).expect("a log");
+        let line = "run --system store.toml --faults none --time-limit 3s --rate 200 --keep all --seed 1";
+        let Some(run) = Run::in_folder(&folder, &format!("{line} --option value-sizes={sizes}")) else {
+            return;
+        };
+        run.assert_ends(0, "");
+        let log = run.file("nodes/n1/data/changes.log");
         assert_eq!(log.lines().any(|line| line.len() > 100), sizes == "mixed");
     }
 }

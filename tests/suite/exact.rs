@@ -4,9 +4,9 @@ use std::io::Write;
 use std::process::Stdio;
 
 use rafture_exact::{kernel, machine};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::command::{end, rafture, run, skip};
+use crate::command::{Folder, Run, end, rafture, skip};
 
 /// Every node answers reads from its own copy, also when it is cut off. Nearly every seed shows it.
 const RUN: &str = "--exact --nodes 3 --defect read-any --faults partition@follower --time-limit 2s --interval 500ms --recovery-time 500ms --rate 200";
@@ -15,24 +15,23 @@ const SEEDS: u64 = 4;
 #[test]
 #[ignore = "second tier: a VM"]
 fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     // The runs find the kernel in this folder. It may have to be downloaded, which can fail although the check passes.
-    let machines = store.path().join(".machines");
+    let machines = store.join(".machines");
     if let Err(error) = machine::check(&machines).and_then(|_| kernel::find(None, &machines)) {
         return skip(&error.to_string());
     }
     let found = (1..=SEEDS).find_map(|seed| {
-        let (code, results) = run(store.path(), &format!("{RUN} --seed {seed}"));
         // The traces of the nodes show the bug in every run.
-        assert_eq!(code, 1, "seed {seed}: {results:#}");
+        let results = Run::command(store.path(), &format!("{RUN} --seed {seed}")).with_code(1).json();
         results["checkers"]["linearizability"]["failure"].is_object().then_some(results)
     });
     let results = found.unwrap_or_else(|| panic!("none of {SEEDS} runs has found the planted bug"));
-    let latest = store.path().join("latest");
+    let latest = store.join("latest");
 
     let again = end(rafture("replay --json").arg(&latest));
-    let result: Value = serde_json::from_str(&again.out).expect("one line");
-    assert_eq!((again.code, result), (0, json!({ "identical": true, "difference": null })), "{}", again.err);
+    let result = again.json();
+    assert_eq!((again.code, result), (0, json!({ "identical": true, "difference": null })), "{again}");
 
     // The shell is in the past: the node that gave the stale answer does not lead. If it is cut off for long enough, it asks for pre-votes.
     let operations = &results["checkers"]["linearizability"]["failure"]["operations"];
@@ -56,21 +55,19 @@ fn a_failure_of_real_processes_repeats_and_can_be_looked_at() {
 #[test]
 #[ignore = "second tier: a VM"]
 fn a_packed_run_repeats_in_another_folder() {
-    let (store, other) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+    let (store, other) = (Folder::new(), Folder::new());
     if let Err(error) = machine::check(store.path()) {
         return skip(&error.to_string());
     }
     let flags = "--exact --pack --keep results --nodes 1 --faults none --time-limit 1s --recovery-time 100ms --rate 100";
-    let (code, results) = run(store.path(), flags);
-    assert_eq!(code, 0, "{results:#}");
+    let results = Run::command(store.path(), flags).with_code(0).json();
     let text = |key: &str| results[key].as_str().expect("a text");
-    let packed = store.path().join(text("name")).join(format!("{}.tar.gz", text("run")));
-    std::fs::rename(packed, other.path().join("run.tar.gz")).expect("a packed run");
+    let packed = store.join(text("name")).join(format!("{}.tar.gz", text("run")));
+    std::fs::rename(packed, other.join("run.tar.gz")).expect("a packed run");
     drop(store);
 
-    let again = end(rafture("replay --json run.tar.gz").current_dir(&other));
-    assert_eq!(again.code, 0, "{}{}", again.out, again.err);
-    let result: Value = serde_json::from_str(&again.out).expect("one line");
+    let again = end(rafture("replay --json run.tar.gz").current_dir(&other)).with_code(0);
+    let result = again.json();
     assert_eq!(result, json!({ "identical": true, "difference": null }));
 }
 
@@ -81,9 +78,6 @@ fn bad_arguments_of_exact_runs_are_explained() {
         ("run --exact --with /nowhere", "cannot read `/nowhere`: "),
         ("replay /nowhere", "`/nowhere` is not a stored run: "),
     ] {
-        let ended = end(&mut rafture(arguments));
-        assert_eq!(ended.code, 254, "{arguments}: {}", ended.err);
-        assert!(ended.err.contains(expected), "{arguments}: {}", ended.err);
-        assert_eq!(ended.err.lines().count(), 1, "{arguments}: {}", ended.err);
+        end(&mut rafture(arguments)).assert_refused(&[expected]);
     }
 }

@@ -2,47 +2,40 @@
 
 mod each;
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rafture_workloads::systems::find_program;
 use serde_json::Value;
 
-use crate::command::{end, rafture, run_if_possible, skip};
+use crate::command::{Folder, Run, end, has, rafture};
 use crate::programs::copy_program;
 
-/// Makes a short run with one fault, which must be valid. Returns its store, or `None` if it is not possible on this machine.
-fn run_valid(system: &str, fault: &str, more: &[&str]) -> Option<tempfile::TempDir> {
-    let (store, code, results) = run(system, fault, more)?;
-    assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{system} with `{fault}`: {results:#}");
-    Some(store)
+/// Makes a short run with one fault, which must be valid. `None` if it is not possible on this machine.
+fn run_valid(system: &str, fault: &str, more: &str) -> Option<Run> {
+    let run = run(system, fault, more)?;
+    run.assert_survives("");
+    Some(run)
 }
 
 /// Makes a run of etcd with a fault that it may not survive. The suite must still reach a verdict about etcd, and say what went wrong.
-fn run_fragile_etcd(fault: &str, more: &[&str]) -> Option<tempfile::TempDir> {
-    let (store, code, results) = run("etcd", fault, more)?;
+fn run_fragile_etcd(fault: &str, more: &str) -> Option<Run> {
+    let run = run("etcd", fault, more)?;
+    let (results, ending) = (&run.results, (run.ended.code, run.results["verdict"].as_str()));
     let has_reason = results["reasons"].as_array().is_some_and(|reasons| !reasons.is_empty());
-    let ending = (code, results["verdict"].as_str());
     assert!(ending == (0, Some("valid")) || ending == (1, Some("invalid")) && has_reason, "{results:#}");
-    Some(store)
+    Some(run)
 }
 
-/// Makes a short run with one fault, which must have taken effect. Returns its store, its exit code and its results.
-fn run(system: &str, fault: &str, more: &[&str]) -> Option<(tempfile::TempDir, i32, Value)> {
-    let store = tempfile::tempdir().expect("a folder");
+/// Makes a short run with one fault, which must have taken effect.
+fn run(system: &str, fault: &str, more: &str) -> Option<Run> {
     let seed = 1 + fault.bytes().map(u64::from).sum::<u64>();
-    println!("seed {seed}");
-    let arguments = "--nodes 3 --time-limit 4s --interval 1500ms --recovery-time 500ms --rate 100";
-    let mut arguments: Vec<&str> = arguments.split(' ').collect();
-    let seed = seed.to_string();
-    arguments.extend(["--system", system, "--faults", fault, "--seed", &seed]);
-    let (code, results) = run_if_possible(store.path(), &[&arguments, more].concat())?;
-    let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
-    check_ledger(&ledger);
+    let short = "--nodes 3 --time-limit 4s --interval 1500ms --recovery-time 500ms --rate 100";
+    let run = Run::of(&format!("{short} --system {system} --faults {fault} --seed {seed} {more}"))?;
+    check_ledger(&run.file("faults.jsonl"));
     if system == "rafture" {
-        assert_eq!(results["checkers"]["raft-invariants"]["self_checks"], true, "{results:#}");
+        assert_eq!(run.results["checkers"]["raft-invariants"]["self_checks"], true, "{:#}", run.results);
     }
-    Some((store, code, results))
+    Some(run)
 }
 
 /// Checks that every applied fault was undone, and at least one was proven.
@@ -60,9 +53,9 @@ fn check_ledger(ledger: &str) {
 }
 
 /// A run with built-in nodes must be valid. etcd can crash.
-fn run_risky(system: &str, fault: &str, built_in_flags: &[&str]) {
+fn run_risky(system: &str, fault: &str, built_in_flags: &str) {
     match system {
-        "etcd" => run_fragile_etcd(fault, &[]),
+        "etcd" => run_fragile_etcd(fault, ""),
         _ => run_valid(system, fault, built_in_flags),
     };
 }
@@ -98,19 +91,19 @@ for_both_systems! {
 
 /// etcd 3.4.23 accepts messages that are meant for another member, and sometimes crashes (etcd issue 17081).
 fn swap_addresses(system: &str) {
-    run_risky(system, "swap-addresses", &[]);
+    run_risky(system, "swap-addresses", "");
 }
 
 /// Built-in nodes detect corrupted messages with checksums. Nodes of etcd do not, and can crash.
 fn corrupt(system: &str) {
-    run_risky(system, "corrupt:to@follower", &[]);
+    run_risky(system, "corrupt:to@follower", "");
 }
 
 /// A follower loses synced data that the leader still has. The leader must stay, also on a slow machine, because a new one may lack
 /// the data as well. A node of etcd can crash when its leader refers to lost entries.
 fn followers_lose_synced_data(system: &str) {
     for fault in ["rollback@follower", "amnesia@follower"] {
-        run_risky(system, fault, &["--election-timeout", "1s..2s"]);
+        run_risky(system, fault, "--election-timeout 1s..2s");
     }
 }
 
@@ -118,74 +111,51 @@ fn followers_lose_synced_data(system: &str) {
 /// etcd can crash as above.
 fn followers_read_wrong_data(system: &str) {
     for fault in ["bit-flip@follower", "lost-write@follower", "misdirected-write@follower"] {
-        run_risky(system, fault, &[]);
+        run_risky(system, fault, "");
     }
 }
 
 #[test]
 #[ignore = "second tier: another system"]
 fn bits_flip_only_in_chosen_files() {
-    if let Some(store) = run_fragile_etcd("bit-flip@follower", &["--files", "*.wal"]) {
-        let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
-        let proofs = ledger.lines().filter(|line| line.contains("\"proven\""));
-        assert!(
-            proofs.clone().count() > 0 && proofs.clone().all(|line| line.contains(".wal` reads ")),
-            "{ledger}"
-        );
-    }
+    let Some(run) = run_fragile_etcd("bit-flip@follower", "--files *.wal") else { return };
+    let proofs = run.faults("proven");
+    assert!(proofs.iter().all(|line| line.to_string().contains(".wal` reads ")), "{proofs:?}");
 }
 
 /// In two seconds several leaders are elected, and each one is cut off.
 fn a_partition_moves_to_each_new_leader(system: &str) {
-    let Some(store) = run_valid(system, "partition:moving=2s", &[]) else {
-        return;
-    };
-    let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
-    let lines: Vec<Value> =
-        ledger.lines().map(|line| serde_json::from_str(line).expect("a line of the ledger")).collect();
-    let moves = |line: &Value| {
-        let is_same = |other: &Value| other["id"] == line["id"] && other["nodes"] == line["nodes"];
-        line["state"] == "undone" && !lines.iter().any(|other| other["state"] == "applied" && is_same(other))
-    };
+    let Some(run) = run_valid(system, "partition:moving=2s", "") else { return };
+    let (applied, undone) = (run.faults("applied"), run.faults("undone"));
+    let moves =
+        |end: &Value| !applied.iter().any(|one| one["id"] == end["id"] && one["nodes"] == end["nodes"]);
     // It may end at its first node again. Then there were more elections than the first one and one for each partition.
     let (log, elected) = match system {
         "etcd" => ("stderr.log", "became leader"),
         _ => ("trace.jsonl", r#""role":"leader""#),
     };
-    let read = |node| fs::read_to_string(store.path().join(format!("latest/nodes/n{node}/{log}")));
-    let elections: usize = (1..=3).map(|node| read(node).expect("a log").matches(elected).count()).sum();
-    let partitions = lines.iter().filter(|line| line["state"] == "applied").count();
-    assert!(
-        lines.iter().any(moves) || elections > 1 + partitions,
-        "{system}: {elections} elections: {ledger}"
-    );
+    let elections: usize =
+        (1..=3).map(|n| run.file(&format!("nodes/n{n}/{log}")).matches(elected).count()).sum();
+    assert!(undone.iter().any(moves) || elections > 1 + applied.len(), "{elections} elections: {undone:?}");
 }
 
 fn results_and_report_list_the_crash_points(system: &str) {
-    let Some(store) = run_valid(system, "crash-point=2s@follower", &[]) else {
-        return;
-    };
-    let read = |name: &str| fs::read_to_string(store.path().join("latest").join(name)).expect(name);
-    let results: Value = serde_json::from_str(&read("results.json")).expect("results");
+    let Some(run) = run_valid(system, "crash-point=2s@follower", "") else { return };
+    let results = run.store.json("latest/results.json");
     let points = results["checkers"]["faults"]["crash_points"].as_array().expect("a list");
     let hits = points.iter().flat_map(|point| [&point["hit_before"], &point["hit_after"]]);
     let hits: u64 = hits.filter_map(Value::as_u64).sum();
-    assert_eq!(hits, read("faults.jsonl").matches(" just ").count() as u64, "{points:#?}");
-    let report = read("report.html");
+    assert_eq!(hits, run.file("faults.jsonl").matches(" just ").count() as u64, "{points:#?}");
+    let report = run.file("report.html");
     let table = report.split_once("<h2>Crash points</h2>").expect("a section").1;
     assert!(points.iter().all(|point| table.contains(point["operation"].as_str().expect("a name"))));
 }
 
 /// Makes a run of three built-in nodes with this schedule, which must be valid. Returns its ledger, or `None` if it is not possible here.
 fn run_valid_schedule(text: &str) -> Option<String> {
-    let store = tempfile::tempdir().expect("a folder");
-    let schedule = store.path().join("schedule.toml");
-    fs::write(&schedule, text).expect("a file");
-    let arguments =
-        ["--nodes", "3", "--recovery-time", "500ms", "--schedule", schedule.to_str().expect("a path")];
-    let (code, results) = run_if_possible(store.path(), &arguments)?;
-    assert_eq!(code, 0, "{results:#}");
-    Some(fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger"))
+    let run = Run::scheduled(text, "--nodes 3 --recovery-time 500ms")?;
+    run.assert_ends(0, "");
+    Some(run.file("faults.jsonl"))
 }
 
 /// The partition causes the election. It comes long before the planned end of the other two faults.
@@ -195,12 +165,11 @@ fn an_election_releases_held_connections_and_hanging_syncs() {
         { fault = "hold:election@leader,slow-disk:election@leader", at = "500ms", for = "6s" },
         { fault = "partition:isolate@leader", at = "1500ms", for = "4s" },
     ]"#;
-    if let Some(ledger) = run_valid_schedule(text) {
-        assert!(
-            ledger.contains("of them after an election") && ledger.contains("until the election"),
-            "{ledger}"
-        );
-    }
+    let Some(ledger) = run_valid_schedule(text) else { return };
+    assert!(
+        ledger.contains("of them after an election") && ledger.contains("until the election"),
+        "{ledger}"
+    );
 }
 
 /// The partition keeps the new n3 from catching up until the last fault has killed it.
@@ -228,7 +197,7 @@ fn a_replaced_node_is_not_blamed_for_data_that_a_fault_took() {
 
 #[test]
 fn built_in_nodes_make_snapshots_on_request() {
-    run_valid("rafture", "snapshot", &[]);
+    run_valid("rafture", "snapshot", "");
 }
 
 #[test]
@@ -240,48 +209,35 @@ fn a_fault_that_the_system_does_not_support_is_refused() {
 
 #[test]
 fn a_replaced_node_leaves_its_trace_beside_that_of_the_new_node() {
-    if let Some(store) = run_valid("rafture", "wipe@n2", &[]) {
-        let node = store.path().join("latest/nodes/n2");
-        let lines = |path: &str| fs::read_to_string(node.join(path)).expect(path).lines().count();
-        assert!(lines("replaced-1/trace.jsonl") > 0 && lines("trace.jsonl") > 0);
-        assert!(!node.join("replaced-1/data").exists());
-    }
+    let Some(run) = run_valid("rafture", "wipe@n2", "") else { return };
+    assert!(
+        !run.file("nodes/n2/replaced-1/trace.jsonl").is_empty()
+            && !run.file("nodes/n2/trace.jsonl").is_empty()
+    );
+    assert!(!run.store.join("latest/nodes/n2/replaced-1/data").exists());
 }
 
-/// A copy of a program, in the place of another build.
-fn other_build(program: &Path, folder: &Path) -> PathBuf {
-    let other = folder.join("other-build");
-    copy_program(program, &other);
-    other
+/// The ledger of a valid run that upgrades to a copy of the system's program.
+fn upgrade(system: &str, fault: &str) -> Option<String> {
+    let name = if system == "rafture" { env!("CARGO_BIN_EXE_rafture") } else { system };
+    let (folder, program) =
+        (Folder::new(), has(name, &["--version"]).then(|| find_program(Path::new(name)))??);
+    copy_program(&program, &folder.join("other-build"));
+    let flags = format!("--upgrade-to {}", folder.join("other-build").display());
+    Some(run_valid(system, fault, &flags)?.file("faults.jsonl"))
 }
 
 fn programs_are_upgraded_during_a_run(system: &str) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = if system == "rafture" {
-        Some(env!("CARGO_BIN_EXE_rafture").into())
-    } else {
-        find_program(Path::new(system))
-    };
-    let Some(program) = program else { return skip("there is no etcd") };
-    let other = other_build(&program, folder.path());
-    if let Some(store) = run_valid(system, "upgrade", &["--upgrade-to", other.to_str().expect("a path")]) {
-        let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
-        assert!(ledger.contains("runs ") && ledger.contains("other-build"), "{ledger}");
-    }
+    let Some(ledger) = upgrade(system, "upgrade") else { return };
+    assert!(ledger.contains("runs ") && ledger.contains("other-build"), "{ledger}");
 }
 
 #[test]
 fn a_mixed_upgrade_is_rolled_back() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let other = other_build(Path::new(env!("CARGO_BIN_EXE_rafture")), folder.path());
-    let more = ["--upgrade-to", other.to_str().expect("a path")];
-    if let Some(store) = run_valid("rafture", "upgrade:mixed=2s@n2", &more) {
-        let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
-        let programs: Vec<&str> =
-            ledger.split("n2 runs ").skip(1).filter_map(|rest| rest.split('"').next()).collect();
-        let names = programs.iter().filter_map(|program| program.rsplit('/').next());
-        assert_eq!(names.take(2).collect::<Vec<_>>(), ["other-build", "rafture"], "{ledger}");
-    }
+    let Some(ledger) = upgrade("rafture", "upgrade:mixed=2s@n2") else { return };
+    let programs = ledger.split("n2 runs ").skip(1).filter_map(|rest| rest.split('"').next());
+    let names = programs.filter_map(|program| program.rsplit('/').next());
+    assert_eq!(names.take(2).collect::<Vec<_>>(), ["other-build", "rafture"], "{ledger}");
 }
 
 #[test]

@@ -4,22 +4,20 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use tempfile::TempDir;
-
-use crate::adaptors::{assert_ends, findings, has, shipped, with};
-use crate::command::{Ended, end, rafture};
+use crate::adaptors::{findings, shipped, with};
+use crate::command::{Ended, Folder, end, has, need, rafture};
 
 const LAB_FILES: [&str; 5] = ["go.mod", "go.sum", "labrpc/labrpc.go", "raft/persister.go", "raft/raft.go"];
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn the_tests_in_go_pass() {
-    for module in ["go", "mit-lab"].into_iter().filter(|_| has("go", "version")) {
+    for module in ["go", "mit-lab"].into_iter().filter(|_| has("go", &["version"])) {
         let mut test = Command::new("go");
         test.args(["test", "-count=1", "-timeout=30m", "./..."])
             .env("RAFTURE", env!("CARGO_BIN_EXE_rafture"))
             .env("CGO_ENABLED", "0");
-        assert_ends(&end(test.current_dir(shipped(module))), 0, "ok ");
+        end(test.current_dir(shipped(module))).assert_says(0, "ok ");
     }
 }
 
@@ -27,29 +25,23 @@ fn the_tests_in_go_pass() {
 #[ignore = "second tier: an adaptor"]
 fn an_adaptor_by_its_name_and_an_old_lab_work_with_the_newest_go() {
     let folder = lab("", "");
-    let manifest = folder.path().join("my lab/src/go.mod");
+    let manifest = folder.join("my lab/src/go.mod");
     fs::write(&manifest, fs::read_to_string(&manifest).expect("a file").replace("go 1.23", "go 1.22"))
         .expect("a file");
-    if has("go", "version") {
+    if has("go", &["version"]) {
         let ended = end(with(folder.path(), "doctor", "hashicorp-raft").env("GOTOOLCHAIN", "go1.27.3"));
-        assert_ends(&ended, 0, "all parts work");
+        ended.assert_says(0, "all parts work");
         let mut old = rafture("sim --scenario persist-1 --lab");
-        assert_ends(&end(old.arg(folder.path().join("my lab")).env("GOTOOLCHAIN", "go1.27.3")), 0, "valid");
+        end(old.arg(folder.join("my lab")).env("GOTOOLCHAIN", "go1.27.3")).assert_says(0, "valid");
     }
 }
 
 /// Each version works and repeats its runs, and each stored case fails with the signature that `known.txt` gives for it.
 fn assert_works(name: &str, versions: &[&str]) {
-    if !has("go", "version") {
-        return;
-    }
-    let (folder, adaptor) = (tempfile::tempdir().expect("a folder"), shipped(name).join("run"));
+    need!(has("go", &["version"]));
+    let (folder, adaptor) = (Folder::new(), shipped(name).join("run"));
     for version in versions {
-        assert_ends(
-            &end(with(folder.path(), "doctor", &adaptor).env("VERSION", version)),
-            0,
-            "all parts work",
-        );
+        end(with(folder.path(), "doctor", &adaptor).env("VERSION", version)).assert_says(0, "all parts work");
     }
     let known = fs::read_to_string(shipped(name).join("known.txt")).expect("a file");
     for file in fs::read_dir(shipped(name).join("cases")).expect("a folder").flatten() {
@@ -65,12 +57,8 @@ fn assert_works(name: &str, versions: &[&str]) {
             .split("\n\n")
             .find(|text| text.contains(&*file.file_name().to_string_lossy()))
             .expect("its cause");
-        assert_ends(&ended, 1, "\"repeats\":true");
-        assert!(
-            paragraph.contains(findings(&ended)[0]["signature"].as_str().expect("a text")),
-            "{}",
-            ended.out
-        );
+        ended.assert_says(1, "\"repeats\":true");
+        assert!(paragraph.contains(findings(&ended)[0]["signature"].as_str().expect("a text")), "{ended}");
     }
 }
 
@@ -87,11 +75,11 @@ fn hashicorp_raft_has_its_known_findings() {
 }
 
 /// A folder with `my lab/src`, in which one text is replaced.
-fn lab(old: &str, new: &str) -> TempDir {
-    let folder = tempfile::tempdir().expect("a folder");
+fn lab(old: &str, new: &str) -> Folder {
+    let folder = Folder::new();
     for name in LAB_FILES {
         let text = fs::read_to_string(shipped("../tests/lab-solution").join(name)).expect("a file");
-        let copy = folder.path().join("my lab/src").join(name);
+        let copy = folder.join("my lab/src").join(name);
         assert!(name != "raft/raft.go" || text.contains(old), "{old}");
         fs::create_dir_all(copy.parent().expect("a folder"))
             .and_then(|()| fs::write(copy, text.replace(old, new)))
@@ -100,7 +88,7 @@ fn lab(old: &str, new: &str) -> TempDir {
     folder
 }
 
-fn simulate(folder: &TempDir, flags: &str) -> Ended {
+fn simulate(folder: &Folder, flags: &str) -> Ended {
     end(rafture(&format!("sim {flags}")).args(["--lab", "my lab"]).current_dir(folder))
 }
 
@@ -114,27 +102,23 @@ fn contents(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_correct_solution_is_valid_and_stays_unchanged() {
-    if !has("go", "version") {
-        return;
-    }
+    need!(has("go", &["version"]));
     let folder = lab("", "");
     let (before, ended) = (contents(folder.path()), simulate(&folder, "--seeds 60 --jobs 1"));
-    assert_ends(&ended, 0, "no new finding in 60 runs of mit-lab 2023 or 2024, parts A to D");
-    assert_eq!(ended.out.matches(" valid\n").count(), 24, "{}", ended.out);
+    ended.assert_says(0, "no new finding in 60 runs of mit-lab 2023 or 2024, parts A to D");
+    assert_eq!(ended.out.matches(" valid\n").count(), 24, "{ended}");
     assert_eq!(contents(folder.path()), before);
     let unfinished = simulate(
         &lab("rf.persister.Save(state, snapshot.Data[length:])", "_, _ = state, length"),
         "--scenario persist-1",
     );
-    assert_ends(&unfinished, 3, "skipped: it needs `kill`");
+    unfinished.assert_says(3, "skipped: it needs `kill`");
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_bug_of_a_solution_is_told_in_its_own_words_and_repeats_with_its_prints() {
-    if !has("go", "version") {
-        return;
-    }
+    need!(has("go", &["version"]));
     let folder = lab("Term: saved.Term, Vote: saved.Vote, ", "");
     let ended = simulate(&folder, "--seeds 60 --jobs 1 --without loss,snapshot");
     for text in [
@@ -145,39 +129,30 @@ fn a_bug_of_a_solution_is_told_in_its_own_words_and_repeats_with_its_prints() {
         "picture: ",
         "page: ",
     ] {
-        assert_ends(&ended, 1, text);
+        ended.assert_says(1, text);
     }
     // One command repeats the scenario, and one the finding.
     let commands =
         Vec::from_iter(ended.out.lines().filter_map(|line| Some(line.split_once("sim --lab 'my lab'")?.1)));
-    assert_eq!(commands.len(), 2, "{}", ended.out);
+    assert_eq!(commands.len(), 2, "{ended}");
     for flags in commands {
-        assert_ends(
-            &simulate(&folder, &format!("{} --trace", flags.trim_end_matches(" --trace"))),
-            1,
-            "server 2 wakes up",
-        );
+        simulate(&folder, &format!("{} --trace", flags.trim_end_matches(" --trace")))
+            .assert_says(1, "server 2 wakes up");
     }
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_deadlock_and_a_compile_error_have_their_lines() {
-    if !has("go", "version") {
-        return;
-    }
+    need!(has("go", &["version"]));
     let holds_lock = lab("\t\t\tapplyCh <- message", "\t\t\trf.step(func() { applyCh <- message })");
     let ended = simulate(&holds_lock, "--scenario unreliable-agree --option snapshot_interval=3 --trace");
-    assert_ends(&ended, 1, "for the lock at raft.go:");
-    assert_ends(&ended, 1, "chan send for ");
-    assert_ends(&simulate(&lab("rf.count++", "rf.cuont++"), "--seeds 1"), 4, ":8: rf.cuont undefined");
+    ended.assert_says(1, "for the lock at raft.go:");
+    ended.assert_says(1, "chan send for ");
+    simulate(&lab("rf.count++", "rf.cuont++"), "--seeds 1").assert_says(4, ":8: rf.cuont undefined");
 }
 
 #[test]
 fn a_missing_lab_is_refused() {
-    assert_ends(
-        &simulate(&tempfile::tempdir().expect("a folder"), "--seeds 1"),
-        254,
-        "`my lab` is no folder",
-    );
+    simulate(&Folder::new(), "--seeds 1").assert_says(254, "`my lab` is no folder");
 }

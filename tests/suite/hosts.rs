@@ -6,14 +6,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use rafture_nemesis::cluster::Cluster;
 use rafture_nemesis::hosts::{Hosts, NetworkChoice};
 use rafture_nemesis::process::NodeSpec;
-use serde_json::Value;
 
-use crate::command::{Ended, end, rafture, skip};
+use crate::command::{Ended, Folder, end, rafture, skip, wait_for};
+use crate::programs::copy_program;
 
 const MACHINES: usize = 3;
 const SERVER: &str = "/usr/sbin/sshd";
@@ -21,8 +20,8 @@ const SERVER: &str = "/usr/sbin/sshd";
 /// Creates a key without a password.
 fn create_key(path: &Path) -> String {
     let path = path.to_str().expect("a path");
-    let ended = end(Command::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-f", path]));
-    assert_eq!(ended.code, 0, "{}", ended.err);
+
+    end(Command::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-f", path])).with_code(0);
     fs::read_to_string(format!("{path}.pub")).expect("a key")
 }
 
@@ -71,13 +70,8 @@ fn machines(folder: &Path) -> Option<(Cluster, Vec<SocketAddr>)> {
     fs::write(folder.join("config"), config).expect("a file");
     let lines: String = addresses.iter().map(|address| format!("{} # a machine\n", address.ip())).collect();
     fs::write(folder.join("machines"), lines).expect("a file");
-    // The servers need a moment.
-    let deadline = Instant::now() + Duration::from_secs(10);
     for address in &addresses {
-        while std::net::TcpStream::connect((address.ip(), 22)).is_err() {
-            assert!(Instant::now() < deadline, "no ssh server at {address}");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        wait_for("an ssh server", || std::net::TcpStream::connect((address.ip(), 22)).ok());
     }
     Some((cluster, addresses))
 }
@@ -87,14 +81,6 @@ fn nodes_left() -> Vec<PathBuf> {
     let runs = fs::read_dir("/tmp").expect("a folder").flatten().map(|entry| entry.path());
     let nodes = runs.flat_map(|run| (1..=MACHINES).map(move |node| run.join(format!("n{node}/pid"))));
     nodes.filter(|file| file.exists()).collect()
-}
-
-fn await_that(what: &str, is_so: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !is_so() {
-        assert!(Instant::now() < deadline, "after 20 s it is still not so that {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// A run on these machines.
@@ -115,13 +101,13 @@ fn run(folder: &Path, flags: &str) -> Ended {
 
 #[test]
 fn a_line_that_is_no_machine_is_refused_with_its_number() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     for (text, number) in
         [("-p 2222 one", 1), ("one\r\n-oProxyCommand=x", 2), ("one\rtwo\rthree four five", 3)]
     {
-        fs::write(folder.path().join("machines"), text).expect("a file");
+        folder.write("machines", text);
         let ended = end(command_of(folder.path(), "").env("RAFTURE_SSH", "false"));
-        assert!(ended.code == 254 && ended.err.contains(&format!("machines:{number}: `")), "{}", ended.err);
+        assert!(ended.code == 254 && ended.err.contains(&format!("machines:{number}: `")), "{ended}");
     }
 }
 
@@ -129,56 +115,52 @@ fn a_line_that_is_no_machine_is_refused_with_its_number() {
 #[test]
 #[ignore = "second tier: another system"]
 fn ssh_runs_as_the_user_who_started_the_run() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o777)).expect("a mode");
     // The folder of the build may be closed to other users.
-    let program = folder.path().join("rafture");
-    assert!(
-        Command::new("cp").arg(env!("CARGO_BIN_EXE_rafture")).arg(&program).status().expect("cp").success()
-    );
-    fs::write(folder.path().join("ssh"), "echo user $(id -u) >&2; exit 255").expect("a file");
-    fs::write(folder.path().join("machines"), "one 127.0.0.1").expect("a file");
+    let program = folder.join("rafture");
+    copy_program(Path::new(env!("CARGO_BIN_EXE_rafture")), &program);
+    folder.write("ssh", "echo user $(id -u) >&2; exit 255");
+    folder.write("machines", "one 127.0.0.1");
     let own = nix::unistd::Uid::effective();
     let user = if own.is_root() { 1234 } else { own.as_raw() };
     let mut command = Command::new(program);
     command.args(["run", "--hosts", "machines"]).env("RAFTURE_SSH", "sh ssh").env_remove("TMPDIR");
     let ended = end(command.current_dir(folder.path()).uid(user));
-    assert!(ended.err.contains(&format!("one: user {user} ")), "{}", ended.err);
+    assert!(ended.err.contains(&format!("one: user {user} ")), "{ended}");
 }
 
 #[test]
 #[ignore = "second tier: another system"]
 fn nodes_run_on_other_machines_and_nothing_is_left_there() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let Some((mut cluster, _)) = machines(folder.path()) else { return };
     let ended = run(folder.path(), "--faults kill,pause,partition");
-    let results: Value = serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{}", ended.err));
+    let results = ended.json();
     assert_eq!(ended.code, 0, "{results:#}");
     for fault in ["kill", "pause", "partition"] {
         assert!(results["faults"][fault]["proven"].as_u64() > Some(0), "{results:#}");
     }
-    let log = folder.path().join("runs/latest/nodes/n1/stderr.log");
+    let log = folder.join("runs/latest/nodes/n1/stderr.log");
     assert!(log.exists(), "the logs are here");
     assert_eq!(nodes_left(), Vec::<PathBuf>::new());
 
     // Without a partition there is no packet filter, and the healing must not ask for one.
-    let unfiltered = end(&mut command_of(folder.path(), "--faults none --time-limit 1s --rate 100"));
-    assert_eq!(unfiltered.code, 0, "{}{}", unfiltered.out, unfiltered.err);
+
+    end(&mut command_of(folder.path(), "--faults none --time-limit 1s --rate 100")).with_code(0);
 
     // A controller that is killed cannot clean up. The machines do.
     let mut killed = command_of(folder.path(), "--faults none --time-limit 60s").spawn().expect("a run");
-    await_that("the nodes run", || nodes_left().len() == MACHINES);
+    wait_for("the start of the nodes", || (nodes_left().len() == MACHINES).then_some(()));
     killed.kill().and_then(|()| killed.wait()).expect("it runs");
-    await_that("nothing is left", || nodes_left().is_empty());
+    wait_for("the cleanup", || nodes_left().is_empty().then_some(()));
 
-    let refused = run(folder.path(), "--faults clock");
-    assert_eq!(refused.code, 4, "{}", refused.err);
-    assert!(refused.err.contains("`clock` is not possible on other machines"), "{}", refused.err);
+    let refused = run(folder.path(), "--faults clock").with_code(4);
+    assert!(refused.err.contains("`clock` is not possible on other machines"), "{refused}");
 
     // Another server has the address: its key is not the known one.
-    fs::write(folder.path().join("known"), "").expect("a file");
-    let unknown = run(folder.path(), "--faults none");
-    assert_eq!(unknown.code, 4, "{}", unknown.err);
-    assert!(unknown.err.contains("Host key verification failed"), "{}", unknown.err);
+    folder.write("known", "");
+    let unknown = run(folder.path(), "--faults none").with_code(4);
+    assert!(unknown.err.contains("Host key verification failed"), "{unknown}");
     cluster.stop().expect("the servers end");
 }

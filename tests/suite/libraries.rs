@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::adaptors::{assert_ends, findings, has, shipped, with};
-use crate::command::end;
+use crate::adaptors::{findings, shipped, with};
+use crate::command::{Folder, end, has_python, need};
 
 /// The cases in the folders of all systems below `reproducers`.
 fn cases_of_findings() -> Vec<PathBuf> {
@@ -17,9 +17,9 @@ fn cases_of_findings() -> Vec<PathBuf> {
 
 /// The adaptor builds, a short search finds only what its file `known.txt` has, and the case of each of its findings fails as its page says.
 fn assert_has_known_findings(name: &str) {
-    let (folder, adaptor) = (tempfile::tempdir().expect("a folder"), shipped(name).join("run"));
+    let (folder, adaptor) = (Folder::new(), shipped(name).join("run"));
     let mut search = with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", &adaptor);
-    assert_ends(&end(search.arg("--known").arg(shipped(name).join("known.txt"))), 0, "in 100 runs of ");
+    end(search.arg("--known").arg(shipped(name).join("known.txt"))).assert_says(0, "in 100 runs of ");
     let mut replayed = 0;
     for case in cases_of_findings() {
         let link = format!("/{})", case.file_name().expect("a name").display());
@@ -32,7 +32,7 @@ fn assert_has_known_findings(name: &str) {
             || page.starts_with(&format!("| {name} |"))
         {
             let ended = end(with(folder.path(), "sim --json", &adaptor).arg("--case").arg(&case));
-            assert_ends(&ended, 1, "\"repeats\":true");
+            ended.assert_says(1, "\"repeats\":true");
             replayed += 1;
             // The end of an error differs between versions of Python.
             let signature: String =
@@ -59,10 +59,10 @@ fn omnipaxos_has_its_known_findings() {
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_majority_need_not_serve_after_a_late_change_has_made_it_a_minority() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let mut replay = with(folder.path(), "sim", shipped("omnipaxos/run"));
     replay.arg("--case").arg(shipped("omnipaxos/cases/late-change-needs-cut-node.json"));
-    assert_ends(&end(&mut replay), 0, "the case passes");
+    end(&mut replay).assert_says(0, "the case passes");
 }
 
 #[test]
@@ -75,27 +75,27 @@ fn openraft_has_its_known_findings() {
 #[ignore = "second tier: an adaptor"]
 fn openraft_0_10_has_its_known_findings() {
     assert_has_known_findings("openraft-0.10");
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let mut search =
         with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", shipped("openraft-0.10/run"));
     search.env("VERSION", "0.10.2").arg("--known").arg(shipped("openraft-0.10/known-0.10.2.txt"));
-    assert_ends(&end(&mut search), 0, "in 100 runs of openraft 0.10.2");
+    end(&mut search).assert_says(0, "in 100 runs of openraft 0.10.2");
     // In this case, no node of the healthy majority knows the members.
     let mut case = with(folder.path(), "sim", shipped("openraft-0.10/run"));
     case.env("VERSION", "0.10.2").arg("--case").arg(shipped("openraft-0.10/cases/empty-majority.json"));
-    assert_ends(&end(&mut case), 0, "the case passes");
+    end(&mut case).assert_says(0, "the case passes");
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn openraft_runs_with_the_features_that_are_chosen_at_its_build() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     for (name, features) in [
         ("openraft", "single-term-leader,old-storage,generic-snapshot-data"),
         ("openraft-0.10", "single-term-leader"),
     ] {
         let mut search = with(folder.path(), "sim --scenario snapshot-install", shipped(name).join("run"));
-        assert_ends(&end(search.env("FEATURES", features)), 0, " valid: ");
+        end(search.env("FEATURES", features)).assert_says(0, " valid: ");
     }
 }
 
@@ -114,7 +114,7 @@ fn noraft_has_its_known_findings() {
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn pysyncobj_has_its_known_findings() {
-    if has("python3", "--version") {
+    if has_python() {
         assert_has_known_findings("pysyncobj");
     }
 }
@@ -122,18 +122,13 @@ fn pysyncobj_has_its_known_findings() {
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_published_bug_is_found_and_its_case_passes_with_the_fix() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let (folder, adaptor) = (tempfile::tempdir().expect("a folder"), shipped("pysyncobj/run"));
+    need!(has_python());
+    let (folder, adaptor) = (Folder::new(), shipped("pysyncobj/run"));
     let search = "sim --seeds 100 --threads 1 --json --faults kill --look-for ^term/start";
     let found = end(with(folder.path(), search, &adaptor).env("VERSION", "0.3.15"));
-    assert_ends(&found, 1, "\"signature\":\"term/start\"");
+    found.assert_says(1, "\"signature\":\"term/start\"");
     let new = findings(&found).into_iter().find(|line| line["known"] == false).expect("a new finding");
     let case = format!("sim --case {}", new["case"].as_str().expect("a path"));
-    assert_ends(
-        &end(with(folder.path(), &case, &adaptor).env("VERSION", "0.3.16")),
-        0,
-        "passes with pysyncobj 0.3.16",
-    );
+    end(with(folder.path(), &case, &adaptor).env("VERSION", "0.3.16"))
+        .assert_says(0, "passes with pysyncobj 0.3.16");
 }

@@ -12,10 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::command::{Load, at_once, end, reserve};
+use crate::command::{Load, at_once, has_python, need, reserve, wait_for};
 use crate::descriptions::doctor;
-use crate::node::wait_for;
-use crate::own_system::has_python;
 use switches::{Server, Switch, named, words};
 
 /// One switch for each way in which a run learns of a bug.
@@ -30,9 +28,7 @@ fn assert_red(server: &Server, code: Option<i32>, bug: &Switch, context: &str) {
 
 /// A night of one run must have an entry for each of these bugs. A cancelled one is stopped in the middle of that run.
 fn check(bugs: &[Switch], accepted: &[Switch], is_cancelled: bool) {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     // A lost update needs two clients that meet at one key, and the first one must wait for the second.
     let needs_pair = bugs.iter().any(|bug| bug.name == "lost-update");
     let timeout = if needs_pair { "operation-timeout = '5s'" } else { "" };
@@ -45,7 +41,7 @@ fn check(bugs: &[Switch], accepted: &[Switch], is_cancelled: bool) {
     let mut night = server.command("campaign night.toml --night a --time-budget 1s");
     let mut child = night.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a night");
     if is_cancelled {
-        wait_for("the bug", || server.path().join("began").exists().then_some(()));
+        wait_for("the bug", || server.join("began").exists().then_some(()));
         [Signal::SIGTERM; 2]
             .into_iter()
             .try_for_each(|signal| kill(Pid::from_raw(child.id().cast_signed()), signal))
@@ -123,12 +119,7 @@ fn the_doctor_names_a_starved_machine_but_does_not_excuse_nodes_that_spin() {
     "#;
     let said = || {
         let ended = doctor(SPINS)?;
-        assert!(
-            ended.code == 4 && ended.out.contains("first of them, `start`"),
-            "{}{}",
-            ended.out,
-            ended.err
-        );
+        assert!(ended.code == 4 && ended.out.contains("first of them, `start`"), "{ended}");
         Some(ended.out)
     };
     reserve(Load::Alone);
@@ -143,9 +134,7 @@ fn the_doctor_names_a_starved_machine_but_does_not_excuse_nodes_that_spin() {
 #[test]
 #[ignore = "second tier: several nights"]
 fn a_start_that_has_worked_before_must_work_again() {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     reserve(Load::Alone);
     let server = Server::new(&[], &[], "time-limit = '2s'");
     let next = |bugs: &str, budget: &str, code: i32, part: &str| {
@@ -154,12 +143,11 @@ fn a_start_that_has_worked_before_must_work_again() {
         let second = || std::time::UNIX_EPOCH.elapsed().expect("a time").as_secs();
         let before = second();
         wait_for("the next second", || (second() > before).then_some(()));
-        let ended =
-            end(&mut server.command(&format!("campaign night.toml --time-budget {budget} --stop-after 1")));
-        assert!(ended.code == code && ended.out.contains(part), "{bugs}: {}{}", ended.err, ended.out);
+        let ended = server.end(&format!("campaign night.toml --time-budget {budget} --stop-after 1"));
+        assert!(ended.code == code && ended.out.contains(part), "{bugs}: {ended}");
     };
     next("start-panic", "1m", 4, "no first entry");
-    let logs = fs::read_to_string(server.path().join("runs/n/latest/nodes/n1/stderr.log"));
+    let logs = fs::read_to_string(server.join("runs/n/latest/nodes/n1/stderr.log"));
     assert!(logs.expect("a log").contains("AssertionError"));
     next("", "25s", 0, "@all` was found");
     next("cache", "2m", 1, "start/cache-on");

@@ -3,60 +3,34 @@
 //! does not have itself, and its file `switches` says how that server misbehaves.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
 use regex::Regex;
-use tempfile::TempDir;
 
-use crate::command::{end, rafture};
-use crate::own_system::has_python;
-
-/// Copies the files of a folder below `tests`.
-pub(crate) fn copy_into(folder: &Path, source: &str) {
-    let source = format!("{}/tests/{source}/.", env!("CARGO_MANIFEST_DIR"));
-    assert!(Command::new("cp").args(["-R", &source]).arg(folder).status().expect("cp").success());
-}
-
-/// The arguments in a line. Double quotes keep words together.
-fn arguments(line: &str) -> impl Iterator<Item = &str> {
-    let parts = line.split('"').enumerate();
-    parts
-        .flat_map(|(place, part)| if place % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
-}
+use crate::command::{Folder, end, has_python, need};
 
 /// A copy of the files of a case.
-fn files(name: &str) -> TempDir {
-    let folder = tempfile::tempdir().expect("a folder");
-    for source in ["server", "night-cases/common", &format!("night-cases/{name}")] {
-        copy_into(folder.path(), source);
-    }
-    folder
+fn files(name: &str) -> Folder {
+    Folder::copy_of(&["server", "night-cases/common", &format!("night-cases/{name}")])
 }
 
 /// Runs a case. Each change replaces a text in one of its files, which gives another case of the same kind.
 fn check(name: &str, changes: &[(&str, &str, &str)]) {
     let folder = files(&name.replace('_', "-"));
-    let read = |file: &str| fs::read_to_string(folder.path().join(file)).expect("a file");
-    for (file, old, new) in changes {
-        assert!(read(file).contains(old), "{file} lacks {old}");
-        fs::write(folder.path().join(file), read(file).replace(old, new)).expect("a file");
-    }
-    let text = read("case.txt");
-    let lines = Vec::from_iter(text.lines());
-    if lines[0].contains(".toml") && !has_python() {
-        return;
-    }
-    let ended = end(rafture("").args(arguments(lines[0])).current_dir(&folder));
-    let output = ended.out + &ended.err;
-    assert!(
-        lines[1].split(' ').any(|code| code.parse() == Ok(ended.code)),
-        "{changes:?}: {}\n{output}",
-        ended.code
-    );
+    changes.iter().for_each(|(file, old, new)| folder.edit(file, old, new));
+    let text = folder.read("case.txt");
+    let line = text.lines().next().expect("arguments");
+    need!(!line.contains(".toml") || has_python());
+    let ended = end(folder.command("").args(shlex::split(line).expect(line)));
+    assert_fits(&text, ended.code, &(ended.out + &ended.err));
+}
+
+/// Compares the end of a command with the text of its `case.txt`.
+pub(crate) fn assert_fits(case: &str, code: i32, output: &str) {
+    let lines = Vec::from_iter(case.lines());
+    assert!(lines[1].split(' ').any(|right| right.parse() == Ok(code)), "{case}{code}\n{output}");
     for (rule, pattern) in lines[3..].iter().filter_map(|line| line.split_once(": ")) {
-        let is_found = Regex::new(pattern).expect("a pattern").is_match(&output);
-        assert_eq!(is_found, rule == "must", "{changes:?}: {pattern}\n{output}");
+        let is_found = Regex::new(pattern).expect("a pattern").is_match(output);
+        assert_eq!(is_found, rule == "must", "{case}{pattern}\n{output}");
     }
 }
 
@@ -201,23 +175,15 @@ fn a_core_dump_is_kept_if_the_machine_writes_it_into_the_working_directory() {
     let is_possible = limit > 0 && !pattern.contains('/') && pattern.starts_with(char::is_alphabetic);
     for faults in ["none", "slow-disk=1ms"].into_iter().filter(|_| has_python()) {
         let folder = files("peers-by-name");
-        let store = folder.path().join("store.py");
-        fs::write(
-            &store,
-            fs::read_to_string(&store).expect("a file").replace("os.fsync(self.log.fileno())", "os.abort()"),
-        )
-        .expect("a file");
-        let ended = end(rafture(&format!(
-            "run --system store.toml --nodes 1 --faults {faults} --time-limit 5s --fail-fast"
-        ))
-        .current_dir(&folder));
-        assert!(ended.code == 1 && ended.out.contains("signal 6"), "{}{}", ended.out, ended.err);
-        let has = |file: &str| folder.path().join("runs/latest/nodes/n1").join(file).exists();
+        folder.edit("store.py", "os.fsync(self.log.fileno())", "os.abort()");
+        let ended = folder
+            .end(&format!("run --system store.toml --nodes 1 --faults {faults} --time-limit 5s --fail-fast"));
+        assert!(ended.code == 1 && ended.out.contains("signal 6"), "{ended}");
+        let has = |file: &str| folder.join("runs/latest/nodes/n1").join(file).exists();
         assert_eq!(
             (has("core"), ended.out.contains("core dump"), has("data/core")),
             (is_possible, is_possible, false),
-            "{}",
-            ended.out
+            "{ended}"
         );
     }
 }

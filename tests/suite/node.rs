@@ -5,14 +5,11 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rafture_nemesis::hosts::ports;
 
-use crate::command::{end, rafture, skip};
-
-/// Timeout for everything that a test waits for.
-const TIMEOUT: Duration = Duration::from_secs(20);
+use crate::command::{Folder, end, rafture, skip, wait_for};
 
 /// For a test that needs one leader for a while. With the usual timeout, a slow sync or a busy machine causes an election.
 const STEADY: &str = "--election-timeout 1500ms..2s";
@@ -44,7 +41,7 @@ pub(crate) fn addresses(count: usize) -> Vec<SocketAddr> {
 }
 
 struct Cluster {
-    folder: tempfile::TempDir,
+    folder: Folder,
     /// Peer and client address of each node, also of those that do not run yet.
     places: Vec<(SocketAddr, SocketAddr)>,
     members: usize,
@@ -57,7 +54,7 @@ impl Cluster {
     fn start(members: usize, spare: usize, options: &str) -> Cluster {
         let all = addresses(2 * (members + spare));
         let places = all.chunks(2).map(|pair| (pair[0], pair[1])).collect();
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = Folder::new();
         let nodes = (0..members + spare).map(|_| None).collect();
         let mut cluster = Cluster { folder, places, members, options: options.to_owned(), nodes };
         (0..members).for_each(|node| cluster.up(node, ""));
@@ -71,8 +68,8 @@ impl Cluster {
         let members: Vec<String> = (0..known)
             .map(|place| format!("n{}={}/{}", place + 1, self.places[place].0, self.places[place].1))
             .collect();
-        let data = self.folder.path().join(format!("n{}", node + 1));
-        let log = self.folder.path().join(format!("n{}.log", node + 1));
+        let data = self.folder.join(format!("n{}", node + 1));
+        let log = self.folder.join(format!("n{}.log", node + 1));
         let words = format!(
             "node --id n{} --client {client} --peer {peer} --members {} --data {} --seed {node} {} {more}",
             node + 1,
@@ -128,18 +125,6 @@ impl Cluster {
 
     fn number(&self, node: usize, name: &str) -> u64 {
         self.fact(node, name).and_then(|value| value.parse().ok()).unwrap_or(0)
-    }
-}
-
-/// Waits for a fact, for `TIMEOUT` at most.
-pub(crate) fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(found) = found() {
-            return found;
-        }
-        assert!(Instant::now() < end, "{what}: not within {TIMEOUT:?}");
-        std::thread::sleep(Duration::from_millis(10));
     }
 }
 
@@ -374,7 +359,7 @@ fn two_nodes_do_not_share_a_folder() {
     let cluster = Cluster::start(1, 0, "");
     cluster.ask("SET a 1");
     let spare = addresses(2);
-    let data = cluster.folder.path().join("n1");
+    let data = cluster.folder.join("n1");
     let words = format!(
         "node --id n1 --client {} --peer {} --members n1={}/{} --data {}",
         spare[0],
@@ -383,9 +368,8 @@ fn two_nodes_do_not_share_a_folder() {
         spare[0],
         data.display()
     );
-    let ended = end(&mut rafture(&words));
-    assert_eq!(ended.code, 4, "{}", ended.err);
-    assert!(ended.err.contains("in use by another node"), "{}", ended.err);
+    let ended = end(&mut rafture(&words)).with_code(4);
+    assert!(ended.err.contains("in use by another node"), "{ended}");
     assert_eq!(cluster.ask("GET a"), "1");
 }
 
@@ -397,7 +381,7 @@ fn a_full_disk_refuses_writes_and_recovers() {
     };
     let mut cluster = Cluster::start(1, 0, "--snapshot-bytes 8000000000");
     cluster.down(0);
-    let data = cluster.folder.path().join("n1");
+    let data = cluster.folder.join("n1");
     std::fs::remove_dir_all(&data).expect("a folder");
     std::os::unix::fs::symlink(disk.path(), &data).expect("a link");
     cluster.up(0, "");
@@ -434,11 +418,11 @@ fn a_full_disk_refuses_writes_and_recovers() {
 }
 
 /// A file system in memory with a limited size. It is unmounted at the end of the test.
-struct SmallDisk(tempfile::TempDir);
+struct SmallDisk(Folder);
 
 impl SmallDisk {
     fn mount(bytes: u64) -> Option<SmallDisk> {
-        let folder = tempfile::tempdir().ok()?;
+        let folder = Folder::new();
         SmallDisk::set(folder.path(), &format!("size={bytes}"), nix::mount::MsFlags::empty()).ok()?;
         Some(SmallDisk(folder))
     }

@@ -13,10 +13,10 @@ use rafture::error::Error;
 use rafture::run::{Plan, RunArguments, judge};
 use rafture_checker::history::parse_jsonl;
 use rafture_checker::{ModelKind, Verdict, trace};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::sync::watch;
 
-use crate::command::{end, rafture};
+use crate::command::{Folder, at_once, end, rafture};
 
 const HISTORY: &str = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"write","value":1}
 {"index":1,"time":2,"process":0,"type":"ok","f":"write","value":1}
@@ -38,7 +38,7 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, Error>, reason: &str) {
 #[test]
 fn subcommands_can_be_called() {
     use rafture::{bench, campaign, check, defects, history, lists, node, report, serve, shrink, sim};
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let folder = folder.path();
     fs::write(folder.join("history.jsonl"), HISTORY).expect("a file");
     let stopped = || Ok(watch::channel(true).1);
@@ -66,8 +66,8 @@ fn subcommands_can_be_called() {
 #[test]
 fn histories_and_witnesses_can_be_read_within_a_budget() {
     use rafture::{budget, history_file, witness_file};
-    let folder = tempfile::tempdir().expect("a folder");
-    let (file, witness) = (folder.path().join("history.jsonl"), folder.path().join("witness"));
+    let folder = Folder::new();
+    let (file, witness) = (folder.join("history.jsonl"), folder.join("witness"));
     fs::write(&file, HISTORY).expect("a file");
     assert_eq!(history_file::read_tape(&file).expect("a history").events.len(), 2);
 
@@ -107,12 +107,11 @@ fn a_plan_has_its_flags_and_the_judge_its_functions() {
 /// A log in memory is lost when all nodes are killed. A log that is not synced needs a power loss, so it is not found without faults.
 #[test]
 fn defects_measure_runs_each_bug_under_each_mix() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let measure = |flags: &str| {
         let line = format!("defects --measure --interval 500ms --rate 200 --json {flags} --store");
-        let ended = end(rafture(&line).arg(store.path()));
-        assert_eq!(ended.code, 0, "{}", ended.err);
-        serde_json::from_str::<Value>(&ended.out).expect("one object")
+        let ended = end(rafture(&line).arg(store.path())).with_code(0);
+        ended.json()
     };
     let measured = measure("--only mem-log --mix kill@all --seeds 1 --time-limit 4s");
     let (mix, seconds) = (&measured["mixes"][0], &measured["mixes"][0]["median_s"]);
@@ -127,7 +126,7 @@ fn defects_measure_runs_each_bug_under_each_mix() {
     let measured = measure("--only no-fsync-log --mix none --seeds 2 --time-limit 1s --keep");
     let defects = json!([{ "id": "no-fsync-log", "found": 0, "runs": 2, "median_s": null }]);
     assert_eq!(measured["mixes"][0]["defects"], defects);
-    let plan = fs::read(store.path().join("defects/latest/plan.json")).expect("a run");
+    let plan = fs::read(store.join("defects/latest/plan.json")).expect("a run");
     let plan: Plan = serde_json::from_slice(&plan).expect("a plan");
     assert_eq!((plan.seed, plan.rate, plan.interval.0.as_millis()), (2, Some(200.0), 500));
     assert_eq!(plan.time_limit(), Duration::from_secs(1));
@@ -135,17 +134,17 @@ fn defects_measure_runs_each_bug_under_each_mix() {
 
 #[test]
 fn defects_measure_checks_all_flags_before_its_first_run() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     for (flags, expected) in [
         ("--measure --mix kill --mix meteor", "unknown fault `meteor`"),
         ("--measure --only read-local,typo", "unknown defect `typo`"),
         ("--seeds 2", "--measure"),
         ("--measure measure", "`--measure` and `measure` exclude each other"),
     ] {
-        let ended = end(rafture(&format!("defects {flags}")).current_dir(&folder));
-        assert!(ended.code == 254 && ended.err.contains(expected), "{flags}: {}", ended.err);
+        let ended = folder.end(&format!("defects {flags}"));
+        assert!(ended.code == 254 && ended.err.contains(expected), "{flags}: {ended}");
     }
-    assert!(!folder.path().join("runs").exists());
+    assert!(!folder.join("runs").exists());
     assert!(!end(&mut rafture("defects --help")).out.contains("--mix"));
 }
 
@@ -153,16 +152,16 @@ fn defects_measure_checks_all_flags_before_its_first_run() {
 fn retention_says_what_a_valid_run_of_a_campaign_keeps() {
     let tables =
         [("passed = 'all'", [true, true]), ("", [false, true]), ("passed = 'results'", [false, false])];
-    crate::command::at_once(&tables, |(keys, expected)| {
-        let folder = tempfile::tempdir().expect("a folder");
+    at_once(&tables, |(keys, expected)| {
+        let folder = Folder::new();
         let short = "faults = 'none'\ntime-limit = '1s'\nquiet = '100ms'\nrate = 300\nnodes = 1";
         let file = format!("name = 'n'\n[run]\n{short}\n[canary]\n{short}\ntries = 1\n[retention]\n{keys}");
-        fs::write(folder.path().join("night.toml"), file).expect("a file");
-        let ended = end(rafture("campaign night.toml --json").current_dir(&folder));
-        let results: Value = serde_json::from_str(&ended.out).expect(&ended.err);
+        folder.write("night.toml", file);
+        let ended = folder.end("campaign night.toml --json");
+        let results = ended.json();
         let entry = &results["night"]["entries"][0];
         assert_eq!(entry["verdict"], "valid", "{entry}");
-        let run = folder.path().join("runs").join(entry["run"].as_str().expect("a run"));
+        let run = folder.join("runs").join(entry["run"].as_str().expect("a run"));
         assert_eq!(["nodes/n1/data", "report.html"].map(|file| run.join(file).exists()), *expected, "{keys}");
         assert_eq!(run.join("history.jsonl").exists(), expected[0], "{keys}");
     });

@@ -3,47 +3,30 @@
 use std::fs;
 use std::path::Path;
 
-use crate::command::{Ended, end, rafture, skip};
-use crate::own_system::has_python;
+use crate::command::{Folder, end, has_python, need, rafture};
 
 /// Runs the first line of `case.txt`, and checks the exit code and a part of the output.
 #[track_caller]
 fn case(name: &str, code: i32, part: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/run-cases").join(name);
     let text = fs::read_to_string(folder.join("case.txt")).expect("a case");
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let mut command = rafture(text.lines().next().expect("arguments"));
     if text.starts_with("run ") {
         command.arg("--store").arg(store.path());
     }
-    let ended = end(command.current_dir(folder));
-    if ended.code == 4 && ended.err.contains("cannot run here") {
-        skip(ended.err.trim_end());
-        return String::new();
-    }
-    assert_ends(name, ended, code, part)
-}
-
-#[track_caller]
-fn assert_ends(input: &str, ended: Ended, code: i32, part: &str) -> String {
-    let output = ended.out + &ended.err;
-    assert!(
-        ended.code == code && output.contains(part),
-        "{input}\nends with {}, and not {code} and `{part}`:\n{output}",
-        ended.code
-    );
-    output
+    let Some(ended) = end(command.current_dir(folder)).if_possible() else { return String::new() };
+    ended.assert_says(code, part);
+    ended.out + &ended.err
 }
 
 /// Checks a folder with these files.
 #[track_caller]
 fn files(files: &[(&str, &str)], arguments: &str, code: i32, part: &str) -> String {
-    let folder = tempfile::tempdir().expect("a folder");
-    for (name, text) in files {
-        fs::write(folder.path().join(name), text).expect("a file");
-    }
-    let ended = end(rafture(&format!("check {arguments}")).current_dir(&folder));
-    assert_ends(&format!("{files:?} {arguments}"), ended, code, part)
+    let ended = Folder::with(files).end(&format!("check {arguments}"));
+    println!("{files:?} {arguments}");
+    ended.assert_says(code, part);
+    ended.out + &ended.err
 }
 
 #[track_caller]
@@ -272,15 +255,13 @@ fn traces_may_number_their_nodes_and_spell_no_vote_in_many_ways() {
 fn a_file_is_never_called_an_unknown_system() {
     case("description-upper-case-name", 254, "store.TOML:");
     let ended = end(rafture("run --system README.md").current_dir(env!("CARGO_MANIFEST_DIR")));
-    assert_ends("README.md", ended, 254, "the name of one ends with `.toml`");
+    ended.assert_says(254, "the name of one ends with `.toml`");
 }
 
 #[test]
 #[ignore = "second tier: needs Python"]
 fn descriptions_of_unusual_servers_do_what_the_manual_says() {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     for name in ["cluster-folder-file", "disk-tmpfile", "ok-not-missing-field", "start-step-once"] {
         case(name, 0, "valid");
     }

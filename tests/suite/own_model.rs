@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::command::{Ended, end, rafture, run, skip};
+use crate::command::{Ended, Folder, Run, end, has, has_python, need, rafture};
 use crate::programs::write_script;
 
 fn example(name: &str) -> PathBuf {
@@ -15,14 +15,6 @@ fn example(name: &str) -> PathBuf {
 
 fn check(model: &Path, flags: &str, files: &[&Path]) -> Ended {
     end(rafture(&format!("check {flags}")).arg("--model").arg(model).args(files))
-}
-
-fn has(program: &str, argument: &str) -> bool {
-    let is_there = Command::new(program).arg(argument).output().is_ok();
-    if !is_there {
-        skip(&format!("`{program}` is not installed"));
-    }
-    is_there
 }
 
 /// Porcupine's operations on the versioned store, one after the other: the operation, a value, a version and the error.
@@ -41,15 +33,15 @@ fn versioned(path: &Path, operations: &[(u8, &str, u8, &str)]) {
 }
 
 fn assert_is_versioned_store(model: &Path) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (file, witness) = (folder.path().join("history"), folder.path().join("witness"));
+    let folder = Folder::new();
+    let (file, witness) = (folder.join("history"), folder.join("witness"));
     let before = [(1, "a", 0, "OK"), (1, "b", 0, "ErrVersion"), (1, "c", 1, "ErrMaybe")];
     for (last, code) in
         [((0, "a", 1, "OK"), 0), ((0, "b", 1, "OK"), 1), ((1, "d", 0, "OK"), 1), ((0, "c", 2, "OK"), 0)]
     {
         versioned(&file, &[&before[..], &[last]].concat());
         let ended = check(model, &format!("--witness {}", witness.display()), &[&file]);
-        assert_eq!(ended.code, code, "{last:?}: {}{}", ended.out, ended.err);
+        assert_eq!(ended.code, code, "{last:?}: {ended}");
     }
     let verify = || {
         let mut command = rafture("history verify");
@@ -63,7 +55,7 @@ fn assert_is_versioned_store(model: &Path) {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn the_versioned_store_in_python() {
-    if has("python3", "--version") {
+    if has_python() {
         assert_is_versioned_store(&example("versioned_store.py"));
     }
 }
@@ -71,12 +63,11 @@ fn the_versioned_store_in_python() {
 #[test]
 #[ignore = "second tier: needs Go"]
 fn the_versioned_store_in_go() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let model = folder.path().join("model");
-    if has("go", "version") {
-        let built =
-            end(Command::new("go").args(["build", "-o"]).arg(&model).arg(example("versioned_store.go")));
-        assert_eq!(built.code, 0, "{}", built.err);
+    let folder = Folder::new();
+    let model = folder.join("model");
+    if has("go", &["version"]) {
+        end(Command::new("go").args(["build", "-o"]).arg(&model).arg(example("versioned_store.go")))
+            .with_code(0);
         assert_is_versioned_store(&model);
     }
 }
@@ -94,15 +85,13 @@ const STALE: &str = r#"{"process":0,"type":"invoke","f":"write","value":1}
 #[test]
 #[ignore = "second tier: needs Python"]
 fn the_register_in_python_has_the_counterexample_of_the_built_in_one() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
-    let (file, page) = (folder.path().join("history"), folder.path().join("page.html"));
+    need!(has_python());
+    let folder = Folder::new();
+    let (file, page) = (folder.join("history"), folder.join("page.html"));
     fs::write(&file, STALE).expect("a file");
     let failure = |model: &Path| {
         let ended = check(model, &format!("--json --html {}", page.display()), &[&file]);
-        serde_json::from_str::<Value>(&ended.out).expect(&ended.err)["failure"].clone()
+        ended.json()["failure"].clone()
     };
     let own = failure(&example("register.py"));
     assert!(fs::read_to_string(&page).expect("a page").contains("register.py"));
@@ -120,9 +109,8 @@ fn script(folder: &Path, step: &str) -> PathBuf {
 
 #[test]
 fn a_program_that_breaks_is_an_error_that_quotes_it() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("history");
-    fs::write(&file, STALE).expect("a file");
+    let folder = Folder::new();
+    let file = folder.write("history", STALE);
     for (step, flags, quoted) in [
         (
             "echo no such luck >&2; exit 3",
@@ -138,33 +126,33 @@ fn a_program_that_breaks_is_an_error_that_quotes_it() {
         (r#"echo '{"states": [1]}'; echo '{"states": [1]}'"#, "", ["answered `{", "in one line"]),
     ] {
         let ended = check(&script(folder.path(), step), flags, &[&file]);
-        assert_eq!((ended.code, ended.err.lines().count()), (254, 1), "{step}: {}{}", ended.out, ended.err);
-        assert!(quoted.iter().all(|text| ended.err.contains(text)), "{step}: {}", ended.err);
+        assert_eq!((ended.code, ended.err.lines().count()), (254, 1), "{step}: {ended}");
+        assert!(quoted.iter().all(|text| ended.err.contains(text)), "{step}: {ended}");
     }
     assert!(check(&file, "", &[&file]).err.contains("(hint: chmod +x "));
 }
 
 #[test]
 fn a_file_that_breaks_the_program_does_not_stop_the_others() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (good, bad) = (folder.path().join("good"), folder.path().join("bad"));
+    let folder = Folder::new();
+    let (good, bad) = (folder.join("good"), folder.join("bad"));
     fs::write(&good, STALE).expect("a file");
     fs::write(&bad, STALE.replace("write", "explode")).expect("a file");
     let model = script(folder.path(), r#"case $line in *explode*) exit 1;; esac; echo '{"states": [null]}'"#);
     let ended = check(&model, "--json", &[&bad, &good]);
     let verdict = |line| serde_json::from_str::<Value>(line).expect("an object")["verdict"].clone();
-    assert_eq!(ended.out.lines().map(verdict).collect::<Vec<_>>(), ["error", "valid"], "{}", ended.err);
+    assert_eq!(ended.out.lines().map(verdict).collect::<Vec<_>>(), ["error", "valid"], "{ended}");
 }
 
 #[test]
 fn a_run_is_judged_by_the_program() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let model = script(folder.path(), r#"echo '{"states": []}'"#);
     let flags = format!(
         "--nodes 3 --faults none --time-limit 1s --recovery-time 100ms --rate 50 --model {}",
         model.display()
     );
-    let (code, results) = run(&folder.path().join("runs"), &flags);
-    assert_eq!((code, &results["checkers"]["linearizability"]["model"]), (1, &json!(model)), "{results}");
+    let results = Run::command(&folder.join("runs"), &flags).with_code(1).json();
+    assert_eq!(results["checkers"]["linearizability"]["model"], json!(model), "{results}");
     assert!(results["command"].as_str().is_some_and(|command| command.contains(" --model ")), "{results}");
 }

@@ -2,14 +2,13 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::command::{at_once, end, rafture, run_if_possible, skip};
+use crate::command::{Ended, Folder, Run, at_once, end, has_python, need, rafture, skip};
 use crate::programs::write_script;
 
 /// A program of the examples, and where it is.
@@ -17,27 +16,16 @@ fn example(path: &str) -> String {
     format!("{}/examples/{path}", env!("CARGO_MANIFEST_DIR"))
 }
 
-pub(crate) fn has_python() -> bool {
-    let has = Command::new("python3").arg("--version").output().is_ok_and(|output| output.status.success());
-    if !has {
-        skip("there is no python3");
-    }
-    has
-}
-
 /// Runs a system with these flags. `None` if that is not possible here.
 fn run(system: &str, flags: &str) -> Option<(i32, Value)> {
-    let store = tempfile::tempdir().expect("a folder");
-    let flags = ["--system", system].into_iter().chain(flags.split_whitespace()).collect::<Vec<&str>>();
-    run_if_possible(store.path(), &flags)
+    let Run { ended, results, .. } = Run::of(&format!("--system '{system}' {flags}"))?;
+    Some((ended.code, results))
 }
 
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_described_store_is_tested_over_http_and_with_a_client_of_its_own() {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     // One of the clients is a program that is started for each operation.
     let flags = "--nodes 3 --faults pause,partition --interval 1s --time-limit 4s --recovery-time 1s --concurrency 4 --seed 3";
     for (name, is_right) in [("store", true), ("own-client", true), ("stale-store", false)] {
@@ -53,26 +41,18 @@ fn a_described_store_is_tested_over_http_and_with_a_client_of_its_own() {
 
 /// The message for a system that cannot be tested, without the path of its description. The server of one test takes one connection after
 /// the other, so there are few clients.
-fn complaint(folder: &Path, description: &str) -> String {
-    let file = folder.join("my.toml");
-    fs::write(&file, description).expect("a file");
-    let command =
-        rafture("run --nodes 1 --faults none --concurrency 2 --time-limit 1s --recovery-time 1s --system")
-            .arg(&file)
-            .arg("--store")
-            .arg(folder.join("runs"))
-            .output();
-    let output = command.expect("the binary runs");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(&file.display().to_string(), "FILE");
-    text(&output.stdout) + &text(&output.stderr)
+fn complaint(description: &str) -> String {
+    let (folder, line) =
+        (Folder::new(), "run --nodes 1 --faults none --concurrency 2 --time-limit 1s --recovery-time 1s");
+    let file = folder.write("my.toml", description).display().to_string();
+    let Ended { out, err, .. } = folder.end(&format!("{line} --system {file}"));
+    (out + &err).replace(&file, "FILE")
 }
 
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_wrong_description_is_explained_in_one_line() {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     let unknown = "client = \"http\"\n[nodes]\n";
     let exits = "client = \"resp\"\n[node]\ncommand = [\"python3\", \"-c\", \"import sys; sys.exit('no space for the log')\"]";
     let other = "client = \"http\"\n[node]\ncommand = [\"python3\", \"-m\", \"http.server\", \"--bind\", \"{client-host}\", \"{client-port}\"]\n[http.read]\npath = \"/{key}\"\nmissing = [404]\n[http.write]\nmethod = \"PUT\"\npath = \"/{key}\"\nfail = [501]";
@@ -92,8 +72,7 @@ fn a_wrong_description_is_explained_in_one_line() {
         ),
     ];
     at_once(&cases, |(description, expected)| {
-        let folder = tempfile::tempdir().expect("a folder");
-        let found = complaint(folder.path(), description);
+        let found = complaint(description);
         if found.contains("cannot run here: it needs network namespaces") {
             return skip(&found);
         }
@@ -103,43 +82,28 @@ fn a_wrong_description_is_explained_in_one_line() {
 
 #[test]
 fn nodes_that_do_not_know_each_other_are_refused() {
-    let flags = ["--nodes", "3", "--system"];
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("my.toml");
-    fs::write(&file, "client = \"resp\"\n[node]\ncommand = [\"cat\"]").expect("a file");
-    let ended = end(rafture("run").args(flags).arg(&file));
-    assert_eq!(ended.code, 254);
-    assert!(ended.err.contains("do not know each other (hint: --nodes 1"), "{}", ended.err);
+    let folder = Folder::with(&[("my.toml", "client = 'resp'\n[node]\ncommand = ['cat']")]);
+    folder.end("run --nodes 3 --system my.toml").assert_says(254, "do not know each other (hint: --nodes 1");
 }
 
 /// The store writes, but does not sync: a power loss takes what it has acknowledged.
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_power_loss_reaches_everything_that_a_program_writes() {
-    if !has_python() {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
-    let store = fs::read_to_string(example("http-store/store.toml")).expect("an example");
-    let server = fs::read_to_string(example("http-store/server.py")).expect("an example");
-    fs::write(folder.path().join("server.py"), server.replace("os.fsync(log.fileno())", "pass"))
-        .expect("a file");
-    let file = folder.path().join("lazy.toml");
-    fs::write(&file, store).expect("a file");
-    let flags = "--nodes 1 --faults power-loss --interval 1s --time-limit 4s --recovery-time 1s --seed 3";
-    let Some((code, results)) = run(&file.display().to_string(), flags) else { return };
-    assert_eq!(code, 1, "{results:#}");
+    let folder = Folder::copy_of(&["../examples/http-store"]);
+    folder.edit("server.py", "os.fsync(log.fileno())", "pass");
+    let flags =
+        "--nodes 1 --faults power-loss --interval 1s --time-limit 4s --recovery-time 1s --rate 200 --seed 3";
+    let Some(run) = Run::in_folder(&folder, &format!("run --system store.toml {flags}")) else { return };
+    run.assert_ends(1, "");
 }
 
 #[test]
 fn a_new_description_has_all_keys_and_replaces_no_file() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("my-store");
-    let ended = end(rafture("init").arg(&file));
-    assert_eq!(ended.code, 0, "{}", ended.err);
-    let text = fs::read_to_string(file.with_extension("toml")).expect("a file");
-    assert!(text.contains("[http.read]"), "{text}");
-    assert_eq!(end(rafture("init").arg(&file)).code, 254);
+    let folder = Folder::new();
+    folder.end("init my-store").with_code(0);
+    assert!(folder.read("my-store.toml").contains("[http.read]"));
+    folder.end("init my-store").with_code(254);
 }
 
 const CUT: &str =
@@ -149,12 +113,9 @@ const CUT: &str =
 #[test]
 #[ignore = "second tier: needs Python"]
 fn programs_for_maelstrom_run_unchanged() {
-    if !has_python() {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
-    let schedule = folder.path().join("cut.toml");
-    fs::write(&schedule, CUT).expect("a file");
+    need!(has_python());
+    let folder = Folder::new();
+    let schedule = folder.write("cut.toml", CUT);
     let flags = format!("--nodes 3 --workload broadcast --seed 3 --schedule {}", schedule.display());
     let program = example("maelstrom/broadcast.py");
     at_once(&[("", None), (" --once", Some("lost element"))], |&(arguments, expected)| {
@@ -198,20 +159,11 @@ for line in sys.stdin:
 #[test]
 #[ignore = "second tier: needs Python"]
 fn the_node_that_answers_the_clients_of_all_nodes_leads() {
-    if !has_python() {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = folder.path().join("forwarder.py");
-    fs::write(&program, FORWARDER).expect("a file");
-    let system = format!("maelstrom:python3 {}", program.display());
-    let mut flags = vec!["--system", &system, "--name", "forwarder", "--seed", "3"];
-    flags.extend("--nodes 3 --workload register --faults pause=500ms@leader --interval 1s".split(' '));
-    flags.extend("--time-limit 4s --recovery-time 1s".split(' '));
-    let Some((code, results)) = run_if_possible(folder.path(), &flags) else { return };
-    assert_eq!(code, 0, "{results:#}");
-    let runs = folder.path().join("forwarder/latest/faults.jsonl");
-    let faults = fs::read_to_string(runs).expect("faults");
+    let flags = "--nodes 3 --workload register --faults pause=500ms@leader --interval 1s --time-limit 4s --recovery-time 1s";
+    let line = format!("run --system 'maelstrom:python3 ./forwarder.py' --rate 200 --seed 3 {flags}");
+    let Some(run) = Run::in_folder(Folder::with(&[("forwarder.py", FORWARDER)]), &line) else { return };
+    run.assert_ends(0, "");
+    let faults = run.file("faults.jsonl");
     let applied: Vec<&str> = faults.lines().filter(|line| line.contains(r#""state":"applied""#)).collect();
     // Before the first request, every node may lead. So the first fault can hit another one.
     let later = applied.get(1..).unwrap_or_default();
@@ -222,10 +174,8 @@ fn the_node_that_answers_the_clients_of_all_nodes_leads() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_run_that_is_stopped_before_its_last_reads_is_not_valid() {
-    if !has_python() {
-        return;
-    }
-    let store = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let store = Folder::new();
     let system = format!("maelstrom:python3 {}", example("maelstrom/broadcast.py"));
     let flags =
         "run --json --workload broadcast --nodes 1 --faults none --time-limit 1s --recovery-time 1s --store";
@@ -249,18 +199,17 @@ fn a_run_that_is_stopped_before_its_last_reads_is_not_valid() {
 fn a_server_in_rust_is_tested_without_output_unless_it_fails() {
     let tests = std::env::current_exe().expect("a path");
     let server = tests.ancestors().nth(2).expect("the folder of the build").join("examples/own_server");
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let right = end(Command::new(&server).env("TMPDIR", folder.path()));
     if right.err.contains("cannot run here") {
         return skip(&right.err);
     }
     assert_eq!((right.code, &*right.out, &*right.err), (0, "", ""));
-    let forgetful = end(Command::new(&server).env("TMPDIR", folder.path()).env("FORGETFUL", "1"));
-    assert_eq!(forgetful.code, 101, "{}", forgetful.err);
+    let forgetful =
+        end(Command::new(&server).env("TMPDIR", folder.path()).env("FORGETFUL", "1")).with_code(101);
     assert!(
         forgetful.err.contains("invalid: ") && forgetful.err.contains("repeat: rafture run"),
-        "{}",
-        forgetful.err
+        "{forgetful}"
     );
 }
 
@@ -268,11 +217,9 @@ fn a_server_in_rust_is_tested_without_output_unless_it_fails() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn checks_of_the_owner_run_during_and_after_the_faults() {
-    if !has_python() {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
-    let write = |name: &str, commands: &str| write_script(&folder.path().join(name), commands);
+    need!(has_python());
+    let folder = Folder::new();
+    let write = |name: &str, commands: &str| write_script(&folder.join(name), commands);
     write("anytime_nodes", "case $RAFTURE_NODES in n1=*,n2=*) exit 0;; esac\nexit 1");
     write("finally_sum", "echo the sum is 7, not 8\nexit 1");
     write("notes", "this is not a check");
@@ -296,12 +243,10 @@ fn checks_of_the_owner_run_during_and_after_the_faults() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn assertions_inside_of_the_nodes_are_judged() {
-    if !has_python() {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     let assertion = r#"{"antithesis_assert":{"hit":true,"must_hit":true,"assert_type":"always","display_type":"Always","condition":false,"id":"one primary","message":"one primary","location":{"file":"server.py","begin_line":7},"details":{}}}"#;
-    let program = folder.path().join("store");
+    let program = folder.join("store");
     let script = format!(
         "echo '{assertion}' >$ANTITHESIS_SDK_LOCAL_OUTPUT\nshift\nexec python3 {} \"$@\"",
         example("http-store/server.py")

@@ -3,12 +3,9 @@
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tempfile::TempDir;
-
-use crate::adaptors::assert_ends;
-use crate::command::{end, rafture};
+use crate::command::{Folder, end, rafture, wait_within};
 use crate::programs::write_script;
 
 /// It notes each call in `calls`, and does not finish while the file `hold` exists. Version 9 is not in its registry.
@@ -23,16 +20,16 @@ printf '#!/bin/sh\nexec "$NODE" "$@"\n' >"$prefix/bin/${package%==*}"
 chmod +x "$prefix"/bin/*"#;
 
 /// A folder with the tool, the cache, and the description `own.toml`.
-struct Machine(TempDir);
+struct Machine(Folder);
 
 impl Machine {
     fn new() -> Machine {
-        let folder = tempfile::tempdir().expect("a folder");
-        write_script(&folder.path().join("micromamba"), TOOL);
+        let folder = Folder::new();
+        write_script(&folder.join("micromamba"), TOOL);
         let bare =
             include_str!("../../examples/rafture-bare.toml").replace("{rafture-program}", "own-server");
         let package = "package = { tool = 'conda', name = 'own-server', program = 'own-server' }";
-        fs::write(folder.path().join("own.toml"), format!("{package}\n{bare}")).expect("a file");
+        folder.write("own.toml", format!("{package}\n{bare}"));
         Machine(folder)
     }
 
@@ -45,14 +42,19 @@ impl Machine {
     }
 
     fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.0.path().join(name)).unwrap_or_default()
+        fs::read_to_string(self.0.join(name)).unwrap_or_default()
     }
 
     /// Starts an installation that does not finish, with its messages in the file `log`.
     fn start_held(&self, log: &str) -> Child {
-        let [_, log] = ["hold", log].map(|name| File::create(self.0.path().join(name)).expect("a file"));
+        let [_, log] = ["hold", log].map(|name| File::create(self.0.join(name)).expect("a file"));
         self.rafture("doctor redis@1").stdout(Stdio::null()).stderr(log).spawn().expect("a process")
     }
+}
+
+#[track_caller]
+fn wait_until(is_true: impl Fn() -> bool) {
+    wait_within(Duration::from_secs(60), "the installation", || is_true().then_some(()));
 }
 
 /// The number of folders in the cache below `folder`, complete or not.
@@ -61,25 +63,16 @@ pub(crate) fn cached(folder: &Path) -> usize {
     entries.filter(|entry| entry.path().is_dir()).count()
 }
 
-#[track_caller]
-fn wait_until(is_true: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !is_true() {
-        assert!(Instant::now() < deadline, "it did not happen");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
 #[test]
 fn a_run_installs_both_versions_and_its_command_names_them() {
     let machine = Machine::new();
     let schedule = "end.at = '2s'\nfault = [{ fault = 'upgrade', at = '500ms', for = '500ms' }]";
-    fs::write(machine.0.path().join("faults.toml"), schedule).expect("a file");
+    fs::write(machine.0.join("faults.toml"), schedule).expect("a file");
     let line = "run --system own.toml@1 --upgrade-to own.toml@2 --nodes 1 --schedule faults.toml --rate 100 --recovery-time 1s";
-    assert_ends(&end(machine.rafture(line).arg("--dry-run")), 0, "installs  own-server 2 from conda-forge");
-    assert!(!machine.0.path().join("rafture").exists());
+    end(machine.rafture(line).arg("--dry-run")).assert_says(0, "installs  own-server 2 from conda-forge");
+    assert!(!machine.0.join("rafture").exists());
 
-    assert_ends(&end(&mut machine.rafture(line)), 0, "installing own-server 1 from conda-forge into");
+    end(&mut machine.rafture(line)).assert_says(0, "installing own-server 1 from conda-forge into");
     assert_eq!(machine.read("calls"), "own-server==1\nown-server==2\n");
     assert!(machine.read("runs/latest/faults.jsonl").contains("/own-server-2-"));
     let plan = machine.read("runs/own-1-register/latest/plan.json");
@@ -93,7 +86,7 @@ fn a_run_installs_both_versions_and_its_command_names_them() {
 fn what_cannot_be_installed_stops_each_command_and_leaves_nothing() {
     let machine = Machine::new();
     let campaign = "name = 'n'\nrun = { system = 'own.toml@9', faults = 'kill' }";
-    fs::write(machine.0.path().join("night.toml"), campaign).expect("a file");
+    fs::write(machine.0.join("night.toml"), campaign).expect("a file");
     let missing = "9 from conda-forge: nothing provides it (hint: ";
     for (line, code, message) in [
         ("run --system redis@9", 4, missing),
@@ -114,7 +107,7 @@ fn what_cannot_be_installed_stops_each_command_and_leaves_nothing() {
         assert_eq!((ended.status.code(), cached(machine.0.path())), (Some(code), 0), "{line}");
     }
     let without_tools = end(machine.rafture("doctor etcd@3.7.4").env("PATH", machine.0.path()));
-    assert_ends(&without_tools, 4, "there is no program `go` (hint: ");
+    without_tools.assert_says(4, "there is no program `go` (hint: ");
 }
 
 #[test]
@@ -132,7 +125,7 @@ fn two_commands_at_once_install_once() {
     let machine = Machine::new();
     let installers = ["first", "second"].map(|log| machine.start_held(log));
     wait_until(|| ["first", "second"].iter().any(|log| machine.read(log).contains("waiting for another")));
-    fs::remove_file(machine.0.path().join("hold")).expect("a file");
+    fs::remove_file(machine.0.join("hold")).expect("a file");
     for mut installer in installers {
         assert!(installer.wait().expect("it ends").success());
     }

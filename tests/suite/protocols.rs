@@ -1,10 +1,7 @@
 //! Descriptions that need no program: gRPC, the headers of HTTP, and the clients of the built-in systems.
 
-use std::process::Command;
-
-use crate::command::{Ended, Load, reserve, skip};
+use crate::command::{Ended, Load, has, has_python, reserve, skip};
 use crate::descriptions::doctor;
-use crate::own_system::has_python;
 
 const GRPC: &str = r#"
 client = "grpc"
@@ -24,12 +21,7 @@ fn check(text: &str, expected_code: i32, parts: &[&str]) {
 }
 
 fn has_grpc() -> bool {
-    let found = Command::new("python3").args(["-c", "import grpc_reflection, grpc_tools"]).output();
-    let is_there = found.is_ok_and(|output| output.status.success());
-    if !is_there {
-        skip("Python lacks gRPC (hint: pip install grpcio-reflection grpcio-tools)");
-    }
-    is_there
+    has("python3", &["-c", "import grpc_reflection, grpc_tools"])
 }
 
 #[test]

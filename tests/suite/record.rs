@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::adaptors::{VOTES_TWICE, assert_ends, has, lab_with};
-use crate::command::{Ended, end, rafture};
+use crate::adaptors::{VOTES_TWICE, lab_with};
+use crate::command::{Ended, Folder, end, has, has_python, need, rafture};
 use crate::programs::write_script;
 
 fn bug(id: &str, versions: &str, signature: &str) -> String {
@@ -14,16 +14,14 @@ fn bug(id: &str, versions: &str, signature: &str) -> String {
 
 fn row<'a>(ended: &'a Ended, id: &str) -> &'a str {
     let row = ended.out.lines().find(|line| line.starts_with(&format!("| `{id}`")));
-    row.unwrap_or_else(|| panic!("{}{}", ended.out, ended.err))
+    row.unwrap_or_else(|| panic!("{ended}"))
 }
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_bug_counts_only_if_the_good_version_is_clean_and_shards_make_one_table() {
-    if !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has_python());
+    let folder = Folder::new();
     let folder = folder.path();
     // Versions 1 and 2 have the bug, version 3 has the fix, and version 4 does not exist.
     lab_with(folder, &[VOTES_TWICE]);
@@ -44,27 +42,27 @@ fn a_bug_counts_only_if_the_good_version_is_clean_and_shards_make_one_table() {
     };
 
     let first = record("--searches 1 --shard 1/2 --store a");
-    assert_ends(&first, 0, "- `absent`: Skipped: ");
+    first.assert_says(0, "- `absent`: Skipped: ");
     assert!(first.out.contains("no such version") && row(&first, "not-fixed").contains("not searched"));
-    assert_ends(&record("--searches 1 --shard 2/2 --store b"), 1, "has the signature too");
-    assert_ends(&end(rafture("campaign merge a b --store all").current_dir(folder)), 0, "");
+    record("--searches 1 --shard 2/2 --store b").assert_says(1, "has the signature too");
+    end(rafture("campaign merge a b --store all").current_dir(folder)).assert_says(0, "");
 
     // Nothing runs again.
     fs::remove_file(folder.join("run")).expect("a file");
     let all = record("fixed not-fixed --searches 1 --store all");
-    assert_ends(&all, 1, "finds **1 of 2**, in 1 system: **1 without masks**, 0 with other");
+    all.assert_says(1, "finds **1 of 2**, in 1 system: **1 without masks**, 0 with other");
     assert_eq!(all.err, "");
     let cells: Vec<&str> = row(&all, "fixed").split(" | ").collect();
     assert_eq!(cells[1..4], ["1 → 3", "[a \\| &lt;b>](https://example.org)", "default"]);
     assert!(cells[4].starts_with("**found** 1 of 1, ") && cells[4].ends_with(" s, vote"), "{cells:?}");
     assert_eq!(cells[5..], ["8.0 s |"]);
-    assert_ends(&record("absent --store all"), 3, "there is no `./run`");
-    assert_ends(&record("fixd"), 254, "there is no finding `fixd`");
+    record("absent --store all").assert_says(3, "there is no `./run`");
+    record("fixd").assert_says(254, "there is no finding `fixd`");
 }
 
 #[test]
 fn versions_of_a_server_are_installed_into_the_cache_and_a_missing_one_is_skipped() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let folder = folder.path();
     // This tool installs our own node. Version 1 has a planted bug, and version 9 does not exist.
     let node = format!("#!/bin/sh\nexec '{}' \"\\$@\" $defect", env!("CARGO_BIN_EXE_rafture"));
@@ -89,12 +87,11 @@ fn versions_of_a_server_are_installed_into_the_cache_and_a_missing_one_is_skippe
         .current_dir(folder)
         .env("XDG_CACHE_HOME", folder)
         .env("PATH", path));
-    assert_ends(&ended, 0, "installing store 1 from conda-forge into");
-    assert!(row(&ended, "lost").contains("| aimed | **found** 1 of 1, "), "{}", ended.out);
+    ended.assert_says(0, "installing store 1 from conda-forge into");
+    assert!(row(&ended, "lost").contains("| aimed | **found** 1 of 1, "), "{ended}");
     assert!(
         ended.out.contains("Skipped: cannot install store 9 from conda-forge: nothing provides it"),
-        "{}",
-        ended.out
+        "{ended}"
     );
     assert_eq!(crate::packages::cached(folder), 1);
 }
@@ -112,20 +109,15 @@ func main() {
     fs::write(versions.join("v1.0.0.mod"), "module example.org/store\n").expect("a file");
     fs::write(versions.join("v1.0.0.info"), r#"{"Version":"v1.0.0"}"#).expect("a file");
     let zip = "import sys, zipfile\nwith zipfile.ZipFile('v1.0.0.zip', 'w') as z: z.writestr('example.org/store@v1.0.0/main.go', sys.argv[1])";
-    assert_ends(
-        &end(std::process::Command::new("python3").args(["-c", zip, main]).current_dir(versions)),
-        0,
-        "",
-    );
+    end(std::process::Command::new("python3").args(["-c", zip, main]).current_dir(versions))
+        .assert_says(0, "");
 }
 
 #[test]
 #[ignore = "second tier: a build with Go, and nights"]
 fn a_night_finds_a_regression_only_by_a_failure_that_the_unchanged_server_lacks() {
-    if !has("go", "version") || !has("python3", "--version") {
-        return;
-    }
-    let folder = tempfile::tempdir().expect("a folder");
+    need!(has("go", &["version"]) && has_python());
+    let folder = Folder::new();
     let folder = folder.path();
     write_go_module(&folder.join("proxy"));
     fs::write(folder.join("own.toml"), include_str!("../../examples/rafture-bare.toml")).expect("a file");
@@ -155,42 +147,39 @@ fn a_night_finds_a_regression_only_by_a_failure_that_the_unchanged_server_lacks(
             .env("GOMODCACHE", folder.join("modules"))
             .envs([("GONOSUMDB", "example.org"), ("GOFLAGS", "-modcacherw")]))
     };
-    assert_ends(&record(&text, "harmful"), 0, "| a \\| b | shows it | – |");
+    record(&text, "harmful").assert_says(0, "| a \\| b | shows it | – |");
     let nights = record(&text, "--nights");
-    assert_ends(&nights, 2, "find **1 of 2**, and **1 of 1** of those that are held out");
+    nights.assert_says(2, "find **1 of 2**, and **1 of 1** of those that are held out");
     assert!(
         row(&nights, "harmful").contains("`crash/newerror`")
             && row(&nights, "harmless").contains("**missed**")
     );
     assert_eq!(record(&text, "--nights").err, "", "nothing runs again");
-    assert_ends(&record(&format!("known = ['crash/newerror']\n{text}"), "--nights"), 2, "find **0 of 2**");
-    assert_ends(
-        &record(&text.replace("syscall.Exec", "os."), "harmful"),
-        3,
-        "must occur once, but occurs 3 times",
-    );
+    record(&format!("known = ['crash/newerror']\n{text}"), "--nights").assert_says(2, "find **0 of 2**");
+    record(&text.replace("syscall.Exec", "os."), "harmful")
+        .assert_says(3, "must occur once, but occurs 3 times");
     assert_eq!(crate::packages::cached(folder), 1);
 }
 
 #[test]
 fn results_of_another_build_count_with_one_warning() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let measure = |flags: &str| {
         end(rafture(&format!("defects measure commit-q-1 --seeds 2 --json {flags} --store"))
             .arg(store.path()))
     };
     let first = measure("--method general");
-    assert_ends(&first, 0, r#""found":2"#);
+    first.assert_says(0, r#""found":2"#);
     // The switch is the same method, so nothing is missing.
     assert_eq!(measure("--general").err, "");
     for flags in ["--method general --real", "--method general --sim"] {
-        assert_ends(&measure(flags), 254, "cannot be used with");
+        measure(flags).assert_says(254, "cannot be used with");
     }
 
-    let file = store.path().join("defects.jsonl");
+    let file = store.join("defects.jsonl");
     let older = fs::read_to_string(&file).expect("results").replace(r#""build":""#, r#""build":"0"#);
     fs::write(&file, older).expect("a file");
     let again = measure("--method general");
-    assert_ends(&again, 0, "are from another build of rafture");
+    again.assert_says(0, "are from another build of rafture");
     assert_eq!((again.err.lines().count(), again.out), (1, first.out));
 }

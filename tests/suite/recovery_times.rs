@@ -1,37 +1,26 @@
 //! Recovery times of real processes are the system's: without the time that a fault forced, and without the timeouts of our clients.
 
-use std::fs;
-use std::path::Path;
-
-use rafture_workloads::systems::find_program;
 use serde_json::Value;
 
-use crate::command::{run_if_possible, skip};
+use crate::command::{Run, has_python};
 use crate::verdicts::describe_primary;
 
-/// A run in `folder` with these faults, each with its start and its length in milliseconds.
-fn run(folder: &Path, arguments: &str, faults: &[(&str, u64, u64)]) -> Option<Value> {
+/// A run with these faults, each with its start and its length in milliseconds.
+fn run(arguments: &str, faults: &[(&str, u64, u64)]) -> Option<Run> {
     let table = |(fault, at, lasts): &(&str, u64, u64)| {
         format!("[[fault]]\nfault = '{fault}'\nat = '{at}ms'\nfor = '{lasts}ms'\n")
     };
     let end = faults.iter().map(|(_, at, lasts)| at + lasts).max().expect("a fault") + 1000;
-    let file = folder.join("faults.toml");
-    fs::write(&file, faults.iter().map(table).collect::<String>() + &format!("[end]\nat = '{end}ms'\n"))
-        .expect("a file");
-    let arguments = format!("{arguments} --workload register --seed 1 --schedule {}", file.display());
-    Some(run_if_possible(&folder.join("runs"), &arguments.split(' ').collect::<Vec<_>>())?.1)
+    let schedule = faults.iter().map(table).collect::<String>() + &format!("[end]\nat = '{end}ms'\n");
+    Run::scheduled(&schedule, &format!("{arguments} --workload register --seed 1"))
 }
 
 /// Kills the only node of the Python server for 1.5 s. Returns the results, and when the server was ready by its own clock.
 fn restart_server(habit: &str, arguments: &str) -> Option<(Value, f64)> {
-    if find_program(Path::new("python3")).is_none() {
-        skip("there is no python3");
-        return None;
-    }
-    let folder = describe_primary(habit, "");
+    let folder = has_python().then(|| describe_primary(habit, ""))?;
     let arguments = format!("--system {}/store.toml --nodes 1 {arguments}", folder.path().display());
-    let results = run(folder.path(), &arguments, &[("kill@all", 1000, 1500)])?;
-    let log = fs::read_to_string(folder.path().join("runs/latest/nodes/n1/stdout.log")).expect("a log");
+    let Run { results, store, .. } = run(&arguments, &[("kill@all", 1000, 1500)])?;
+    let log = store.read("latest/nodes/n1/stdout.log");
     let ready_s: f64 = log.lines().last().expect("a line").parse().expect("a time");
     let ready_ms = ready_s * 1e3 - number(&results, "clock_start_ns") / 1e6;
     Some((results, ready_ms))
@@ -76,9 +65,8 @@ fn a_server_that_never_recovers_has_a_lower_bound() {
 
 #[test]
 fn two_faults_that_take_the_majority_together_force_their_overlap() {
-    let folder = tempfile::tempdir().expect("a folder");
     let faults = [("partition:isolate@n1", 500, 4500), ("pause@n2", 2500, 1500)];
-    let Some(results) = run(folder.path(), "--nodes 3", &faults) else { return };
+    let Some(Run { results, .. }) = run("--nodes 3", &faults) else { return };
     let each = results["recovery"]["each"].as_array().expect("faults");
     let paused_ms = (number(&each[1], "undone_ns") - number(&each[1], "applied_ns")) / 1e6;
     assert_near(&results, each.iter().map(|fault| number(fault, "forced_ms")).sum(), paused_ms);
@@ -86,9 +74,8 @@ fn two_faults_that_take_the_majority_together_force_their_overlap() {
 
 #[test]
 fn traces_split_the_recovery_after_a_kill_of_the_leader() {
-    let folder = tempfile::tempdir().expect("a folder");
     let arguments = "--nodes 3 --election-timeout 1s..1500ms";
-    let Some(results) = run(folder.path(), arguments, &[("kill@leader", 500, 3000)]) else { return };
+    let Some(Run { results, .. }) = run(arguments, &[("kill@leader", 500, 3000)]) else { return };
     let kill = &results["checkers"]["recovery"]["times"]["each"][0];
     let parts = ["detection_ms", "election_ms", "first_commit_ms"].map(|key| number(&kill["phases"], key));
     assert!(parts[0] > 500.0 && parts[1] > 0.0 && parts[2] > 0.0, "{kill:#}");

@@ -9,7 +9,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use flate2::read::GzDecoder;
 use rafture::run::Plan;
@@ -20,10 +20,9 @@ use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_reports::RunFolder;
 use rafture_workloads::{systems, workload};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::command::{Ended, at_once, end, rafture, skip};
-use crate::node::{Connection, Running, addresses, wait_for};
+use crate::command::{Ended, Folder, at_once, has_python, in_repository, need, wait_for};
+use crate::node::{Connection, Running, addresses};
 
 const FIRST: &str = "4b444a4";
 const SECOND: &str = "3367b60";
@@ -33,45 +32,17 @@ const FIFTH: &str = "08d8ff00";
 const RELEASES: [&str; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
 
 /// A copy of what one release has written.
-struct Stored(TempDir);
+fn stored_by(release: &str) -> Folder {
+    let file =
+        fs::File::open(in_repository(&format!("tests/releases/{release}.tar.gz"))).expect("an archive");
+    let folder = Folder::new();
+    tar::Archive::new(GzDecoder::new(file)).unpack(&folder).expect("it can be unpacked");
+    folder
+}
 
-impl Stored {
-    fn by(release: &str) -> Stored {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/releases/{release}.tar.gz"));
-        let folder = tempfile::tempdir().expect("a folder");
-        let archive = GzDecoder::new(fs::File::open(file).expect("an archive"));
-        tar::Archive::new(archive).unpack(folder.path()).expect("it can be unpacked");
-        Stored(folder)
-    }
-
-    fn path(&self, file: &str) -> PathBuf {
-        self.0.path().join(file)
-    }
-
-    fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.path(file)).unwrap_or_else(|error| panic!("{file}: {error}"))
-    }
-
-    fn json(&self, file: &str) -> Value {
-        serde_json::from_str(&self.read(file)).expect("JSON")
-    }
-
-    /// Today's program, started in this copy.
-    fn command(&self, arguments: &str) -> Command {
-        let mut command = rafture(arguments);
-        command.current_dir(self.0.path());
-        command
-    }
-
-    fn run(&self, arguments: &str) -> Ended {
-        end(&mut self.command(arguments))
-    }
-
-    /// The name of the folder that a link in the store points to.
-    fn latest(&self, name: &str) -> String {
-        let link = fs::read_link(self.path(&format!("runs/{name}/latest"))).expect("a link");
-        link.to_string_lossy().into_owned()
-    }
+/// The name of the folder that a link in the store points to.
+fn latest(stored: &Folder, name: &str) -> String {
+    fs::read_link(stored.join(format!("runs/{name}/latest"))).expect("a link").display().to_string()
 }
 
 fn lines(text: &str) -> Vec<Value> {
@@ -113,8 +84,8 @@ fn assert_keys_stay(what: &str, old: &str, today: &str) {
 #[test]
 fn all_names_are_still_known() {
     for release in RELEASES {
-        let stored = Stored::by(release);
-        let (defects, scenarios) = (stored.run("defects").out, stored.run("sim --scenario list").out);
+        let stored = stored_by(release);
+        let (defects, scenarios) = (stored.end("defects").out, stored.end("sim --scenario list").out);
         let names = stored.read("names.txt");
         assert!(names.lines().count() > 100, "{names}");
         for (kind, name) in names.lines().map(|line| line.split_once(' ').expect("a kind and a name")) {
@@ -125,7 +96,7 @@ fn all_names_are_still_known() {
                 "model" => name.parse::<ModelKind>().is_ok(),
                 "consistency" => name.parse::<Consistency>().is_ok(),
                 "format" => {
-                    !stored.run(&format!("check --format {name} names.txt")).err.contains("unknown format")
+                    !stored.end(&format!("check --format {name} names.txt")).err.contains("unknown format")
                 }
                 "defect" => defects.split_whitespace().any(|word| word == name),
                 "scenario" => scenarios.split_whitespace().any(|word| word == name),
@@ -140,15 +111,15 @@ fn all_names_are_still_known() {
 #[test]
 fn every_output_keeps_its_keys_and_its_exit_code() {
     at_once(&RELEASES, |release| {
-        let stored = Stored::by(release);
-        let files = fs::read_dir(stored.path("outputs")).expect("outputs");
+        let stored = stored_by(release);
+        let files = fs::read_dir(stored.join("outputs")).expect("outputs");
         let files: BTreeSet<PathBuf> = files.map(|entry| entry.expect("a file").path()).collect();
         assert!(files.len() >= 9, "{files:?}");
         for file in files {
             let text = fs::read_to_string(file).expect("a file");
             let [command, code, old] = text.splitn(3, '\n').collect::<Vec<_>>()[..] else { panic!("{text}") };
-            let today = stored.run(command);
-            assert_eq!(today.code.to_string(), code, "{release} {command}: {}{}", today.out, today.err);
+            let today = stored.end(command);
+            assert_eq!(today.code.to_string(), code, "{release} {command}: {today}");
             // These lists of sentences may be empty: a planted bug may need no fault, and a tuning no warning.
             let out = ["schedule", "warnings"].iter().fold(today.out, |out, key| {
                 out.replace(&format!(r#""{key}":[]"#), &format!(r#""{key}":[""]"#))
@@ -161,11 +132,11 @@ fn every_output_keeps_its_keys_and_its_exit_code() {
 #[test]
 fn a_schedule_runs_again_and_its_files_keep_their_keys() {
     at_once(&RELEASES, |release| {
-        let stored = Stored::by(release);
-        let ended = stored.run(
+        let stored = stored_by(release);
+        let ended = stored.end(
             "run --nodes 3 --schedule runs/valid/latest/schedule.toml --rate 30 --seed 1 --name again --json",
         );
-        assert_eq!(ended.code, 0, "{release}: {}{}", ended.out, ended.err);
+        assert_eq!(ended.code, 0, "{release}: {ended}");
         let old = stored.json("runs/valid/latest/results.json");
         assert_eq!(lines(&ended.out)[0]["faults"], old["faults"], "{release}");
         for file in ["faults.jsonl", "nodes/n1/trace.jsonl"] {
@@ -179,7 +150,7 @@ fn a_schedule_runs_again_and_its_files_keep_their_keys() {
 #[test]
 fn the_schedules_of_the_manuals_have_the_same_faults() {
     for release in RELEASES {
-        let stored = Stored::by(release);
+        let stored = stored_by(release);
         let expected = stored.json("schedules/faults.json");
         for (name, expected) in expected.as_object().expect("the faults of each schedule") {
             let settings = Settings::new(5, 1, std::time::Duration::from_secs(2));
@@ -214,12 +185,12 @@ fn a_run_opens_with_all_operations_and_faults() {
         (FIFTH, "invalid", 1),
     ];
     at_once(&runs, |&(release, name, code)| {
-        let (stored, run) = (Stored::by(release), format!("runs/{name}/latest"));
+        let (stored, run) = (stored_by(release), format!("runs/{name}/latest"));
         let old = stored.json(&format!("{run}/results.json"));
-        let ended = stored.run(&format!("report {run}"));
+        let ended = stored.end(&format!("report {run}"));
         assert_eq!((ended.code, ended.err.as_str()), (code, ""), "{release} {name}");
         assert_eq!(stored.json(&format!("{run}/results.json")), old, "a report changes no result");
-        let folder = RunFolder::open(stored.path(&run)).expect("a run");
+        let folder = RunFolder::open(stored.join(&run)).expect("a run");
         let results = folder.results().expect("results");
         assert_keys_stay(&format!("{release} {name}"), &old.to_string(), &json!(results).to_string());
 
@@ -228,7 +199,7 @@ fn a_run_opens_with_all_operations_and_faults() {
             history.iter().filter(|event| event["type"] == kind && event["process"].is_u64()).count()
         };
         assert_eq!(results.operations.values().map(|counts| counts.ok).sum::<u64>(), count("ok") as u64);
-        let checked = stored.run(&format!("check --json {run}/history.jsonl"));
+        let checked = stored.end(&format!("check --json {run}/history.jsonl"));
         assert_eq!(checked.code, code, "{}", checked.out);
         assert_eq!(lines(&checked.out)[0]["operations"], count("invoke") - count("fail"), "{release} {name}");
 
@@ -252,7 +223,7 @@ fn a_run_opens_with_all_operations_and_faults() {
 /// The request is the plan that the emulated machine got.
 #[test]
 fn the_plan_of_an_exact_run_opens() {
-    let stored = Stored::by(SECOND);
+    let stored = stored_by(SECOND);
     let request = stored.json("runs/exact/latest/exact/request.json");
     let plan: Plan = serde_json::from_value(request["plan"].clone()).expect("a plan");
     assert!(plan.arguments.exact);
@@ -263,13 +234,13 @@ fn the_plan_of_an_exact_run_opens() {
 #[test]
 fn a_failed_run_can_be_shrunk() {
     at_once(&RELEASES, |release| {
-        let stored = Stored::by(release);
-        let ended = stored.run("shrink runs/invalid/latest --runs 1 --json");
+        let stored = stored_by(release);
+        let ended = stored.end("shrink runs/invalid/latest --runs 1 --json");
         // One run may or may not fail again.
         let has_failed = lines(&ended.out)[0]["failed"] != 0;
-        assert_eq!(ended.code, if has_failed { 1 } else { 2 }, "{release}: {}{}", ended.out, ended.err);
+        assert_eq!(ended.code, if has_failed { 1 } else { 2 }, "{release}: {ended}");
         assert_eq!(lines(&ended.out)[0]["runs"], 1, "{release}");
-        assert!(ended.out.contains(r#""checker":"linearizability""#), "{release}: {}", ended.out);
+        assert!(ended.out.contains(r#""checker":"linearizability""#), "{release}: {ended}");
     });
 }
 
@@ -277,14 +248,14 @@ fn a_failed_run_can_be_shrunk() {
 #[test]
 fn an_interrupted_night_goes_on() {
     at_once(&RELEASES, |release| {
-        let stored = Stored::by(release);
+        let stored = stored_by(release);
         let old = [0, 1].map(|cell| stored.json(&format!("runs/nightly/nights/first/cells/{cell}.json")));
-        fs::remove_file(stored.path("runs/nightly/nights/first/cells/1.json")).expect("an entry");
+        fs::remove_file(stored.join("runs/nightly/nights/first/cells/1.json")).expect("an entry");
         // 4b444a4 deleted the ledger after it had written the entry. This run has no faults.
         let run = old[1]["run"].as_str().expect("a run");
-        fs::write(stored.path(&format!("runs/{run}/faults.jsonl")), "").expect("a ledger");
-        let ended = stored.run("campaign nightly.toml --json");
-        assert_eq!(ended.code, 0, "{release}: {}{}", ended.out, ended.err);
+        stored.write(&format!("runs/{run}/faults.jsonl"), "");
+        let ended = stored.end("campaign nightly.toml --json");
+        assert_eq!(ended.code, 0, "{release}: {ended}");
         assert_keys_stay(
             release,
             &stored.read("campaign.json"),
@@ -300,7 +271,7 @@ fn an_interrupted_night_goes_on() {
         for (old, entry) in old.iter().zip(entries) {
             assert!(["run", "verdict", "command"].iter().all(|key| old[key] == entry[key]), "{old} {entry}");
         }
-        let run = stored.path("runs").join(entries[2]["run"].as_str().expect("a run"));
+        let run = stored.join("runs").join(entries[2]["run"].as_str().expect("a run"));
         assert!(
             run.join("results.json").exists() && !run.join("report.html").exists(),
             "only the results are kept"
@@ -311,7 +282,7 @@ fn an_interrupted_night_goes_on() {
 #[test]
 fn a_tuning_opens_with_all_candidates() {
     for release in RELEASES {
-        let old = Stored::by(release).json("runs/tunings/latest/tune.json");
+        let old = stored_by(release).json("runs/tunings/latest/tune.json");
         let tuning = rafture_reports::tune::json::read(old.clone()).expect("a record");
         let candidates = old["candidates"].as_array().expect("candidates");
         assert_eq!((tuning.settings.len(), candidates.len() >= 2), (candidates.len(), true));
@@ -330,7 +301,7 @@ fn a_tuning_opens_with_all_candidates() {
 #[test]
 fn every_route_shows_the_old_store() {
     at_once(&RELEASES, |release| {
-        let stored = Stored::by(release);
+        let stored = stored_by(release);
         let mut serve = stored.command("serve --listen 127.0.0.1:0");
         let mut server =
             Running(serve.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("a server"));
@@ -345,8 +316,8 @@ fn every_route_shows_the_old_store() {
             stream.read_to_end(&mut answer).expect("an answer");
             String::from_utf8_lossy(&answer).into_owned()
         };
-        let [valid, invalid] = ["valid", "invalid"].map(|name| format!("{name}/{}", stored.latest(name)));
-        let tuning = stored.latest("tunings");
+        let [valid, invalid] = ["valid", "invalid"].map(|name| format!("{name}/{}", latest(&stored, name)));
+        let tuning = latest(&stored, "tunings");
         let filters = "system=rafture&workload=register&fault=kill&verdict=valid&name=valid&commit=4f2a9c1&from=2020-01-01&until=2999-01-01&page=1";
         for (route, status, text) in [
             ("/".to_owned(), "200", format!("/run/{invalid}/")),
@@ -395,7 +366,7 @@ fn every_route_shows_the_old_store() {
 #[test]
 fn a_node_starts_on_old_data() {
     at_once(&RELEASES, |release| {
-        let stored = Stored::by(release);
+        let stored = stored_by(release);
         let [client, peer] = addresses(2)[..] else { panic!("two addresses") };
         let mut node = stored.command(&format!(
             "node --id n1 --client {client} --peer {peer} --members n1={peer}/{client} --data node"
@@ -414,24 +385,15 @@ fn a_node_starts_on_old_data() {
     });
 }
 
-fn has_python() -> bool {
-    let found = Command::new("python3").arg("--version").output();
-    found.inspect_err(|error| skip(&format!("python3 cannot be started: {error}"))).is_ok()
-}
-
 /// Makes a short, valid run of the server of `examples/http-store` with `store.toml`. `None` if that is not possible here.
-fn run_http_store(stored: &Stored, flags: &str) -> Option<Ended> {
+fn run_http_store(stored: &Folder, flags: &str) -> Option<Ended> {
     has_python().then_some(())?;
     let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/http-store/server.py");
-    fs::copy(server, stored.path("server.py")).expect("a copy");
-    let ended = stored.run(&format!(
+    fs::copy(server, stored.join("server.py")).expect("a copy");
+    let ended = stored.end(&format!(
         "run --system store.toml --faults none --time-limit 1s --recovery-time 0s --rate 50 --json {flags}"
     ));
-    if ended.code == 4 && ended.err.contains("cannot run here") {
-        skip(ended.err.trim_end());
-        return None;
-    }
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let ended = ended.if_possible()?.with_code(0);
     let operations = &lines(&ended.out)[0]["operations"];
     assert!(["read", "write"].iter().all(|f| operations[f]["ok"].as_u64() > Some(0)), "{operations}");
     Some(ended)
@@ -446,10 +408,10 @@ fn a_description_still_describes_its_system() {
     for (release, more) in
         [(SECOND, &[][..]), (THIRD, &copies[..6]), (FOURTH, &copies[..8]), (FIFTH, &copies[..])]
     {
-        let stored = Stored::by(release);
+        let stored = stored_by(release);
         let files = ["init.toml", "store.toml", "stale-store.toml", "own-client.toml"];
         for file in files.into_iter().chain(more.iter().map(String::as_str)) {
-            let system = systems::named(&stored.path(file).to_string_lossy());
+            let system = systems::named(&stored.join(file).to_string_lossy());
             system.unwrap_or_else(|error| panic!("{release} {file}: {error}"));
         }
         run_http_store(&stored, "--nodes 3");
@@ -460,21 +422,16 @@ fn a_description_still_describes_its_system() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn an_old_kit_is_understood() {
-    if !has_python() {
-        return;
-    }
-    let stored = Stored::by(FIFTH);
+    need!(has_python());
+    let stored = stored_by(FIFTH);
     for language in ["python", "go", "java", "rust"] {
-        let file = stored.path(&format!("kits/{language}/store.toml"));
+        let file = stored.join(format!("kits/{language}/store.toml"));
         systems::named(&file.to_string_lossy()).unwrap_or_else(|error| panic!("{language}: {error}"));
     }
-    let ended = stored.run(
+    let ended = stored.end(
         "run --system kits/python/store.toml --workload cas-register --faults kill@n1 --interval 1s --time-limit 3s --rate 100 --seed 1 --json",
     );
-    if ended.code == 4 && ended.err.contains("cannot run here") {
-        return skip(ended.err.trim_end());
-    }
-    assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+    let Some(ended) = ended.if_possible().map(|ended| ended.with_code(0)) else { return };
     let operations = &lines(&ended.out)[0]["operations"];
     assert!(["read", "write", "cas"].iter().all(|f| operations[f]["ok"].as_u64() > Some(0)), "{operations}");
 }
@@ -483,9 +440,9 @@ fn an_old_kit_is_understood() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn keys_and_flags_without_effect_get_a_warning_each() {
-    let stored = Stored::by(SECOND);
+    let stored = stored_by(SECOND);
     let text = format!("exec = ['no-such-client']\n{}", stored.read("store.toml"));
-    fs::write(stored.path("store.toml"), text).expect("a file");
+    stored.write("store.toml", text);
     let Some(ended) = run_http_store(&stored, "--nodes 1 --pack") else { return };
     let warnings: Vec<&str> = ended.err.lines().filter_map(|line| line.strip_prefix("warning: ")).collect();
     let expected = [
@@ -499,41 +456,38 @@ fn keys_and_flags_without_effect_get_a_warning_each() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn an_old_adaptor_is_understood_and_its_case_still_fails() {
-    if !has_python() {
-        return;
-    }
-    let stored = Stored::by(THIRD);
+    need!(has_python());
+    let stored = stored_by(THIRD);
     for flags in ["--case runs/lab/findings/vote-vote-1df6ca47/case.json", "--seeds 200 --threads 1"] {
-        let ended = stored.run(&format!("sim --adaptor adaptor/run --json {flags}"));
-        assert_eq!(ended.code, 1, "{flags}: {}{}", ended.out, ended.err);
-        assert!(lines(&ended.out).iter().any(|finding| finding["check"] == "vote"), "{flags}: {}", ended.out);
+        let ended = stored.end(&format!("sim --adaptor adaptor/run --json {flags}"));
+        assert_eq!(ended.code, 1, "{flags}: {ended}");
+        assert!(lines(&ended.out).iter().any(|finding| finding["check"] == "vote"), "{flags}: {ended}");
     }
 }
 
 #[test]
 fn a_night_of_searches_opens_and_its_commands_repeat_its_findings() {
-    let stored = Stored::by(THIRD);
+    let stored = stored_by(THIRD);
     let old = stored.json("runs/searches/nights/first/summary.json");
-    let ended = stored.run("campaign searches.toml --night first --json");
-    assert_eq!(ended.code, 1, "{}{}", ended.out, ended.err);
+    let ended = stored.end("campaign searches.toml --night first --json").with_code(1);
     let night = &lines(&ended.out)[0]["night"];
     for list in ["canaries", "entries"] {
         assert_eq!(night[list][0]["sentence"], old[list][0]["sentence"]);
         let command = night[list][0]["command"].as_str().and_then(|line| line.strip_prefix("rafture "));
-        let again = stored.run(command.expect("a command"));
-        assert_eq!(again.code, 1, "{list}: {}{}", again.out, again.err);
+        let again = stored.end(command.expect("a command"));
+        assert_eq!(again.code, 1, "{list}: {again}");
     }
 }
 
 #[test]
 fn the_searches_of_both_benchmarks_still_count() {
-    let stored = Stored::by(THIRD);
-    let page = stored.run("record --bugs bugs.toml --budget 8s --searches 0 --store benchmark");
+    let stored = stored_by(THIRD);
+    let page = stored.end("record --bugs bugs.toml --budget 8s --searches 0 --store benchmark");
     let row = page.out.lines().find(|line| line.starts_with("| `votes-twice`")).expect(&page.err);
     assert!(page.code == 0 && row.contains("1 of 1") && row.contains("1.2 s"), "{}", page.out);
 
     let old = stored.read("benchmark/defects.jsonl");
-    let ended = stored.run("defects measure mem-log --sim --seeds 1 --store benchmark --json");
-    assert_eq!((ended.code, &lines(&ended.out)[0]["found"]), (0, &json!(1)), "{}", ended.err);
+    let ended = stored.end("defects measure mem-log --sim --seeds 1 --store benchmark --json");
+    assert_eq!((ended.code, &lines(&ended.out)[0]["found"]), (0, &json!(1)), "{ended}");
     assert_eq!(stored.read("benchmark/defects.jsonl"), old, "no search is made again");
 }

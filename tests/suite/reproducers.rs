@@ -6,8 +6,7 @@ use std::{env, fs};
 
 use rafture_workloads::systems::package::Package;
 
-use crate::adaptors::has;
-use crate::command::{Load, end, reserve, skip};
+use crate::command::{Load, end, has, need, reserve, skip};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -22,9 +21,7 @@ fn assert_says(command: &mut Command, passes: bool, text: &str) {
 
 /// Runs the reproducers of the index with this end of their file name. `arguments` choose one test of a file, and `passed` shows that it ran.
 fn assert_reproduces(end: &str, program: &str, arguments: fn(&str, &str) -> String, passed: &str) {
-    if !has(program, "--help") {
-        return;
-    }
+    need!(has(program, &[if program == "go" { "version" } else { "--version" }]));
     reserve(Load::Heavy);
     let links = include_str!("../../reproducers/README.md").split("[test](").skip(1);
     let files =
@@ -130,7 +127,7 @@ fn of_kafka() {
 #[test]
 #[ignore = "second tier: another system"]
 fn of_etcd() {
-    if has("strace", "--version") {
+    if has("strace", &["--version"]) {
         assert_script_reproduces("etcd@3.7.4", "etcd-read-during-snapshot-panics", "isOpPermitted");
     }
 }

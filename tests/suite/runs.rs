@@ -15,7 +15,7 @@ use rafture_reports::Index;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use crate::command::{Load, end, rafture, reserve, run, run_if_possible, skip};
+use crate::command::{Folder, Load, Run, at_once, end, rafture, reserve, skip};
 use crate::programs::{copy_program, write_script};
 
 /// Checks that a finished run has all its files.
@@ -31,10 +31,6 @@ fn check_files(run: &Path) {
     assert!(run.join("nodes/n1/trace.jsonl").exists());
 }
 
-fn count(results: &Value, kind: &str, what: &str) -> u64 {
-    results["faults"][kind][what].as_u64().unwrap_or(0)
-}
-
 #[test]
 fn a_run_that_measures_latency_has_no_self_checks_and_another_one_says_so() {
     for (load, has_self_checks) in [
@@ -43,15 +39,14 @@ fn a_run_that_measures_latency_has_no_self_checks_and_another_one_says_so() {
         ("--rate 200 --self-checks on", true),
         ("--concurrency 1 --self-checks off", false),
     ] {
-        let store = tempfile::tempdir().expect("a folder");
+        let store = Folder::new();
         let line =
             format!("run --json --nodes 1 --faults none --time-limit 1s --recovery-time 0s {load} --store");
-        let ended = end(rafture(&line).arg(store.path()));
-        assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
-        let results: Value = serde_json::from_str(&ended.out).expect("results");
+        let ended = end(rafture(&line).arg(store.path())).with_code(0);
+        let results = ended.json();
         assert_eq!(results["checkers"]["raft-invariants"]["self_checks"], has_self_checks, "{results:#}");
         for page in ["report.html", "summary.md"] {
-            let text = fs::read_to_string(store.path().join("latest").join(page)).expect(page);
+            let text = fs::read_to_string(store.join("latest").join(page)).expect(page);
             assert_eq!(text.contains("latencies include the self-checks"), has_self_checks, "{page}");
         }
     }
@@ -59,14 +54,8 @@ fn a_run_that_measures_latency_has_no_self_checks_and_another_one_says_so() {
 
 #[test]
 fn a_run_with_all_faults_is_valid_and_its_history_can_be_checked_again() {
-    let store = tempfile::tempdir().expect("a folder");
-    let (code, results) =
-        run(store.path(), "--nodes 5 --time-limit 6s --interval 1s --recovery-time 1s --seed 11");
-    assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{results:#}");
-    for kind in ["kill", "pause", "partition"] {
-        assert!(count(&results, kind, "proven") >= 1, "{kind}: {:#}", results["faults"]);
-    }
-    let latest = store.path().join("latest");
+    let run = Run::plain("--nodes 5 --time-limit 6s --interval 1s --recovery-time 1s --seed 11");
+    let (results, latest) = (run.assert_survives("kill,pause,partition"), run.store.join("latest"));
     check_files(&latest);
     assert!(results["command"].as_str().is_some_and(|command| command.contains("--seed 11")));
     assert!(
@@ -74,83 +63,65 @@ fn a_run_with_all_faults_is_valid_and_its_history_can_be_checked_again() {
     );
 
     let again = end(rafture("check --json").arg(latest.join("history.jsonl")));
-    let line: Value = serde_json::from_str(&again.out).expect("one line");
-    assert_eq!((again.code, &line["verdict"]), (0, &"valid".into()), "{}{}", again.out, again.err);
+    let line = again.json();
+    assert_eq!((again.code, &line["verdict"]), (0, &"valid".into()), "{again}");
 
     fs::remove_file(latest.join("report.html")).expect("a report");
-    let rebuilt = end(rafture("report").arg(&latest));
-    assert_eq!(rebuilt.code, 0, "{}", rebuilt.err);
+    let rebuilt = end(rafture("report").arg(&latest)).with_code(0);
     let command = results["command"].as_str().and_then(|command| command.strip_prefix("rafture "));
-    assert!(rebuilt.out.trim_end().ends_with(command.expect("a command")), "{}", rebuilt.out);
+    assert!(rebuilt.out.trim_end().ends_with(command.expect("a command")), "{rebuilt}");
     check_files(&latest);
 }
 
 #[test]
 fn a_run_with_proxies_needs_no_privileges() {
-    let store = tempfile::tempdir().expect("a folder");
     let arguments = "--network proxy --nodes 3 --time-limit 4s --interval 1s --recovery-time 1s --workload register --rate 300 --seed 3";
-    let (code, results) = run(store.path(), arguments);
-    assert_eq!((code, &results["network"]), (0, &"proxy: requested".into()), "{results:#}");
-    assert!(count(&results, "partition", "proven") >= 1);
+    assert_eq!(Run::plain(arguments).assert_survives("partition")["network"], "proxy: requested");
 }
 
 /// Faults of links. Not `corrupt`, because etcd does not promise to detect corrupted messages.
 const LINKS: &str = "delay,loss,duplicate,reorder,bandwidth";
 
-/// Checks that the run is valid and each of the faults took effect.
-fn check_valid_and_proven((code, results): &(i32, Value), faults: &str) {
-    assert_eq!((*code, &results["verdict"]), (0, &"valid".into()), "{results:#}");
-    for kind in faults.split(',') {
-        assert!(count(results, kind, "proven") >= 1, "{kind}: {:#}", results["faults"]);
-    }
+/// Makes a run with these faults, which must be valid. Each of them must take effect.
+#[track_caller]
+fn survive(faults: &str, flags: &str) -> Option<Run> {
+    let run = Run::of(&format!("{flags} --faults {faults}"))?;
+    run.assert_survives(faults);
+    Some(run)
 }
 
 #[test]
 fn a_run_with_bad_links_is_valid() {
-    let store = tempfile::tempdir().expect("a folder");
-    let arguments = "--nodes 3 --time-limit 8s --interval 1s --recovery-time 1s --seed 21 --faults";
-    let faults = format!("{LINKS},corrupt");
-    if let Some(results) = run_with(store.path(), &format!("{arguments} {faults}")) {
-        check_valid_and_proven(&results, &faults);
-    }
+    survive(
+        &format!("{LINKS},corrupt"),
+        "--nodes 3 --time-limit 8s --interval 1s --recovery-time 1s --seed 21",
+    );
 }
 
 #[test]
 #[ignore = "second tier: another system"]
 fn etcd_with_bad_links_is_valid() {
-    let store = tempfile::tempdir().expect("a folder");
-    let arguments =
-        "--system etcd --nodes 3 --time-limit 8s --interval 1s --recovery-time 1s --seed 22 --faults";
-    if let Some(results) = run_with(store.path(), &format!("{arguments} {LINKS}")) {
-        check_valid_and_proven(&results, LINKS);
-    }
-}
-
-/// A run, or `None` if it is not possible on this machine.
-fn run_with(store: &Path, arguments: &str) -> Option<(i32, Value)> {
-    run_if_possible(store, &arguments.split_whitespace().collect::<Vec<&str>>())
+    survive(LINKS, "--system etcd --nodes 3 --time-limit 8s --interval 1s --recovery-time 1s --seed 22");
 }
 
 /// Again and again, more operations must start than clients are free.
 #[test]
 fn an_overloaded_open_loop_records_a_valid_history() {
     reserve(Load::Heavy);
-    let store = tempfile::tempdir().expect("a folder");
     let arguments = "--nodes 3 --time-limit 5s --interval 1500ms --recovery-time 1s --faults pause@all --rate 6000 --operation-timeout 1s --seed 34";
-    let (code, results) = run(store.path(), arguments);
-    assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{results:#}");
-    let checked = end(rafture("check").arg(store.path().join("latest/history.jsonl")));
-    assert_eq!(checked.code, 0, "{}{}", checked.out, checked.err);
+    let run = Run::plain(arguments);
+    run.assert_survives("");
+    run.store.end("check latest/history.jsonl").with_code(0);
 }
 
 /// The clocks of nodes jump by minutes and run at wrong speeds. Leases are off.
-const CLOCKS: &str = "--nodes 3 --time-limit 8s --interval 600ms --recovery-time 1s --faults clock --seed";
-
-fn check_clocks(store: &Path, (code, results): (i32, Value)) {
-    assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{results:#}");
-    let counts = ["planned", "applied", "proven"].map(|what| count(&results, "clock", what));
-    assert!(counts[0] >= 5 && counts == [counts[0]; 3], "{:#}", results["faults"]);
-    let ledger = fs::read_to_string(store.join("latest/faults.jsonl")).expect("a ledger");
+fn check_clocks(flags: &str) {
+    let flags = format!("--nodes 3 --time-limit 8s --interval 600ms --recovery-time 1s {flags}");
+    let Some(run) = survive("clock", &flags) else { return };
+    let results = &run.results;
+    let counts = ["planned", "applied", "proven"].map(|what| results["faults"]["clock"][what].as_u64());
+    assert!(counts[0] >= Some(5) && counts == [counts[0]; 3], "{:#}", results["faults"]);
+    let ledger = run.file("faults.jsonl");
     assert!(
         ledger.contains("wall clock reads ") && ledger.contains("monotonic clock is right (to 0.0"),
         "{ledger}"
@@ -159,34 +130,26 @@ fn check_clocks(store: &Path, (code, results): (i32, Value)) {
 
 #[test]
 fn a_run_with_wrong_clocks_is_valid() {
-    let store = tempfile::tempdir().expect("a folder");
-    let Some(results) = run_with(store.path(), &format!("{CLOCKS} 32")) else { return };
-    check_clocks(store.path(), results);
+    check_clocks("--seed 32");
 }
 
 #[test]
 #[ignore = "second tier: another system"]
 fn etcd_with_wrong_clocks_is_valid() {
-    let store = tempfile::tempdir().expect("a folder");
-    if let Some(results) = run_with(store.path(), &format!("--system etcd {CLOCKS} 31")) {
-        check_clocks(store.path(), results);
-    }
+    check_clocks("--system etcd --seed 31");
 }
 
 const DISKS: &str = "power-loss,torn-write,slow-disk,io-error,disk-full";
 
 #[test]
 fn a_run_with_bad_disks_is_valid() {
-    let store = tempfile::tempdir().expect("a folder");
-    let arguments = "--nodes 5 --time-limit 10s --interval 1s --recovery-time 1s --workload cas-register --keep all --seed 31 --faults";
-    if let Some(results) = run_with(store.path(), &format!("{arguments} {DISKS}")) {
-        check_valid_and_proven(&results, DISKS);
-        check_files(&store.path().join("latest"));
-        let folder = store.path().join("latest/nodes/n1");
-        assert!(
-            fs::read_dir(folder.join("data")).expect("its data").count() > 1 && !folder.join("disk").exists()
-        );
-    }
+    let flags = "--nodes 5 --time-limit 10s --interval 1s --recovery-time 1s --workload cas-register --keep all --seed 31";
+    let Some(Run { store, .. }) = survive(DISKS, flags) else { return };
+    check_files(&store.join("latest"));
+    let folder = store.join("latest/nodes/n1");
+    assert!(
+        fs::read_dir(folder.join("data")).expect("its data").count() > 1 && !folder.join("disk").exists()
+    );
     // Other tests mount small disks meanwhile. `killed_controller.rs` compares all mounts.
     let mounts = fs::read_to_string("/proc/self/mounts").expect("mounts");
     assert!(!mounts.contains(store.path().to_str().expect("a path")), "{mounts}");
@@ -195,79 +158,60 @@ fn a_run_with_bad_disks_is_valid() {
 #[test]
 #[ignore = "second tier: another system"]
 fn etcd_with_power_losses_is_valid() {
-    let store = tempfile::tempdir().expect("a folder");
-    let arguments =
-        "--system etcd --nodes 3 --time-limit 10s --interval 2s --seed 32 --faults power-loss,slow-disk";
-    if let Some(results) = run_with(store.path(), arguments) {
-        check_valid_and_proven(&results, "power-loss,slow-disk");
-    }
+    survive("power-loss,slow-disk", "--system etcd --nodes 3 --time-limit 10s --interval 2s --seed 32");
 }
 
 /// A node with this bug reports data as synced that is not, and a power loss deletes that data.
 #[test]
 fn power_losses_find_a_log_that_is_never_synced() {
-    let store = tempfile::tempdir().expect("a folder");
-    let arguments =
+    let flags =
         "--nodes 3 --time-limit 30s --interval 1s --seed 33 --defect no-fsync-log --faults power-loss@all";
-    if let Some((code, results)) = run_with(store.path(), arguments) {
-        assert_eq!((code, &results["verdict"]), (1, &"invalid".into()), "{results:#}");
-        // The nodes notice it at once, and the fault shows the loss.
-        let checkers = &results["checkers"];
-        let violations = checkers["raft-invariants"]["violations"].to_string();
-        assert!(violations.contains("continues before `log-"), "{results:#}");
-        assert!(
-            violations.contains("durable-state") || checkers["linearizability"]["verdict"] == "invalid",
-            "{results:#}"
-        );
-    }
+    let Some(run) = Run::of(flags) else { return };
+    // The nodes notice it at once, and the fault shows the loss.
+    let checkers = &run.assert_ends(1, "")["checkers"];
+    let violations = checkers["raft-invariants"]["violations"].to_string();
+    assert!(violations.contains("continues before `log-"), "{checkers:#}");
+    let is_lost = violations.contains("durable-state") || checkers["linearizability"]["verdict"] == "invalid";
+    assert!(is_lost, "{checkers:#}");
 }
 
 /// TCP alone never delivers an old message after a newer one.
 #[test]
 fn late_messages_find_a_bug_that_needs_them() {
-    let store = tempfile::tempdir().expect("a folder");
     let arguments = "--nodes 3 --seed 1 --faults none --recovery-time 0s --late-messages --fail-fast";
-    let (code, results) = run(store.path(), &format!("{arguments} --time-limit 2s"));
-    assert_eq!(code, 0, "{results:#}");
-    let (code, results) = run(store.path(), &format!("{arguments} --time-limit 30s --defect trunc-always"));
-    assert_eq!(code, 1, "{results:#}");
+    Run::plain(&format!("{arguments} --time-limit 2s")).assert_ends(0, "");
+    Run::plain(&format!("{arguments} --time-limit 30s --defect trunc-always")).assert_ends(1, "");
 }
 
 /// Without a restart, neither clients nor traces can show this bug.
 #[test]
 fn final_logs_show_writes_that_were_never_stored() {
-    let store = tempfile::tempdir().expect("a folder");
-    let (code, results) = run(
-        store.path(),
-        "--nodes 3 --time-limit 1s --recovery-time 0s --seed 1 --faults none --defect mem-log",
-    );
-    let invariant = &results["checkers"]["raft-invariants"]["violations"][0]["invariant"];
-    assert_eq!((code, invariant), (1, &"final-logs".into()), "{results:#}");
+    let run =
+        Run::plain("--nodes 3 --time-limit 1s --recovery-time 0s --seed 1 --faults none --defect mem-log");
+    let violations = &run.assert_ends(1, "")["checkers"]["raft-invariants"]["violations"];
+    assert_eq!(violations[0]["invariant"], "final-logs", "{violations:#}");
 }
 
 #[test]
 fn a_bug_is_measured_with_real_processes() {
-    let store = tempfile::tempdir().expect("a folder");
-    let ended =
-        end(rafture("defects measure commit-q-1 --real --seeds 1 --budget 5s --json --store")
-            .arg(store.path()));
-    let row: Value = serde_json::from_str(&ended.out).expect(&ended.err);
-    assert!(ended.code == 0 && row["found"] == 1 && row["oracle"] == "steps", "{row}");
+    let ended = Folder::new().end("defects measure commit-q-1 --real --seeds 1 --budget 5s --json --store .");
+    let row = ended.with_code(0).json();
+    assert!(row["found"] == 1 && row["oracle"] == "steps", "{row}");
 }
 
 #[test]
 fn a_refused_run_does_not_replace_the_link_to_the_latest_run() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let arguments = "--network proxy --nodes 3 --time-limit 2s --recovery-time 0s --seed 1 --faults";
-    assert_eq!(run(store.path(), &format!("{arguments} none")).0, 0);
-    let latest = || fs::read_link(store.path().join("latest")).expect("a link");
+    Run::command(store.path(), &format!("{arguments} none")).with_code(0);
+    let latest = || fs::read_link(store.join("latest")).expect("a link");
     let before = latest();
     let ended = end(rafture(&format!("run {arguments} delay --store")).arg(store.path()));
-    assert_eq!((ended.code, &*ended.out), (4, ""), "{}", ended.err);
+    assert_eq!((ended.code, &*ended.out), (4, ""), "{ended}");
     let expected = "`delay` cannot run here: it needs network namespaces";
-    assert!(ended.err.contains(expected), "{}", ended.err);
+    assert!(ended.err.contains(expected), "{ended}");
     assert_eq!(latest(), before);
-    let runs = fs::read_dir(store.path().join("rafture-register")).expect("runs").count();
+    let runs = fs::read_dir(store.join("rafture-register")).expect("runs").count();
     assert_eq!(runs, 2, "one run and the link to it");
 }
 
@@ -287,25 +231,17 @@ fn network_namespaces_work_without_root() {
     let mut command = std::process::Command::new(&binary);
     let arguments = "run --json --network netns --nodes 3 --time-limit 3s --interval 1s --recovery-time 1s --faults partition --rate 200 --seed 5";
     let ended = end(command.args(arguments.split(' ')).current_dir(&folder).uid(65534).gid(65534));
-    let results: Value =
-        serde_json::from_str(&ended.out).unwrap_or_else(|error| panic!("{error}: {}", ended.err));
+    let results = ended.json();
     assert_eq!((ended.code, &results["network"]), (0, &"netns: rootless, in a user namespace".into()));
 }
 
 #[test]
 #[ignore = "second tier: another system"]
 fn etcd_is_valid_under_all_faults() {
-    let store = tempfile::tempdir().expect("a folder");
-    let arguments = "--system etcd --nodes 3 --time-limit 8s --interval 2s --faults kill,pause,partition --workload cas-register --seed 6";
-    let Some((code, results)) = run_with(store.path(), arguments) else {
-        return;
-    };
-    assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{results:#}");
-    for kind in ["kill", "pause", "partition"] {
-        assert!(count(&results, kind, "proven") >= 1, "{kind}: {:#}", results["faults"]);
-    }
-    assert!(results["checkers"]["raft-invariants"].is_null(), "etcd writes no traces");
-    let log = fs::read_to_string(store.path().join("latest/nodes/n1/stderr.log")).expect("a log");
+    let flags = "--system etcd --nodes 3 --time-limit 8s --interval 2s --workload cas-register --seed 6";
+    let Some(run) = survive("kill,pause,partition", flags) else { return };
+    assert!(run.results["checkers"]["raft-invariants"].is_null(), "etcd writes no traces");
+    let log = run.file("nodes/n1/stderr.log");
     assert!(log.contains("\"heartbeat-interval\":\"30ms\""), "{log}");
 }
 
@@ -314,12 +250,9 @@ fn etcd_is_valid_under_all_faults() {
 #[test]
 #[ignore = "second tier: another system"]
 fn serializable_reads_of_etcd_are_not_linearizable() {
-    let store = tempfile::tempdir().expect("a folder");
     let arguments = "--system etcd --nodes 5 --time-limit 6s --interval 1s --faults partition@leader,partition:halves --option read=serializable --seed 7";
-    let Some((code, results)) = run_with(store.path(), arguments) else {
-        return;
-    };
-    assert_eq!((code, &results["verdict"]), (1, &"invalid".into()), "{results:#}");
+    let Some(run) = Run::of(arguments) else { return };
+    let results = run.assert_ends(1, "");
     let linearizability = &results["checkers"]["linearizability"];
     let sentence = linearizability["failure"]["sentence"].as_str().expect("a sentence");
     assert!(linearizability["verdict"] == "invalid" && sentence.contains(" read k"), "{linearizability:#}");
@@ -329,26 +262,24 @@ fn serializable_reads_of_etcd_are_not_linearizable() {
 
 #[test]
 fn a_system_without_its_program_is_refused() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let ended = end(rafture("run --system etcd --store").arg(store.path()).env("PATH", "/nowhere"));
     let expected =
         "rafture: `etcd` cannot run here: there is no program `etcd` (hint: apt-get install etcd-server)";
     assert_eq!((ended.code, ended.err.trim_end()), (4, expected));
-    assert!(!store.path().join("latest").exists(), "there is no run yet");
+    assert!(!store.join("latest").exists(), "there is no run yet");
     let listed = end(rafture("systems").env("PATH", "/nowhere"));
     assert!(listed.code == 0 && listed.out.contains("hint: apt-get install etcd-server"), "{}", listed.out);
 }
 
 #[test]
 fn a_planted_bug_is_found_and_explained() {
-    let store = tempfile::tempdir().expect("a folder");
     let arguments =
         "--defect ack-early --faults partition:isolate@leader --time-limit 60s --interval 1s --seed 1";
-    let (code, results) = run(store.path(), arguments);
-    assert_eq!((code, &results["verdict"]), (1, &"invalid".into()), "{results:#}");
-    let linearizability = &results["checkers"]["linearizability"];
+    let run = Run::plain(arguments);
+    let linearizability = &run.assert_ends(1, "")["checkers"]["linearizability"];
     let found = linearizability["found_at_s"].as_f64().expect("a time");
-    let history = fs::read_to_string(store.path().join("latest/history.jsonl")).expect("a history");
+    let history = run.file("history.jsonl");
     let last: Value = serde_json::from_str(history.lines().last().expect("events")).expect("an event");
     let ended = last["time"].as_u64().expect("a time") as f64 / 1e9;
     // It takes less than a second. The rest is for the wait for a CPU, beside other tests.
@@ -356,24 +287,23 @@ fn a_planted_bug_is_found_and_explained() {
     let failure = &linearizability["failure"];
     let operations = failure["operations"].as_array().expect("evidence");
     assert!((1..=10).contains(&operations.len()), "{failure:#}");
-    let page = fs::read_to_string(store.path().join("latest/report.html")).expect("a page");
+    let page = run.file("report.html");
     let sentence = failure["sentence"].as_str().expect("a sentence");
     assert!(
         page.contains(sentence.split(',').next().expect("a beginning")),
         "the page explains the violation: {sentence}"
     );
-    assert!(store.path().join("latest/plots/violation.svg").exists());
+    assert!(run.store.join("latest/plots/violation.svg").exists());
 }
 
 /// The only node is paused. The ledger has each pause only to some milliseconds, and the node needs time to wake up. So the exact
 /// length of an outage comes from the history.
 #[test]
 fn an_outage_is_exactly_the_time_without_an_answer() {
-    let store = tempfile::tempdir().expect("a folder");
     let arguments = "--nodes 1 --faults pause=1s@all --time-limit 6s --interval 2s --recovery-time 1s --seed 2 --concurrency 4 --operation-timeout 5s";
-    let (code, results) = run(store.path(), arguments);
-    assert_eq!(code, 0, "{results:#}");
-    let history = fs::read_to_string(store.path().join("latest/history.jsonl")).expect("a history");
+    let run = Run::plain(arguments);
+    let results = run.assert_ends(0, "");
+    let history = run.file("history.jsonl");
     let events = history.lines().map(|line| serde_json::from_str::<Value>(line).expect("an event"));
     let mut answers_ns = Vec::from_iter(
         events.filter(|event| event["type"] == "ok").filter_map(|event| event["time"].as_f64()),
@@ -417,8 +347,8 @@ fn end_soon(child: Child) -> (i32, Value) {
 
 #[test]
 fn ctrl_c_heals_all_faults_and_writes_the_reports() {
-    let store = tempfile::tempdir().expect("a folder");
-    let ledger = store.path().join("latest/faults.jsonl");
+    let store = Folder::new();
+    let ledger = store.join("latest/faults.jsonl");
     let is_proven = || fs::read_to_string(&ledger).is_ok_and(|text| text.contains("proven")).then_some(());
     let (child, ()) = start_until(store.path(), "--nodes 3 --time-limit 60s --seed 4", is_proven);
     kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).expect("it runs");
@@ -426,9 +356,9 @@ fn ctrl_c_heals_all_faults_and_writes_the_reports() {
     assert_eq!((code, &results["verdict"]), (2, &"unknown".into()), "{results:#}");
     let reason = results["reasons"][0].as_str().expect("a reason");
     assert!(reason.starts_with("stopped after ") && reason.ends_with(" s of 60.0 s"), "{reason}");
-    check_files(&store.path().join("latest"));
+    check_files(&store.join("latest"));
     for report in ["junit.xml", "summary.md"] {
-        let text = fs::read_to_string(store.path().join("latest").join(report)).expect("a report");
+        let text = fs::read_to_string(store.join("latest").join(report)).expect("a report");
         assert!(text.contains("topped after "), "{text}");
     }
     let text = fs::read_to_string(&ledger).expect("a ledger");
@@ -437,13 +367,13 @@ fn ctrl_c_heals_all_faults_and_writes_the_reports() {
 
 #[test]
 fn a_node_that_another_program_kills_is_not_a_bug_of_the_system() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let folder = store.path().canonicalize().expect("a path");
     let is_second_node = |process: &Path| {
         let arguments = fs::read_to_string(process.join("cmdline")).unwrap_or_default();
         arguments.contains(folder.to_str().expect("a path")) && arguments.contains("/nodes/n2")
     };
-    let history = store.path().join("latest/history.jsonl");
+    let history = store.join("latest/history.jsonl");
     let second_node = || {
         history.metadata().ok().filter(|history| history.len() > 0)?;
         let processes = fs::read_dir("/proc").expect("processes").flatten().map(|entry| entry.path());
@@ -458,7 +388,7 @@ fn a_node_that_another_program_kills_is_not_a_bug_of_the_system() {
 }
 
 /// A small file system of its own. Dropping it removes it.
-struct SmallDisk(tempfile::TempDir);
+struct SmallDisk(Folder);
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
@@ -471,7 +401,7 @@ fn a_full_disk_is_not_a_bug_of_the_system() {
     if !Uid::effective().is_root() {
         return skip("only root can mount a small disk");
     }
-    let disk = SmallDisk(tempfile::tempdir().expect("a folder"));
+    let disk = SmallDisk(Folder::new());
     let options = Some("size=400m");
     mount(Some("none"), disk.0.path(), Some("tmpfs"), MsFlags::empty(), options).expect("a small disk");
     let store = disk.0.path().join("runs");
@@ -488,7 +418,7 @@ fn a_full_disk_is_not_a_bug_of_the_system() {
     assert!(reason.starts_with("the run was disturbed: the disk of `"), "{reason}");
 
     let refused = end(rafture("run --faults none --time-limit 1s --store").arg(&store));
-    assert!(refused.code == 4 && refused.err.contains("is full: "), "{}", refused.err);
+    assert!(refused.code == 4 && refused.err.contains("is full: "), "{refused}");
 }
 
 /// Checks that a run whose cluster did not start is complete, with a verdict and a reason.
@@ -513,10 +443,10 @@ fn check_harness_failure(store: &Path, results: &Value, reason: &str) {
 /// Uses the suite as a library, with a program that is not a node.
 #[test]
 fn a_node_that_ends_at_once_is_a_harness_failure_with_its_last_log_lines() {
-    let store = tempfile::tempdir().expect("a folder");
-    let program = store.path().join("node.sh");
+    let store = Folder::new();
+    let program = store.join("node.sh");
     write_script(&program, "echo the disk is on fire >&2\nexit 7");
-    let runs = store.path().join("runs");
+    let runs = store.join("runs");
     let plan = Plan::new(&RunArguments { store: runs.clone(), ..RunArguments::default() }).expect("a plan");
     let (_stop, stopped) = watch::channel(false);
     let finished = rafture::run::run(&plan, program, stopped).expect("results");
@@ -526,19 +456,16 @@ fn a_node_that_ends_at_once_is_a_harness_failure_with_its_last_log_lines() {
 
 #[test]
 fn a_system_that_does_not_start_has_results_and_prints_one_json_object() {
-    let store = tempfile::tempdir().expect("a folder");
-    let programs = store.path().join("bin");
+    let store = Folder::new();
+    let programs = store.join("bin");
     fs::create_dir(&programs).expect("a folder");
     write_script(&programs.join("etcd"), "echo no such option >&2\nexit 2");
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
-    let runs = store.path().join("runs");
+    let runs = store.join("runs");
     let mut command = rafture("run --json --system etcd --nodes 3 --faults none --time-limit 1s --store");
-    let ended = end(command.arg(&runs).env("PATH", path));
-    if ended.err.contains("cannot run here") {
-        return skip(ended.err.trim_end());
-    }
-    assert_eq!((ended.code, ended.out.lines().count()), (4, 1), "{}{}", ended.out, ended.err);
-    let results = serde_json::from_str(&ended.out).expect("one object");
+    let Some(ended) = end(command.arg(&runs).env("PATH", path)).if_possible() else { return };
+    assert_eq!((ended.code, ended.out.lines().count()), (4, 1), "{ended}");
+    let results = ended.json();
     check_harness_failure(&runs, &results, "exited unexpectedly with exit code 2: no such option");
     // The other nodes start only after the wait for the first one.
     let has_log = |node: &str| runs.join("latest/nodes").join(node).join("stderr.log").exists();
@@ -547,14 +474,12 @@ fn a_system_that_does_not_start_has_results_and_prints_one_json_object() {
 
 #[test]
 fn a_cluster_without_a_leader_is_a_harness_failure() {
-    let store = tempfile::tempdir().expect("a folder");
     // With these timeouts, no node starts an election in time.
     let arguments = "--nodes 1 --faults none --time-limit 1s --election-timeout 100h..200h --heartbeat 1s --network proxy";
     reserve(Load::Light);
     let started = Instant::now();
-    let (code, results) = run(store.path(), arguments);
-    assert_eq!(code, 4);
-    check_harness_failure(store.path(), &results, "the cluster has no leader after 15s");
+    let run = Run::plain(arguments);
+    check_harness_failure(run.store.path(), run.assert_ends(4, ""), "the cluster has no leader after 15s");
     assert!(started.elapsed() < Duration::from_secs(25));
 }
 
@@ -562,12 +487,11 @@ fn a_cluster_without_a_leader_is_a_harness_failure() {
 #[test]
 #[ignore = "second tier: another system"]
 fn leases_are_tested_at_any_rate() {
-    crate::command::at_once(&[10, 2000], |rate| {
-        let store = tempfile::tempdir().expect("a folder");
+    at_once(&[10, 2000], |rate| {
         let arguments = format!(
             "--system etcd --nodes 1 --workload lease --faults none --time-limit 4s --concurrency 8 --seed 1 --rate {rate}"
         );
-        let Some((code, results)) = run_with(store.path(), &arguments) else { return };
-        assert_eq!(code, 0, "{results:#}");
+        let Some(run) = Run::of(&arguments) else { return };
+        run.assert_ends(0, "");
     });
 }

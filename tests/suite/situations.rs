@@ -3,7 +3,7 @@
 use rafture_reports::RunFolder;
 use serde_json::Value;
 
-use crate::command::run;
+use crate::command::Run;
 
 fn visits(results: &Value) -> &[Value] {
     results["checkers"]["faults"]["situations"].as_array().unwrap_or_else(|| panic!("{results:#}"))
@@ -11,24 +11,21 @@ fn visits(results: &Value) -> &[Value] {
 
 #[test]
 fn the_parts_follow_the_leader_and_a_wait_ends_at_its_fact() {
-    let store = tempfile::tempdir().expect("a folder");
     let steps =
         "situation:old-leader+0s..61s,kill@n1+0s..60s,wait:new-leader+0s..30s,wait:writes=5ops+30s..60s";
-    let (code, results) =
-        run(store.path(), &format!("--nodes 3 --rate 100 --faults {steps} --interval 1s --time-limit 124s"));
-    assert_eq!(code, 0, "{results:#}");
-    assert_eq!(Vec::from_iter(visits(&results).iter().map(|visit| &visit["reached"])), [true, true]);
-    let faults = RunFolder::open(store.path().join("latest")).and_then(|run| run.faults()).expect("a ledger");
+    let run = Run::plain(&format!("--nodes 3 --rate 100 --faults {steps} --interval 1s --time-limit 124s"));
+    let results = run.assert_ends(0, "");
+    assert_eq!(Vec::from_iter(visits(results).iter().map(|visit| &visit["reached"])), [true, true]);
+    let faults = RunFolder::open(run.store.join("latest")).and_then(|run| run.faults()).expect("a ledger");
     assert_eq!(Vec::from_iter(faults.iter().map(|fault| &fault.kind)), ["kill", "kill"]);
     assert!(faults[1].planned_ns < 60_000_000_000, "the schedule has not jumped: {faults:?}");
 }
 
 #[test]
 fn a_fact_that_never_comes_is_the_obstacle() {
-    let store = tempfile::tempdir().expect("a folder");
     let steps = "situation:restart+0s..700ms,pause@all+0s..600ms,wait:writes=100ops+0s..500ms";
-    let (_, results) =
-        run(store.path(), &format!("--nodes 1 --rate 50 --faults {steps} --interval 2s --time-limit 5s"));
+    let Run { results, .. } =
+        Run::plain(&format!("--nodes 1 --rate 50 --faults {steps} --interval 2s --time-limit 5s"));
     let visit = &visits(&results)[0];
     assert!(
         visit["reached"] == false && visit["obstacle"] == "`wait:writes=100ops` reached its time limit",
@@ -39,14 +36,10 @@ fn a_fact_that_never_comes_is_the_obstacle() {
 #[test]
 #[ignore = "second tier: several runs"]
 fn a_situation_shows_a_planted_bug_and_its_recorded_schedule_passes_without_the_bug() {
-    let store = tempfile::tempdir().expect("a folder");
-    let (code, results) = run(
-        store.path(),
-        "--nodes 3 --rate 200 --seed 1 --faults situation:old-leader,pause,partition --time-limit 2m --defect read-local",
-    );
-    assert_eq!(code, 1, "{results:#}");
-    let schedule = store.path().join("latest/schedule.toml").canonicalize().expect("a file");
-    let (code, results) =
-        run(store.path(), &format!("--nodes 3 --rate 200 --schedule {}", schedule.display()));
-    assert!(code == 0 && visits(&results).iter().any(|visit| visit["reached"] == true), "{results:#}");
+    let faults = "--faults situation:old-leader,pause,partition --time-limit 2m";
+    let failed = Run::plain(&format!("--nodes 3 --rate 200 --seed 1 {faults} --defect read-local"));
+    failed.assert_ends(1, "");
+    let again = Run::scheduled(&failed.file("schedule.toml"), "--nodes 3 --rate 200").expect("it ran before");
+    let results = again.assert_ends(0, "");
+    assert!(visits(results).iter().any(|visit| visit["reached"] == true), "{results:#}");
 }

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::command::{end, rafture, skip};
-use crate::node::addresses;
+use crate::command::{Folder, end, rafture, skip};
+use crate::node::{Running, addresses};
 
 /// How long Slurm may take to find its only node.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -16,16 +16,7 @@ const JOBS_TIMEOUT: Duration = Duration::from_secs(120);
 /// The daemons of Slurm. They end with the test.
 struct Slurm {
     configuration: PathBuf,
-    daemons: Vec<Child>,
-}
-
-impl Drop for Slurm {
-    fn drop(&mut self) {
-        for daemon in &mut self.daemons {
-            let _ = daemon.kill();
-            let _ = daemon.wait();
-        }
-    }
+    daemons: Vec<Running>,
 }
 
 impl Slurm {
@@ -55,7 +46,7 @@ impl Slurm {
         for daemon in ["slurmctld", "slurmd"] {
             let mut command = slurm.command(daemon);
             command.arg("-D").stdout(Stdio::null()).stderr(Stdio::null());
-            slurm.daemons.push(command.spawn().expect("a daemon"));
+            slurm.daemons.push(Running(command.spawn().expect("a daemon")));
         }
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
@@ -108,13 +99,13 @@ fn an_array_job_of_slurm_divides_a_campaign() {
     if !has("slurmctld") || !has("slurmd") || !nix::unistd::geteuid().is_root() {
         return skip("there is no Slurm here, or this is not root (hint: apt install slurm-wlm)");
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let slurm = Slurm::start(folder.path());
     let night = "name = \"night\"\n[matrix]\nseeds = 4\n[run]\nfaults = \"none\"\ntime-limit = \"1s\"\nrecovery-time = \"100ms\"\nnodes = 3\n\
                  [canary]\ndefect = \"mem-log\"\nfaults = \"kill@all\"\ntime-limit = \"4s\"\ninterval = \"500ms\"\n";
-    fs::write(folder.path().join("night.toml"), night).expect("a file");
-    fs::write(folder.path().join("shard.sh"), documented_script(1)).expect("a script");
-    fs::write(folder.path().join("night.sh"), documented_script(2)).expect("a script");
+    folder.write("night.toml", night);
+    folder.write("shard.sh", documented_script(1));
+    folder.write("night.sh", documented_script(2));
     let mut submit = slurm.command("sbatch");
     let script = ["--array=1-2", "--output=output-%a.txt", "night.sh", "night.toml"];
     let submitted = submit.current_dir(folder.path()).args(script).output().expect("it runs");
@@ -123,9 +114,8 @@ fn an_array_job_of_slurm_divides_a_campaign() {
 
     let mut merge = rafture("campaign merge runs-1 runs-2 --store runs");
     let merged = end(merge.current_dir(folder.path()));
-    let output = |shard: u32| {
-        fs::read_to_string(folder.path().join(format!("output-{shard}.txt"))).unwrap_or_default()
-    };
+    let output =
+        |shard: u32| fs::read_to_string(folder.join(format!("output-{shard}.txt"))).unwrap_or_default();
     assert_eq!(merged.code, 0, "{}{}\n{}\n{}", merged.out, merged.err, output(1), output(2));
-    assert!(merged.out.contains("4 of 4 runs: 4 valid"), "{}", merged.out);
+    assert!(merged.out.contains("4 of 4 runs: 4 valid"), "{merged}");
 }

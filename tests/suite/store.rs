@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::command::{end, rafture, run};
+use crate::command::{Folder, Run, end, rafture};
 
 /// Makes a valid run that is as short as possible.
 fn make_run(store: &Path, more: &str) -> PathBuf {
     let quick = "--nodes 1 --faults none --time-limit 300ms --recovery-time 0s --name short";
-    let (code, results) = run(store, &format!("{quick} {more}"));
-    assert_eq!(code, 0, "{results:#}");
+    let results = Run::command(store, &format!("{quick} {more}")).with_code(0).json();
     store.join("short").join(results["run"].as_str().expect("a run"))
 }
 
@@ -22,7 +21,7 @@ fn with<'r>(runs: &'r [PathBuf], file: &str) -> Vec<&'r PathBuf> {
 
 #[test]
 fn valid_runs_lose_what_nobody_needs() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let all = make_run(store.path(), "--seed 1 --keep all");
     let results = make_run(store.path(), "--seed 2 --keep results");
     assert!(results.join("results.json").exists() && !results.join("report.html").exists());
@@ -43,32 +42,27 @@ fn valid_runs_lose_what_nobody_needs() {
 
 #[test]
 fn an_invalid_run_keeps_all_files() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let arguments = "--nodes 3 --defect mem-log --faults kill@all --interval 500ms --time-limit 4s --keep results --seed 5";
-    let (code, results) = run(store.path(), arguments);
-    assert_eq!(code, 1, "{results:#}");
+    Run::command(store.path(), arguments).with_code(1);
     for file in ["history.jsonl", "report.html", "nodes/n1/data", "nodes/n1/trace.jsonl"] {
-        assert!(store.path().join("latest").join(file).exists(), "{file}");
+        assert!(store.join("latest").join(file).exists(), "{file}");
     }
 }
 
 #[test]
 fn old_runs_are_pruned() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let runs: Vec<PathBuf> = (1..4).map(|seed| make_run(store.path(), &format!("--seed {seed}"))).collect();
     // A run that was killed, and one that is active: this process is its controller.
     let [killed, active] =
         [("0:0", "0"), (&*rafture_nemesis::clean::controller(), "1")].map(|(controller, name)| {
-            let run = store.path().join("other").join(format!("20200101T00000{name}-1"));
+            let run = store.join("other").join(format!("20200101T00000{name}-1"));
             fs::create_dir_all(&run).expect("a folder");
             fs::write(run.join("plan.json"), format!("{{\"controller\":\"{controller}\"}}")).expect("a plan");
             run
         });
-    let prune = |arguments: &str| -> Value {
-        let ended = end(rafture("prune --json --store").arg(store.path()).args(arguments.split(' ')));
-        assert_eq!(ended.code, 0, "{}", ended.err);
-        serde_json::from_str(&ended.out).expect("an object")
-    };
+    let prune = |flags: &str| store.end(&format!("prune --json --store . {flags}")).with_code(0).json();
     let count = |pruned: &Value| pruned["deleted"].as_array().map_or(0, Vec::len);
     assert_eq!(count(&prune("--keep-last 1 --dry-run")), 3);
     assert_eq!(with(&runs, "results.json").len(), 3, "a dry run deletes nothing");
@@ -79,7 +73,7 @@ fn old_runs_are_pruned() {
     assert_eq!((count(&pruned), with(&runs, "results.json")), (2, vec![&runs[2]]));
     assert!(pruned["freed_bytes"].as_u64() > Some(100_000), "{pruned}");
     assert_eq!(count(&prune("--max-size 0")), 1);
-    assert!(!store.path().join("short/latest").is_symlink(), "no run is left");
+    assert!(!store.join("short/latest").is_symlink(), "no run is left");
     let ended = end(rafture("prune --store").arg(store.path()));
-    assert_eq!(ended.code, 254, "without a limit, nothing is old: {}", ended.out);
+    assert_eq!(ended.code, 254, "without a limit, nothing is old: {ended}");
 }

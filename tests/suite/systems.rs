@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rafture_workloads::systems::package::Package;
 
-use crate::command::{Load, reserve, run_if_possible, skip};
+use crate::command::{Folder, Load, Run, has, need, reserve, skip};
 use crate::programs::write_script;
 
 /// Both faults hit n3, which is no primary at the start. Some of these systems lose data in a failover by design, or have no failover.
@@ -25,18 +25,12 @@ fn check_survives(system: &str, flags: &str) -> Option<String> {
 /// The same for a schedule that has each of these `faults` once.
 fn check_survives_all(text: &str, faults: &[&str], system: &str, flags: &str) -> Option<String> {
     reserve(Load::Heavy);
-    let store = tempfile::tempdir().expect("a folder");
-    let schedule = store.path().join("faults.toml");
-    fs::write(&schedule, text).expect("a file");
     let common = "--nodes 3 --rate 20 --concurrency 4 --serve-within 60s --seed 1";
-    let line = format!("--system {system} --schedule {} {common} {flags}", schedule.display());
-    let (code, results) = run_if_possible(store.path(), &Vec::from_iter(line.split_whitespace()))?;
-    assert_eq!(code, 0, "{line}: {} {}", results["verdict"], results["reasons"]);
-    for fault in faults {
-        assert_eq!(results["faults"][fault]["proven"], 1, "{line}: {:#}", results["faults"]);
-    }
-    assert!(results["version"].is_string() || system.ends_with(".toml"), "{line}: {results:#}");
-    Some(fs::read_to_string(store.path().join("latest/samples.jsonl")).unwrap_or_default())
+    let run = Run::scheduled(text, &format!("--system {system} {common} {flags}"))?;
+    let results = run.assert_ends(0, "");
+    assert!(faults.iter().all(|fault| results["faults"][fault]["proven"] == 1), "{results:#}");
+    assert!(results["version"].is_string() || system.ends_with(".toml"), "{results:#}");
+    Some(fs::read_to_string(run.store.join("latest/samples.jsonl")).unwrap_or_default())
 }
 
 /// The status of a shipped description must also find the leader.
@@ -67,14 +61,11 @@ fn nats() {
 #[ignore = "second tier: another system"]
 fn nats_has_registers_with_one_node_and_with_several() {
     for nodes in [1, 3] {
-        let store = tempfile::tempdir().expect("a folder");
         let line = format!(
             "--system nats --workload register --nodes {nodes} --option value-sizes=mixed --faults none --time-limit 3s --seed 1"
         );
-        let Some((code, results)) = run_if_possible(store.path(), &Vec::from_iter(line.split(' '))) else {
-            return;
-        };
-        assert_eq!(code, 0, "{line}: {}", results["reasons"]);
+        let Some(run) = Run::of(&line) else { return };
+        run.assert_ends(0, "");
     }
 }
 
@@ -115,16 +106,16 @@ fn zookeeper_by_version_is_linearizable_if_it_is_configured_safely() {
 #[ignore = "second tier: another system"]
 fn zookeeper_runs_from_a_folder_like_the_archive_of_apache() {
     let Some(package) = zookeeper_from_maven() else { return };
-    let folder = tempfile::tempdir().expect("a folder");
-    let (archive, store) = (folder.path(), folder.path().join("runs"));
+    let folder = Folder::new();
+    let archive = folder.path();
     fs::create_dir(archive.join("bin")).expect("a folder");
     write_script(&archive.join("bin/zkServer.sh"), "exit 1");
     std::os::unix::fs::symlink(package.join("lib"), archive.join("lib")).expect("a link");
     let line =
         format!("--system zookeeper --program {} --nodes 1 --faults none --time-limit 3s", archive.display());
-    let Some((code, results)) = run_if_possible(&store, &Vec::from_iter(line.split(' '))) else { return };
-    assert_eq!(code, 0, "{}", results["reasons"]);
-    let log = fs::read_to_string(store.join("latest/nodes/n1/stdout.log")).expect("a log");
+    let Some(run) = Run::of(&line) else { return };
+    run.assert_ends(0, "");
+    let log = run.file("nodes/n1/stdout.log");
     assert!(log.contains("zookeeper.version=3.9.6"), "{log}");
 }
 
@@ -174,10 +165,7 @@ fn mongodb() {
 #[test]
 #[ignore = "second tier: another system"]
 fn pysyncobj() {
-    let has_library = std::process::Command::new("python3").args(["-c", "import pysyncobj"]).status();
-    if !has_library.is_ok_and(|status| status.success()) {
-        return skip("python3 has no `pysyncobj` (hint: pip install pysyncobj)");
-    }
+    need!(has("python3", &["-c", "import pysyncobj"]));
     check_survives("examples/pysyncobj/store.toml", "--operation-timeout 1s");
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::command::{Ended, end, rafture, skip};
+use crate::command::{Ended, Folder, end, processes_with, rafture, skip, wait_within};
 
 /// Runs `rafture tune` with a store of its own.
 fn tune(store: &Path, arguments: &str) -> Ended {
@@ -17,18 +17,18 @@ fn tune(store: &Path, arguments: &str) -> Ended {
 }
 
 fn json(ended: &Ended) -> Value {
-    assert_eq!(ended.out.lines().count(), 1, "one line: {}", ended.out);
-    serde_json::from_str(&ended.out).unwrap_or_else(|error| panic!("{error}: {}", ended.err))
+    assert_eq!(ended.out.lines().count(), 1, "one line: {ended}");
+    ended.json()
 }
 
 #[test]
 fn a_recommendation_has_its_results_lines_and_files() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let ended = tune(
         store.path(),
         "--sim --trials 500 --candidates 20ms..40ms,150ms..300ms,1s..2s --target-outage 500ms --json",
-    );
-    assert_eq!(ended.code, 0, "{}", ended.err);
+    )
+    .with_code(0);
     let found = json(&ended);
     let recommendation = &found["recommendation"];
     assert_eq!(recommendation["election_timeout_ms"], serde_json::json!([150.0, 300.0]));
@@ -54,7 +54,7 @@ fn a_recommendation_has_its_results_lines_and_files() {
     assert!(lines.iter().any(|told| told["lines"][0] == "--election-timeout 150ms..300ms --heartbeat 30ms"));
     assert!(lines.iter().any(|told| told["system"] == "etcd"
         && told["lines"][0] == "--election-timeout 150 --heartbeat-interval 30"));
-    let folder = store.path().join("tunings/latest");
+    let folder = store.join("tunings/latest");
     for file in ["report.html", "tune.json", "summary.md", "trials.csv", "trials.jsonl", "simulated.csv.gz"] {
         assert!(folder.join(file).is_file(), "{file}");
     }
@@ -67,7 +67,7 @@ fn a_recommendation_has_its_results_lines_and_files() {
 /// The shortest timeout with one false election per day depends on how long processes stall.
 #[test]
 fn the_advice_says_what_longer_stalls_change() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let arguments = "--sim --trials 100 --candidates 210ms..420ms,1s..2s --json";
     let found = json(&tune(store.path(), arguments));
     let recommendation = &found["recommendation"];
@@ -82,16 +82,16 @@ fn the_advice_says_what_longer_stalls_change() {
 
 #[test]
 fn a_log_shows_the_progress() {
-    let store = tempfile::tempdir().expect("a folder");
-    let ended = tune(store.path(), "--sim --trials 10 --failures kill --candidates 1s..2s --checks 1");
-    assert_eq!(ended.code, 0, "{}", ended.err);
-    assert!(ended.err.starts_with("simulation: 0 % after "), "{}", ended.err);
-    assert!(ended.err.contains("\nchecks: 0 % after "), "{}", ended.err);
+    let store = Folder::new();
+    let ended =
+        tune(store.path(), "--sim --trials 10 --failures kill --candidates 1s..2s --checks 1").with_code(0);
+    assert!(ended.err.starts_with("simulation: 0 % after "), "{ended}");
+    assert!(ended.err.contains("\nchecks: 0 % after "), "{ended}");
 }
 
 #[test]
 fn a_partition_has_its_released_name_in_the_record() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let found =
         json(&tune(store.path(), "--sim --trials 10 --failures partition --candidates 1s..2s --json"));
     assert_eq!(found["candidates"][0]["simulated"]["cut-off"]["trials"], 10);
@@ -99,7 +99,7 @@ fn a_partition_has_its_released_name_in_the_record() {
 
 #[test]
 fn a_seed_repeats_a_simulation() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let run = |seed: u64| {
         let arguments = format!(
             "--sim --trials 100 --jitter 2ms --sync 200us --candidates 50ms..100ms --seed {seed} --json"
@@ -113,7 +113,7 @@ fn a_seed_repeats_a_simulation() {
 
 #[test]
 fn slower_disks_make_elections_longer() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let heartbeat_ms = |sync: &str| {
         let arguments =
             format!("--sim --trials 500 --failures kill --candidates 300ms..600ms --sync {sync} --json");
@@ -128,7 +128,7 @@ fn slower_disks_make_elections_longer() {
 
 #[test]
 fn pre_vote_jitter_of_syncs_and_the_number_of_trials_reach_the_simulation() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let simulate = |more: &str| {
         let fixed = "--sim --trials 200 --failures kill,pause --rtt 40ms --sync 1ms --heartbeat 50ms";
         let arguments = format!("{fixed} --candidates 150ms..300ms --target-outage 5s {more} --json");
@@ -147,12 +147,12 @@ fn pre_vote_jitter_of_syncs_and_the_number_of_trials_reach_the_simulation() {
 
 #[test]
 fn figure_16_has_each_percentile_beside_the_published_one() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let ended = tune(
         store.path(),
         "--figure16 --sim --candidates 150ms..300ms,12ms..24ms --simulated-trials 5000 --json",
-    );
-    assert_eq!(ended.code, 0, "{}", ended.err);
+    )
+    .with_code(0);
     let found = json(&ended);
     let curves = found["figure16"].as_array().expect("curves");
     let panels: Vec<&Value> = curves.iter().map(|curve| &curve["panel"]).collect();
@@ -162,7 +162,7 @@ fn figure_16_has_each_percentile_beside_the_published_one() {
     let median = &curves[0]["points"][2];
     assert_eq!((&median["published_ms"], &median["simulated"]["is_near"]), (&171.0.into(), &true.into()));
     assert_eq!(median["simulated"]["ms"], curves[0]["simulated"]["heartbeat"]["p50"]);
-    let folder = store.path().join("tunings/latest");
+    let folder = store.join("tunings/latest");
     for file in ["report.html", "summary.md", "plots/figure16.svg"] {
         assert!(fs::read_to_string(folder.join(file)).expect(file).contains("12–24 ms"), "{file}");
     }
@@ -170,74 +170,70 @@ fn figure_16_has_each_percentile_beside_the_published_one() {
 
 #[test]
 fn figure_16_is_measured_with_real_processes() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let ended = tune(store.path(), "--figure16 --real --candidates 150ms..300ms --trials 3 --json");
     if ended.code == 4 && ended.err.contains("needs network namespaces") {
         return skip(ended.err.lines().last().expect("a reason"));
     }
-    assert_eq!(ended.code, 0, "{}", ended.err);
+    assert_eq!(ended.code, 0, "{ended}");
     let curve = &json(&ended)["figure16"][0];
     assert_eq!((&curve["real"]["trials"], &curve["simulated"]), (&3.into(), &Value::Null), "{curve}");
 }
 
 #[test]
 fn real_nodes_run_on_the_chosen_network() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let arguments = "--real --network proxy --nodes 3 --candidates 150ms..300ms --heartbeat 50ms --failures kill --trials 1";
     // Proxies cannot delay packets.
     let ended = tune(store.path(), &format!("{arguments} --rtt 5ms"));
-    assert!(ended.code == 4 && ended.err.contains("needs network namespaces"), "{}", ended.err);
+    assert!(ended.code == 4 && ended.err.contains("needs network namespaces"), "{ended}");
 }
 
 #[test]
 fn a_study_has_findings_and_pictures() {
-    let store = tempfile::tempdir().expect("a folder");
-    let ended = tune(store.path(), "--study mixed-ranges --simulated-trials 1000 --json");
-    assert_eq!(ended.code, 0, "{}", ended.err);
+    let store = Folder::new();
+    let ended = tune(store.path(), "--study mixed-ranges --simulated-trials 1000 --json").with_code(0);
     let study = &json(&ended)["studies"][0];
     let medians = &study["charts"][0]["lines"][0]["points"];
     let [long, short] = [0, 5].map(|nodes| medians[nodes][1].as_f64().expect("a median"));
     assert!(long > 300.0 && short < 250.0, "{medians}");
     let finding = study["findings"][0].as_str().expect("a sentence");
     assert!(finding.contains(&format!("from {long:.1} to {short:.1}")), "{finding}");
-    assert!(store.path().join("tunings/latest/plots/study-mixed-ranges-1.png").is_file());
+    assert!(store.join("tunings/latest/plots/study-mixed-ranges-1.png").is_file());
 }
 
 #[test]
 fn an_unmet_target_comes_with_the_nearest_setting() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     // Without `--sync`, each command measures the disk, and its figures differ.
     let arguments =
         "--sim --trials 500 --sync 1ms --candidates 150ms..300ms,400ms..800ms --target-outage 50ms";
     let ended = tune(store.path(), arguments);
     assert_eq!(ended.code, 254);
-    assert!(ended.err.contains("no setting has a p99 outage below 50"), "{}", ended.err);
+    assert!(ended.err.contains("no setting has a p99 outage below 50"), "{ended}");
     assert!(
         // The default has the same timeout and another heartbeat. Either can be nearer.
         ended.err.contains("the nearest is election timeout 150–300 ms, heartbeat "),
-        "{}",
-        ended.err
+        "{ended}"
     );
-    assert!(ended.out.contains("report.html"), "the report is written: {}", ended.out);
+    assert!(ended.out.contains("report.html"), "the report is written: {ended}");
     let (_, hint) = ended.err.split_once("(hint: ").expect("a hint");
     let flag = hint.split(',').next().expect("a flag");
     let ended = tune(store.path(), &arguments.replace("--target-outage 50ms", flag));
-    assert_eq!(ended.code, 0, "the hint helps: {}", ended.err);
+    assert_eq!(ended.code, 0, "the hint helps: {ended}");
     // The simulation already shows it, so no real processes are started. With them, `--sync` would need FUSE.
     let arguments =
         "--failures kill --simulated-trials 100 --stalls 0 --candidates 150ms..300ms --target-outage 50ms";
-    let ended = tune(store.path(), arguments);
-    assert_eq!(ended.code, 254, "{}", ended.err);
-    let record = fs::read_to_string(store.path().join("tunings/latest/tune.json")).expect("a record");
+    tune(store.path(), arguments).with_code(254);
+    let record = store.read("tunings/latest/tune.json");
     let record: Value = serde_json::from_str(&record).expect("JSON");
     assert_eq!(record["candidates"][0]["real"], serde_json::json!({}));
 }
 
 #[test]
 fn wrong_arguments_give_one_line_with_a_hint() {
-    let store = tempfile::tempdir().expect("a folder");
-    let matrix = store.path().join("matrix.txt");
-    fs::write(&matrix, "0 1 2\n1 0\n2 1 0\n").expect("a file");
+    let store = Folder::new();
+    let matrix = store.write("matrix.txt", "0 1 2\n1 0\n2 1 0\n");
     let matrix = matrix.display().to_string();
     let cases = [
         (
@@ -266,10 +262,10 @@ fn wrong_arguments_give_one_line_with_a_hint() {
     ];
     for (arguments, text) in cases {
         let ended = tune(store.path(), &arguments);
-        assert_eq!(ended.code, 254, "{arguments}: {}", ended.err);
-        assert!(ended.err.contains(text) && ended.err.contains("hint"), "{arguments}: {}", ended.err);
+        assert_eq!(ended.code, 254, "{arguments}: {ended}");
+        assert!(ended.err.contains(text) && ended.err.contains("hint"), "{arguments}: {ended}");
     }
-    assert!(!store.path().join("tunings").exists(), "nothing was started");
+    assert!(!store.join("tunings").exists(), "nothing was started");
 }
 
 /// Compares both distributions with the Kolmogorov–Smirnov test (1 %). The real one may be up to 30 ms late, because the machine may be busy.
@@ -277,7 +273,7 @@ fn wrong_arguments_give_one_line_with_a_hint() {
 #[ignore = "second tier: a long search"]
 fn real_elections_are_as_simulated_ones() {
     const TRIALS: usize = 40;
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let arguments = format!(
         "--candidates 300ms..600ms --heartbeat 60ms --rtt 4ms --failures kill,pause --trials {} --steady 0s --restarts 0 --seed 11 --json",
         TRIALS / 2
@@ -289,8 +285,8 @@ fn real_elections_are_as_simulated_ones() {
     if ended.code == 4 && last.contains("needs network namespaces") {
         return skip(last);
     }
-    assert_eq!(ended.code, 0, "{}", ended.err);
-    let folder = store.path().join("tunings/latest");
+    assert_eq!(ended.code, 0, "{ended}");
+    let folder = store.join("tunings/latest");
     let real = fs::read_to_string(folder.join("trials.jsonl")).expect("trials");
     let real = real.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     // The second setting is the default.
@@ -323,16 +319,11 @@ fn real_elections_are_as_simulated_ones() {
 /// The nodes of a killed command die with it, and its files are removed by the next one.
 #[test]
 fn a_killed_command_leaves_nothing_behind() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let mut command = rafture("tune --real --candidates 150ms..300ms --trials 1000 --store");
     let mut child =
         command.arg(store.path()).stderr(Stdio::null()).stdout(Stdio::null()).spawn().expect("a start");
-    let place = store.path().display().to_string();
-    let nodes = || {
-        let processes = fs::read_dir("/proc").expect("processes").flatten();
-        let lines = processes.filter_map(|process| fs::read_to_string(process.path().join("cmdline")).ok());
-        lines.filter(|line| line.contains("\0node\0") && line.contains(&place)).count()
-    };
+    let nodes = || processes_with(store.path()).filter(|line| line.contains("\0node\0")).count();
     let deadline = Instant::now() + Duration::from_secs(60);
     while nodes() < 5 {
         if let Some(status) = child.try_wait().expect("a child") {
@@ -343,17 +334,12 @@ fn a_killed_command_leaves_nothing_behind() {
     }
     child.kill().expect("a kill");
     child.wait().expect("an exit status");
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while nodes() > 0 {
-        assert!(Instant::now() < deadline, "the nodes die");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_within(Duration::from_secs(10), "the end of the nodes", || (nodes() == 0).then_some(()));
     // A few seconds cannot prove that false elections are as rare as once a day.
     let arguments = "--real --candidates 150ms..300ms --heartbeat 50ms --nodes 3 --trials 1 --failures kill --steady 200ms";
-    let ended = tune(store.path(), arguments);
-    assert_eq!(ended.code, 254, "{}", ended.err);
-    assert!(ended.err.contains("the measurement was too short to prove it"), "{}", ended.err);
-    let left = fs::read_dir(store.path().join("tunings")).expect("tunings").flatten();
+    let ended = tune(store.path(), arguments).with_code(254);
+    assert!(ended.err.contains("the measurement was too short to prove it"), "{ended}");
+    let left = fs::read_dir(store.join("tunings")).expect("tunings").flatten();
     let names: Vec<String> = left.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     assert_eq!(names.len(), 2, "the finished one and `latest`: {names:?}");
 }

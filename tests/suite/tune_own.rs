@@ -8,8 +8,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use crate::adaptors::assert_ends;
-use crate::command::{Ended, end, rafture, skip};
+use crate::command::{Ended, Folder, end, rafture, skip};
+use crate::night_cases::assert_fits;
 
 /// When the processes of the metrics have started, in seconds since 1970.
 const STARTED: u64 = 1_790_000_000;
@@ -20,9 +20,7 @@ fn tune(folder: &Path, arguments: &str) -> Ended {
 
 #[track_caller]
 fn record(folder: &Path, arguments: &str) -> Value {
-    let ended = tune(folder, &format!("{arguments} --json"));
-    assert_eq!(ended.code, 0, "{}", ended.err);
-    serde_json::from_str(&ended.out).expect("JSON")
+    tune(folder, &format!("{arguments} --json")).with_code(0).json()
 }
 
 /// The metrics of a node of etcd after some hours. In each hour, 1,000 syncs are quick, and 30 take 1 to 2 s.
@@ -50,7 +48,7 @@ fn save(folder: &Path, name: &str, bytes: &[u8], hours: u64) {
 
 #[test]
 fn each_sync_that_is_longer_than_the_timeout_is_an_election() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let folder = folder.path();
     for (name, node, hours) in [("a1", 1, 1), ("a3", 1, 3), ("b", 2, 5)] {
         save(folder, name, etcd(node, hours).as_bytes(), hours);
@@ -79,11 +77,11 @@ fn each_sync_that_is_longer_than_the_timeout_is_an_election() {
 /// The names are those of Consul 1.7.3 and Nomad 1.11.3. Only the sum shows that some syncs took seconds.
 #[test]
 fn consul_and_nomad_get_their_own_elections_and_the_stalls_behind_a_summary() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let found = |system: &str, flags: &str| {
         let lines = [r#"{quantile="0.5"} 1"#, r#"{quantile="0.99"} 2"#, "_sum 11000", "_count 1000"];
         let text = lines.map(|line| format!("{system}_raft_leader_dispatchLog{line}\n")).concat();
-        fs::write(folder.path().join("metrics"), text).expect("a file");
+        folder.write("metrics", text);
         let fixed = "--metrics metrics --nodes 3 --sim --trials 2000 --failures kill --candidates 2s..6s";
         record(folder.path(), &format!("{fixed} --target-outage 1m {flags}"))
     };
@@ -100,7 +98,7 @@ fn consul_and_nomad_get_their_own_elections_and_the_stalls_behind_a_summary() {
 
 #[test]
 fn the_advice_says_what_an_open_bucket_changes() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     save(folder.path(), "open", etcd(1, 1).replace("le=\"2\"} 1030", "le=\"2\"} 1000").as_bytes(), 1);
     let found = record(folder.path(), "--sim --trials 300 --metrics open --candidates 5s..10s,25s..50s");
     let longer = &found["measurements"]["longer_open_bucket"];
@@ -110,7 +108,7 @@ fn the_advice_says_what_an_open_bucket_changes() {
 
 #[test]
 fn files_as_people_save_them_give_the_same_result_or_a_cause() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let (folder, clean) = (folder.path(), etcd(1, 1));
     let simulate = |files: &str| format!("--sim --trials 10 --failures kill --candidates 9s..18s {files}");
     let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -145,33 +143,29 @@ fn files_as_people_save_them_give_the_same_result_or_a_cause() {
         ("--matrix /dev/zero", 254, "more than 64 MiB"),
         ("--sync 2.7s", 254, "--stall 2700ms"),
     ] {
-        assert_ends(&tune(folder, &simulate(files)), code, text);
+        tune(folder, &simulate(files)).assert_says(code, text);
     }
 }
 
 /// `case.txt` has the arguments, the exit code, the reason, and patterns for the output.
 #[test]
 fn the_files_of_operators_are_read_right_or_refused() {
-    let store = tempfile::tempdir().expect("a folder");
+    let store = Folder::new();
     let all = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/run-cases")).expect("cases").flatten();
     let cases: Vec<_> =
         all.filter(|entry| entry.file_name().to_string_lossy().starts_with("tune-")).collect();
     assert!(!cases.is_empty());
     for case in cases {
         let text = fs::read_to_string(case.path().join("case.txt")).expect("a case");
-        let lines: Vec<&str> = text.lines().collect();
-        let ended = end(rafture(lines[0]).arg("--store").arg(store.path()).current_dir(case.path()));
-        assert_eq!(ended.code.to_string(), lines[1], "{text}{}", ended.err);
-        for (rule, pattern) in lines[3..].iter().filter_map(|line| line.split_once(": ")) {
-            let is_found = regex::Regex::new(pattern).expect("a pattern").is_match(&ended.out);
-            assert_eq!(is_found, rule == "must", "{text}{}", ended.out);
-        }
+        let mut command = rafture(text.lines().next().expect("arguments"));
+        let ended = end(command.arg("--store").arg(store.path()).current_dir(case.path()));
+        assert_fits(&text, ended.code, &ended.out);
     }
 }
 
 #[test]
 fn the_advice_goes_below_the_guidance_only_on_request_and_says_what_decides() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     for (flags, shortest_ms, sentence) in [
         ("etcd", 1000.0, "The default of etcd is fine: keep it."),
         ("etcd --rtt 150ms", 1500.0, "The advice is then election timeout 3400–6800 ms"),
@@ -187,8 +181,7 @@ fn the_advice_goes_below_the_guidance_only_on_request_and_says_what_decides() {
             &format!("--sim --nodes 3 --sync 1ms --trials 30 --failures kill --system {flags}"),
         );
         assert_eq!(found["recommendation"]["election_timeout_ms"][0], shortest_ms, "{flags}");
-        let summary =
-            fs::read_to_string(folder.path().join("runs/tunings/latest/summary.md")).expect("a summary");
+        let summary = folder.read("runs/tunings/latest/summary.md");
         assert!(
             summary.split("## Recommended").next().is_some_and(|first| first.contains(sentence)),
             "{summary}"
@@ -198,7 +191,7 @@ fn the_advice_goes_below_the_guidance_only_on_request_and_says_what_decides() {
 
 #[test]
 fn the_lines_for_other_systems_fit_the_network() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let found = record(folder.path(), "--sim --nodes 3 --rtt 80ms --sync 1ms --trials 30 --failures kill");
     let all = found["recommendation"]["configuration"].to_string();
     for part in [
@@ -213,7 +206,7 @@ fn the_lines_for_other_systems_fit_the_network() {
 
 #[test]
 fn longer_timeouts_keep_the_leader_from_a_remote_site() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let site = |nodes| {
         record(folder.path(), &format!("--sim --trials 100 --candidates 1s..2s --remote {nodes}"))["remote_site"].take()
     };
@@ -225,12 +218,12 @@ fn longer_timeouts_keep_the_leader_from_a_remote_site() {
         figure(&one, 3, "outage_p50_ms") < 1500.0 && figure(&two, 3, "outage_p50_ms") > 3500.0,
         "{one} {two}"
     );
-    assert_ends(&tune(folder.path(), "--sim --remote n6"), 254, "hint: n2 to n5");
+    tune(folder.path(), "--sim --remote n6").assert_says(254, "hint: n2 to n5");
 }
 
 #[test]
 fn a_library_through_its_adaptor_has_the_outages_of_its_timeouts() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let arguments = "--trials 200 --failures kill,cut-off --sync 1ms --candidates 1s..2s --target-outage 9s";
     let [own, adapted] =
         ["--sim", "--adaptor rafture"].map(|how| record(folder.path(), &format!("{how} {arguments}")));
@@ -244,13 +237,13 @@ fn a_library_through_its_adaptor_has_the_outages_of_its_timeouts() {
         "--adaptor rafture --trials 200 --failures slow --candidates 1s..2s --target-outage 9s",
     );
     assert_eq!(slow["candidates"][0]["simulated"]["slow"]["unfinished"], 0);
-    assert_ends(&tune(folder.path(), "--adaptor no-such-program"), 4, "not found");
+    tune(folder.path(), "--adaptor no-such-program").assert_says(4, "not found");
 }
 
 #[test]
 #[ignore = "second tier: a long run"]
 fn only_the_best_of_the_default_settings_gets_real_trials_and_restarts() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let arguments = "--nodes 3 --rtt 0ms --failures kill --trials 2 --simulated-trials 1000 --steady 0s --stalls 0 --target-outage 20s";
     let found = record(folder.path(), arguments);
     let candidates = found["candidates"].as_array().expect("settings");
@@ -264,12 +257,12 @@ fn only_the_best_of_the_default_settings_gets_real_trials_and_restarts() {
 
 /// Measures a described server with a setting that is not its default. Returns the first line of the advice.
 fn advised(system: &str, timeout: &str) -> Option<String> {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let fixed =
         "--real --nodes 3 --failures kill --trials 1 --steady 1s --restarts 0 --target-outage 10m --json";
     // The default would be measured too, and is slow.
-    assert_ends(&end(rafture(&format!("init --like {system} own.toml")).current_dir(&folder)), 0, "own.toml");
-    let file = folder.path().join("own.toml");
+    folder.end(&format!("init --like {system} own.toml")).assert_says(0, "own.toml");
+    let file = folder.join("own.toml");
     let text = fs::read_to_string(&file).expect("a description");
     fs::write(&file, text.replace("\ndefault = ", "\n# default = ").replace(" default = 1,", ""))
         .expect("a file");
@@ -280,8 +273,8 @@ fn advised(system: &str, timeout: &str) -> Option<String> {
         skip(ended.err.lines().last().expect("a reason"));
         return None;
     }
-    assert_eq!(ended.code, 0, "{}", ended.err);
-    let best = &serde_json::from_str::<Value>(&ended.out).expect("JSON")["recommendation"];
+    assert_eq!(ended.code, 0, "{ended}");
+    let best = &ended.json()["recommendation"];
     let [outage, shortest] =
         [&best["outage_p50_ms"], &best["election_timeout_ms"][0]].map(|ms| ms.as_f64().expect("a time"));
     // With the timeout that the server has in other runs, the outage would be shorter.
@@ -291,8 +284,8 @@ fn advised(system: &str, timeout: &str) -> Option<String> {
 
 /// The server accepts a file with these settings.
 fn validate(command: &[&str], settings: &str) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("server.hcl");
+    let folder = Folder::new();
+    let file = folder.join("server.hcl");
     fs::write(
         &file,
         format!("data_dir = \"{}\"\nbind_addr = \"127.0.0.1\"\n{settings}\n", folder.path().display()),
@@ -330,7 +323,7 @@ fn ovsdb_runs_with_the_advised_timer() {
     assert!(line.contains("--election-timer=4000 "), "{line}");
 
     // Both lines as they are printed: one makes a cluster, and the other doubles its timer while it runs.
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let found = record(folder.path(), "--system ovsdb --sim --trials 100 --candidates 8s..9s --stall 500ms");
     let change = found["recommendation"]["configuration"][0]["lines"][1].as_str().expect("a line");
     let script = format!(

@@ -2,12 +2,11 @@
 
 use std::path::Path;
 
-use crate::command::{end, rafture, skip};
-use crate::own_system::has_python;
+use crate::command::{Folder, end, has_python, rafture};
 
 /// Runs the commands of a chapter in a new folder. Returns their output, or `None` if this machine lacks what they need.
 fn follow(chapter: &str) -> Option<String> {
-    let (root, folder) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().expect("a folder"));
+    let (root, folder) = (Path::new(env!("CARGO_MANIFEST_DIR")), Folder::new());
     let page = std::fs::read_to_string(root.join("docs/tutorial").join(chapter)).expect("a chapter");
     // The first chapter writes the files for all.
     if !chapter.starts_with('1') {
@@ -17,12 +16,8 @@ fn follow(chapter: &str) -> Option<String> {
     let mut output = String::new();
     for line in blocks.flat_map(str::lines) {
         let (command, code) = line.split_once("# exit code ").unwrap_or((line, "0"));
-        let ended = end(rafture(command.strip_prefix("rafture ").expect(line)).current_dir(&folder));
-        if ended.code == 4 && ended.err.contains("cannot run here") {
-            skip(ended.err.trim_end());
-            return None;
-        }
-        assert_eq!(ended.code.to_string(), code, "{line}\n{}{}", ended.err, ended.out);
+        let ended = folder.end(command.strip_prefix("rafture ").expect(line)).if_possible()?;
+        assert_eq!(ended.code.to_string(), code, "{line}\n{ended}");
         output += &ended.out;
     }
     Some(output)

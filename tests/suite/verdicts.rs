@@ -3,44 +3,23 @@
 use std::fs;
 use std::path::Path;
 
-use rafture_workloads::systems::find_program;
 use serde_json::{Value, json};
 
-use crate::command::{end, rafture, skip};
+use crate::command::{Folder, Run};
 
 const REQUESTS: &str = "[http.read]\npath = '/kv/{key}'\nmissing = [404]\n[http.write]\nmethod = 'PUT'\npath = '/kv/{key}'\nbody = '{value}'\n";
 const STATUS: &str =
     "[status]\nask.path = '/status'\nrole = 'answer.role'\nterm = 'answer.term'\ncommit = 'answer.commit'\n";
 const COMMANDS: &str = "[commands]\nremove.path = '/admin/remove'\nadd.path = '/admin/add'\n";
 
-/// The results of a run in `folder`. `None` if this machine does not have what it needs.
-fn run(folder: &Path, arguments: &str) -> Option<Value> {
-    if find_program(Path::new("python3")).is_none() {
-        skip("there is no python3");
-        return None;
-    }
-    let store = tempfile::tempdir().expect("a folder");
-    let ended = end(rafture(arguments).args(["--json", "--store"]).arg(store.path()).current_dir(folder));
-    if ended.code == 4 && ended.err.contains("cannot run here") {
-        skip(ended.err.trim_end());
-        return None;
-    }
-    Some(serde_json::from_str(&ended.out).unwrap_or_else(|error| panic!("{error}: {}", ended.err)))
-}
-
-fn run_case(name: &str) -> Option<Value> {
-    let case = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/run-cases").join(name);
-    run(&case, fs::read_to_string(case.join("case.txt")).expect("a case").lines().next().expect("arguments"))
-}
-
-/// A folder with `store.toml`, which describes `tests/programs/primary.py` with one of its habits and more `tables`.
-pub(crate) fn describe_primary(habit: &str, tables: &str) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs/primary.py");
+/// A folder with `store.toml`, which describes `tests/server/primary.py` with one of its habits and more `tables`.
+pub(crate) fn describe_primary(habit: &str, tables: &str) -> Folder {
+    let folder = Folder::new();
+    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/server/primary.py");
     let command = format!("['python3', '{}', '{{client}}', '{{members}}', '{habit}']", program.display());
     let description =
         format!("client = 'http'\n[node]\ncommand = {command}\nmember = '{{client}}'\n{REQUESTS}{tables}");
-    fs::write(folder.path().join("store.toml"), description).expect("a file");
+    folder.write("store.toml", description);
     folder
 }
 
@@ -48,11 +27,10 @@ pub(crate) fn describe_primary(habit: &str, tables: &str) -> tempfile::TempDir {
 fn run_primary(habit: &str, tables: &str, fault: &str) -> Option<Value> {
     let folder = describe_primary(habit, tables);
     let schedule = format!("[[fault]]\nfault = '{fault}'\nat = '3s'\nfor = '500ms'\n[end]\nat = '5s'\n");
-    fs::write(folder.path().join("faults.toml"), schedule).expect("a file");
-    run(
-        folder.path(),
-        "run --system store.toml --nodes 3 --schedule faults.toml --serve-within 4s --rate 50 --seed 1",
-    )
+    fs::write(folder.join("faults.toml"), schedule).expect("a file");
+    let line =
+        "run --system store.toml --nodes 3 --schedule faults.toml --serve-within 4s --rate 50 --seed 1";
+    Some(Run::in_folder(folder, line)?.results)
 }
 
 /// The run has failed for this reason. Other tests may starve it, and then the reason must say so.
@@ -67,7 +45,7 @@ fn assert_too_slow(results: &Value, reason: &str) {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_node_that_never_comes_back_is_named() {
-    let Some(results) = run_case("node-never-back") else { return };
+    let Some(Run { results, .. }) = Run::of_case("node-never-back") else { return };
     assert_too_slow(&results, "n3 did not come back");
     assert_eq!(results["checkers"]["nodes"]["missing"], json!(["n3"]));
     assert_eq!(results["checkers"]["observer"]["blind"], json!(["catch-up"]), "{results:#}");
@@ -88,7 +66,7 @@ fn without_a_status_only_a_new_refusal_shows_that_a_node_is_gone() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn an_observer_that_is_blind_for_most_of_the_run_has_checked_nothing() {
-    let Some(results) = run_case("status-dies") else { return };
+    let Some(Run { results, .. }) = Run::of_case("status-dies") else { return };
     assert_eq!(results["verdict"], "vacuous", "{results:#}");
     assert_eq!(results["checkers"]["observer"]["checked"], json!([]));
     assert_eq!(results["checkers"]["nodes"]["verdict"], "valid");
@@ -122,12 +100,9 @@ fn a_cluster_that_never_takes_a_member_back_has_failed() {
 
 #[test]
 fn the_verdict_of_a_run_that_did_little_says_so() {
-    let store = tempfile::tempdir().expect("a folder");
-    let schedule = store.path().join("faults.toml");
-    fs::write(&schedule, "[[fault]]\nfault = 'kill@all'\nat = '1s'\nfor = '5s'\n[end]\nat = '6s'\n")
-        .expect("a file");
-    let mut command = rafture("run --nodes 3 --workload register --rate 50 --seed 1 --schedule");
-    let ended = end(command.arg(schedule).arg("--store").arg(store.path()));
+    let schedule = "[[fault]]\nfault = 'kill@all'\nat = '1s'\nfor = '5s'\n[end]\nat = '6s'\n";
+    let folder = Folder::with(&[("faults.toml", schedule)]);
+    let ended = folder.end("run --nodes 3 --workload register --rate 50 --seed 1 --schedule faults.toml");
     let verdict = ended.out.lines().rev().nth(1).expect("a verdict");
-    assert!(verdict.contains("The run did far less than it planned: only "), "{}", ended.out);
+    assert!(verdict.contains("The run did far less than it planned: only "), "{ended}");
 }

@@ -1,58 +1,46 @@
 //! One test for each plain fault. With built-in nodes, a few tests share one cluster, which gets their faults one after the other.
 
-use std::fs;
 use std::sync::OnceLock;
 
 use rafture_nemesis::fault::FaultSpec;
 use serde_json::Value;
 
 use super::{check_ledger, for_both_systems, run_valid};
-use crate::command::try_run;
+use crate::command::{Ended, Folder, Run};
 
 /// Faults of different kinds. The ledger tells faults apart by their kind, and a run retries each kind that has not taken effect.
 struct Group {
     faults: &'static [&'static str],
-    /// `None` if this machine does not allow one of the faults.
-    ended: OnceLock<Option<SharedRun>>,
-}
-
-struct SharedRun {
-    code: i32,
-    results: Value,
-    ledger: String,
+    /// The run and its ledger. `None` if this machine does not allow one of the faults.
+    ended: OnceLock<Option<(Ended, String)>>,
 }
 
 impl Group {
-    fn run(&self) -> Option<SharedRun> {
+    fn run(&self) -> Option<(Ended, String)> {
         let step = |fault| format!("{{ wait = '400ms' }}, {{ fault = '{fault}', for = '1s' }},");
-        let store = tempfile::tempdir().expect("a folder");
-        let schedule = store.path().join("schedule.toml");
-        let steps = String::from_iter(self.faults.iter().map(step));
-        fs::write(&schedule, format!("[[phase]]\nsequence = [{steps}]")).expect("a file");
-        let flags = "--nodes 3 --recovery-time 500ms --rate 100 --seed 1 --schedule".split(' ');
-        let (code, results) = try_run(store.path(), &Vec::from_iter(flags.chain(schedule.to_str()))).ok()?;
-        let ledger = fs::read_to_string(store.path().join("latest/faults.jsonl")).expect("a ledger");
-        Some(SharedRun { code, results, ledger })
+        let (store, steps) = (Folder::new(), String::from_iter(self.faults.iter().map(step)));
+        let schedule = store.write("schedule.toml", format!("[[phase]]\nsequence = [{steps}]"));
+        let flags =
+            format!("--nodes 3 --recovery-time 500ms --rate 100 --seed 1 --schedule {}", schedule.display());
+        let ended = Run::command(store.path(), &flags);
+        // This skips no test. Each one then finds out whether its own fault is possible.
+        (!ended.lacks_something()).then(|| (ended, store.read("latest/faults.jsonl")))
     }
 
     fn check(&self, system: &str, fault: &str) {
         let kind = spec(fault).kind;
         assert_eq!(self.faults.iter().filter(|other| spec(other).kind == kind).count(), 1, "{fault}");
         let shared = if system == "rafture" { self.ended.get_or_init(|| self.run()).as_ref() } else { None };
-        if shared.is_none_or(|shared| shared.code != 0) {
+        if shared.is_none_or(|(ended, _)| ended.code != 0) {
             // After a failure of the group, this shows whether the fault fails by itself.
-            run_valid(system, fault, &[]);
+            run_valid(system, fault, "");
         }
-        let Some(SharedRun { code, results, ledger }) = shared else { return };
+        let Some((ended, ledger)) = shared else { return };
+        let results = ended.json();
         let is_its = |line: &&str| line.parse::<Value>().expect("a line")["kind"] == kind.to_string();
         check_ledger(&Vec::from_iter(ledger.lines().filter(is_its)).join("\n"));
-        let ending = (*code, results["verdict"].as_str());
-        assert_eq!(
-            ending,
-            (0, Some("valid")),
-            "`{fault}` passes alone, but {:?} fail: {results:#}",
-            self.faults
-        );
+        let is_valid = ended.code == 0 && results["verdict"] == "valid";
+        assert!(is_valid, "`{fault}` passes alone, but {:?} fail: {results:#}", self.faults);
         assert_eq!(results["checkers"]["raft-invariants"]["self_checks"], true, "{results:#}");
     }
 }

@@ -6,8 +6,7 @@ use serde_json::Value;
 
 use super::assert_red;
 use super::switches::{SWITCHES, Server, Switch, keys, named, words};
-use crate::command::{Ended, at_once, end, skip};
-use crate::own_system::has_python;
+use crate::command::{Ended, at_once, has_python, need};
 
 /// A night ends at its first new failure, so only a bug that is missed needs the whole budget.
 const NIGHT: &str = "campaign night.toml --night a --time-budget 40s --stop-after 1";
@@ -20,15 +19,13 @@ fn drawn(switches: &[Switch]) -> Vec<(Switch, Vec<Switch>)> {
 }
 
 fn is_found_beside_accepted_ones(switches: &[Switch]) {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     at_once(&drawn(switches), |(switch, accepted)| {
         let server = Server::new(&[*switch], accepted, SHORT);
         // Otherwise they would end the night, and make it red without this switch.
         let consequences = accepted.iter().flat_map(Switch::consequences).copied();
         server.accept(consequences.filter(|one| !switch.explains(one)));
-        let ended = end(&mut server.command(NIGHT));
+        let ended = server.end(NIGHT);
         let context = format!("{}: {}{}", words(&[*switch], accepted), ended.err, ended.out);
         assert_red(&server, Some(ended.code), switch, &context);
         assert!(ended.code != 1 || server.new_failures().iter().any(|one| switch.explains(one)), "{context}");
@@ -54,12 +51,10 @@ fn accepted_bugs_hide_no_other_one() {
 #[test]
 #[ignore = "second tier: 25 nights"]
 fn each_bug_alone_has_its_signature() {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     at_once(&SWITCHES, |switch| {
         let server = Server::new(&[*switch], &[], SHORT);
-        let ended = end(&mut server.command(NIGHT));
+        let ended = server.end(NIGHT);
         let context = format!("{}: {}{}", switch.name, ended.err, ended.out);
         assert_red(&server, Some(ended.code), switch, &context);
         let failures = server.new_failures();
@@ -74,7 +69,7 @@ fn each_bug_alone_has_its_signature() {
 
 fn is_green(accepted: &[Switch]) {
     let server = Server::new(&[], accepted, SHORT);
-    let ended = end(&mut server.command("campaign night.toml --night a --time-budget 10s"));
+    let ended = server.end("campaign night.toml --night a --time-budget 10s");
     assert_eq!(ended.code, 0, "{}: {}{}", words(&[], accepted), ended.err, ended.out);
 }
 
@@ -98,8 +93,8 @@ fn a_night_with_only_accepted_bugs_is_valid() {
 /// Compares two builds that both have the `accepted` bugs. If the old one has a bug, its failed run is repeated. Returns the JSON.
 fn compare(old: &[Switch], new: &str, accepted: &[Switch], all: &[Switch]) -> (Ended, Value) {
     let server = Server::new(&[], accepted, "");
-    server.write("old.py", &format!("import server\nserver.main('{}')", words(old, &[])));
-    server.write("new.py", &format!("import server\nserver.main('{new}')"));
+    server.write("old.py", format!("import server\nserver.main('{}')", words(old, &[])));
+    server.write("new.py", format!("import server\nserver.main('{new}')"));
     let flags = String::from_iter(keys(all).map(|(key, value)| format!("--{key} {value} ")));
     let interval = if flags.contains("kill") { "--interval 1s" } else { "" };
     let flags = format!(
@@ -108,23 +103,19 @@ fn compare(old: &[Switch], new: &str, accepted: &[Switch], all: &[Switch]) -> (E
     let sides = match old {
         [] => format!("{flags} --old ./old.py"),
         [bug, ..] => {
-            let run = end(&mut server.command(&format!("run {flags} --program ./old.py --keep-going")));
+            let run = server.end(&format!("run {flags} --program ./old.py --keep-going"));
             assert_eq!(run.code, 1, "{}: {}{}", bug.name, run.err, run.out);
             format!("runs/latest --signature {}", bug.signature)
         }
     };
-    let ended = end(
-        &mut server.command(&format!("compare {sides} --new ./new.py --jobs 2 --time-budget 40s --json"))
-    );
-    let answer = serde_json::from_str(&ended.out).unwrap_or_else(|error| panic!("{error}: {}", ended.err));
+    let ended = server.end(&format!("compare {sides} --new ./new.py --jobs 2 --time-budget 40s --json"));
+    let answer = ended.json();
     (ended, answer)
 }
 
 /// Every other comparison repeats a failure that the new build has fixed. The rest compare times.
 fn is_never_passed(switches: &[Switch]) {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     at_once(&Vec::from_iter(drawn(switches).into_iter().enumerate()), |(number, (further, others))| {
         // Each run with an outage waits for its end in vain, so only the further bug may be one.
         let mut others = Vec::from_iter(others.iter().copied().filter(|one| !one.is_outage()));
@@ -165,23 +156,18 @@ fn a_build_without_a_further_bug_is_fixed() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn a_store_that_keeps_each_key_on_one_node_is_valid_and_has_recovery_times() {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     at_once(&["kill@n2", "pause@n2", "kill@n1"], |fault| {
         let server = Server::new(&[], &[], "");
         server.write("switches", "sharded");
         server.write(
             "faults.toml",
-            &format!("[[fault]]\nfault = '{fault}'\nat = '1s'\nfor = '3s'\n[end]\nat = '5s'"),
+            format!("[[fault]]\nfault = '{fault}'\nat = '1s'\nfor = '3s'\n[end]\nat = '5s'"),
         );
-        let ended = end(&mut server.command(
+        let ended = server.end(
             "run --system store.toml --nodes 3 --schedule faults.toml --serve-within 2s --recovery-time 500ms --seed 1 --json",
-        ));
-        if ended.code == 4 && ended.err.contains("cannot run here") {
-            return skip(ended.err.trim_end());
-        }
-        let results: Value = serde_json::from_str(&ended.out).expect(&ended.err);
+        );
+        let Some(results) = ended.if_possible().map(|ended| ended.json()) else { return };
         assert_eq!(results["verdict"], "valid", "{fault}: {}", results["reasons"]);
         let times = &results["checkers"]["recovery"]["times"];
         assert!(times["max_ms"].as_f64() > Some(2000.0), "{fault}: {times}");
@@ -192,9 +178,7 @@ fn a_store_that_keeps_each_key_on_one_node_is_valid_and_has_recovery_times() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn reads_that_are_stale_only_after_a_restart_are_not_doubtful() {
-    if !has_python() {
-        return;
-    }
+    need!(has_python());
     let cases = [
         ("stale-after-restart", "--fail-fast"),
         ("stale-after-restart", "--keep-going"),
@@ -203,10 +187,10 @@ fn reads_that_are_stale_only_after_a_restart_are_not_doubtful() {
     at_once(&cases, |(switch, flags)| {
         for faults in ["kill=100ms@all --interval 600ms", "kill=1s@all --interval 1s"] {
             let server = Server::new(&named(switch), &[], "");
-            let ended = end(&mut server.command(&format!(
+            let ended = server.end(&format!(
                 "run --system store.toml --faults {faults} {flags} --time-limit 3s --serve-within 10s --recovery-time 1s --seed 1 --json"
-            )));
-            let results: Value = serde_json::from_str(&ended.out).expect(&ended.err);
+            ));
+            let results = ended.json();
             let checkers = results["checkers"].as_object().expect("the checkers").values();
             let found = checkers.filter_map(|checker| checker["found"].as_array()).flatten();
             let names = BTreeSet::from_iter(found.filter_map(|one| one["name"].as_str()));

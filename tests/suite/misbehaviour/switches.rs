@@ -2,17 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
-use std::process::Command;
+use std::ops::Deref;
 
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::command::rafture;
-use crate::night_cases::copy_into;
+use crate::command::Folder;
 
 /// One misbehaviour of the server.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -53,7 +50,7 @@ const STALE_READ: &str = "history/stale-read";
 pub(super) const DOUBTFUL: &str = "history/lost-or-stale";
 
 /// A copy of the server, its description and a night, in a folder of its own.
-pub(super) struct Server(TempDir);
+pub(super) struct Server(Folder);
 
 const fn switch(name: &'static str, signature: &'static str) -> Switch {
     Switch { name, signature }
@@ -115,18 +112,25 @@ impl Switch {
     }
 }
 
+impl Deref for Server {
+    type Target = Folder;
+
+    fn deref(&self) -> &Folder {
+        &self.0
+    }
+}
+
 impl Server {
     /// It has all these switches, and a line in `known-failures.txt` for each accepted one. `more` are further keys of `[run]`.
     pub(super) fn new(new: &[Switch], accepted: &[Switch], more: &str) -> Server {
-        let server = Server(tempfile::tempdir().expect("a folder"));
-        copy_into(server.path(), "server");
+        let server = Server(Folder::copy_of(&["server"]));
         let run = String::from_iter(
             keys(&[new, accepted].concat()).map(|(key, value)| format!("{key} = '{value}'\n")),
         );
         let night =
             "name = 'n'\nexplore = true\nseed = 1\njobs = 2\n[run]\nsystem = 'store.toml'\nrate = 100";
-        server.write("night.toml", &format!("{night}\n{run}{more}"));
-        server.write("switches", &words(new, accepted));
+        server.write("night.toml", format!("{night}\n{run}{more}"));
+        server.write("switches", words(new, accepted));
         server.accept(accepted.iter().map(|one| one.signature));
         server
     }
@@ -137,23 +141,9 @@ impl Server {
         self.write("known-failures.txt", &(old + &String::from_iter(lines)));
     }
 
-    pub(super) fn path(&self) -> &Path {
-        self.0.path()
-    }
-
-    pub(super) fn write(&self, file: &str, text: &str) {
-        fs::write(self.path().join(file), text).expect("a file");
-    }
-
-    pub(super) fn command(&self, arguments: &str) -> Command {
-        let mut command = rafture(arguments);
-        command.current_dir(self.path());
-        command
-    }
-
     /// A file of the night with the name `a`.
     pub(super) fn night_file(&self, file: &str) -> String {
-        fs::read_to_string(self.path().join("runs/n/nights/a").join(file)).expect(file)
+        self.read(&format!("runs/n/nights/a/{file}"))
     }
 
     /// The signatures of that night that are not accepted.

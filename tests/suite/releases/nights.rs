@@ -5,15 +5,15 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{FIFTH, FOURTH, Stored, assert_keys_stay, has_python, lines};
-use crate::command::{Ended, at_once, end, rafture, skip};
+use super::{FIFTH, FOURTH, assert_keys_stay, lines, stored_by};
+use crate::command::{Ended, Folder, at_once, end, has_disk_faults, has_python, need, rafture};
 
 /// Each release with the name of its night.
 const NIGHTS: [(&str, &str); 2] = [(FOURTH, "20270101T170213"), (FIFTH, "20270104T113501")];
 const SIGNATURES: [&str; 2] = ["crash/the-index-is-full-at-value", "history/lost-write"];
 
-fn campaign(stored: &Stored, arguments: &str) -> Ended {
-    end(rafture(&format!("campaign {arguments} --json")).current_dir(stored.path("night")))
+fn campaign(stored: &Folder, arguments: &str) -> Ended {
+    end(rafture(&format!("campaign {arguments} --json")).current_dir(stored.join("night")))
 }
 
 fn column<'v>(list: &'v Value, key: &str) -> Vec<&'v Value> {
@@ -27,17 +27,12 @@ fn signatures(list: &Value) -> BTreeSet<&str> {
 /// The night has spent its budget, so it makes no further run.
 #[test]
 fn a_night_opens_with_all_failures_and_the_old_file_accepts_them() {
-    if let Some(reason) = rafture_nemesis::disk::missing_requirement() {
-        return skip(&reason);
-    }
-    if !has_python() {
-        return;
-    }
+    need!(has_disk_faults() && has_python());
     at_once(&NIGHTS, |(release, night)| {
-        let stored = Stored::by(release);
+        let stored = stored_by(release);
         let again = || campaign(&stored, &format!("night.toml --night {night} --time-budget 45s"));
         let ended = again();
-        assert_eq!(ended.code, 0, "{}{}", ended.out, ended.err);
+        assert_eq!(ended.code, 0, "{ended}");
         assert_keys_stay("the night", &stored.read("night/accepted.json"), &ended.out);
         let (old, today) = (stored.json("night/accepted.json"), &lines(&ended.out)[0]);
         assert_eq!(signatures(&today["failures"]), SIGNATURES.into());
@@ -46,26 +41,25 @@ fn a_night_opens_with_all_failures_and_the_old_file_accepts_them() {
         }
         assert_eq!(column(&today["night"]["entries"], "seed"), column(&old["night"]["entries"], "seed"));
 
-        fs::remove_file(stored.path("night/known-failures.txt")).expect("a file");
+        fs::remove_file(stored.join("night/known-failures.txt")).expect("a file");
         assert_eq!(again().code, 1);
     });
 }
 
 /// Makes a night with these keys of a campaign file. As in a CI job, only the memory is left of the old one. Returns its summary.
-fn next_night(stored: &Stored, keys: &str, code: i32) -> Value {
+fn next_night(stored: &Folder, keys: &str, code: i32) -> Value {
     let canary =
         "defect = 'mem-log'\nfaults = 'kill@all'\nnodes = 3\ninterval = '1s'\ntime-limit = '5s'\nrate = 50";
-    fs::write(stored.path("night/next.toml"), format!("name = 'n'\nseed = 1\n{keys}\n[canary]\n{canary}"))
-        .expect("a file");
+    stored.write("night/next.toml", format!("name = 'n'\nseed = 1\n{keys}\n[canary]\n{canary}"));
     let ended = campaign(stored, "next.toml --night next --store .rafture-memory");
-    assert_eq!(ended.code, code, "{}{}", ended.out, ended.err);
+    assert_eq!(ended.code, code, "{ended}");
     stored.json("night/.rafture-memory/n/nights/next/summary.json")
 }
 
 #[test]
 fn the_next_night_has_the_whole_memory() {
     at_once(&NIGHTS, |(release, night)| {
-        let stored = Stored::by(release);
+        let stored = stored_by(release);
         let old = stored.json(&format!("night/.rafture-memory/n/nights/{night}/summary.json"));
         let keys = "[run]\nnodes = 1\nfaults = 'none'\nrate = 50\ntime-limit = '1s'\nrecovery-time = '200ms'";
         let today = next_night(&stored, keys, 0);
@@ -80,16 +74,11 @@ fn the_next_night_has_the_whole_memory() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn new_runs_with_the_same_bugs_have_the_accepted_signatures() {
-    if let Some(reason) = rafture_nemesis::disk::missing_requirement() {
-        return skip(&reason);
-    }
-    if !has_python() {
-        return;
-    }
+    need!(has_disk_faults() && has_python());
     let keys = "[matrix]\noption = ['index=small', 'index=large']\n\
                 [run]\nsystem = 'store.toml'\nfaults = 'power-loss=100ms'\ninterval = '2s'\ntime-limit = '20s'\nrate = 200\nfail-fast = true";
     // Both releases have written the same `known-failures.txt`. Its crash ends the first run at once, so the night is `vacuous`.
-    let failures = &next_night(&Stored::by(FOURTH), keys, 3)["failures"];
+    let failures = &next_night(&stored_by(FOURTH), keys, 3)["failures"];
     assert_eq!(signatures(failures), SIGNATURES.into());
     assert!(
         failures.as_array().expect("a list").iter().all(|one| one["status"] == "accepted"),

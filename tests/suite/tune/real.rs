@@ -11,7 +11,7 @@ use rafture_reports::tune::{Failure, Timing};
 use rafture_workloads::systems;
 use tokio::sync::watch;
 
-use crate::command::{Load, reserve, skip};
+use crate::command::{Folder, Load, processes_with, reserve, skip};
 
 const TIMING: Timing = Timing { heartbeat_ms: 50.0, election_timeout_ms: [150.0, 300.0] };
 /// For syncs and for scheduling, on a machine that runs other tests but is not overloaded.
@@ -49,7 +49,7 @@ fn plan(system: &str, folder: &Path) -> TrialPlan {
 
 /// Measures in a temporary folder, in which nothing may be left.
 fn measured(plan: impl Fn(&Path) -> TrialPlan) -> Vec<Measured> {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let (_keep, stop) = watch::channel(false);
     let found = measure(&plan(folder.path()), &stop, &nothing).expect("it can be measured");
     check_nothing_is_left(folder.path());
@@ -60,15 +60,7 @@ fn measured(plan: impl Fn(&Path) -> TrialPlan) -> Vec<Measured> {
 fn check_nothing_is_left(folder: &Path) {
     let left: Vec<_> = std::fs::read_dir(folder).expect("a folder").collect();
     assert!(left.is_empty(), "{left:?}");
-    assert_eq!(processes_with(&folder.display().to_string()), Vec::<String>::new());
-}
-
-/// Processes whose command line contains this text.
-fn processes_with(text: &str) -> Vec<String> {
-    let entries = std::fs::read_dir("/proc").expect("every Linux has it").flatten();
-    let lines = entries.filter_map(|entry| std::fs::read(entry.path().join("cmdline")).ok());
-    let lines = lines.map(|line| String::from_utf8_lossy(&line).replace('\0', " "));
-    lines.filter(|line| line.contains(text)).collect()
+    assert_eq!(Vec::from_iter(processes_with(folder)), [""; 0]);
 }
 
 fn check_trials(system: &str) {
@@ -180,7 +172,7 @@ fn a_stopped_measurement_leaves_nothing_behind() {
     if let Some(missing) = missing("rafture") {
         return skip(&missing);
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let (call, stop) = watch::channel(false);
     let plan = TrialPlan { trials: 1000, ..plan("rafture", folder.path()) };
     // Stops after the first trial, when nodes are running.

@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""A node for the workloads of the Gossip Glomers challenges. It is correct, unless an argument names a bug."""
+"""A node for the workloads of the Gossip Glomers challenges. It is correct, unless an argument names a bug.
+
+`hub` is no bug: all gossip goes through n0, which only Maelstrom's names of nodes have.
+"""
 
 import asyncio
 import itertools
@@ -7,14 +10,18 @@ import json
 import os
 import sys
 
+from clock import end_at_a_jump
+
 bug = sys.argv[1] if len(sys.argv) > 1 else None
-ids, waiting, tasks = itertools.count(1), {}, set()
+ids, own_ids, waiting, tasks = itertools.count(1), itertools.count(1), {}, set()
 node, nodes, neighbours = None, [], []
-messages, known, registers, logs, committed = set(), {}, {}, {}, {}
+messages, from_clients = set(), set()
+known, registers, logs, committed = {}, {}, {}, {}
 
 
 def send(dest, body):
-    print(json.dumps({"src": node, "dest": dest, "body": body}), flush=True)
+    end = "" if bug == "no-newline" else "\n"
+    print(json.dumps({"src": node, "dest": dest, "body": body}), end=end, flush=True)
 
 
 def spawn(coroutine):
@@ -38,14 +45,16 @@ async def gossip():
     while True:
         await asyncio.sleep(0.3)
         for other in neighbours:
-            if news := messages - known.setdefault(other, set()):
+            passed_on = from_clients if bug == "one-hop" else messages
+            if news := passed_on - known.setdefault(other, set()):
                 spawn(tell(other, news))
 
 
 async def counter(delta):
     while True:
         # After a write of its own, a node sees all earlier writes.
-        await call("seq-kv", type="write", key=node, value=next(ids))
+        if bug != "trusts-one-read":
+            await call("seq-kv", type="write", key=node, value=next(ids))
         old = (await call("seq-kv", type="read", key="sum")).get("value", 0)
         if delta is None:
             return {"value": old}
@@ -105,25 +114,30 @@ async def handle(source, kind, body):
     elif kind == "echo":
         return {"echo": body["echo"]}
     elif kind == "generate":
-        return {"id": [node, next(ids)]}
+        return {"id": next(own_ids) if bug == "ids-per-node" else [node, next(ids)]}
     elif kind == "topology":
         neighbours = body["topology"][node]
+        if bug == "hub":
+            neighbours = nodes[1:] if node == "n0" else ["n0"]
         known[node] = set()
         spawn(gossip())
     elif kind in ("broadcast", "gossip"):
         news = set(body.get("messages", [body.get("message")]))
         messages.update(news)
+        from_clients.update(news if kind == "broadcast" else [])
         known.setdefault(source, set()).update(news)
     elif kind == "read" and node in known:
         return {"messages": sorted(messages)}
     elif kind in ("add", "read"):
         return await counter(body.get("delta"))
+    elif kind == "txn" and bug == "calls-reads-appends":
+        return {"txn": [["append", key, value or []] for _, key, value in body["txn"]]}
     elif kind == "txn":
         writes = transaction(body["txn"])
         for other in nodes:
             if writes and other != node:
                 send(other, {"type": "replicate", "writes": list(writes.items())})
-        return {"txn": body["txn"]}
+        return {"txn": body["txn"][:1] if bug == "answers-one-step" else body["txn"]}
     elif kind == "replicate":
         registers.update(body["writes"])
     elif node == "n0":
@@ -149,10 +163,14 @@ async def main():
     )
     async for line in reader:
         message = json.loads(line)
+        if message["body"]["type"] in ("init", "topology"):
+            print(line.decode(), file=sys.stderr, flush=True)
         if "in_reply_to" in message["body"]:
             waiting.pop(message["body"]["in_reply_to"]).set_result(message["body"])
         else:
             spawn(answer(message["src"], message["body"]))
 
 
+if bug == "clock":
+    end_at_a_jump()
 asyncio.run(main())

@@ -5,10 +5,10 @@ import os
 import sys
 import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from store import listen
 
 address, first, habit = sys.argv[1], sys.argv[2].split(",")[0], sys.argv[3]
-host, port = address.split(":")
 lock = threading.Lock()
 is_restarted = os.path.exists("journal")
 journal = open("journal", "a+")  # noqa: SIM115
@@ -51,28 +51,4 @@ def answer(method, path, body):
     return 200, ""
 
 
-class Handler(BaseHTTPRequestHandler):
-    protocol_version, wbufsize = "HTTP/1.1", -1
-
-    def serve(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        code, text = answer(self.command, self.path, body.decode())
-        self.send_response(code)
-        self.send_header("Content-Length", len(text))
-        self.end_headers()
-        self.wfile.write(text.encode())
-
-    do_GET = do_PUT = do_POST = serve
-
-    def log_message(self, *_):
-        pass
-
-
-class Server(ThreadingHTTPServer):
-    request_queue_size = 200
-
-    def handle_error(self, *_):
-        pass
-
-
-Server((host, int(port)), Handler).serve_forever()
+listen(address, answer)
