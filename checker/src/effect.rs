@@ -1,4 +1,4 @@
-//! What an operation does to the stored values. Clients, verdicts and reports ask this type, and do not test names themselves.
+//! What an operation does to the stored values. This says nothing about its result; the models do that.
 
 /// Whether an operation writes, and whether it needs a quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use rafture_checker::effect::Effect;
 use rafture_checker::history::{Event, EventKind, Process};
 use serde_json::{Value, json};
 
@@ -263,6 +264,12 @@ impl Operation {
             is_final: self.is_final,
         }
     }
+}
+
+/// Whether a success of this kind of operation shows that the cluster serves. It does not if a node answers without a quorum.
+#[doc(hidden)]
+pub fn shows_service(f: &str) -> bool {
+    Effect::named(f) != Effect::Local
 }
 
 fn last_result(operation: &Operation, mut results: Vec<Value>) -> Value {

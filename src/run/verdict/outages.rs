@@ -3,13 +3,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use rafture_checker::effect::Effect;
 use rafture_checker::outages::{Disruption, Outage, Service};
 use rafture_nemesis::fault::FaultKind;
 use rafture_nemesis::injector::DECLINED;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::operation_counts;
 use rafture_reports::results::findings::Hindrance;
+use rafture_workloads::operation::shows_service;
 use serde_json::json;
 
 use super::machine::{Slowness, blame};
@@ -108,7 +108,7 @@ fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
         stops_nodes: fault.kind.parse().is_ok_and(|kind: FaultKind| kind.stops_nodes),
         is_declined: fault.is_declined,
     });
-    let kinds = operation_counts(history).into_keys().filter(|f| Effect::named(f) != Effect::Local);
+    let kinds = operation_counts(history).into_keys().filter(|f| shows_service(f));
     // After the load, clients ask only for what is still missing. That says nothing about the pace of the cluster.
     let end_ns = evidence.service.map_or(u64::MAX, |proof| proof.time.start);
     let of_load = |f: &str| history.attempts(f).filter(|&(invoked_ns, _)| invoked_ns < end_ns).collect();
