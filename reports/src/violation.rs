@@ -1,6 +1,5 @@
 //! When a violation happened on the time axis of a run, which node answered, and which nodes crashed.
 
-use rafture_checker::effect::Effect;
 use rafture_checker::failure::{Failure, FailureOperation};
 use rafture_checker::verdict::Verdict;
 
@@ -158,9 +157,10 @@ fn kills_later(fault: &FaultSpan) -> bool {
 }
 
 /// When the last acknowledged write of a counterexample began. If it has no such write, its first read counts.
+/// Each operation but `read` counts as a write in this file, because the signatures of stored runs depend on that.
 fn last_write_ns(failure: &Failure) -> Option<u64> {
     let others = || failure.operations.iter().filter(|one| !one.culprit && one.completed_ns.is_some());
-    let last_write = others().filter(|one| Effect::named(&one.f).writes()).map(|one| one.invoked_ns).max();
+    let last_write = others().filter(|one| one.f != "read").map(|one| one.invoked_ns).max();
     last_write.or_else(|| others().map(|one| one.invoked_ns).min())
 }
 
@@ -194,9 +194,7 @@ pub(crate) fn may_have_taken_write(failure: &Failure, faults: &[FaultSpan]) -> b
 /// Whether the node that has answered was partitioned or paused ever since another node got the last write. It never had that write, so it has not lost it.
 pub(crate) fn was_cut_off(failure: &Failure, faults: &[FaultSpan]) -> bool {
     let completed = || failure.operations.iter().filter(|one| one.completed_ns.is_some());
-    let write = completed()
-        .filter(|one| !one.culprit && Effect::named(&one.f).writes())
-        .max_by_key(|one| one.invoked_ns);
+    let write = completed().filter(|one| !one.culprit && one.f != "read").max_by_key(|one| one.invoked_ns);
     let Some((write, culprit)) = write.zip(completed().find(|one| one.culprit)) else { return false };
     let Some(node) = culprit.node.as_ref().filter(|_| write.node != culprit.node) else { return false };
     faults.iter().filter(|fault| fault.proven() && fault.affected_nodes().contains(node)).any(|fault| {

@@ -11,6 +11,7 @@ pub(crate) struct Kind {
     pub(crate) effect: Effect,
 }
 
+/// The kind of one operation, and its keys.
 pub(crate) struct Footprint<'o> {
     pub(crate) kind: Kind,
     steps: &'o [Step],
