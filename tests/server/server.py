@@ -215,11 +215,13 @@ def lost_update(node, inner, pairs):
 
 @layer(DATA_LAYERS, 3)
 def unwilling(node, inner, period):
-    """Only one write in `period` is taken. No violation, but a worse build."""
+    """Each key takes only one write in `period`. No violation, but a worse build."""
     is_turn = every(period)
 
     def route(method, key, body):
-        is_taken = method == "GET" or not node.is_due() or is_turn()
+        # If keys or kinds shared their turns, one of them could miss all, which is an outage.
+        is_write = method == "PUT" and " " not in body
+        is_taken = not (is_write and node.is_due()) or is_turn(key)
         return inner(method, key, body) if is_taken else (409, "")
 
     return route
