@@ -10,11 +10,10 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::catalogue::{ELECTION_MS, FIXED, Step, Wait, step};
+use super::catalogue::{ELECTION_MS, FIXED, Pace, Step, play, step};
 use super::random::{LEAD_MS, MANY_KINDS, are_open};
 use super::{PlannedFault, Schedule, ScheduleError};
-use crate::fault::{FaultSpec, NodeNumber, Requirement, Simulated, Target};
-use crate::trigger::{Trigger, TriggerEvent};
+use crate::fault::{Fault, FaultSpec, NodeNumber, Requirement, Simulated, Target};
 
 /// Shorter runs have no sequences of faults.
 pub const SEQUENCES_FROM: Duration = Duration::from_secs(45);
@@ -22,8 +21,6 @@ pub const SEQUENCES_FROM: Duration = Duration::from_secs(45);
 const RECOVERY_MS: u64 = 7000;
 /// How long a correct cluster needs to recover, roughly.
 const USUAL_RECOVERY_MS: u64 = 250;
-/// How long a fault waits for its event.
-const EVENT_MS: u64 = 200;
 /// Time between two sequences, so that one has ended before the next one begins.
 const GAP_MS: u64 = 10;
 /// Random faults get all the time of a long run, except for so many rounds of all sequences.
@@ -105,17 +102,17 @@ impl Draft<'_> {
         for steps in sequences {
             // Not exactly the same times in each round.
             let (scale, seed) = (self.scale * self.random.random_range(1.0..1.1), self.random.random());
-            let faults: Option<_> = steps.iter().map(|step| self.plan(step, scale, seed)).collect();
-            self.add(faults.unwrap_or_default(), limit_ms);
+            let faults = self.plan(steps, scale).into_iter().map(|planned| PlannedFault { seed, ..planned });
+            self.add(faults.collect(), limit_ms);
         }
     }
 
     /// Makes each node the leader once. That shows whether it can still lead, and whether all others still hear it.
     fn add_transfers(&mut self, limit_ms: u64) {
         for node in 1..=self.nodes {
-            let mut transfer = self.plan(&step(0, 50, "transfer@one"), self.scale, 0);
+            let mut transfer = self.plan(&[step(0, 50, "transfer@one")], self.scale);
             transfer.iter_mut().for_each(|planned| planned.fault.target = Target::Node(NodeNumber(node)));
-            self.add(Vec::from_iter(transfer), limit_ms);
+            self.add(transfer, limit_ms);
         }
     }
 
@@ -131,32 +128,22 @@ impl Draft<'_> {
         }
     }
 
+    /// The faults of a sequence. There are none if one of them is not possible.
+    fn plan(&mut self, steps: &[Step], stretch: f64) -> Vec<PlannedFault> {
+        let pace = Pace { stretch, recovery_ms: self.recovery_ms(), wait_ms: &|_| 0 };
+        let chosen: Option<Vec<_>> = steps.iter().map(|step| self.choose(step).map(Some)).collect();
+        chosen.map_or_else(Vec::new, |chosen| play(steps, &chosen, &pace))
+    }
+
     /// The fault of a step. `None` if it was not asked for, or needs more than the faults that were.
-    fn plan(
-        &mut self,
-        step @ &Step(from_ms, to_ms, _, wait): &Step,
-        scale: f64,
-        seed: u64,
-    ) -> Option<PlannedFault> {
+    fn choose(&mut self, step: &Step) -> Option<Fault> {
         let spec = step.alternatives().next().flatten().expect("a step with fixed times has one fault");
         let fault = spec.deck(self.nodes, &mut self.random)[0];
         let is_asked = self.specs.iter().any(|asked| asked.kind == fault.kind);
         // Lossy links need namespaces, too.
         let has_namespaces = self.specs.iter().any(|asked| asked.kind.simulated == Some(Simulated::Loss));
         let needs_namespaces = (fault.kind.needs)(&fault).contains(&Requirement::Namespaces);
-        let ms = |ms: u64| (ms as f64 * scale) as u64;
-        let when = match wait {
-            Wait::Event(event) => {
-                Some(Trigger { event: TriggerEvent::Event(event), node: None, within_ms: ms(EVENT_MS) })
-            }
-            Wait::No | Wait::Recovery | Wait::Fact => None,
-        };
-        (is_asked && (has_namespaces || !needs_namespaces)).then(|| PlannedFault {
-            there: when.is_some(),
-            when,
-            recovery_ms: (wait == Wait::Recovery).then(|| self.recovery_ms()),
-            ..PlannedFault::at(0, ms(from_ms), ms(to_ms) - ms(from_ms), fault, seed)
-        })
+        (is_asked && (has_namespaces || !needs_namespaces)).then_some(fault)
     }
 
     fn recovery_ms(&self) -> u64 {

@@ -11,7 +11,7 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::catalogue::{ELECTION_MS, SEQUENCES, Sequence, Step, Wait};
+use super::catalogue::{ELECTION_MS, Pace, SEQUENCES, Sequence, Step, Wait, play};
 use super::phases::span;
 use super::timed::FAULTS_MAX;
 use super::{Anchor, PlannedFault, Schedule};
@@ -139,7 +139,7 @@ impl Tour {
         })
     }
 
-    /// The entries of one visit, with times from 0. Each wait moves all later times by its limit.
+    /// The entries of one visit, with times from 0.
     fn expand(&self, sequence: &Sequence, mut random: ChaCha8Rng) -> Option<Vec<PlannedFault>> {
         let Sequence(situation, steps) = sequence;
         // Only some systems report events.
@@ -149,31 +149,21 @@ impl Tour {
         let scale = (self.failover_ms as f64 / ELECTION_MS as f64).max(1.0);
         let chosen: Vec<_> =
             steps.iter().map(|step| self.choose(step, scale, &mut random)).collect::<Option<_>>()?;
-        let waits_ms =
-            Vec::from_iter(chosen.iter().map(|fault| fault.map_or(0, |fault| self.wait_ms(&fault))));
         // The right moment differs from system to system, so the times between the waits vary.
         let stretch = scale * random.random_range(1.0..1.5);
-        let time = |ms: u64, steps_before: usize| {
-            (ms as f64 * stretch) as u64 + waits_ms[..steps_before].iter().sum::<u64>()
-        };
+        let pace = Pace { stretch, recovery_ms: self.usual_wait_ms(), wait_ms: &|fault| self.wait_ms(fault) };
         let mut faults = Vec::new();
-        for (number, (&Step(from_ms, to_ms, _, wait), fault)) in steps.iter().zip(chosen).enumerate() {
-            let Some(fault) = fault else { continue };
-            let at_ms = time(from_ms, number);
+        for planned @ PlannedFault { at_ms, fault, .. } in play(steps, &chosen, &pace) {
             // A node that is down has no connections.
             let is_down = |other: &PlannedFault| {
                 other.fault.kind.name == "kill"
                     && other.fault.target == fault.target
                     && at_ms < other.latest_end()
             };
-            if fault.kind.name == "reset" && faults.iter().any(is_down) {
-                continue;
+            if fault.kind.name != "reset" || !faults.iter().any(is_down) {
+                let aimed = |target| PlannedFault { fault: Fault { target, ..fault }, ..planned.clone() };
+                faults.extend(self.targets(sequence, &fault).into_iter().map(aimed));
             }
-            let end_ms = time(to_ms, steps.partition_point(|step| step.0 < to_ms).max(number + 1));
-            faults.extend(self.targets(sequence, &fault).into_iter().map(|target| PlannedFault {
-                recovery_ms: (wait == Wait::Recovery).then(|| self.usual_wait_ms()),
-                ..PlannedFault::at(0, at_ms, end_ms - at_ms, Fault { target, ..fault }, 0)
-            }));
         }
         let (length_ms, recovery) = (end_ms(&faults), "wait:recovery".parse::<FaultSpec>().expect("a wait"));
         faults.insert(0, PlannedFault::at(0, 0, length_ms + 1, situation.spec().as_steering(), 0));

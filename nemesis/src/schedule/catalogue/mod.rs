@@ -15,13 +15,16 @@ mod script;
 
 use std::sync::LazyLock;
 
+use super::PlannedFault;
 use crate::fault::steering::{RESTART, Situation};
-use crate::fault::{FaultSpec, NodeNumber, Target};
-use crate::trigger::RaftEvent;
+use crate::fault::{Fault, FaultSpec, NodeNumber, Target};
+use crate::trigger::{RaftEvent, Trigger, TriggerEvent};
 pub(super) use fixed::FIXED;
 
 /// The times of the sequences are for this longest election timeout, in milliseconds. They grow with a longer one.
 pub(super) const ELECTION_MS: u64 = 300;
+/// How long a fault waits for its event.
+const EVENT_MS: u64 = 200;
 /// The ways to take a node away. A partition comes most often, because the node keeps its memory and its clients.
 const AWAY: &str = "partition:isolate|partition:isolate|pause|kill";
 
@@ -47,6 +50,39 @@ pub(super) enum Wait {
     Event(RaftEvent),
     /// The step has a fact instead of a fault.
     Fact,
+}
+
+/// How the times of a sequence fit one cluster.
+pub(super) struct Pace<'a> {
+    /// All times are so many times longer.
+    pub(super) stretch: f64,
+    /// The time limit of a wait for the recovery.
+    pub(super) recovery_ms: u64,
+    /// The time limit of a wait for a fact, and 0 for a fault.
+    pub(super) wait_ms: &'a dyn Fn(&Fault) -> u64,
+}
+
+/// The entries for these steps, with times from 0. `chosen` has the fault of each step that is not left out. Each wait for a fact moves all
+/// later times by its limit.
+pub(super) fn play(steps: &[Step], chosen: &[Option<Fault>], pace: &Pace<'_>) -> Vec<PlannedFault> {
+    let time = |ms: u64, steps_before: usize| {
+        (ms as f64 * pace.stretch) as u64
+            + chosen[..steps_before].iter().flatten().map(pace.wait_ms).sum::<u64>()
+    };
+    let entry = |(number, &Step(from_ms, to_ms, _, wait))| {
+        let at_ms = time(from_ms, number);
+        let end_ms = time(to_ms, steps.partition_point(|step| step.0 < to_ms).max(number + 1));
+        let trigger =
+            |event| Trigger { event: TriggerEvent::Event(event), node: None, within_ms: time(EVENT_MS, 0) };
+        let when = if let Wait::Event(event) = wait { Some(trigger(event)) } else { None };
+        Some(PlannedFault {
+            there: when.is_some(),
+            when,
+            recovery_ms: (wait == Wait::Recovery).then_some(pace.recovery_ms),
+            ..PlannedFault::at(0, at_ms, end_ms - at_ms, chosen[number]?, 0)
+        })
+    };
+    steps.iter().enumerate().filter_map(entry).collect()
 }
 
 pub(super) const fn step(from_ms: u64, to_ms: u64, fault: &'static str) -> Step {
