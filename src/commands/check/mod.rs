@@ -342,7 +342,11 @@ fn read_and_check(
     for &other in &initials[1..] {
         if outcome.verdict == Verdict::Invalid {
             let second = check(other)?;
-            if second.verdict == Verdict::Valid {
+            // If both fail, the first value that explains more of the history is the likelier one.
+            let explains_more = second.verdict == Verdict::Invalid
+                && other.is_some()
+                && accused(&outcome).is_some_and(|first| accused(&second) > Some(first));
+            if second.verdict == Verdict::Valid || explains_more {
                 (outcome, initial) = (second, other);
             }
         }
@@ -390,6 +394,11 @@ fn read_and_check(
         );
     }
     Ok(Ok(answer))
+}
+
+/// When the operation ended that no order explains.
+fn accused(outcome: &Outcome) -> Option<u64> {
+    outcome.failure.as_ref()?.operations.iter().find(|one| one.culprit)?.completed_ns
 }
 
 /// The other models always begin empty, or at 0.

@@ -9,6 +9,7 @@ use super::field_names::FieldMap;
 use super::fields::{Found, Names, Raw};
 use super::names;
 use super::unused::UnusedFields;
+use super::whole_operations::{self, Fields};
 use crate::lines::ParseError;
 
 /// What the events of a history have shown so far.
@@ -19,6 +20,8 @@ pub(super) struct Events {
     pub(super) excerpt: Excerpt,
     /// If the history has one file for each client: the client of the events that name none.
     pub(super) file_client: Option<Process>,
+    /// The number of records that had both ends of their operation.
+    pub(super) whole_operations: u64,
 }
 
 impl Events {
@@ -36,7 +39,42 @@ impl Events {
         fields: &[(Datum, Raw<'_>)],
     ) -> Result<Found, String> {
         let mut unused = Vec::new();
-        self.names.event(history, fields, &mut unused).inspect_err(|_| self.note_names(history, &unused, 1))
+        let single = match self.whole_operations {
+            0 => self.names.event(history, fields, &mut unused),
+            _ => Err(String::new()),
+        };
+        if single.is_ok() {
+            return single;
+        }
+        match whole_operations::split(&mut history.values, &self.names.map, fields) {
+            Some([invocation, completion]) => self.whole_operation(history, &invocation, &completion),
+            None if self.whole_operations > 0 => {
+                Err("this operation lacks its start or its end, which the ones before it have".into())
+            }
+            None => single.inspect_err(|_| self.note_names(history, &unused, 1)),
+        }
+    }
+
+    fn whole_operation(
+        &mut self,
+        history: &mut History,
+        invocation: &Fields<'_>,
+        completion: &Fields<'_>,
+    ) -> Result<Found, String> {
+        let mut first = self.names.event(history, invocation, &mut Vec::new())?;
+        let mut found = self.names.event(history, completion, &mut Vec::new())?;
+        if first.event.time > found.event.time || first.event.time == Event::UNKNOWN {
+            return Err("an operation ends before its start, or has no start".into());
+        }
+        // The client of such a record goes on after an unknown outcome, but a process must not.
+        let is_alone =
+            !found.has_process && self.file_client.is_none() || found.event.kind == EventKind::Info;
+        self.whole_operations += 1;
+        for event in [&mut first, &mut found].into_iter().filter(|_| is_alone) {
+            let name = format!("of operation {}", self.whole_operations);
+            (event.event.process, event.has_process) = (history.values.process(&name), true);
+        }
+        Ok(Found { invocation: Some(first.into()), ..found })
     }
 
     fn note_names(&mut self, history: &History, fields: &[[Datum; 2]], line: u32) {
@@ -62,6 +100,9 @@ impl Events {
     /// - an `info` of a client that has no open operation, if no operation has its function. Jepsen's clients log such events;
     /// - completions at the beginning of an excerpt.
     pub(super) fn add(&mut self, history: &mut History, mut found: Found, line: u32) -> Result<(), String> {
+        if let Some(invocation) = found.invocation.take() {
+            self.add(history, *invocation, line)?;
+        }
         match self.file_client {
             Some(client) if !found.has_process => (found.event.process, found.has_process) = (client, true),
             // Each file of several counts for itself.

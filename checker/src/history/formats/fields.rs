@@ -33,6 +33,8 @@ pub(super) struct Found {
     pub(super) result: Option<[Datum; 2]>,
     /// Names and values of the fields that are not understood.
     pub(super) unused: Vec<[Datum; 2]>,
+    /// The invocation, if one record has both ends of the operation.
+    pub(super) invocation: Option<Box<Found>>,
 }
 
 /// The names of the fields of a file.
@@ -61,7 +63,7 @@ impl Raw<'_> {
         }
     }
 
-    fn json(self, values: &Values) -> Value {
+    pub(super) fn json(self, values: &Values) -> Value {
         match self {
             Raw::Json(value) => value.clone(),
             Raw::Datum(Datum::NULL) => Value::Null,
@@ -69,7 +71,7 @@ impl Raw<'_> {
         }
     }
 
-    fn is_null(self) -> bool {
+    pub(super) fn is_null(self) -> bool {
         matches!(self, Raw::Json(Value::Null) | Raw::Datum(Datum::NULL))
     }
 }
@@ -83,6 +85,7 @@ impl Found {
         is_final: false,
         result: None,
         unused: Vec::new(),
+        invocation: None,
     };
 
     /// Makes the result the value, if the event has both. Its `f` is known.
@@ -203,6 +206,7 @@ impl Names {
             is_final: is_yes(&part(Role::Final).json(values)),
             result: all.parts[Role::Result as usize].map(|(_, name, value)| [name, value.datum(values)]),
             unused: std::mem::take(unused),
+            invocation: None,
         })
     }
 

@@ -24,6 +24,7 @@ mod table;
 mod text;
 mod times;
 mod unused;
+mod whole_operations;
 
 use std::fmt;
 use std::str::FromStr;
@@ -319,8 +320,11 @@ impl Reader {
         notices.extend(history.lacks_invocations.then(|| WITHOUT_INVOCATIONS.to_owned()));
         let excerpt = std::mem::take(&mut events.excerpt).finish(&mut history);
         notices.extend(excerpt.map_err(|error| events.explain(&history, error))?);
-        notices.extend(order::sort_by_time(&mut history).filter(|_| !is_merged));
-        history.line_order.take_if(|_| is_merged);
+        // The order of such lines says nothing about the order of the events.
+        let is_unordered = is_merged || events.whole_operations > 0;
+        history.times_go_back |= is_unordered;
+        notices.extend(order::sort_by_time(&mut history).filter(|_| !is_unordered));
+        history.line_order.take_if(|_| is_unordered);
         notices.extend(independent_keys::split_keys(&mut history)?);
         if let Some(error) = possible_key.filter(|_| history.operations.iter().all(|one| one.key.is_null())) {
             return Err(error);

@@ -97,8 +97,9 @@ impl Rows {
             return Ok(());
         }
         let kind = header.column(Role::Type).and_then(|column| texts.get(column));
+        let is_whole = header.column(Role::Type).is_none() && texts.len() >= header.columns.len();
         if kind.is_none_or(|kind| EventKind::from_name(kind.as_bytes()).is_none())
-            && (is_last || row.starts_with('#'))
+            && (is_last && !is_whole || row.starts_with('#'))
         {
             self.skip(number);
             return Ok(());

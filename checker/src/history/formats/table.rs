@@ -6,6 +6,7 @@ use super::super::EventKind;
 use super::super::values::{Datum, Values};
 use super::edn::Parser;
 use super::field_names::{FieldMap, Meaning, Role};
+use super::whole_operations;
 
 const SEPARATORS: [u8; 4] = [b'\t', b',', b';', b'|'];
 
@@ -32,7 +33,9 @@ impl Header {
                 let columns: Vec<_> = names.iter().map(|name| (name.clone(), map.meaning(name))).collect();
                 let header = Header { separator, columns };
                 let has = |role| header.column(role).is_some();
-                (has(Role::Type) && [Role::Process, Role::F, Role::Value].into_iter().any(has))
+                let is_whole =
+                    whole_operations::has_both_times(names.iter().map(String::as_str)) && has(Role::F);
+                ((has(Role::Type) || is_whole) && [Role::Process, Role::F, Role::Value].into_iter().any(has))
                     .then_some(header)
             },
         )
