@@ -145,8 +145,14 @@ impl GrpcClient {
                 let endpoint = Arc::clone(&endpoint);
                 async move { endpoint.connect().await.map(TokioIo::new) }
             });
+            // The connector has made the TLS, so only the requests name it. A server of .NET resets a stream with another scheme.
+            let scheme = if self.endpoint.tls.is_some() { "https" } else { "http" };
+            let origin = format!("{scheme}://{}", self.endpoint.address)
+                .parse()
+                .expect("an address makes a valid URL");
             Channel::from_shared(url)
                 .expect("an address makes a valid URL")
+                .origin(origin)
                 .connect_with_connector_lazy(connector)
         })
     }

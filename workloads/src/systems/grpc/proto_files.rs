@@ -4,7 +4,9 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use super::schema::{Files, Schema, is_well_known};
+use prost_reflect::prost_types::FileDescriptorProto;
+
+use super::schema::{EDITIONS, Files, Schema, is_well_known};
 
 const FILE_BYTES_MAX: u64 = 4 << 20;
 /// The parser is recursive.
@@ -30,13 +32,22 @@ impl Schema {
                 continue;
             }
             let text = text_of(&path).map_err(|error| format!("cannot read `{name}`: {error}"))?;
+            if text.lines().any(|line| line.split('=').next().is_some_and(|key| key.trim_end() == "edition"))
+            {
+                files.insert(
+                    name,
+                    FileDescriptorProto { syntax: Some(EDITIONS.into()), ..Default::default() },
+                );
+                continue;
+            }
             // Its debug form has the file and the line, unless the error is at the end of the file.
             let mut file = protox_parse::parse(&name, &text).map_err(|error| match error.span() {
                 Some(_) => format!("{error:?}"),
                 None => format!("{name}: {error}"),
             })?;
+            let root = root(&file.dependency, &path, &listed);
             for import in file.dependency.iter_mut().filter(|import| !is_well_known(import)) {
-                if let Some(other) = find(import, &path, &listed) {
+                if let Some(other) = below(root, import, &path).or_else(|| find(import, &path, &listed)) {
                     *import = other.display().to_string();
                     waiting.push(other);
                 }
@@ -45,6 +56,19 @@ impl Schema {
         }
         Schema::link(files)
     }
+}
+
+/// The folder above a file that `protoc -I` would get: the nearest one below which most of its imports exist, or else are listed.
+fn root<'p>(imports: &[String], from: &'p Path, listed: &[PathBuf]) -> &'p Path {
+    let fit = |folder: &&Path| {
+        let found = Vec::from_iter(imports.iter().filter_map(|import| below(folder, import, from)));
+        std::cmp::Reverse((found.len(), found.iter().filter(|path| listed.contains(path)).count()))
+    };
+    from.ancestors().skip(1).min_by_key(fit).unwrap_or(from)
+}
+
+fn below(folder: &Path, import: &str, from: &Path) -> Option<PathBuf> {
+    folder.join(import).canonicalize().ok().filter(|path| path != from && path.is_file())
 }
 
 /// An import is relative to some folder above. In a copy of the files, its first folders may be missing too.
@@ -126,6 +150,10 @@ mod tests {
             (schema("import 'api/store.proto';").err(), "have a cycle"),
             (schema(&"message A {".repeat(9999)).err(), "levels of nesting"),
             (schema("s\0y\0").err(), "UTF-16"),
+            (
+                schema("edition = '2023';").and_then(|all| all.method("List")).err(),
+                "editions are not supported",
+            ),
             (method("Put").err(), "several services"),
             (method("Other/Get").err(), "one of a.b.Other/Put, "),
             (encode(r#"{"kye": ""}"#).err(), "the fields are key: bytes, last_index: uint64"),

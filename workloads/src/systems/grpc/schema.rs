@@ -16,12 +16,19 @@ const AS_DECLARED: SerializeOptions = SerializeOptions::new()
     .skip_default_fields(false)
     .stringify_64_bit_integers(false);
 
+/// The `syntax` of a file that is written in an edition of protobuf. Our library panics on it.
+pub(super) const EDITIONS: &str = "editions";
+
 /// By the names that their imports use.
 pub(super) type Files = BTreeMap<String, FileDescriptorProto>;
 
 /// Each method with its full name, `package.Service/Method`.
 #[derive(Debug, Clone)]
-pub(crate) struct Schema(Vec<(String, MethodDescriptor)>);
+pub(crate) struct Schema {
+    methods: Vec<(String, MethodDescriptor)>,
+    /// The files that are written in an edition, or need a type of such a file.
+    left_out: Vec<String>,
+}
 
 pub(crate) struct Method(MethodDescriptor);
 
@@ -34,6 +41,10 @@ impl Schema {
     /// Many files import others only for options, such as those of a gateway. So an import may be missing unless one of its types is used.
     pub(super) fn link(mut files: Files) -> Result<Schema, String> {
         files.retain(|name, _| !is_well_known(name));
+        let editions = files.extract_if(.., |_, file| !["", "proto2", "proto3"].contains(&file.syntax()));
+        let mut left_out = Vec::from_iter(editions.map(|(name, _)| name));
+        let imports =
+            BTreeMap::from_iter(files.iter().map(|(name, file)| (name.clone(), file.dependency.clone())));
         let (names, mut missing) = (BTreeSet::from_iter(files.keys().cloned()), BTreeSet::new());
         for file in files.values_mut() {
             missing
@@ -58,7 +69,16 @@ impl Schema {
                     Vec::from_iter(files.into_keys()).join("`, `")
                 ));
             };
-            pool.add_file_descriptor_proto(file).map_err(|error| {
+            let added = pool.add_file_descriptor_proto(file);
+            if added.is_err() && imports[&name].iter().any(|import| left_out.contains(import)) {
+                for other in files.values_mut() {
+                    other.dependency.retain(|import| *import != name);
+                    other.public_dependency.truncate(other.dependency.len());
+                }
+                left_out.push(name);
+                continue;
+            }
+            added.map_err(|error| {
                 let line = error.line().map(|line| format!(":{}", line + 1)).unwrap_or_default();
                 let missing = Vec::from_iter(take(&mut missing)).join("`, `");
                 let hint = if missing.is_empty() { missing } else { format!(" (hint: these imports were not found; list the file with that type in `proto`: `{missing}`)") };
@@ -66,31 +86,35 @@ impl Schema {
             })?;
         }
         let methods = pool.services().flat_map(|service| Vec::from_iter(service.methods()));
-        Ok(Schema(
-            methods
-                .map(|one| (format!("{}/{}", one.parent_service().full_name(), one.name()), one))
-                .collect(),
-        ))
+        let methods =
+            methods.map(|one| (format!("{}/{}", one.parent_service().full_name(), one.name()), one));
+        Ok(Schema { methods: methods.collect(), left_out })
     }
 
     /// The package and the service may be left out of `name` if the rest is unique.
     pub(crate) fn method(&self, name: &str) -> Result<Method, String> {
         let name = name.trim_start_matches('/');
-        let mut fitting = Vec::from_iter(self.0.iter().filter(|(full, _)| full == name));
+        let mut fitting = Vec::from_iter(self.methods.iter().filter(|(full, _)| full == name));
         if fitting.is_empty() {
             fitting.extend(
-                self.0.iter().filter(|(full, _)| {
+                self.methods.iter().filter(|(full, _)| {
                     full.strip_suffix(name).is_some_and(|rest| rest.ends_with(['.', '/']))
                 }),
             );
         }
         let problem = match fitting[..] {
             [(_, method)] => return Ok(Method(method.clone())),
-            [] if self.0.is_empty() => {
+            [] if !self.left_out.is_empty() => {
+                let files = self.left_out.join("`, `");
+                return Err(format!(
+                    "there is no method `{name}`; protobuf editions are not supported, so these files were left out: `{files}` (hint: list a copy in proto3 under `proto`)"
+                ));
+            }
+            [] if self.methods.is_empty() => {
                 return Err(format!("there is no method `{name}` (hint: no file of `proto` has a service)"));
             }
             [] => {
-                fitting.extend(&self.0);
+                fitting.extend(&self.methods);
                 fitting.sort_by_key(|(full, _)| {
                     name.split(['.', '/']).filter(|part| !full.contains(part)).count()
                 });
