@@ -22,16 +22,21 @@ public class RatisClient implements Kit.Connection {
                 .setRaftGroup(RaftGroup.valueOf(RatisServer.GROUP, peer)).setRetryPolicy(RetryPolicies.noRetry()).build();
         role();
     }
-    public Long read(String key) throws IOException { return value(client.io().sendReadOnly(Message.valueOf(key), peer.getId())); }
+    public Long read(String key) throws Exception {
+        // Only the leader answers such a read, and the blocking client drops the NotLeaderException of a follower.
+        if ("DEFAULT".equals(System.getProperty("read"))) requireLeader();
+        return value(client.io().sendReadOnly(Message.valueOf(key), peer.getId()));
+    }
     public void write(String key, long value) throws Exception { change(key + " " + value); }
     public boolean cas(String key, long old, long next) throws Exception { return Objects.equals(change(key + " " + next + " " + old), old); }
     public void close() throws IOException { client.close(); }
 
     private Long change(String command) throws Exception {
         // NotLeaderException is not definite: a leader that steps down gives it for the entries in its log.
-        if (role() != RaftPeerRole.LEADER) throw new Kit.Refused("not the leader");
+        requireLeader();
         return value(client.io().send(Message.valueOf(command)));
     }
+    private void requireLeader() throws Exception { if (role() != RaftPeerRole.LEADER) throw new Kit.Refused("not the leader"); }
     private RaftPeerRole role() throws IOException { return client.getGroupManagementApi(peer.getId()).info(RatisServer.GROUP).getRoleInfoProto().getRole(); }
     private static Long value(RaftClientReply reply) throws IOException {
         if (!reply.isSuccess()) throw reply.getException();
