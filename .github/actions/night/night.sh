@@ -52,6 +52,10 @@ if [ ${#as_root[@]} -gt 0 ]; then
     [ ! -O . ] || folders+=(.)
     sudo find -H "${folders[@]}" -xdev -user 0 -cnewer "$work/environment" -exec chown -h "$(id -u):$(id -g)" {} + 2>/dev/null || true
 fi
+# One path with such a character ends GitHub's upload, and servers name files after their address. Only `data` has files of a server.
+find runs -type d -path '*/nodes/*' -name data -prune -print0 | while IFS= read -rd '' data; do
+    [ -z "$(find "$data" -name '*[":<>|*?]*' -print -quit)" ] || { tar --sparse -czf "$data.tar.gz" -C "${data%/*}" data && rm -rf "$data"; }
+done || true
 # CI services limit the size of artifacts. The summary keeps the results of the deleted runs.
 # If the night proves nothing, a valid run such as its canary may show why.
 if [ "${PRUNE_VALID_RUNS:-}" = true ] && [ "$status" -le 1 ]; then rafture prune --verdict valid >/dev/null || true; fi
