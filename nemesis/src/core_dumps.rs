@@ -2,16 +2,18 @@
 //! plain name: the kernel then writes into the working directory of the node.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, Whence, lseek};
 
 use crate::family::living;
+use crate::node_spec::unmounted_data;
 
 /// The name of a kept dump, in the folder of its node.
 pub const CORE: &str = "core";
@@ -73,9 +75,28 @@ pub(crate) fn find(folder: &Path) -> Vec<PathBuf> {
 
 /// Moves a dump out of the data of its node.
 pub(crate) fn keep(dump: &Path, kept: &Path) -> io::Result<()> {
-    // Under disk faults, the data is another file system. The holes of a dump can be terabytes.
-    let copy = |_| io::copy(&mut File::open(dump)?.take(BYTES_MAX), &mut File::create(kept)?).map(drop);
+    // Under disk faults, the data is another file system, which does not say where a file has holes. The folder behind it does.
+    let copy = |_| {
+        let data = unmounted_data(kept.parent().unwrap_or(kept));
+        copy_sparse(&File::open(data.join(dump.file_name().unwrap_or_default()))?, &File::create(kept)?)
+    };
     fs::rename(dump, kept).or_else(copy).inspect_err(|_| drop(fs::remove_file(kept)))
+}
+
+/// The holes of a dump can be terabytes, and the stack of the main thread comes after them. Like the kernel, this counts only the data.
+fn copy_sparse(mut from: &File, mut to: &File) -> io::Result<()> {
+    let (mut end, mut room) = (0, BYTES_MAX);
+    while room > 0 {
+        let start = match lseek(from, end, Whence::SeekData) {
+            Err(Errno::ENXIO) => break,
+            start => start?,
+        };
+        end = lseek(from, start, Whence::SeekHole)?;
+        from.seek(SeekFrom::Start(start.cast_unsigned()))?;
+        to.seek(SeekFrom::Start(start.cast_unsigned()))?;
+        room -= io::copy(&mut from.take(room.min((end - start).cast_unsigned())), &mut to)?;
+    }
+    to.set_len(from.metadata()?.len())
 }
 
 fn has_name(file: &Path) -> bool {
@@ -92,6 +113,19 @@ fn is_dumping(process: u32) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::{FileExt, MetadataExt};
+
+    #[test]
+    fn a_copy_keeps_the_holes_and_the_stack_behind_them() {
+        let ([from, to], stack_at) =
+            ([(); 2].map(|()| tempfile::tempfile().expect("a file")), 4 * super::BYTES_MAX);
+        from.write_all_at(b"header", 0).and_then(|()| from.write_all_at(b"stack", stack_at)).expect("room");
+        super::copy_sparse(&from, &to).expect("room");
+        let mut stack = [0; 5];
+        to.read_exact_at(&mut stack, stack_at).expect("the end");
+        assert!(&stack == b"stack" && to.metadata().expect("a file").blocks() < 2048);
+    }
+
     #[test]
     fn only_dumps_in_the_working_directory_are_asked_for() {
         let found =

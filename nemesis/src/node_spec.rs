@@ -1,10 +1,12 @@
 //! How to start a node, as data: its program, arguments and files.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The folder of a node's data, in the folder of the node.
 pub const DATA: &str = "data";
+/// Our disk is mounted on the data folder. This folder is beside it, and has the backing folder, copies and removed files.
+pub(crate) const DISK: &str = "disk";
 
 /// The last line of a set-up script.
 pub(crate) const END_OF_SETUP: &str = r#"exec "$0" "$@""#;
@@ -43,4 +45,9 @@ impl NodeSpec {
         let arguments = words.into_iter().chain(self.arguments.iter().cloned()).collect();
         NodeSpec { program: "sh".into(), arguments, ..self.clone() }
     }
+}
+
+/// Where the data of the node with this folder can be read without the mount of our disk.
+pub(crate) fn unmounted_data(folder: &Path) -> PathBuf {
+    Some(folder.join(DISK).join(DATA)).filter(|backing| backing.is_dir()).unwrap_or_else(|| folder.join(DATA))
 }

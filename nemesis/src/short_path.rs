@@ -13,7 +13,10 @@ const LENGTH_MAX: usize = 73;
 
 /// A symbolic link, which is removed when this is dropped.
 #[derive(Debug)]
-pub struct ShortPath(PathBuf);
+pub struct ShortPath {
+    link: PathBuf,
+    path: PathBuf,
+}
 
 impl ShortPath {
     /// `None` if this absolute path is short enough, or no link can be made.
@@ -27,20 +30,22 @@ impl ShortPath {
             COUNT.fetch_add(1, Ordering::Relaxed)
         );
         let link = Path::new(FOLDER).join(name);
-        (folder.as_os_str().len() > LENGTH_MAX && std::os::unix::fs::symlink(folder, &link).is_ok())
-            .then(|| ShortPath(link))
+        // The link leads to the folder above. So a command such as `cp -RT` meets a real folder, as it does under a short path.
+        let (above, name) =
+            folder.parent().zip(folder.file_name()).filter(|_| folder.as_os_str().len() > LENGTH_MAX)?;
+        std::os::unix::fs::symlink(above, &link).ok().map(|()| ShortPath { path: link.join(name), link })
     }
 
-    /// Where the link is.
+    /// The short path of the folder.
     pub fn path(&self) -> &Path {
-        &self.0
+        &self.path
     }
 }
 
 impl Drop for ShortPath {
     fn drop(&mut self) {
         // If this fails, the next start tries again.
-        let _ = fs::remove_file(&self.0);
+        let _ = fs::remove_file(&self.link);
     }
 }
 
@@ -51,7 +56,7 @@ pub(crate) fn remove_orphans() {
         let name = entry.file_name();
         let owner = name.to_str().and_then(|name| name.strip_prefix(&prefix)?.split_once('-'));
         if owner.is_some_and(|(owner, _)| !is_alive(&owner.replace('_', ":"))) && entry.path().is_symlink() {
-            drop(ShortPath(entry.path()));
+            let _ = fs::remove_file(entry.path());
         }
     }
 }

@@ -51,10 +51,11 @@ use std::time::{Duration, Instant};
 use crate::error::{ClusterError, failed};
 use crate::family::Family;
 use crate::hosts::{Privilege, privilege};
-use crate::node_spec::DATA;
+use crate::node_spec::{DATA, DISK};
 use catalog::Catalog;
 use crash_points::CrashPoints;
 pub(crate) use hangs::{Hang, Hangs};
+pub(crate) use pick::matches;
 use proof::Replacement;
 pub(crate) use undo::Promise;
 use whole_syncs::WholeSyncs;
@@ -68,8 +69,6 @@ pub use probe_call::{PROBE_SECTORS, ProbeCall};
 pub use proof::{ASSUMES, DiskProbe};
 pub use undo::{Loss, LostData};
 
-/// The disk is mounted on the data folder. This folder is beside it, and has the backing folder, copies and removed files.
-const DISK: &str = "disk";
 /// The earlier copy of the data, in the folder `disk`.
 const COPY: &str = "copy";
 /// The node's own data while other data replaces it, in the folder `disk`.

@@ -126,7 +126,7 @@ fn nonzero_near(path: &Path, at: u64, end: u64) -> Option<u64> {
 }
 
 /// Whether a path, or the name of its file, matches a pattern. `*` stands for any text, `?` for any character.
-pub(super) fn matches(pattern: &str, path: &Path) -> bool {
+pub(crate) fn matches(pattern: &str, path: &Path) -> bool {
     let is_match = |text: &[u8]| glob(pattern.as_bytes(), text);
     is_match(path.as_os_str().as_encoded_bytes())
         || path.file_name().is_some_and(|name| is_match(name.as_encoded_bytes()))
