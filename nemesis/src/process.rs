@@ -2,7 +2,7 @@
 //! family: the program behind a start script, workers, and daemons.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
@@ -29,8 +29,6 @@ use crate::node_spec::END_OF_SETUP;
 pub use crate::node_spec::{DATA, NodeSpec};
 use crate::quota::{Quota, QuotaCounts};
 
-/// How much of the end of a log is searched for the message of a crash.
-const TAIL_BYTES: u64 = 1 << 20;
 /// How long processes may take to end after SIGKILL. One that waits for a disk ends only when the disk answers.
 const KILL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long all threads of a process may take to stop or continue after the signal.
@@ -512,13 +510,7 @@ impl Process {
     }
 
     pub(crate) fn last_words(&self) -> LastWords {
-        let tail = |(path, start): &(PathBuf, u64)| {
-            let (mut log, mut text) = (File::open(path)?, Vec::new());
-            log.seek(SeekFrom::Start(log.metadata()?.len().saturating_sub(TAIL_BYTES).max(*start)))?;
-            log.read_to_end(&mut text)?;
-            io::Result::Ok(String::from_utf8_lossy(&text).into_owned())
-        };
-        match self.logs.each_ref().map(tail) {
+        match self.logs.each_ref().map(|(path, start)| last_words::tail(path, *start)) {
             [Ok(errors), output] => last_words::read(&errors, &output.unwrap_or_default()),
             [Err(error), _] => LastWords { lines: error.to_string(), ..LastWords::default() },
         }

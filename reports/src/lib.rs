@@ -1,7 +1,7 @@
 //! The run store, and the reports of runs for people and for scripts.
 //!
 //! Of one run: `results` is its record, `fault` its faults and leaders, `measure` and `recovery_time` compute its figures, `store` manages its folder,
-//! `node_log` reads the logs of its nodes, `violation` finds the time of its violation. These render it: `plot`, `page`, `terminal`,
+//! `node_log` reads the logs of its nodes, `violation` finds the time of its violation, and `story` what led to it. These render it: `plot`, `page`, `terminal`,
 //! `text_drawing`, `figures`, `junit`. `write` writes all reports with one call.
 //!
 //! Of many runs: `campaign` is one night, `index` the table of all runs, `trend` finds changes over time, `web` serves the store
@@ -24,6 +24,8 @@ pub mod plot;
 pub mod recovery_time;
 pub mod results;
 pub mod store;
+#[doc(hidden)]
+pub mod story;
 pub mod terminal;
 pub mod text_drawing;
 mod trend;

@@ -16,6 +16,10 @@ use rafture_checker::trace::{Role, TraceBody, TraceEvent};
 
 use crate::results::Results;
 use crate::wording::shortened;
+pub(crate) use clock::time_ns;
+
+/// The logs in the folder of a node, each with the name under which its lines are shown. The last is a copy of its own log files.
+const LOGS: [(&str, &str); 3] = [("stderr", "stderr.log"), ("stdout", "stdout.log"), ("file", "files.log")];
 
 /// At most this many lines of a node are shown.
 const LINES_MAX: usize = 40;
@@ -46,7 +50,7 @@ pub(crate) struct NodeLog {
 pub(crate) struct Line {
     /// Nanoseconds since the start of the run, if the line has a time.
     pub(crate) time_ns: Option<i64>,
-    /// `trace`, `stderr`, `stdout`.
+    /// `trace`, or one of [`LOGS`].
     pub(crate) source: &'static str,
     pub(crate) text: String,
 }
@@ -63,12 +67,10 @@ pub(crate) struct TermChange {
 pub(crate) fn around(folder: &Path, results: &Results, moment_ns: i64) -> Vec<NodeLog> {
     let logs = nodes(folder).into_iter().map(|(node, folder)| {
         let is_near = |time_ns: i64| (time_ns - moment_ns).abs() <= AROUND_NS;
-        let mut timed: Vec<Line> = trace_events(&folder)
-            .filter_map(|event| trace_line(&event, results.clock_start_ns))
-            .filter(|line| line.time_ns.is_some_and(is_near))
-            .collect();
+        let mut timed: Vec<Line> =
+            traced(&folder, results).filter(|line| line.time_ns.is_some_and(is_near)).collect();
         let mut untimed = Vec::new();
-        for (source, file) in [("stderr", "stderr.log"), ("stdout", "stdout.log")] {
+        for (source, file) in LOGS {
             let keep_if_near = |line: Line| timed.extend(line.time_ns.is_some_and(is_near).then_some(line));
             untimed.extend(log_lines(&folder.join(file), source, results.wall_start_ns, keep_if_near));
         }
@@ -81,7 +83,7 @@ pub(crate) fn around(folder: &Path, results: &Results, moment_ns: i64) -> Vec<No
 pub(crate) fn last_lines(folder: &Path, wanted: impl Fn(&String) -> bool) -> Vec<NodeLog> {
     let logs = nodes(folder).into_iter().filter(|(node, _)| wanted(node)).map(|(node, folder)| {
         let mut lines = Vec::new();
-        for (source, file) in [("stdout", "stdout.log"), ("stderr", "stderr.log")] {
+        for (source, file) in LOGS.into_iter().rev() {
             lines.extend(log_lines(&folder.join(file), source, None, drop));
         }
         nearest(node, Vec::new(), lines, 0)
@@ -89,14 +91,21 @@ pub(crate) fn last_lines(folder: &Path, wanted: impl Fn(&String) -> bool) -> Vec
     logs.filter(|log| !log.lines.is_empty()).collect()
 }
 
-/// Gives `take` each line of the logs that has a time, and the last ones without, with the name of their node.
-pub(crate) fn for_each_line(folder: &Path, results: &Results, mut take: impl FnMut(&str, Line)) {
-    for (node, folder) in nodes(folder) {
-        for (source, file) in [("stderr", "stderr.log"), ("stdout", "stdout.log")] {
-            let last = log_lines(&folder.join(file), source, results.wall_start_ns, |line| take(&node, line));
-            last.into_iter().for_each(|line| take(&node, line));
+/// Gives `take` each line of the logs in the folder of one node, without shortening it.
+pub(crate) fn whole_lines(node: &Path, mut take: impl FnMut(&str)) {
+    let mut line = Vec::new();
+    for mut log in LOGS.iter().filter_map(|(_, file)| open_end(&node.join(file), LOG_BYTES_MAX)) {
+        while log.read_until(b'\n', &mut line).is_ok_and(|count| count > 0) {
+            take(String::from_utf8_lossy(&line).trim_end());
+            line.clear();
         }
     }
+}
+
+/// The elections, restarts and configurations in the trace of one node.
+pub(crate) fn traced(node: &Path, results: &Results) -> impl Iterator<Item = Line> + use<> {
+    let start_ns = results.clock_start_ns;
+    trace_events(node).filter_map(move |event| trace_line(&event, start_ns))
 }
 
 /// Each new term, in order of time.
@@ -137,7 +146,7 @@ pub(crate) fn nodes(folder: &Path) -> Vec<(String, PathBuf)> {
 }
 
 /// The events of a node's trace, without those that occur for every operation.
-fn trace_events(node: &Path) -> impl Iterator<Item = TraceEvent> {
+fn trace_events(node: &Path) -> impl Iterator<Item = TraceEvent> + use<> {
     let mut file = open(&node.join("trace.jsonl")).map(BufReader::new);
     let mut line = Vec::new();
     std::iter::from_fn(move || {
@@ -247,7 +256,7 @@ fn open(file: &Path) -> Option<File> {
 }
 
 /// A reader for the end of a file, from the start of a line. Only a last line that is too long is cut.
-fn open_end(file: &Path, bytes_max: u64) -> Option<impl BufRead> {
+fn open_end(file: &Path, bytes_max: u64) -> Option<impl BufRead + use<>> {
     let file = open(file)?;
     let length = file.metadata().ok()?.len();
     let (mut reader, mut start) = (BufReader::new(file), length.saturating_sub(bytes_max));

@@ -2,6 +2,7 @@
 
 use rafture_checker::verdict::Verdict;
 
+use crate::campaign::signature::Symptom;
 use crate::figures;
 pub(crate) use crate::figures::Row;
 use crate::recovery_time::RecoveryTimes;
@@ -47,6 +48,10 @@ pub fn summary(results: &Results, screen: Screen) -> String {
         .chain([&*results.note]);
     for note in notes.filter(|note| !note.is_empty()) {
         line(&mut text, &format!("note: {}", visible(note)));
+    }
+    let story = Symptom::leading_story(results).map(|story| story.lines()).unwrap_or_default();
+    if !story.is_empty() {
+        line(&mut text, &format!("\n{}\n  {}\n", paint("what led to it", DIM, color), story.join("\n  ")));
     }
     if let Some((_, failure)) = results.failures().first() {
         text += &drawing(failure, screen);

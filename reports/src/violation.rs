@@ -84,28 +84,42 @@ pub fn answer_after_losses(
     let culprit =
         failure.operations.iter().find(|operation| operation.culprit && operation.completed_ns.is_some())?;
     let (node, began_ns) = (culprit.node.as_ref()?, culprit.invoked_ns);
-    let affected = faults.iter().filter(|fault| fault.proven() && fault.affected_nodes().contains(node));
-    let mut effects =
-        Vec::from_iter(affected.filter_map(|fault| Some((&fault.kind, effect(fault, began_ns)?))));
-    // Of several partitions in a row, the latest says enough.
-    effects.reverse();
-    effects.dedup_by_key(|(kind, _)| *kind);
-    let effects = effects.into_iter().rev().map(|(_, effect)| effect);
-    let earlier = leaders.iter().filter(|leader| leader.time_ns <= began_ns.cast_signed());
-    let leader = earlier.max_by_key(|leader| leader.term).map(|leader| match leader.node == *node {
-        true => format!("it was leader of term {}", leader.term),
-        false => format!("{} was leader of term {}", leader.node, leader.term),
-    });
-    let known: Vec<String> = effects.chain(leader).collect();
-    let sentence = match known.split_last() {
-        None => format!("{node} answered"),
-        Some((only, [])) => format!("{node} answered; {only}"),
-        Some((last, others)) => format!("{node} answered; {}, and {last}", others.join(", ")),
-    };
+    let known = circumstances(node, began_ns, faults, leaders, ["it", "before the request"])
+        .map(|known| format!("; {known}"));
+    let sentence = format!("{node} answered{}", known.unwrap_or_default());
     Some(match restart_sentence(failure, culprit, faults, losses) {
         Some(restart) => format!("{sentence}. {restart}"),
         None => sentence,
     })
+}
+
+/// The faults that affected a node at this time, and who led: `it had been partitioned for 900 ms, and n4 was leader of term 7`.
+/// `words` are the name for the node, and what follows the time since the end of a fault.
+pub(crate) fn circumstances(
+    node: &str,
+    time_ns: u64,
+    faults: &[FaultSpan],
+    leaders: &[LeaderChange],
+    words: [&str; 2],
+) -> Option<String> {
+    let affected =
+        faults.iter().filter(|fault| fault.proven() && fault.affected_nodes().iter().any(|one| one == node));
+    let mut effects =
+        Vec::from_iter(affected.filter_map(|fault| Some((&fault.kind, effect(fault, time_ns, words)?))));
+    // Of several partitions in a row, the latest says enough.
+    effects.reverse();
+    effects.dedup_by_key(|(kind, _)| *kind);
+    let effects = effects.into_iter().rev().map(|(_, effect)| effect);
+    let earlier = leaders.iter().filter(|leader| leader.time_ns <= time_ns.cast_signed());
+    let leader = earlier.max_by_key(|leader| leader.term).map(|leader| match leader.node == node {
+        true => format!("{} was leader of term {}", words[0], leader.term),
+        false => format!("{} was leader of term {}", leader.node, leader.term),
+    });
+    let known: Vec<String> = effects.chain(leader).collect();
+    match known.split_last()? {
+        (only, []) => Some(only.clone()),
+        (last, others) => Some(format!("{}, and {last}", others.join(", "))),
+    }
 }
 
 /// Names the restart that has most probably taken the write which `culprit` misses.
@@ -206,7 +220,7 @@ pub(crate) fn was_cut_off(failure: &Failure, faults: &[FaultSpan]) -> bool {
 }
 
 /// How long a fault had affected its nodes at this time. `None` if it began later or ended long before.
-fn effect(fault: &FaultSpan, time_ns: u64) -> Option<String> {
+fn effect(fault: &FaultSpan, time_ns: u64, [it, before]: [&str; 2]) -> Option<String> {
     let (from_ns, until_ns) = fault.active(u64::MAX)?;
     let lasted_ns = until_ns.min(time_ns).checked_sub(from_ns)?;
     let ended_ns = time_ns.saturating_sub(until_ns);
@@ -214,11 +228,10 @@ fn effect(fault: &FaultSpan, time_ns: u64) -> Option<String> {
         return None;
     }
     let [lasted, ended] = [lasted_ns, ended_ns].map(|ns| duration(ns as f64 / 1e6));
-    let until =
-        if ended_ns > 0 { format!(" (this ended {ended} before the request)") } else { String::new() };
+    let until = if ended_ns > 0 { format!(" (this ended {ended} {before})") } else { String::new() };
     Some(match CUT_OFF.iter().any(|shape| fault.label.starts_with(shape)) {
-        true => format!("it had been partitioned for {lasted}{until}"),
-        false => format!("`{}` had affected it for {lasted}{until}", fault.label),
+        true => format!("{it} had been partitioned for {lasted}{until}"),
+        false => format!("`{}` had affected {it} for {lasted}{until}", fault.label),
     })
 }
 

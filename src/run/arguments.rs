@@ -121,7 +121,7 @@ pub(crate) struct Arguments {
     /// Planted bug to switch on (see `rafture defects`)
     #[arg(long, value_name = "ID")]
     pub(crate) defect: Option<String>,
-    /// End the run as soon as a node crashes, or its trace says that it broke a rule
+    /// End the run as soon as a node crashes, a thread dies, or a trace shows a broken rule
     #[arg(long, on_or_off())]
     pub(crate) fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]

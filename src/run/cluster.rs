@@ -18,7 +18,7 @@ use rafture_workloads::systems::{self, Layout, Settings, Status, System};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use super::RunPlan;
+use super::{RunPlan, program};
 use crate::command_line::quoted;
 use crate::error::Error;
 
@@ -66,8 +66,9 @@ impl TestCluster {
         }
         if let Some(program) = &plan.arguments.program {
             // On other machines, it may be elsewhere than here.
-            let program = if hosts.is_remote() { program.clone() } else { program.canonicalize()? };
-            specs.iter_mut().for_each(|spec| replace_program(spec, &program));
+            let program = if hosts.is_remote() { program.clone() } else { systems::absolute(program)? };
+            let has_package = plan.arguments.system.without_version() != &*plan.arguments.system;
+            specs.iter_mut().for_each(|spec| program::replace(spec, &program, has_package));
         }
         for (number, (spec, folder)) in specs.iter_mut().zip(folders).enumerate() {
             // The logs are here in any case.
@@ -85,6 +86,9 @@ impl TestCluster {
         std::fs::write(&file, String::from_iter(specs.iter().map(line)))
             .map_err(|source| Error::UnwritableFile(file, source))?;
         let mut cluster = launcher::cluster::<Error>(hosts, specs, plan.schedule.needs(Requirement::Fuse))?;
+        if !system.has_planted_bugs() && !cluster.hosts.is_remote() {
+            cluster.read_log_files(&operator::log_files(&*system));
+        }
         if let Some(disks) = &mut cluster.disks {
             if system.has_strict_disk() {
                 disks.set_unordered();
@@ -92,7 +96,7 @@ impl TestCluster {
             (0..plan.arguments.nodes).for_each(|node| disks.select_files(node, &plan.arguments.files));
         }
         if let Some(program) = plan.arguments.upgrade_program()? {
-            cluster.upgrade = Some(program.canonicalize()?);
+            cluster.upgrade = Some(systems::absolute(&program)?);
         }
         Ok(TestCluster { system, layout: Arc::new(layout), cluster, control, _short_path: short_path })
     }
@@ -173,22 +177,5 @@ pub(super) fn settings(plan: &RunPlan, rafture: &Path) -> Settings {
         has_late_messages: plan.arguments.late_messages == Some(true),
         has_correct_clocks: !plan.schedule.changes_clocks(),
         ..launcher::settings(rafture, timeout, plan.arguments.heartbeat.0, plan.arguments.seed)
-    }
-}
-
-/// Whether a file needs an interpreter or a JVM.
-pub(crate) fn is_script(path: &Path) -> bool {
-    path.extension().is_some_and(|ending| ["py", "jar", "js", "rb"].iter().any(|known| ending == *known))
-}
-
-/// In `python3 server.py`, another script takes the place of the script, and any other program that of the interpreter.
-fn replace_program(spec: &mut NodeSpec, program: &Path) {
-    let is_like = |word: &Path| is_script(program) && word.extension() == program.extension();
-    let script =
-        spec.arguments.iter().find(|word| is_like(word.as_ref()) && !is_like(&spec.program)).cloned();
-    let words = spec.arguments.iter_mut().chain(&mut spec.joining);
-    words.filter(|word| script.as_ref() == Some(word)).for_each(|word| *word = program.into());
-    if script.is_none() {
-        spec.program = program.into();
     }
 }

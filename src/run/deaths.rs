@@ -9,6 +9,7 @@ use rafture_nemesis::logs::Cause;
 use rafture_nemesis::process::CORE;
 use rafture_reports::campaign::earlier;
 use rafture_reports::results::violations::{Kind, Violation};
+use rafture_workloads::systems::System;
 use rafture_workloads::systems::described::operator;
 use serde::{Deserialize, Serialize};
 
@@ -24,8 +25,11 @@ pub(super) struct Deaths {
     pub(super) found: Vec<Violation>,
     /// Whether one of them is a panic, and not just an exit with an error.
     pub(super) has_panic: bool,
-    /// One sentence for each kind of dead thread that the description calls harmless, and for each core dump.
+    /// One sentence for each kind of dead thread that the description calls harmless, for each core dump, and about nodes without a log.
     pub(super) remarks: Vec<String>,
+    /// For each of `found`: all names of its cause, which may have words that its signature lacks.
+    #[serde(skip)]
+    pub(super) names: Vec<Vec<String>>,
 }
 
 impl Deaths {
@@ -46,17 +50,28 @@ impl Deaths {
             }
         }
         let dead = cluster.dead_threads()?;
-        for DeadThread { node, at, line, cause } in &dead {
+        for thread @ DeadThread { node, at, cause, .. } in &dead {
             let name = cluster.name(*node);
-            if let Some(reason) = operator::harmless(&**system, &[line, &cause.to_string()]) {
+            if let Some(reason) = harmless(&**system, thread) {
                 deaths
                     .remarks
                     .push(format!("a thread of {name} died, which is harmless ({reason}): {cause}"));
-            } else if deaths.known(name, &cause.name).is_none() {
-                deaths.add(cause, name, time(*at), format!("a thread of {name} died: {cause}"));
+            } else if let Some(known) = deaths.known(name, &cause.name) {
+                known.earlier_signatures.extend(earlier_signatures(cause));
+            } else {
+                deaths.add(cause, name, time(*at), format!("a thread of {name} died: {cause}")).lives_on =
+                    true;
             }
         }
         deaths.remarks.dedup();
+        let silent =
+            (0..cluster.len()).filter(|&node| !cluster.has_logged(node)).map(|node| cluster.name(node));
+        let silent = Vec::from_iter(silent).join(" ");
+        if !silent.is_empty() && system.as_description().is_some() && !cluster.hosts.is_remote() {
+            deaths.remarks.push(format!(
+                "{silent} wrote no log, so a dead thread or a fatal line may have gone unseen (hint: `logs` in the description names log files)"
+            ));
+        }
         for (node, folder) in cluster.folders().iter().enumerate() {
             if folder.join(CORE).is_file() {
                 deaths
@@ -75,10 +90,11 @@ impl Deaths {
     /// The first of these lines matches a pattern of `fatal`. It may belong to a death that is known already.
     fn add_fatal(&mut self, node: &str, lines: &[&str]) {
         let (cause, line) = (Cause::of(lines), lines[0]);
-        let is_part = |known: &Violation| {
-            known.node.as_deref() == Some(node) && !cause.name.is_empty() && known.name.contains(&cause.name)
+        let is_part = |(known, names): (&Violation, &Vec<String>)| {
+            let mut own = cause.earlier.iter().chain([&cause.name]).filter(|name| !name.is_empty());
+            known.node.as_deref() == Some(node) && own.any(|own| names.iter().any(|name| name.contains(own)))
         };
-        let found = match self.found.iter().position(is_part) {
+        let found = match self.found.iter().zip(&self.names).position(is_part) {
             Some(place) => &mut self.found[place],
             None => {
                 let shown = if cause.is_panic { cause.to_string() } else { line.to_owned() };
@@ -88,13 +104,28 @@ impl Deaths {
         found.earlier_signatures.push(earlier::of_crash("", line));
     }
 
-    fn known(&self, node: &str, name: &str) -> Option<&Violation> {
-        self.found.iter().find(|known| known.node.as_deref() == Some(node) && known.name == name)
+    fn known(&mut self, node: &str, name: &str) -> Option<&mut Violation> {
+        self.found.iter_mut().find(|known| known.node.as_deref() == Some(node) && known.name == name)
     }
 
     fn add(&mut self, cause: &Cause, node: &str, time_ns: Option<u64>, sentence: String) -> &mut Violation {
         self.has_panic |= cause.is_panic;
-        self.found.push(Violation::new(Kind::Crash, &cause.name, sentence).at(Some(node), time_ns));
+        let found = Violation::new(Kind::Crash, &cause.name, sentence).at(Some(node), time_ns);
+        self.found.push(Violation {
+            earlier_signatures: earlier_signatures(cause),
+            has_line: cause.has_line,
+            ..found
+        });
+        self.names.push(cause.earlier.iter().chain([&cause.name]).cloned().collect());
         self.found.last_mut().expect("it was just added")
     }
+}
+
+/// Why a dead thread is no violation, if the description says so.
+pub(super) fn harmless(system: &dyn System, dead: &DeadThread) -> Option<String> {
+    operator::harmless(system, &[&dead.line, &dead.cause.to_string()])
+}
+
+fn earlier_signatures(cause: &Cause) -> Vec<String> {
+    cause.earlier.iter().map(|name| Violation::new(Kind::Crash, name, "").signature()).collect()
 }

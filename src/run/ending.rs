@@ -15,7 +15,7 @@ use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 
 use super::execution::Healing;
-use super::live::{Live, looking_after, unless};
+use super::live::{Live, unless};
 use super::record::Record;
 use super::roll_call::{Absent, return_time};
 use super::verdict::{NO_RECOVERY, excusing_fault};
@@ -66,7 +66,7 @@ impl Live<'_> {
             self.examine_cluster(clients, healed_ns, &down, &mut record.ending).await;
             self.checks.run_last().await;
         };
-        looking_after(nodes, unless(self.halt.halted.clone(), steps)).await;
+        self.looking_after(nodes, unless(self.halt.halted.clone(), steps)).await;
     }
 
     /// `down` are the nodes that have crashed.
@@ -129,7 +129,7 @@ impl Live<'_> {
                 .await
         };
         record.ending.durability =
-            looking_after(nodes, unless(halt.by_user.clone(), reading)).await.flatten();
+            self.looking_after(nodes, unless(halt.by_user.clone(), reading)).await.flatten();
     }
 
     async fn prove_service(&self, clients: &mut Clients, healed_ns: u64) -> ServiceProof {

@@ -9,7 +9,7 @@ use futures_util::future::OptionFuture;
 use rafture_checker::samples::Promise;
 use rafture_launcher::LatenessMonitor;
 use rafture_nemesis::clock::RunClock;
-use rafture_nemesis::cluster::Cluster;
+use rafture_nemesis::cluster::{Cluster, DeadThread};
 use rafture_nemesis::disk::Disks;
 use rafture_nemesis::injector::{Injector, InjectorError};
 use rafture_nemesis::ledger::{Ledger, LedgerLine, State};
@@ -26,7 +26,7 @@ use tokio::time::{sleep, timeout};
 use super::cluster::TestCluster;
 use super::deaths::Deaths;
 use super::history::read_history;
-use super::live::{Live, look_after, looking_after, unless};
+use super::live::{Live, unless};
 use super::machine_monitor::MachineMonitor;
 use super::plan::has_inferred_leader;
 use super::record::Record;
@@ -161,9 +161,11 @@ impl Live<'_> {
         record: &mut Record,
     ) -> Result<(), InjectorError> {
         let (plan, arguments) = (self.plan, &self.plan.arguments);
+        let is_fatal = |dead: &DeadThread| self.is_fatal(dead);
         let mut injector =
             Injector::new(nodes, &self.admin, ledger, self.clock, |line: &LedgerLine| self.note_fault(line));
         injector.on_crash = arguments.fails_fast().then(|| self.halt.any.clone());
+        injector.is_fatal = Some(&is_fatal);
         injector.patience = arguments.longest_outage() + RESTART_INTERVALS * arguments.interval.0;
         // Only the seed has chosen these roles.
         injector.may_drop_roles = arguments.faults.is_some()
@@ -208,7 +210,7 @@ impl Live<'_> {
             self.progress.phase.set("recovering");
         }
         while self.may_start_slowly() && nodes.is_starting() && !self.halt.is_set() {
-            look_after(nodes).await;
+            self.look_after(nodes).await;
             calm_ns = self.clock.now();
         }
         let recovery = async {
@@ -225,7 +227,7 @@ impl Live<'_> {
         };
         // A run that is halted meanwhile has given its cluster no time to recover.
         record.healed_ns =
-            looking_after(nodes, unless(self.halt.halted.clone(), recovery)).await.map(|()| healed_ns);
+            self.looking_after(nodes, unless(self.halt.halted.clone(), recovery)).await.map(|()| healed_ns);
         calm_ns
     }
 

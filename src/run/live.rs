@@ -9,7 +9,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use rafture_checker::consistency::Consistency;
 use rafture_checker::online::OnlineChecker;
 use rafture_nemesis::clock::RunClock;
-use rafture_nemesis::cluster::{Cluster, Starts};
+use rafture_nemesis::cluster::{Cluster, DeadThread, Starts};
 use rafture_nemesis::machine::Reserve;
 use rafture_nemesis::trigger::{RaftEvent, TriggerWatch};
 use rafture_workloads::history_writer::{HistoryWriter, OnlineChecks};
@@ -29,7 +29,7 @@ use super::progress::{self, Progress};
 use super::quiet::Quiet;
 use super::roll_call::RollCall;
 use super::seen_leaders::SeenLeaders;
-use super::{RunPlan, observation};
+use super::{RunPlan, deaths, observation};
 use crate::error::Error;
 
 /// How often the nodes are looked after when the faults are over.
@@ -151,6 +151,34 @@ impl<'a> Live<'a> {
         }
     }
 
+    /// Waits a moment, and does what the injector did before: a crash needs its time, and a monotonic clock may still be ahead.
+    pub(super) async fn look_after(&self, cluster: &mut Cluster) {
+        sleep(WATCH_INTERVAL).await;
+        cluster.notice_crashes();
+        cluster.settle_clocks();
+        if self.plan.arguments.fails_fast()
+            && cluster.dead_threads_so_far().iter().any(|dead| self.is_fatal(dead))
+        {
+            self.halt.any.send_replace(true);
+        }
+    }
+
+    /// Looks after the nodes until `task` is done.
+    pub(super) async fn looking_after<T>(&self, cluster: &mut Cluster, task: impl Future<Output = T>) -> T {
+        let mut task = std::pin::pin!(task);
+        loop {
+            tokio::select! {
+                result = &mut task => return result,
+                () = self.look_after(cluster) => {}
+            }
+        }
+    }
+
+    /// Whether a dead thread is a violation.
+    pub(super) fn is_fatal(&self, dead: &DeadThread) -> bool {
+        deaths::harmless(self.system, dead).is_none()
+    }
+
     async fn watch(&self) {
         let Live { plan, system, recorder, progress, admin, halt, .. } = self;
         let leader = async {
@@ -218,24 +246,6 @@ pub(super) async fn unless<T>(mut halted: watch::Receiver<bool>, task: impl Futu
         biased;
         Ok(_) = halted.wait_for(|halted| *halted) => None,
         result = task => Some(result),
-    }
-}
-
-/// Waits a moment, and does what the injector did before: a crash needs its time, and a monotonic clock may still be ahead.
-pub(super) async fn look_after(cluster: &mut Cluster) {
-    sleep(WATCH_INTERVAL).await;
-    cluster.notice_crashes();
-    cluster.settle_clocks();
-}
-
-/// Looks after the nodes until `task` is done.
-pub(super) async fn looking_after<T>(cluster: &mut Cluster, task: impl Future<Output = T>) -> T {
-    let mut task = std::pin::pin!(task);
-    loop {
-        tokio::select! {
-            result = &mut task => return result,
-            () = look_after(cluster) => {}
-        }
     }
 }
 

@@ -9,6 +9,7 @@
 //! | `released` | the public types and `plan.json`, which releases have fixed |
 //! | `packages` | installs the versions that they name |
 //! | `cluster` | the nodes, on top of the launcher |
+//! | `program` | what `--program` replaces in their command |
 //! | `maelstrom` | the flags and figures that only programs for Maelstrom have |
 //! | `execution` | the phases of the run itself: load, faults, recovery |
 //! | `live` | what the phases share, and the tasks that watch the run |
@@ -51,6 +52,7 @@ mod own_checks;
 pub(crate) mod packages;
 mod plan;
 pub(crate) mod process;
+pub(crate) mod program;
 mod progress;
 pub(crate) mod quiet;
 mod reached;
@@ -84,7 +86,7 @@ use rafture_nemesis::machine::Reserve;
 use rafture_reports::measure::measure;
 use rafture_reports::results::{CheckerResult, Results};
 use rafture_reports::store::{RunFolder, Store, UtcTime};
-use rafture_reports::{Index, RunView, answer_after_losses, counted, write_reports, write_results};
+use rafture_reports::{Index, RunView, answer_after_losses, counted, story, write_reports, write_results};
 use rafture_workloads::systems::package::Package;
 use rafture_workloads::systems::{self, Launch, Layout, System, guarantees};
 use tokio::sync::watch;
@@ -110,7 +112,8 @@ use verdict::{Evidence, Observed};
 const STATUS_TIMEOUT: Duration = Duration::from_millis(50);
 /// Up to this rate, one thread serves all clients. Two would spend CPU time on waking each other.
 const ONE_THREAD_RATE: f64 = 200.0;
-const DESCRIPTION_FILE: &str = "description.toml";
+/// The copy of the description in the folder of a run.
+pub(crate) const DESCRIPTION_FILE: &str = "description.toml";
 
 /// A run that has ended.
 #[derive(Debug)]
@@ -417,6 +420,7 @@ fn conclude(
         online: &record.online,
         workloads: &workloads,
         is_described: plan.arguments.system.is_description(),
+        has_client_process: !system.client_command().is_empty(),
         consistency_of: &|model| plan.arguments.consistency_of(model),
         gaps: &record.gaps,
         streaks: &record.streaks,
@@ -491,7 +495,7 @@ fn conclude(
     let notes = given_up.chain(maelstrom::note_on_names(&plan.arguments)).chain(inferred).chain([note]);
     let notes: Vec<String> = notes.collect();
     let failure = checkers.values().find_map(CheckerResult::failure);
-    let results = Results {
+    let mut results = Results {
         verdict: verdict::of(&checkers),
         reasons: verdict::reasons(&checkers),
         name: plan.arguments.run_name(),
@@ -524,6 +528,17 @@ fn conclude(
         operations: figures.operations,
     };
     let checked = read_checked(&history_file, &results);
+    let samples =
+        || Box::new(observation::answers(folder.path()).into_iter().flatten()) as Box<dyn Iterator<Item = _>>;
+    let sources = story::Sources {
+        run: folder.path(),
+        faults: &faults,
+        leaders: &shown_leaders,
+        checked: checked.as_ref(),
+        samples: &samples,
+    };
+    // A bug in a story or a report must not lose the verdict, so the results are written in any case.
+    let told = catch_unwind(AssertUnwindSafe(|| story::add_stories(&mut results, &sources)));
     let view = RunView {
         results: &results,
         history: &record.history,
@@ -533,7 +548,6 @@ fn conclude(
     };
     let is_read = results.verdict != Verdict::Valid
         || plan.arguments.keep != Keep::Results && !process::is_disposable();
-    // A bug in a report must not lose the verdict, so the results are written in any case.
     let written =
         catch_unwind(AssertUnwindSafe(|| if is_read { write_reports(folder, &view) } else { Ok(()) }));
     // Last, because a run with results counts as complete.
@@ -541,6 +555,6 @@ fn conclude(
     if let Err(error) = Index::record(folder.path()) {
         tracing::warn!("{error}");
     }
-    written.unwrap_or_else(|panic| resume_unwind(panic))?;
+    told.and(written).unwrap_or_else(|panic| resume_unwind(panic))?;
     Ok(results)
 }

@@ -127,7 +127,7 @@ impl OwnChecks {
     ) -> Result<OwnChecks, Error> {
         let mut programs = folder.map(programs).transpose()?.unwrap_or_default();
         for program in &mut programs {
-            *program = program.canonicalize()?;
+            *program = rafture_workloads::systems::absolute(program)?;
         }
         let nodes = layout.nodes.iter().map(|node| format!("{}={}", node.name, node.client));
         let nodes = nodes.collect::<Vec<_>>().join(",");

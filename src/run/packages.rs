@@ -30,7 +30,7 @@ impl Arguments {
     pub(super) fn packages(&self) -> Result<Vec<Package>, Error> {
         let first = Package::named(&self.system).map_err(Error::Argument)?;
         require(
-            first.is_none() || self.program.is_none(),
+            first.is_none() || self.program.as_deref().is_none_or(super::program::is_library),
             "`--program` and a version in `--system` exclude each other (hint: leave one of them out)",
         )?;
         let packages: Vec<Package> = first.into_iter().chain(self.upgrade_package()?).collect();

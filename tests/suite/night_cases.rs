@@ -45,6 +45,7 @@ macro_rules! cases {
     )+};
 }
 
+const VALID: (&str, &str, &str) = ("case.txt", "\n1\n", "\n0\n");
 const FOLLOWED: (&str, &str, &str) = ("case.txt", "\n0 4\n", "\n0\n");
 
 cases! {
@@ -55,7 +56,36 @@ cases! {
     trace_all_nodes_in_one_file;
     trace_time_as_date;
     terminal_reverses_text;
+    check_blames_read_of_first_value;
+    check_one_line_for_each_operation,
+        [("h.jsonl", "\"end\":400,\"ok\":true", "\"end\":400,\"ok\":false"), VALID],
+        [("h.jsonl", "\"start\":500", "\"start\":350"), VALID];
     thread_panics_process_lives;
+    panic_through_log_hook;
+    proto_edition_is_syntax_error;
+    #[ignore = "second tier: waits for a cluster"]
+    proto_import_takes_neighbour;
+    #[ignore = "second tier: waits for a cluster"]
+    dead_thread_in_json_log,
+        [("server.py", "Uncaught exception in thread apply-1", "Request failed"), VALID, ("case.txt", "must:", "never:")];
+    #[ignore = "second tier: waits for a cluster"]
+    interrupted_tracebacks,
+        [("server.py", "lambda key: apply(key)", "lambda key: asyncio.run(in_group(key))")],
+        [("server.py", "lambda key: apply(key)", "lambda key: asyncio.run(in_timer(key))")];
+    #[ignore = "second tier: needs FUSE"]
+    fatal_line_in_log_file,
+        [("case.txt", "--faults none", "--faults power-loss@n1+0s..200ms --interval 1s"), ("server.py", "threading.Timer(0.6", "__import__('os').path.exists('journal') or threading.Timer(0.6")],
+        [("server.py", "server.log", "messages"), ("store.toml", "fatal =", "logs = ['mess*']\nfatal =")],
+        [("server.py", "server.log", "messages"), VALID, ("case.txt", "state machine has stopped", "n1 wrote no log")],
+        [("server.py", "server.log", "000001.log"), VALID, ("case.txt", "must:", "never:")];
+    #[ignore = "second tier: waits for a cluster"]
+    kit_hint_names_keys_of_http;
+    #[ignore = "second tier: waits for a cluster"]
+    venv_python_loses_packages;
+    #[ignore = "second tier: a comparison"]
+    bisect_panic_line_moved;
+    #[ignore = "second tier: a comparison"]
+    compare_run_from_ci;
     accept_misspelled_fault,
         [("case.txt", "--with powerloss", "--with power_loss")],
         [("case.txt", "history/lost-write --with powerloss", "histroy/lost-write"), ("case.txt", "power-loss|", "")];
@@ -135,6 +165,15 @@ cases! {
     fatal_with_large_logs;
     #[ignore = "second tier: a long simulation"]
     tune_far_regions_no_advice;
+}
+
+#[test]
+fn a_dead_thread_ends_a_run_that_fails_fast_unless_it_is_harmless() {
+    let fast = ("case.txt", "--time-limit 3s", "--time-limit 10m --fail-fast");
+    check("thread_panics_process_lives", &[fast, ("case.txt", "\n0 1\n", "\n1\n")]);
+    let harmless = ("store.toml", "[node]", "harmless = [{ pattern = 'learner', reason = 'why' }]\n[node]");
+    let fast = ("case.txt", "--time-limit 3s", "--time-limit 3s --fail-fast");
+    check("thread_panics_process_lives", &[fast, harmless, ("case.txt", "\n0 1\n", "\n0\n")]);
 }
 
 #[test]

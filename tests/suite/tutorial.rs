@@ -1,6 +1,7 @@
 //! The commands of the tutorial work as they stand there. One that must fail ends with a comment such as `# exit code 1`.
 
 use std::path::Path;
+use std::process::Command;
 
 use crate::command::{Folder, end, has_python, rafture};
 
@@ -16,7 +17,10 @@ fn follow(chapter: &str) -> Option<String> {
     let mut output = String::new();
     for line in blocks.flat_map(str::lines) {
         let (command, code) = line.split_once("# exit code ").unwrap_or((line, "0"));
-        let ended = folder.end(command.strip_prefix("rafture ").expect(line)).if_possible()?;
+        let ended = match command.strip_prefix("rafture ") {
+            Some(arguments) => folder.end(arguments).if_possible()?,
+            None => end(Command::new("sh").args(["-c", command]).current_dir(&folder)),
+        };
         assert_eq!(ended.code.to_string(), code, "{line}\n{ended}");
         output += &ended.out;
     }
@@ -56,4 +60,13 @@ fn a_night_finds_its_canary() {
 #[test]
 fn a_timeout_is_recommended() {
     assert_shows("4-election-timeout.md", "recommended: election timeout");
+}
+
+#[test]
+#[ignore = "second tier: a night and a comparison"]
+fn a_red_night_leads_to_a_fix() {
+    let Some(output) = has_python().then(|| follow("5-fix-a-bug.md")).flatten() else { return };
+    for text in ["which no order explains", "other answers for that key", "fixed: the old build failed"] {
+        assert!(output.contains(text), "{text}\n{output}");
+    }
 }

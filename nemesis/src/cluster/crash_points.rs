@@ -30,6 +30,7 @@ impl Cluster {
     /// Tells the disk of a node that its processes have ended. Returns where, if that was at a crash point.
     pub(super) fn settle_disk(&mut self, node: usize) -> Option<String> {
         let name = self.name(node).to_owned();
+        self.ends.lives[node].ended(&self.nodes[node].launch.spec.folder);
         match self.disks.as_mut()?.after_end(node) {
             Ok(ended) => {
                 let (moment, lost) = ended?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
@@ -60,6 +61,7 @@ pub(super) struct Ends {
     exits: Vec<Exit>,
     /// For each node.
     pub(super) lives: Vec<Lives>,
+    folders: Vec<PathBuf>,
     /// For each node: when it was last started again.
     restarts: Vec<Option<Instant>>,
     /// For each node: what has happened to it, if its last end was at a crash point.
@@ -96,7 +98,8 @@ impl Excuse {
 }
 
 impl Ends {
-    pub(super) fn new(nodes: usize) -> Ends {
+    pub(super) fn new(specs: &[NodeSpec]) -> Ends {
+        let nodes = specs.len();
         Ends {
             excuses: vec![Excuse::default(); nodes],
             crashes: Vec::new(),
@@ -104,6 +107,7 @@ impl Ends {
             times: Vec::new(),
             exits: Vec::new(),
             lives: (0..nodes).map(|_| Lives::default()).collect(),
+            folders: specs.iter().map(|spec| spec.folder.clone()).collect(),
             restarts: vec![None; nodes],
             last_points: vec![None; nodes],
             disturbance: None,
@@ -128,7 +132,7 @@ impl Ends {
 
     /// Notes how long the logs of a node are, and whether their new lines are excused.
     pub(super) fn mark(&mut self, node: usize) {
-        self.lives[node].mark(self.excuses[node].holds());
+        self.lives[node].mark(&self.folders[node], self.excuses[node].holds());
     }
 
     /// Records a problem of the machine.
@@ -151,10 +155,11 @@ impl Ends {
         } else if let Some(reason) = machine::reason_of_end(status, &spec.folder, self.memory_kills) {
             self.disturb(format!("{name} {reason}"));
         } else {
-            let LastWords { lines, fatal, last } = process.last_words();
+            let (LastWords { lines, fatal, last }, in_files) =
+                (process.last_words(), self.lives[node].last_words_in_files());
             // A shell reports a signal as an exit code above 128.
-            let is_orderly =
-                matches!(status.code(), Some(0..=128)) && !fatal.as_ref().is_some_and(|cause| cause.is_panic);
+            let is_orderly = matches!(status.code(), Some(0..=128))
+                && !fatal.iter().chain(&in_files.fatal).any(|cause| cause.is_panic);
             if excuse.is_removed && is_orderly {
                 return;
             }
@@ -164,27 +169,36 @@ impl Ends {
                 process::describe(status)
             };
             // The last lines before a signal are whatever the node was doing.
-            let logged = fatal
-                .or(last.filter(|_| status.code().is_some() && !process.is_daemon))
-                .filter(|cause| !cause.name.is_empty());
+            let has_code = status.code().is_some() && !process.is_daemon;
+            let reason = |fatal: Option<Cause>, last: Option<Cause>| {
+                fatal.or(last.filter(|_| has_code)).filter(|cause| !cause.name.is_empty())
+            };
+            let needs_files = fatal.is_none() && (in_files.fatal.is_some() || lines.is_empty());
+            let mut logged = reason(fatal, last);
+            if let Some(mut cause) = reason(in_files.fatal, in_files.last).filter(|_| needs_files) {
+                // Release 0.4.0 has not read the files.
+                cause.add_earlier([logged.map_or_else(|| how.clone(), |released| released.name)]);
+                logged = Some(cause);
+            }
             let is_at_restart =
                 self.restarts[node].is_some_and(|restart| was_starting || restart.elapsed() < RESTART_TIME);
             let when = if is_at_restart { " at a restart," } else { "" };
             let last_lines = if lines.is_empty() { "its logs are empty".into() } else { lines };
+            let shown =
+                if needs_files && !in_files.lines.is_empty() { in_files.lines } else { last_lines.clone() };
             let is_first = |cause: &Cause| {
-                cause.is_panic || last_lines.split(" / ").take(1).any(|line| line.contains(&cause.message))
+                cause.is_panic || shown.split(" / ").take(1).any(|line| line.contains(&cause.message))
             };
             let words = match logged.as_ref().filter(|cause| !is_first(cause)) {
-                Some(cause) => format!("{cause}; its log ends with: {last_lines}"),
-                None => last_lines.clone(),
+                Some(cause) => format!("{cause}; its log ends with: {shown}"),
+                None => shown,
             };
             let point = self.last_points[node].as_ref().filter(|_| is_at_restart);
             let point = point.map(|point| format!("; before that restart, it {point}")).unwrap_or_default();
             self.crashes.push(format!("{name} exited unexpectedly{when} with {how}: {words}{point}"));
             self.summary = Some(self.crashes.join("; "));
             self.times.push(Crash { node, at: Instant::now(), is_at_restart, until: None });
-            let cause = logged.unwrap_or_else(|| Cause::of_status(how.clone()));
-            self.lives[node].crashed(&cause);
+            let cause = self.lives[node].crashed(logged.unwrap_or_else(|| Cause::of_status(how.clone())));
             self.exits.push(Exit {
                 status: how,
                 may_follow_signal: machine::may_follow_signal(status),
@@ -199,9 +213,7 @@ impl Cluster {
     /// Checks which nodes have ended by themselves. They stay down.
     pub fn notice_crashes(&mut self) {
         for node in 0..self.len() {
-            if self.ends.lives[node].is_due() {
-                self.ends.mark(node);
-            }
+            self.ends.lives[node].mark_if_due(&self.ends.folders[node], self.ends.excuses[node].holds());
             if self.ends.excuses[node].has_grace() && self.process(node).is_some_and(Process::is_paused) {
                 self.grant_grace(node);
             }

@@ -10,10 +10,8 @@ use regex::{Captures, Regex};
 use super::Cluster;
 use crate::error::{ClusterError, failed};
 use crate::hosts::Hosts;
+use crate::logs::REPLACED;
 use crate::process::{DATA, NodeSpec, Process, Spawner};
-
-/// Prefix of folders in the folder of a node. `replaced-1` has the logs and traces of the first node that had the same address.
-pub const REPLACED: &str = "replaced-";
 
 #[derive(Debug)]
 pub(super) struct Launch {

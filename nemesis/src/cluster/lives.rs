@@ -1,19 +1,25 @@
 //! Which part of a log each process has written, and when. So a dead thread gets a time, and a fault can excuse it.
 //!
-//! During a run, only the lengths of the logs are noted. They are searched once, at its end.
+//! During a run, the lengths of the logs are noted. They are searched at its end, or all the time if the run is to end at a dead thread.
 
-use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::Cluster;
-use crate::logs::{Cause, dead_threads};
+use crate::logs::files::{LogFiles, Writer};
+use crate::logs::last_words::{self, LastWords};
+use crate::logs::{Cause, FILES, LOGS, dead_threads};
+use crate::node_spec::NodeSpec;
 
-const LOGS: [&str; 2] = ["stderr.log", "stdout.log"];
 /// The accuracy of the time of a dead thread.
 const MARK_INTERVAL: Duration = Duration::from_millis(100);
+/// How often the folder of a node is searched for new log files, apart from each fault.
+const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
+/// A runtime has written all of a report this long after its first line.
+const REPORT_TIME: Duration = Duration::from_millis(300);
 
 /// A thread that has died although no fault allowed that.
 #[doc(hidden)]
@@ -31,21 +37,44 @@ pub struct DeadThread {
 
 /// The processes of one node, in their order.
 #[derive(Debug, Default)]
-pub(super) struct Lives(Vec<Life>);
+pub(super) struct Lives {
+    all: Vec<Life>,
+    /// `None` if the node logs only to its standard output and standard error.
+    files: Option<LogFiles>,
+    pub(super) has_twin: bool,
+    /// When the logs were last looked at, and when the folder was last searched.
+    looked: Option<Instant>,
+    searched: Option<Instant>,
+    /// The first error while log files were copied.
+    error: Option<io::Error>,
+}
 
 #[derive(Debug)]
 struct Life {
     folder: PathBuf,
+    /// The names of the files in its command.
+    scripts: Vec<OsString>,
     /// The first is from before its start.
     marks: Vec<Mark>,
     /// Why it has crashed, if so.
     end: Option<Cause>,
+    searches: [Search; LOGS.len()],
+}
+
+/// How far one log of a process was searched, and what it has.
+#[derive(Debug, Default)]
+struct Search {
+    offset: u64,
+    reports: usize,
+    dead: Vec<DeadThread>,
+    /// A fault has allowed the process to end. From then on, its other threads find their channels closed.
+    is_excused: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Mark {
     at: Instant,
-    lengths: [u64; 2],
+    lengths: [u64; LOGS.len()],
     /// Whether a fault allowed the node to exit since the mark before.
     is_excused: bool,
 }
@@ -59,72 +88,168 @@ impl Mark {
 
 impl Lives {
     /// A process is about to start.
-    pub(super) fn begin(&mut self, folder: &Path) {
-        self.0.push(Life { folder: folder.to_owned(), marks: vec![Mark::now(folder, false)], end: None });
+    pub(super) fn begin(&mut self, spec: &NodeSpec) {
+        self.copy_files(&spec.folder, Writer::Down, true);
+        let mark = Mark::now(&spec.folder, false);
+        let words = spec.arguments.iter().map(Path::new).chain([&*spec.program]);
+        self.all.push(Life {
+            folder: spec.folder.clone(),
+            scripts: words.filter_map(|word| Some(word.file_name()?.to_owned())).collect(),
+            marks: vec![mark],
+            end: None,
+            searches: mark.lengths.map(|offset| Search { offset, ..Search::default() }),
+        });
+    }
+
+    /// Saves the last lines of a process that has ended, before its disk loses them.
+    pub(super) fn ended(&mut self, folder: &Path) {
+        self.copy_files(folder, Writer::Down, true);
     }
 
     /// Must be called before the excuse of the node changes.
-    pub(super) fn mark(&mut self, is_excused: bool) {
-        if let Some(Life { folder, marks, .. }) = self.0.last_mut() {
+    pub(super) fn mark(&mut self, folder: &Path, is_excused: bool) {
+        self.look(folder, is_excused, true);
+    }
+
+    /// The same, but only if the last mark is too old to give a time.
+    pub(super) fn mark_if_due(&mut self, folder: &Path, is_excused: bool) {
+        let is_older = |time: Option<Instant>, age| time.is_none_or(|time| time.elapsed() >= age);
+        if is_older(self.looked, MARK_INTERVAL) {
+            self.look(folder, is_excused, is_older(self.searched, SEARCH_INTERVAL));
+        }
+    }
+
+    fn look(&mut self, folder: &Path, is_excused: bool, searches: bool) {
+        self.copy_files(folder, if self.has_twin { Writer::WithTwin } else { Writer::Running }, searches);
+        self.looked = Some(Instant::now());
+        if let Some(Life { folder, marks, .. }) = self.all.last_mut() {
             let mark = Mark::now(folder, is_excused);
             marks.extend(marks.last().is_some_and(|last| last.lengths != mark.lengths).then_some(mark));
         }
     }
 
-    /// Whether the last mark is too old to give a time.
-    pub(super) fn is_due(&self) -> bool {
-        self.0
-            .last()
-            .and_then(|life| life.marks.last())
-            .is_some_and(|mark| mark.at.elapsed() >= MARK_INTERVAL)
+    fn copy_files(&mut self, folder: &Path, writer: Writer, searches: bool) {
+        let Some(files) = &mut self.files else { return };
+        if searches {
+            files.search(folder);
+            self.searched = Some(Instant::now());
+        }
+        if let Err(error) = files.copy(folder, writer) {
+            let copy = folder.join(FILES);
+            let message = format!("cannot copy the log files of a node to `{}`: {error}", copy.display());
+            self.error.get_or_insert(io::Error::new(error.kind(), message));
+        }
     }
 
-    pub(super) fn crashed(&mut self, cause: &Cause) {
-        self.0.last_mut().into_iter().for_each(|life| life.end = Some(cause.clone()));
+    /// How the log files of the latest process end.
+    pub(super) fn last_words_in_files(&self) -> LastWords {
+        let life = self.all.last();
+        let tail =
+            life.and_then(|life| last_words::tail(&life.folder.join(FILES), life.marks[0].lengths[2]).ok());
+        last_words::read(&tail.unwrap_or_default(), "")
+    }
+
+    /// Notes why the latest process has crashed. Returns that cause under its final name.
+    pub(super) fn crashed(&mut self, cause: Cause) -> Cause {
+        match self.all.last_mut() {
+            Some(life) => life.end.insert(cause.without_script(&life.scripts)).clone(),
+            None => cause,
+        }
     }
 
     /// The logs are in another folder.
     pub(super) fn moved(&mut self, from: &Path, to: &Path) {
-        self.0.iter_mut().filter(|life| life.folder == from).for_each(|life| to.clone_into(&mut life.folder));
+        self.all
+            .iter_mut()
+            .filter(|life| life.folder == from)
+            .for_each(|life| to.clone_into(&mut life.folder));
     }
 }
 
 impl Life {
-    fn dead_threads(&self, node: usize, log: usize) -> io::Result<Vec<DeadThread>> {
-        let part = self.marks[0].lengths[log]..self.marks[self.marks.len() - 1].lengths[log];
-        let reports = if part.is_empty() {
-            Vec::new()
-        } else {
-            dead_threads::find(&self.folder.join(LOGS[log]), part)?
-        };
-        let (mut dead, mut names) = (Vec::new(), BTreeSet::new());
-        for dead_threads::Report { offset, line, cause } in reports {
-            let mark =
-                self.marks.iter().find(|mark| offset < mark.lengths[log]).expect("the last one is behind it");
-            // From here on the process is ending, or was allowed to. Its other threads find their channels closed.
-            if mark.is_excused || self.end.as_ref() == Some(&cause) {
-                break;
+    /// Searches the lines that are at least this old.
+    fn search(&mut self, node: usize, age: Duration) -> io::Result<()> {
+        let Some(settled) = self.marks.iter().rfind(|mark| mark.at.elapsed() >= age) else { return Ok(()) };
+        for (log, search) in self.searches.iter_mut().enumerate() {
+            let (part, end) =
+                (search.offset..settled.lengths[log], self.marks[self.marks.len() - 1].lengths[log]);
+            if part.is_empty() || search.is_excused {
+                continue;
             }
-            let is_consequence = !dead.is_empty() && cause.message.contains("PoisonError");
-            if !is_consequence && names.insert(cause.name.clone()) {
-                dead.push(DeadThread { node, at: mark.at, line, cause });
+            let room = dead_threads::REPORTS_MAX.saturating_sub(search.reports);
+            let found = dead_threads::find(&self.folder.join(LOGS[log]), part, end, room)?;
+            (search.offset, search.reports) = (found.end, search.reports + found.places);
+            for dead_threads::Report { offset, line, cause } in found.reports {
+                let mark = self
+                    .marks
+                    .iter()
+                    .find(|mark| offset < mark.lengths[log])
+                    .expect("the last one is behind it");
+                search.is_excused |= mark.is_excused;
+                let cause = cause.without_script(&self.scripts);
+                let is_consequence = !search.dead.is_empty() && cause.message.contains("PoisonError");
+                match search.dead.iter_mut().find(|known| known.cause.name == cause.name) {
+                    _ if search.is_excused || is_consequence => {}
+                    Some(known) => known.cause.add_earlier(cause.earlier),
+                    None => search.dead.push(DeadThread { node, at: mark.at, line, cause }),
+                }
             }
         }
-        Ok(dead)
+        Ok(())
+    }
+
+    /// Those before the panic that has ended the process.
+    fn dead_threads(&self) -> impl Iterator<Item = &DeadThread> {
+        let is_earlier =
+            move |dead: &&DeadThread| self.end.as_ref().is_none_or(|end| end.name != dead.cause.name);
+        self.searches.iter().flat_map(move |search| search.dead.iter().take_while(is_earlier))
     }
 }
 
 impl Cluster {
+    /// From the first start on, the log files in the folder of each node count as its logs. `named` are patterns for further files, in
+    /// which `{name}` stands for the name of the node.
+    #[doc(hidden)]
+    pub fn read_log_files(&mut self, named: &[String]) {
+        for (lives, node) in self.ends.lives.iter_mut().zip(&self.nodes) {
+            let NodeSpec { name, folder, .. } = &node.launch.spec;
+            let named = named.iter().map(|pattern| pattern.replace("{name}", name)).collect();
+            lives.files = Some(LogFiles::new(folder, named));
+        }
+    }
+
     /// Searches all logs so far. A panic that has ended its process is a crash, and not among these.
     #[doc(hidden)]
     pub fn dead_threads(&mut self) -> io::Result<Vec<DeadThread>> {
-        let mut dead = Vec::new();
         for node in 0..self.len() {
+            self.ends.lives[node].ended(&self.nodes[node].launch.spec.folder);
             self.ends.mark(node);
-            for (life, log) in self.ends.lives[node].0.iter().flat_map(|life| [(life, 0), (life, 1)]) {
-                dead.append(&mut life.dead_threads(node, log)?);
+        }
+        self.ends.lives.iter_mut().find_map(|lives| lives.error.take()).map_or(Ok(()), Err)?;
+        self.search_logs(Duration::ZERO)
+    }
+
+    /// The same while the nodes run. It leaves out the latest lines, whose report may not be complete.
+    #[doc(hidden)]
+    pub fn dead_threads_so_far(&mut self) -> Vec<DeadThread> {
+        // The search at the end of the run meets the same error.
+        self.search_logs(REPORT_TIME).unwrap_or_default()
+    }
+
+    fn search_logs(&mut self, age: Duration) -> io::Result<Vec<DeadThread>> {
+        let mut dead = Vec::new();
+        for (node, lives) in self.ends.lives.iter_mut().enumerate() {
+            for life in &mut lives.all {
+                life.search(node, age)?;
+                dead.extend(life.dead_threads().cloned());
             }
         }
         Ok(dead)
+    }
+
+    /// Whether any process of a node has written to any log.
+    #[doc(hidden)]
+    pub fn has_logged(&self, node: usize) -> bool {
+        self.ends.lives[node].all.iter().any(|life| life.marks.len() > 1)
     }
 }

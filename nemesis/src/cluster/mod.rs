@@ -32,13 +32,13 @@ use crate::clock::RunClock;
 use crate::disk::{Disks, whole_syncs};
 use crate::error::{ClusterError, failed};
 use crate::hosts::Hosts;
+pub use crate::logs::REPLACED;
 use crate::process::{self, NodeSpec, Process, Spawner};
 pub use crate::topology::NodeState;
 pub use cpu_times::{CpuTime, CpuTimes};
 use ends::Ends;
 pub use ends::{Crash, Exit};
 use launch::Launch;
-pub use launch::REPLACED;
 pub use lives::DeadThread;
 pub(crate) use quorum_loss::Obstacles;
 use quorum_loss::QuorumLog;
@@ -84,7 +84,7 @@ struct Node {
 impl Cluster {
     /// A cluster of nodes that are all down.
     pub fn new(hosts: Hosts, specs: Vec<NodeSpec>) -> io::Result<Cluster> {
-        let (ends, starts) = (Ends::new(specs.len()), Starts::new(specs.len()));
+        let (ends, starts) = (Ends::new(&specs), Starts::new(specs.len()));
         let node = |(number, spec)| Node {
             launch: Launch::new(number, spec),
             process: None,
@@ -171,7 +171,7 @@ impl Cluster {
         let Node { launch, process, spawner, .. } = &mut self.nodes[node];
         self.starts.set_life(node, launch.disk_at_home());
         self.quorum.release(&[node]);
-        self.ends.lives[node].begin(&launch.spec.folder);
+        self.ends.lives[node].begin(&launch.spec);
         let started = launch.start("", &self.hosts, spawner.as_ref().unwrap_or(&self.spawner))?;
         self.cpu_times.follow(node, started.family().clone());
         *family = Some(process.insert(started).family().clone());
@@ -234,6 +234,7 @@ impl Cluster {
 
     /// Starts a second process of a node, beside the first. Returns its number.
     pub fn start_twin(&mut self, node: usize) -> Result<u32, ClusterError> {
+        self.note_twin(node, true);
         let Node { launch, twin, spawner, .. } = &mut self.nodes[node];
         Ok(twin.insert(launch.start("twin-", &self.hosts, spawner.as_ref().unwrap_or(&self.spawner))?).id())
     }
@@ -242,7 +243,14 @@ impl Cluster {
     pub fn twin_ended(&mut self, node: usize) -> Option<String> {
         let twin = &mut self.nodes[node].twin;
         let status = twin.as_mut()?.ended()?;
-        Some(format!("{}: {}", process::describe(status), twin.take()?.log_tail()))
+        let end = format!("{}: {}", process::describe(status), twin.take()?.log_tail());
+        self.note_twin(node, false);
+        Some(end)
+    }
+
+    fn note_twin(&mut self, node: usize, runs: bool) {
+        self.ends.mark(node);
+        self.ends.lives[node].has_twin = runs;
     }
 
     /// Kills second processes of nodes.
@@ -251,6 +259,7 @@ impl Cluster {
             if let Some(mut twin) = self.nodes[node].twin.take() {
                 let gone = twin.signal(Signal::SIGKILL).and_then(|()| twin.reap());
                 gone.map_err(failed(format!("kill the second process of {}", self.name(node))))?;
+                self.note_twin(node, false);
             }
         }
         Ok(())

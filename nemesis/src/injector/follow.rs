@@ -123,8 +123,10 @@ impl Injector<'_> {
         if let Some(disturbance) = self.context.cluster.disturbance() {
             return Err(InjectorError::Disturbed(disturbance.to_owned()));
         }
+        let cluster = &mut *self.context.cluster;
         if let Some(crashed) = &self.on_crash
-            && !self.context.cluster.crashes().is_empty()
+            && (!cluster.crashes().is_empty()
+                || self.is_fatal.is_some_and(|is_fatal| cluster.dead_threads_so_far().iter().any(is_fatal)))
         {
             crashed.send_replace(true);
         }

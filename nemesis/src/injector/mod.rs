@@ -24,7 +24,7 @@ use crate::action::context::{Active, Context, InjectionError, POLL_INTERVAL, RET
 use crate::action::{self, links::prove_cuts};
 use crate::admin::{ClusterAdmin, OwnFault};
 use crate::clock::RunClock;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, DeadThread};
 use crate::fault::effect::{Effect, Injection, Progress};
 use crate::fault::grudge::{Roles, choose, missing_role};
 use crate::fault::{FaultKind, NodeNumber, Strength, Target};
@@ -79,6 +79,9 @@ pub struct Injector<'a> {
     on_line: Box<dyn FnMut(&LedgerLine) + 'a>,
     /// Is set to true when a node ends by itself.
     pub on_crash: Option<watch::Sender<bool>>,
+    /// The dead threads that count as such a crash.
+    #[doc(hidden)]
+    pub is_fatal: Option<&'a dyn Fn(&DeadThread) -> bool>,
     /// Whether faults are skipped while a node of a system that starts slowly needs time; see [`Cluster::starts`].
     pub waits_for_starts: bool,
     /// Whether a fault takes a random node if no node is known to have its role. The ledger then names no role.
@@ -116,6 +119,7 @@ impl<'a> Injector<'a> {
             missing: BTreeMap::new(),
             on_line: Box::new(on_line),
             on_crash: None,
+            is_fatal: None,
             waits_for_starts: false,
             patience: Duration::MAX,
             may_drop_roles: false,

@@ -2,12 +2,16 @@
 //!
 //! Users accept a crash by its name. So the name must be the same in each run, and should survive an edit elsewhere in the file.
 
+use std::ffi::OsString;
+
 use serde::{Deserialize, Serialize};
 
-use super::is_in_stack;
+use super::name::{stable_words, without_values};
+use super::{is_in_stack, report};
 
 const MESSAGE_CHARACTERS: usize = 300;
-const WORDS_MAX: usize = 24;
+/// The most earlier names of one cause. Each printed value could add one.
+const EARLIER_MAX: usize = 20;
 
 /// Why a thread or a process has died.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +24,12 @@ pub struct Cause {
     pub name: String,
     /// Whether it is a panic, an uncaught exception, a failed assertion or the report of a sanitizer.
     pub is_panic: bool,
+    /// Its other names in release 0.4.0, under which users may have accepted it.
+    #[serde(default)]
+    pub earlier: Vec<String>,
+    /// Whether the name ends with the number of a line, which an edit of the file can change.
+    #[serde(default)]
+    pub has_line: bool,
 }
 
 /// A frame of a stack. The function may be empty.
@@ -33,15 +43,44 @@ struct Frame<'a> {
 impl Cause {
     /// The cause in these lines of a log. The first one begins a panic, or is the message.
     pub fn of(lines: &[&str]) -> Cause {
-        Cause::of_panic(lines).unwrap_or_else(|| of_line(lines.first().unwrap_or(&"")))
+        Cause::of_panic(lines, &report::restore(lines))
+            .unwrap_or_else(|| of_line(lines.first().unwrap_or(&"")))
     }
 
-    /// `None` if the first line begins no panic.
-    pub(super) fn of_panic(lines: &[&str]) -> Option<Cause> {
-        let (first, rest) = lines.split_first()?;
-        let found =
-            [rust, go, race, python, java, sanitizer, native].iter().find_map(|read| read(first, rest))?;
+    /// `None` if the first line begins no panic. `restored` is what [`report::restore`] makes of the lines.
+    pub(super) fn of_panic(lines: &[&str], restored: &[String]) -> Option<Cause> {
+        let read = |lines: &[&str]| {
+            let (first, rest) = lines.split_first()?;
+            [rust, go, race, python, java, sanitizer, native].iter().find_map(|read| read(first, rest))
+        };
+        // Release 0.4.0 has read the lines as they are.
+        let unrestored = read(lines);
+        let mut found = read(&Vec::from_iter(restored.iter().map(String::as_str))).or(unrestored.clone())?;
+        let released = unrestored.unwrap_or_else(|| of_line(lines[0]));
+        found.earlier.clear();
+        found.add_earlier([released.earlier.into_iter().next().unwrap_or(released.name)]);
         Some(Cause { is_panic: true, ..found })
+    }
+
+    pub(crate) fn add_earlier(&mut self, names: impl IntoIterator<Item = String>) {
+        for name in names {
+            if name != self.name && !self.earlier.contains(&name) && self.earlier.len() < EARLIER_MAX {
+                self.earlier.push(name);
+            }
+        }
+    }
+
+    /// Leaves the file out of the name if it is one of these, with which the node was started. Another build has another script.
+    pub(crate) fn without_script(mut self, scripts: &[OsString]) -> Cause {
+        let file = self.place.as_ref().and_then(|place| place.rsplit_once(':')).map(|(file, _)| file);
+        if let Some(file) = file.filter(|file| self.is_panic && scripts.iter().any(|script| script == file))
+            && let Some((words, function)) = self.name.rsplit_once(&format!(" {file}"))
+        {
+            let name = format!("{words}{function}");
+            let released = std::mem::replace(&mut self.name, name);
+            self.add_earlier([released]);
+        }
+        self
     }
 
     /// The end of a process that has logged no reason, such as `signal 11`.
@@ -60,8 +99,15 @@ impl Cause {
             message,
             place: frame.map(|frame| format!("{}:{}", frame.file, frame.line)),
             name,
-            is_panic: false,
+            ..Cause::default()
         }
+    }
+
+    /// The same for a message into which a program may have printed values.
+    fn printed(message: &str, frame: Option<Frame<'_>>) -> Cause {
+        let released = Cause::new(message, frame);
+        let name = Cause::new(&without_values(&released.message), frame).name;
+        Cause { name, earlier: vec![released.name.clone()], ..released }
     }
 }
 
@@ -70,20 +116,6 @@ impl std::fmt::Display for Cause {
         f.write_str(&self.message)?;
         self.place.as_ref().map_or(Ok(()), |place| write!(f, " (at {place})"))
     }
-}
-
-/// The words of a message, without dates, numbers, ids and folders.
-fn stable_words(message: &str) -> String {
-    let changing = pattern!(concat!(
-        r"(?i-u)\b(mon|tues?|wed(nes)?|thu(rs)?|fri|sat(ur)?|sun)(day)?\b",
-        r"|(\d+[ /-])?\b(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(r?uary|ch|il|e|y|ust|tember|ober|ember)?[ /-]+\d+",
-        r"|\d:\d\d[\d.,]* (?-i:[AP]M|UTC|[A-Z]{2,3}T)\b|\b[0-9a-f]{8}[0-9a-f-]*\b|\d ?([nmu]s|[kmg]i?b)\b"
-    ));
-    let message = changing.replace_all(message, "0");
-    let names = message.split_whitespace().filter_map(|part| part.rsplit('/').next());
-    let words = names.flat_map(|name| name.split(|letter: char| !letter.is_alphanumeric()));
-    let words = words.filter(|word| word.len() > 1 && word.chars().all(char::is_alphabetic));
-    Vec::from_iter(words.take(WORDS_MAX)).join(" ")
 }
 
 /// The groups `file`, `line` and `function` of a pattern.
@@ -108,15 +140,31 @@ fn rust(first: &str, rest: &[&str]) -> Option<Cause> {
             place => (rest.first().copied().unwrap_or_default(), place.as_str()),
         },
     };
-    // Rust names no function. The messages of its library are the same in many places, so there the line must tell them apart.
+    // The messages of Rust's library are the same in many places. Without a backtrace, only the line can tell them apart.
     let general = pattern!(
         "^(called `|index out of|range |attempt to |explicit panic|assertion `left .. right` failed$|internal error: entered unreachable code$|not (yet )?implemented$)"
     );
-    let place = source(place)?;
-    Some(Cause::new(
-        message,
-        Some(Frame { function: if general.is_match(message) { place.line } else { "" }, ..place }),
-    ))
+    let (place, is_general) = (source(place)?, general.is_match(message));
+    let released =
+        Cause::new(message, Some(Frame { function: if is_general { place.line } else { "" }, ..place }));
+    let needs_function = is_general || stable_words(&without_values(message)).is_empty();
+    let function = if needs_function { rust_function(rest).unwrap_or(place.line) } else { "" };
+    let found = Cause::printed(message, Some(Frame { function, ..place }));
+    Some(Cause { has_line: function == place.line, earlier: vec![released.name], ..found })
+}
+
+/// The first function of the program in the backtrace below a message.
+fn rust_function<'a>(lines: &[&'a str]) -> Option<&'a str> {
+    let call = pattern!(r"^ +[0-9]+: +(0x[0-9a-f]+ - )?(?<function>.*?)(::h[0-9a-f]{16})?$");
+    let runtime = pattern!(
+        r"^<?(std|core|alloc|backtrace|log_panics|tracing_panic|__rustc)(::|\[)|^<\w+ as core::|^<unknown>|^_*rust_"
+    );
+    let stack = lines.iter().skip(1).take_while(|line| is_in_stack(line));
+    let mut paths = stack.filter_map(|line| Some(frame(call, line)?.function));
+    // A hook of the program comes before the frames of the panic.
+    let path =
+        paths.by_ref().skip_while(|path| !path.contains("panicking")).find(|path| !runtime.is_match(path))?;
+    path.rsplit("::").find(|name| name.starts_with(|first: char| first.is_alphabetic() || first == '_'))
 }
 
 fn go(first: &str, rest: &[&str]) -> Option<Cause> {
@@ -128,7 +176,10 @@ fn go(first: &str, rest: &[&str]) -> Option<Cause> {
     // A program that has recovered prints its stack with this function.
     let is_caught = stack.get(1).is_some_and(|line| line.starts_with("runtime/debug.Stack"));
     (!is_caught).then(|| {
-        Cause::new(first[start.start()..].split(" [recovered").next().unwrap_or_default(), go_frame(stack))
+        Cause::printed(
+            first[start.start()..].split(" [recovered").next().unwrap_or_default(),
+            go_frame(stack),
+        )
     })
 }
 
@@ -173,7 +224,7 @@ fn python(first: &str, rest: &[&str]) -> Option<Cause> {
         let frames = rest[..end].iter().rev().filter_map(|line| frame(call, line));
         let is_in_library =
             |frame: &Frame<'_>| frame.file.contains("/lib/python") && !frame.file.contains("-packages/");
-        return Some(Cause::new(rest[end], frames.min_by_key(is_in_library)));
+        return Some(Cause::printed(rest[end], frames.min_by_key(is_in_library)));
     }
 }
 
@@ -183,6 +234,8 @@ fn java(first: &str, rest: &[&str]) -> Option<Cause> {
     let start = rest.iter().take(3).position(is_frame);
     let mut message = match pattern!(r#"Exception in thread ".*?" (.+)"#).captures(first) {
         Some(uncaught) => uncaught.get(1)?.as_str(),
+        // Only in asyncio do these words announce an exception that nobody has caught.
+        None if first.contains("Exception in callback ") => return None,
         None => start?.checked_sub(1).map_or(first, |before| rest[before]),
     };
     let mut place = None;
@@ -198,7 +251,7 @@ fn java(first: &str, rest: &[&str]) -> Option<Cause> {
             ));
         }
     }
-    Some(Cause::new(&pattern!(r"^([a-z0-9_]+\.)+").replace(message, ""), place))
+    Some(Cause::printed(&pattern!(r"^([a-z0-9_]+\.)+").replace(message, ""), place))
 }
 
 fn sanitizer(first: &str, rest: &[&str]) -> Option<Cause> {
@@ -270,6 +323,32 @@ mod tests {
             let line = format!("{prefix} entry 17 of deadbeef-aaaa-4bbb is gone after 3 ms from /ci/abc/wal");
             assert_eq!(Cause::of(&[&line]).name, "entry of is gone after from wal", "{line}");
         }
+    }
+
+    #[test]
+    fn a_cause_knows_the_name_that_it_had_in_the_release() {
+        let cause = Cause::of(&[
+            "Traceback (most recent call last):",
+            "  File \"/a/kv.py\", line 4, in tick",
+            "KeyError: 'alpha'",
+        ]);
+        let (own, library) =
+            (cause.clone().without_script(&["kv.py".into()]), cause.without_script(&["main.py".into()]));
+        assert_eq!([&own.name, &library.name], ["KeyError tick", "KeyError kv.py tick"]);
+        assert!([own, library].iter().all(|cause| cause.earlier[0] == "KeyError alpha kv.py tick"));
+        let lines = [
+            "thread 'a' panicked at a.rs:9:5:",
+            "explicit panic",
+            "stack backtrace:",
+            "   0: std::panicking::begin",
+            "   1: kv::step",
+        ];
+        let (traced, plain) = (Cause::of(&lines), Cause::of(&lines[..2]));
+        assert_eq!(
+            (&*traced.name, traced.has_line, plain.has_line),
+            ("explicit panic a.rs step", false, true)
+        );
+        assert_eq!(traced.earlier, [plain.name]);
     }
 
     #[test]

@@ -2,8 +2,14 @@
 //!
 //! Release 0.3.0 made its signatures from these lines. With other lines, the crashes that users have accepted would be new again.
 
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
+
 use super::{Cause, is_in_stack, without_colors};
 
+/// How much of the end of a log is searched for the message of a crash.
+const TAIL_BYTES: u64 = 1 << 20;
 /// How many lines are shown.
 const LINES: usize = 3;
 const LINE_CHARACTERS: usize = 300;
@@ -32,12 +38,21 @@ pub(crate) struct LastWords {
     pub(crate) last: Option<Cause>,
 }
 
+/// The end of a log, from the offset `start` on.
+pub(crate) fn tail(log: &Path, start: u64) -> io::Result<String> {
+    let (mut log, mut text) = (File::open(log)?, Vec::new());
+    log.seek(SeekFrom::Start(log.metadata()?.len().saturating_sub(TAIL_BYTES).max(start)))?;
+    log.read_to_end(&mut text)?;
+    Ok(String::from_utf8_lossy(&text).into_owned())
+}
+
 /// `errors` and `output` are the standard error and the standard output.
 pub(crate) fn read(errors: &str, output: &str) -> LastWords {
     let logs = [errors, output].map(without_colors);
     let [errors, output] = logs.each_ref().map(|log| {
         // The hints after a Rust panic do not help here.
-        let is_useful = |line: &&str| !line.trim().is_empty() && !line.starts_with("note: ");
+        let is_useful =
+            |line: &&str| !line.trim().is_empty() && !line.starts_with("note: ") && !is_file_name(line);
         without_survived_exceptions(log.lines().filter(is_useful))
     });
     let log = if errors.is_empty() { &output } else { &errors };
@@ -90,6 +105,11 @@ fn without_survived_exceptions<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<
         }
     }
     kept
+}
+
+/// Whether a line only says from which log file the next ones were copied.
+fn is_file_name(line: &str) -> bool {
+    line.starts_with("==> ") && line.ends_with(" <==")
 }
 
 fn level(line: &str) -> Option<&str> {

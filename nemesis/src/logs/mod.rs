@@ -2,9 +2,12 @@
 //!
 //! | module | its question |
 //! |---|---|
+//! | `files` | which files of a node are logs, and what is new in them? |
 //! | `last_words` | which lines tell why a process has ended? |
 //! | `dead_threads` | where in a log has a thread died, perhaps while its process lives on? |
-//! | `cause` | which message and which place do such lines have? |
+//! | `report` | how would the runtime have printed such lines by itself? |
+//! | `cause` | which message and which place do they have? |
+//! | `name` | which words of a message are the same each time? |
 
 /// A regular expression that is compiled at its first use.
 macro_rules! pattern {
@@ -17,11 +20,21 @@ macro_rules! pattern {
 
 mod cause;
 pub(crate) mod dead_threads;
+pub(crate) mod files;
 pub(crate) mod last_words;
+mod name;
+mod report;
 
 use std::borrow::Cow;
 
 pub use cause::Cause;
+
+/// The copy of what a node has written into log files of its own.
+pub(crate) const FILES: &str = "files.log";
+/// The logs in the folder of a node.
+pub(crate) const LOGS: [&str; 3] = ["stderr.log", "stdout.log", FILES];
+/// Prefix of folders in the folder of a node. `replaced-1` has the logs and traces of the first node that had the same address.
+pub const REPLACED: &str = "replaced-";
 
 fn without_colors(text: &str) -> Cow<'_, str> {
     pattern!("\x1b\\[[0-9;]*m").replace_all(text, "")

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::signature::stable_words;
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
 use crate::results::Results;
 use crate::results::details::Details;
+use crate::story::logs;
 use crate::terminal::Row;
 
 /// The role of a fault's target, and what the cluster was doing.
@@ -33,6 +33,9 @@ pub struct Coverage {
     /// The conclusive runs with each workload, size and value of an option.
     pub settings: BTreeMap<String, u64>,
     log_lines: BTreeMap<String, u64>,
+    /// By the same words: a real line, while only one run has it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    log_examples: BTreeMap<String, String>,
     /// By name.
     #[serde(default)]
     pub situations: BTreeMap<String, Visits>,
@@ -71,17 +74,20 @@ impl Coverage {
             reached.crash_points.entry(file).or_default().insert(name, point.hits());
         }
         let mut activities = Vec::new();
-        node_log::for_each_line(folder, results, |node, line| {
-            let words = stable_words(&line.text);
+        let mut take = |node: &str, line: &str| {
+            let words = logs::words(line);
             for (stem, activity) in [("napshot", "snapshot"), ("ompact", "compaction")] {
-                activities.extend(
-                    line.time_ns.filter(|_| words.contains(stem)).map(|at| (node.to_owned(), at, activity)),
-                );
+                let time_ns = words.contains(stem).then(|| node_log::time_ns(line, results.wall_start_ns));
+                activities.extend(time_ns.flatten().map(|at| (node.to_owned(), at, activity)));
             }
             if !words.is_empty() && reached.log_lines.len() < LINES_MAX {
+                reached.log_examples.entry(words.clone()).or_insert_with(|| logs::gist(line));
                 reached.log_lines.insert(words, 1);
             }
-        });
+        };
+        for (node, logs) in node_log::nodes(folder) {
+            node_log::whole_lines(&logs, |line| take(&node, line));
+        }
         for fault in faults.iter().filter(|fault| fault.proven()) {
             let at_ns = fault.planned_ns;
             let leader = leaders.iter().rfind(|leader| leader.time_ns <= at_ns.cast_signed());
@@ -133,6 +139,7 @@ impl Coverage {
         let has_room = known.log_lines.len() < LINES_MAX;
         self.log_lines
             .retain(|line, _| known.log_lines.get(line).map_or(has_room, |runs| *runs < RARE_BELOW));
+        self.log_examples.retain(|line, _| has_room && !known.log_lines.contains_key(line));
         self.replace_random_names(known);
         for (file, points) in &mut self.crash_points {
             points.retain(|point, hits| {
@@ -181,6 +188,12 @@ impl Coverage {
         }
         add(&mut self.settings, &other.settings);
         add(&mut self.log_lines, &other.log_lines);
+        for words in other.log_lines.keys() {
+            match other.log_examples.get(words).filter(|_| self.log_lines[words] == 1) {
+                Some(line) => self.log_examples.insert(words.clone(), line.clone()),
+                None => self.log_examples.remove(words),
+            };
+        }
     }
 
     pub(super) fn sentence(&self) -> String {
@@ -232,7 +245,7 @@ impl Coverage {
         let all: [(_, Vec<_>, _); 3] = [
             ("Settings that were never reached", self.settings.iter().collect(), 0),
             ("Crash points that were never hit", self.crash_points.values().flatten().collect(), 0),
-            ("Log lines of a single run", self.log_lines.iter().collect(), 1),
+            ("Log lines of a single run", self.log_examples.values().map(|line| (line, &1)).collect(), 1),
         ];
         let lists = all.into_iter().filter_map(|(title, mut items, wanted)| {
             items.retain(|(_, count)| **count == wanted);
@@ -271,7 +284,7 @@ mod tests {
             Coverage::of(folder.path(), &results, &[fault("kill", "n2"), fault("pause", "n1")], &leaders);
         let rows = Vec::from_iter(reached.table()[1..].iter().map(|row| row.join(" ")));
         assert_eq!(rows, ["kill 1 never 1 1", "pause 1 1 never never"]);
-        assert_eq!(reached.lists()[0].1, ["saving snapshot"]);
+        assert_eq!(reached.lists()[0].1, ["saving snapshot 17"]);
     }
 
     #[test]

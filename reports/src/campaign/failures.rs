@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use super::StoredEntry;
+use super::causes::Circumstances;
 use super::signature::Symptom;
+use super::{Entry, Group, StoredEntry};
 use crate::comparison::Repeats;
+use crate::story::Story;
 use crate::wording::counted;
 
 /// A failure that stays away for so many nights is forgotten. If it comes back then, it is new.
@@ -79,6 +81,14 @@ pub struct Failure {
     needs_power_loss: bool,
     /// The best example comes first.
     pub(super) cells: Vec<usize>,
+    /// The signature below which it is shown. In each of its runs it came after a failure that is not accepted, most often after this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) follows: Option<String>,
+    /// That of the best example.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    story: Option<Story>,
+    #[serde(default)]
+    circumstances: Circumstances,
 }
 
 /// A failure of this night or of an earlier one.
@@ -150,7 +160,7 @@ impl Accepted {
         let (old, line) = (&self.signature, self.renamed(signature));
         (old != signature).then(|| {
             format!(
-                "`{old}` is a signature of release 0.3.0, and can accept several bugs (hint: write `{line}`)"
+                "`{old}` is a signature of an earlier release, which can accept several bugs or miss this one (hint: write `{line}`)"
             )
         })
     }
@@ -199,8 +209,30 @@ impl Remembered {
 }
 
 impl Failure {
+    /// `None` if the night has none of its runs.
+    pub(super) fn group<'n>(&'n self, by_cell: &BTreeMap<usize, &'n Entry>) -> Option<Group<'n>> {
+        let entries = Vec::from_iter(self.cells.iter().filter_map(|cell| by_cell.get(cell).copied()));
+        (!entries.is_empty()).then(|| Group {
+            status: Some(self.status),
+            verdict: Verdict::Invalid,
+            is_failure: true,
+            sentence: &self.sentence,
+            command: &self.command,
+            notes: self.notes(),
+            story: self.story.as_ref().filter(|story| story.has_content()),
+            quotes: self.circumstances.quotes(self.runs),
+            ..Group::of(format!("{} ({})", self.signature, self.system), entries)
+        })
+    }
+
+    pub(super) fn stands_below(&self, cause: &Failure) -> bool {
+        self.follows.as_ref() == Some(&cause.signature)
+            && self.system == cause.system
+            && cause.status != Status::Accepted
+    }
+
     /// What it needs, how often it repeats, and how to accept it.
-    pub(super) fn notes(&self) -> Vec<String> {
+    fn notes(&self) -> Vec<String> {
         let repeats = self.shrunk.as_ref().map(|Shrunk { needs, failed, tries, .. }| match failed {
             0 => format!("It did not happen again in {}.", counted((*tries).into(), "trial")),
             _ => format!(
@@ -216,7 +248,9 @@ impl Failure {
             None => format!("To accept it: `rafture campaign accept {}{with} --reason TEXT`", self.signature),
         };
         let compare = self.compare.as_ref().map(|command| format!("To test a fix: `{command}`"));
-        repeats.into_iter().chain(compare).chain([acceptance]).chain(self.warning.clone()).collect()
+        let about =
+            self.circumstances.notes(self.runs, &self.command).into_iter().chain(repeats).chain(compare);
+        about.filter(|_| self.follows.is_none()).chain([acceptance]).chain(self.warning.clone()).collect()
     }
 }
 
@@ -246,14 +280,18 @@ pub(super) fn sum_up(
     for (key, mut runs) in groups {
         let (old, (system, signature, line)) = (earlier.remove(&key), key);
         // The sentence and the picture of a run show its first symptom. Later examples have no report.
-        runs.sort_by_key(|(run, _, rank)| (run.entry.run.is_none(), *rank));
+        runs.sort_by_key(|(run, symptom, rank)| {
+            (run.entry.run.is_none(), run.facts.cause_of(symptom, accepted).is_some(), *rank)
+        });
         let facts = || runs.iter().map(|(run, ..)| &run.facts);
         let (first, symptom, _) = runs[0];
         let old = old.or_else(|| {
             symptom.earlier.iter().find_map(|other| earlier.remove(&(system.clone(), other.clone(), line)))
         });
-        let tonight =
-            facts().filter_map(|facts| facts.shrunk.get(&signature)).min_by_key(|shrunk| shrunk.failed == 0);
+        let own = Vec::from_iter(runs.iter().map(|(run, ..)| *run));
+        let trials = own.iter().filter_map(|run| Some((*run, run.facts.shrunk.get(&signature)?)));
+        let trials = trials.min_by_key(|(_, shrunk)| shrunk.failed == 0);
+        let tonight = trials.map(|(_, shrunk)| shrunk);
         let example = tonight.map_or(&first.facts.example, |shrunk| &shrunk.example).clone();
         // An earlier night's run is only the smallest one as long as it fails.
         let still_fails = |old: &&Shrunk| facts().any(|facts| facts.example.features == old.example.features);
@@ -283,6 +321,9 @@ pub(super) fn sum_up(
             needs_power_loss: shrunk.as_ref().is_some_and(|shrunk| shrunk.needs_power_loss)
                 && facts().all(|facts| has_power_loss(&facts.example)),
             cells: runs.iter().map(|(run, ..)| run.entry.cell).collect(),
+            follows: usual_cause(&runs, accepted).filter(|_| line.is_none()),
+            story: symptom.story.clone(),
+            circumstances: Circumstances::of(&own, entries, trials),
         });
         let same = old.filter(|old| old.example.is_repeated_by(&example));
         let of_runs = repeats_among(entries, accepted, &signature, &example);
@@ -319,6 +360,15 @@ pub(super) fn sum_up(
     (failures, memory)
 }
 
+/// The failure that most often leads this one. `None` if any run has it without such a failure.
+fn usual_cause(runs: &[(&StoredEntry, &Symptom, usize)], accepted: &[Accepted]) -> Option<String> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for (run, symptom, _) in runs {
+        *counts.entry(&run.facts.cause_of(symptom, accepted)?.signature).or_default() += 1;
+    }
+    counts.into_iter().max_by_key(|(_, count)| *count).map(|(signature, _)| signature.into())
+}
+
 /// The runs that repeat the example, and either have this failure or are valid without their accepted violations.
 fn repeats_among(
     entries: &[StoredEntry],
@@ -344,7 +394,7 @@ mod tests {
     use crate::sample;
 
     /// Each run is its verdict or its signatures with `+` between them, and then its features. `<` adds an earlier signature, `>` a corrected one.
-    /// `?` marks a starved symptom, and `!` one whose run has passed alone.
+    /// `?` marks a starved symptom, `!` one whose run has passed alone, and `^` one that follows the first of its run.
     fn night(runs: &[&str], setup: Setup, before: Option<&StoredNight>) -> StoredNight {
         let run = |(cell, text): (usize, &&str)| {
             let mut words = text.split(' ').map(str::to_owned);
@@ -355,11 +405,20 @@ mod tests {
                 None,
             );
             let symptom = |text: &str| {
+                let follows = text.starts_with('^').then(|| signature.split('+').take(1).collect());
+                let text = text.trim_start_matches('^');
                 let (text, corrected) =
                     text.split_once('>').map_or((text, None), |(new, old)| (new, Some(old.into())));
                 let mut names = text.trim_end_matches(['?', '!']).split('<').map(str::to_owned);
                 let (signature, is_starved) = (names.next().expect("a name"), text.ends_with(['?', '!']));
-                Symptom { signature, earlier: names.collect(), is_starved, corrected, ..Symptom::default() }
+                Symptom {
+                    signature,
+                    earlier: names.collect(),
+                    is_starved,
+                    corrected,
+                    follows,
+                    ..Symptom::default()
+                }
             };
             run.facts
                 .symptoms
@@ -419,6 +478,28 @@ mod tests {
                 "{run}"
             );
         }
+    }
+
+    #[test]
+    fn a_consequence_stands_below_its_cause_unless_it_comes_alone_or_the_cause_is_accepted() {
+        let entries =
+            |night: &StoredNight| Vec::from_iter(night.groups().iter().map(|one| one.consequences.len()));
+        let runs = ["a/dead+^a/outage kill", "a/dead+^a/outage pause"];
+        let led = night(&runs, Setup::default(), None);
+        assert_eq!((entries(&led), led.failures.len()), (vec![1], 2));
+        for text in [led.terminal(), led.markdown(), led.html(&str::to_owned)] {
+            assert!(text.contains("came only after it") && text.contains("accept a/outage"), "{text}");
+        }
+        assert_eq!(entries(&night(&[runs[0], "a/outage kill"], Setup::default(), None)), [0, 0]);
+        let accepted = night(&runs, accepting("a/dead"), None);
+        assert_eq!((entries(&accepted), accepted.verdict()), (vec![0, 0], Verdict::Invalid));
+    }
+
+    #[test]
+    fn a_doubt_after_a_failure_needs_a_second_try_only_if_that_failure_is_accepted() {
+        let is_asked_for =
+            |setup| night(&["a/dead+^a/outage?"], setup, None).terminal().contains("quiet machine");
+        assert!(!is_asked_for(Setup::default()) && is_asked_for(accepting("a/dead")));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! This module starts no run, and only `coverage` reads files. `text` renders a night as Markdown and
 //! for the terminal, `page` as HTML.
 
+mod causes;
 #[doc(hidden)]
 pub mod coverage;
 #[doc(hidden)]
@@ -33,6 +34,7 @@ use serde::{Deserialize, Serialize};
 use crate::fault::FaultSpan;
 use crate::measure;
 use crate::results::{OutageQuantiles, Results};
+use crate::story::Story;
 use crate::wording;
 use earlier_wording::error_name;
 use failures::Status;
@@ -160,6 +162,32 @@ pub(crate) struct Group<'a> {
     pub(crate) sentence: &'a str,
     pub(crate) command: &'a str,
     pub(crate) notes: Vec<String>,
+    pub(crate) story: Option<&'a Story>,
+    /// Lines of the logs, each after a sentence that counts it.
+    pub(crate) quotes: Vec<(String, &'a str)>,
+    /// The failures that have only come after this one.
+    pub(crate) consequences: Vec<Group<'a>>,
+}
+
+impl<'a> Group<'a> {
+    /// One of runs that prove nothing, with the sentence and the command of the first.
+    fn of(title: String, entries: Vec<&'a Entry>) -> Group<'a> {
+        let Entry { verdict, sentence, command, .. } = entries[0];
+        let (status, is_failure, notes, story, quotes, consequences) = Default::default();
+        Group {
+            title,
+            verdict: *verdict,
+            sentence,
+            command,
+            entries,
+            status,
+            is_failure,
+            notes,
+            story,
+            quotes,
+            consequences,
+        }
+    }
 }
 
 impl Entry {
@@ -294,19 +322,17 @@ impl Night {
         };
         let mut groups: Vec<Group<'_>> = groups
             .into_iter()
-            .map(|((cause, _), entries)| Group {
-                title: match entries[0].verdict {
+            .map(|((cause, _), entries)| {
+                let title = match entries[0].verdict {
                     // The cause has lost the numbers and the end of its sentence.
                     Verdict::Harness => format!("the test did not work ({})", cause.system),
                     _ => cause.to_string(),
-                },
-                verdict: entries[0].verdict,
-                is_failure: entries[0].is_conclusive(),
-                status: status(cause),
-                sentence: &entries[0].sentence,
-                command: &entries[0].command,
-                notes: Vec::new(),
-                entries,
+                };
+                Group {
+                    is_failure: entries[0].is_conclusive(),
+                    status: status(cause),
+                    ..Group::of(title, entries)
+                }
             })
             .collect();
         groups

@@ -3,8 +3,9 @@
 use maud::{Markup, html};
 use rafture_checker::verdict::Verdict;
 
+use super::causes::SharedError;
 use super::failures::Status;
-use super::overview::{ADVICE, UNTESTED};
+use super::overview::{ADVICE, CONSEQUENCES, UNTESTED};
 use super::text::{figures, overload_note, previous, sentence};
 use super::verdict::brief;
 use super::{Entry, Group, Night, StoredNight};
@@ -53,6 +54,12 @@ impl StoredNight {
                     (page::figures("Faults by the role of their target, and by what the cluster was doing", &self.coverage.table()))
                     p.note { "An activity that no fault has met has no column. Snapshots and compactions count only if the log of the target names them, with a time." }
                 }
+                @if !self.frequent_errors.is_empty() { details {
+                    summary { "Errors that most runs of this night have logged" }
+                    ul { @for SharedError { error, runs } in &self.frequent_errors { li {
+                        (counted(error.count, "time")) " in " (counted(*runs, "run")) ": " code { (error.line) }
+                    } } }
+                } }
                 @for (title, items) in self.coverage.lists() {
                     details { summary { (title) } ul { @for item in items { li { code { (item) } } } } }
                 }
@@ -86,6 +93,7 @@ fn overview(stored: &StoredNight) -> Markup {
                 @for (number, group) in failed.iter().take(LISTED_MAX) { li {
                     a href={ "#cause-" (number) } { strong { (prose(&group.title)) } }
                     ", in " (counted(group.entries.len() as u64, "run")) ". " (prose(&brief(group.sentence)))
+                    @if !group.consequences.is_empty() { " " span.note { (counted(group.consequences.len() as u64, "more signature")) " came only after it." } }
                 } }
                 @if failed.len() > LISTED_MAX { li { "See below for " (counted((failed.len() - LISTED_MAX) as u64, "more failure")) "." } }
                 @if !accepted.is_empty() { li { (counted(accepted.len() as u64, "accepted failure")) " came again." } }
@@ -140,8 +148,18 @@ fn card(number: usize, group: &Group<'_>, stored: &StoredNight, link: &dyn Fn(&s
                 }
             }
             p { (prose(group.sentence)) }
+            @if let Some(story) = group.story { (story.html()) }
+            @for (sentence, line) in &group.quotes { p.quoted { (sentence) ": " code { (line) } } }
             (command(&format!("command-{number}"), group.command))
             @for note in &group.notes { p { (prose(note)) } }
+            @if !group.consequences.is_empty() {
+                p { strong { (CONSEQUENCES) } }
+                ul { @for later in &group.consequences { li {
+                    (prose(&later.title)) ", in " (counted(later.entries.len() as u64, "run")) ". " (prose(&brief(later.sentence)))
+                    @for note in &later.notes { " " span.note { (prose(note)) } }
+                    " " span.note { "Example: " (name(later.entries[0], link)) }
+                } } }
+            }
             p.note {
                 @for entry in group.entries.iter().take(LISTED_MAX) {
                     (name(entry, link)) @if let Some(reason) = reason(entry) { ". " (prose(&reason)) } br;

@@ -8,6 +8,7 @@ use super::earlier;
 use crate::fault::FaultSpan;
 use crate::results::Results;
 use crate::results::violations::{Kind, Violation};
+use crate::story::{Story, order};
 use crate::wording::capitalized;
 
 const WORDS_MAX: usize = 10;
@@ -18,7 +19,7 @@ const WORDS_MAX: usize = 10;
 pub struct Symptom {
     pub signature: String,
     pub sentence: String,
-    /// Its other signatures in release 0.3.0.
+    /// Its other signatures in earlier releases.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<String>,
     /// It is a missed time limit, and the machine may be the cause.
@@ -30,6 +31,14 @@ pub struct Symptom {
     /// The signature that release 0.4.0 gave it wrongly. A line with that signature does not accept it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub corrected: Option<String>,
+    /// The signature of the violation that came first in its run, if it can follow from that one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub follows: Option<String>,
+    /// See [`Violation::has_line`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_line: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub story: Option<Story>,
 }
 
 impl Symptom {
@@ -54,24 +63,49 @@ impl Symptom {
     /// One for each signature among these violations.
     pub fn each(mut found: Vec<Violation>) -> Vec<Symptom> {
         found.sort_by_key(|one| (one.excuse.is_some(), one.kind));
-        let mut all: Vec<Symptom> = Vec::new();
-        for Violation { kind, name, evidence, excuse, earlier_signatures, check, corrected, .. } in found {
-            let signature = signature(kind, &name);
-            let mut earlier =
-                Vec::from_iter(earlier_signatures.into_iter().filter(|other| *other != signature));
-            match all.iter_mut().find(|known| known.signature == signature) {
-                Some(known) => known.earlier.append(&mut earlier),
-                None => all.push(Symptom {
-                    corrected: corrected.filter(|other| *other != signature),
-                    check,
-                    signature,
-                    sentence: capitalized(&evidence),
-                    earlier,
-                    is_starved: excuse.is_some(),
-                }),
+        let mut first = Vec::<Violation>::new();
+        for mut one in found {
+            match first.iter_mut().find(|known| known.signature() == one.signature()) {
+                Some(known) => {
+                    known.earlier_signatures.append(&mut one.earlier_signatures);
+                    known.time_ns = known.time_ns.into_iter().chain(one.time_ns).min();
+                }
+                None => first.push(one),
             }
         }
-        all
+        let leaders =
+            Vec::from_iter(order::leaders(&first).into_iter().map(|place| Some(first[place?].signature())));
+        let symptom = |(one, follows): (Violation, Option<String>)| {
+            let signature = one.signature();
+            Symptom {
+                corrected: one.corrected.filter(|other| *other != signature),
+                earlier: one.earlier_signatures.into_iter().filter(|other| *other != signature).collect(),
+                check: one.check,
+                signature,
+                sentence: capitalized(&one.evidence),
+                is_starved: one.excuse.is_some(),
+                follows,
+                has_line: one.has_line,
+                story: one.story,
+            }
+        };
+        first.into_iter().zip(leaders).map(symptom).collect()
+    }
+
+    /// The story of the violation that leads in a run, if it has anything to tell.
+    pub(crate) fn leading_story(results: &Results) -> Option<Story> {
+        let all = Symptom::all(results, &[]).into_iter();
+        all.filter(|one| one.follows.is_none()).find_map(|one| one.story).filter(Story::has_content)
+    }
+
+    /// Whether this signature differs from its own only in the number of the line.
+    pub fn has_moved_from(&self, signature: &str) -> bool {
+        let split =
+            |signature| str::rsplit_once(signature, '-').filter(|(_, line)| line.parse::<u32>().is_ok());
+        self.has_line
+            && split(&self.signature)
+                .zip(split(signature))
+                .is_some_and(|(own, other)| own.0 == other.0 && own != other)
     }
 
     /// Whether it is of this kind.
@@ -101,7 +135,7 @@ fn prefix(kind: Kind) -> String {
 }
 
 /// A text field of a JSON log line. The line may be truncated, so a parser would refuse it.
-pub(super) fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split_once(&format!(r#""{name}":""#))?.1.split('"').next()
 }
 

@@ -1,10 +1,12 @@
 //! A night and its runs as their files have them: with recovery times, failures and coverage, for which the released structs have no field.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
+use super::causes::{self, SharedError};
 use super::coverage::Coverage;
 use super::failures::{self, Accepted, Example, Failure, Features, Remembered, Shrunk, Status};
 use super::signature::Symptom;
@@ -13,7 +15,11 @@ use super::{Entry, Group, Night};
 use crate::recovery_time::{FaultTime, RecoveryTimes, Summary, Time};
 use crate::results::Results;
 use crate::results::findings::Proof;
+use crate::story::logs::{self, Level, LoggedError};
 use crate::wording::counted;
+
+/// A passed run keeps so many of its errors as lines.
+const QUOTED_MAX: usize = 3;
 
 /// The file of one run in the folder of a night.
 #[doc(hidden)]
@@ -47,6 +53,9 @@ pub struct Facts {
     /// Whether it was starved, and its second try has proved what it had violated.
     pub has_passed_alone: bool,
     pub reached: Coverage,
+    /// The errors and warnings in its logs. `None` if those were not read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub errors: Option<Vec<LoggedError>>,
     /// By signature.
     pub shrunk: BTreeMap<String, Shrunk>,
 }
@@ -104,6 +113,9 @@ pub struct StoredNight {
     /// Of this night and all earlier ones.
     #[serde(default)]
     pub coverage: Coverage,
+    /// The errors that most of its runs have logged.
+    #[serde(default)]
+    pub(super) frequent_errors: Vec<SharedError>,
     #[serde(default)]
     drawn_cells: BTreeSet<usize>,
 }
@@ -130,6 +142,14 @@ impl StoredEntry {
                 ..Facts::default()
             },
             recovery_times: times.map(|times| times.counted().map(FaultTime::time).collect()),
+        }
+    }
+
+    /// Reads the errors in the logs of its run. A night has thousands of passed runs, so those keep only the shapes of most.
+    pub fn read_errors(&mut self, run: &Path) {
+        self.facts.errors = logs::errors(run, |_, _| true);
+        if self.entry.verdict == Verdict::Valid {
+            self.facts.errors.iter_mut().flatten().skip(QUOTED_MAX).for_each(|error| error.line.clear());
         }
     }
 }
@@ -166,6 +186,15 @@ impl StoredNight {
             let runs = counted(refuted as u64, "run");
             setup.notes.push(format!("{runs} missed a time limit on an overloaded machine. A second try without other runs counts instead, although it can miss a rare outage."));
         }
+        let is_led = |run: &&StoredEntry| {
+            run.facts.with(Meaning::Doubt, &setup.accepted).count()
+                > run.facts.open_doubts(&setup.accepted).count()
+        };
+        let led = entries.iter().filter(is_led).count();
+        if led > 0 {
+            let runs = counted(led as u64, "run");
+            setup.notes.push(format!("{runs} missed a time limit after another failure, on an overloaded machine. Such a run gets no second try, and that limit counts only as a doubt."));
+        }
         let served = entries
             .iter()
             .filter(|run| run.entry.throughput > 0.0)
@@ -187,6 +216,7 @@ impl StoredNight {
             remainders,
             remembered,
             coverage,
+            frequent_errors: causes::shared_errors(entries.iter(), |error| error.level == Level::Error),
             drawn_cells,
         }
     }
@@ -305,15 +335,11 @@ impl StoredNight {
     /// The failures by signature, and then the other runs that are not valid by cause.
     pub(crate) fn groups(&self) -> Vec<Group<'_>> {
         let by_cell = BTreeMap::from_iter(self.night.entries.iter().map(|entry| (entry.cell, entry)));
-        let failures = self.failures.iter().map(|failure| Group {
-            title: format!("{} ({})", failure.signature, failure.system),
-            entries: failure.cells.iter().filter_map(|cell| by_cell.get(cell).copied()).collect(),
-            status: Some(failure.status),
-            verdict: Verdict::Invalid,
-            is_failure: true,
-            sentence: &failure.sentence,
-            command: &failure.command,
-            notes: failure.notes(),
+        let group = |failure| Failure::group(failure, &by_cell);
+        let failures = self.failures.iter().filter(|failure| failure.follows.is_none()).filter_map(|cause| {
+            let consequences =
+                self.failures.iter().filter(|other| other.stands_below(cause)).filter_map(group);
+            Some(Group { consequences: consequences.collect(), ..group(cause)? })
         });
         let signed = BTreeSet::from_iter(self.failures.iter().flat_map(|failure| &failure.cells));
         let others =
@@ -321,11 +347,7 @@ impl StoredNight {
         let others = others
             .into_iter()
             .map(|group| Group { status: group.status.filter(|_| !self.setup.is_exploring), ..group });
-        failures
-            .filter(|group| !group.entries.is_empty())
-            .chain(self.unproved_groups())
-            .chain(others)
-            .collect()
+        failures.chain(self.unproved_groups()).chain(others).collect()
     }
 
     /// The runs that prove nothing once their accepted violations are left out, by their verdict. The worst comes first.
@@ -337,17 +359,11 @@ impl StoredNight {
             else {
                 continue;
             };
-            let group = groups.entry(*verdict).or_insert_with(|| Group {
-                title: format!("behind an accepted or refuted violation ({})", entry.system),
-                entries: Vec::new(),
-                verdict: *verdict,
-                status: None,
-                is_failure: false,
-                sentence,
-                command: &entry.command,
-                notes: Vec::new(),
-            });
-            group.entries.push(entry);
+            let title = format!("behind an accepted or refuted violation ({})", entry.system);
+            groups
+                .entry(*verdict)
+                .and_modify(|group: &mut Group<'_>| group.entries.push(entry))
+                .or_insert_with(|| Group { verdict: *verdict, sentence, ..Group::of(title, vec![entry]) });
         }
         groups.into_values().rev().collect()
     }

@@ -5,10 +5,12 @@ use std::fmt::Write;
 use rafture_checker::verdict::Verdict;
 
 use super::failures::Status;
-use super::overview::{ADVICE, LINES, UNTESTED};
+use super::overview::{ADVICE, CONSEQUENCES, LINES, UNTESTED};
+use super::verdict::brief;
 use super::{Canary, Entry, Group, Night, StoredNight};
 use crate::junit::{self, Case};
 use crate::page::markdown;
+use crate::story::Story;
 use crate::terminal::Row;
 use crate::text_drawing::plain;
 use crate::wording;
@@ -100,9 +102,12 @@ impl StoredNight {
         for group in self.groups().iter().filter(|group| shows_all || group.is_failure) {
             let new = if group.status == Some(Status::New) { ", new" } else { "" };
             let _ = writeln!(text, "\n  {} × {}{new}", group.entries.len(), plain(&group.title));
-            let lines = [Some(group.sentence), group.entries[0].run.as_deref(), Some(group.command)];
-            for line in lines.into_iter().flatten().chain(group.notes.iter().map(String::as_str)) {
-                let _ = writeln!(text, "    {}", plain(line));
+            let story = group.story.iter().flat_map(|story| story.lines()).map(|line| format!("  {line}"));
+            let quotes = group.quotes.iter().take(1).map(|(sentence, line)| format!("{sentence}: {line}"));
+            let run = group.entries[0].run.clone().into_iter().chain([group.command.into()]);
+            let lines = [group.sentence.into()].into_iter().chain(story).chain(quotes).chain(run);
+            for line in lines.chain(group.notes.clone()).chain(consequences(group, "  ")) {
+                let _ = writeln!(text, "    {}", plain(&line));
             }
         }
         text.extend(self.gone().iter().map(|line| format!("\n  {}\n", plain(line))));
@@ -121,10 +126,22 @@ impl StoredNight {
     }
 }
 
+/// The failures below a cause, each with its sentence and its notes.
+fn consequences(group: &Group<'_>, indent: &str) -> Vec<String> {
+    let lines = group.consequences.iter().flat_map(|later| {
+        let head = format!("{indent}{} × {}: {}", later.entries.len(), later.title, brief(later.sentence));
+        [head].into_iter().chain(later.notes.iter().map(|note| format!("{indent}{indent}{note}")))
+    });
+    group.consequences.first().map(|_| CONSEQUENCES.to_owned()).into_iter().chain(lines).collect()
+}
+
 fn details(text: &mut String, group: &Group<'_>) {
     let _ = writeln!(text, "<details><summary>{}</summary>\n", cell(&group.title));
-    for note in [group.sentence].into_iter().chain(group.notes.iter().map(String::as_str)) {
-        let _ = writeln!(text, "{}\n", cell(note));
+    let _ = writeln!(text, "{}\n", cell(group.sentence));
+    text.extend(group.story.map(Story::markdown));
+    let quotes = group.quotes.iter().take(1).map(|(sentence, line)| format!("{sentence}: {line}"));
+    for note in quotes.chain(group.notes.clone()).chain(consequences(group, "")) {
+        let _ = writeln!(text, "{}\n", cell(&note));
     }
     for entry in group.entries.iter().take(LISTED_MAX) {
         let (title, sentence) = (cell(&entry.title), cell(&entry.sentence));

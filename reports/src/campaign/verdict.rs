@@ -3,7 +3,7 @@
 //! [`Meaning::of`] is the only place that decides about a violation, and [`StoredEntry::verdict`] hands those that stay open to
 //! [`Proof::verdict`]. The search, the limit of failures, the pages and the exit code ask these two.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -155,6 +155,16 @@ impl Facts {
         self.symptoms.iter().filter(move |symptom| Meaning::of(symptom, self, accepted) == meaning)
     }
 
+    /// The failure of this run that leads a symptom. An accepted one leads nothing, or it would hide what is still open.
+    pub fn cause_of<'f>(&'f self, symptom: &Symptom, accepted: &'f [Accepted]) -> Option<&'f Symptom> {
+        self.with(Meaning::Failure, accepted).find(|first| symptom.follows.as_ref() == Some(&first.signature))
+    }
+
+    /// The time limits that need a second try. One that was missed after a failure needs none, because the run has failed anyway.
+    pub fn open_doubts<'f>(&'f self, accepted: &'f [Accepted]) -> impl Iterator<Item = &'f Symptom> {
+        self.with(Meaning::Doubt, accepted).filter(|doubt| self.cause_of(doubt, accepted).is_none())
+    }
+
     /// The symptoms that get an entry among the failures, each with the line that accepts it.
     pub fn failures<'f>(
         &'f self,
@@ -188,12 +198,33 @@ pub(super) fn gaps(entries: &[StoredEntry], canaries: &[Canary], setup: &Setup) 
     let mut all =
         [setup.gaps.clone(), doubts(entries, &setup.accepted), untested_faults(entries, setup)].concat();
     all.extend(
-        [too_little_work(entries), unproved_service(entries), silent_canary(canaries, setup)]
-            .into_iter()
-            .flatten(),
+        [
+            never_served(entries),
+            too_little_work(entries),
+            unproved_service(entries),
+            silent_canary(canaries, setup),
+        ]
+        .into_iter()
+        .flatten(),
     );
     all.sort_by_key(|gap| std::cmp::Reverse(gap.verdict));
     all
+}
+
+/// The reason of such a run says that no operation succeeded, but not what is special about the run.
+fn never_served(entries: &[StoredEntry]) -> Option<Gap> {
+    let sizes = |serves: bool| {
+        let runs =
+            entries.iter().filter(|run| run.entry.driven_s > 0.0 && (run.entry.throughput > 0.0) == serves);
+        BTreeSet::from_iter(
+            runs.flat_map(|run| &run.facts.example.features).filter(|one| one.starts_with("nodes=")).cloned(),
+        )
+    };
+    let (working, name) = (sizes(true), "each cluster size has served");
+    let never = Vec::from_iter(&sizes(false) - &working).join("`, `");
+    let advice = "Repeat a run of that size. If the system cannot have it, leave it out of `cluster-sizes` in the description.";
+    (!never.is_empty() && !working.is_empty())
+        .then(|| Gap::new(name, Verdict::Valid, format!("No cluster has served with `{never}`."), advice))
 }
 
 /// An accepted crash can end each run at its start.
@@ -249,7 +280,7 @@ fn silent_canary(canaries: &[Canary], setup: &Setup) -> Option<Gap> {
 fn doubts(entries: &[StoredEntry], accepted: &[Accepted]) -> Vec<Gap> {
     let mut open = BTreeMap::new();
     for run in entries {
-        for symptom in run.facts.with(Meaning::Doubt, accepted) {
+        for symptom in run.facts.open_doubts(accepted) {
             open.entry(&symptom.signature).or_insert((symptom, run, 0)).2 += 1;
         }
     }

@@ -111,6 +111,9 @@ pub struct Sighting {
     /// Whether it is a missed time limit that an overloaded machine may explain.
     pub is_starved: bool,
     pub role: Role,
+    /// Whether it counts as the failure although its signature has another line number.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_moved: bool,
     pub runs: u64,
     /// The folder of the first one, inside of the folder of the comparison.
     pub example: String,
@@ -162,7 +165,10 @@ impl Comparison {
             self.times = self.charges.times.clone();
         }
         self.answer = self.current_answer();
-        self.sentence = format!("{}: {}", self.answer.words(), self.reason());
+        let moved = self.violations.iter().find(|one| one.has_moved).map(|Sighting { signature, .. }| {
+            format!("; `{signature}` counts as this failure, because only its line number differs")
+        });
+        self.sentence = format!("{}: {}{}", self.answer.words(), self.reason(), moved.unwrap_or_default());
     }
 
     fn current_answer(&self) -> Answer {

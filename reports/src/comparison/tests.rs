@@ -55,7 +55,7 @@ enum Mode {
 
 fn sighting(side: Side, signature: &str, role: Role) -> Sighting {
     let (signature, sentence, example) = (signature.into(), "<b>".into(), "x".into());
-    Sighting { side, signature, sentence, is_starved: false, role, runs: 1, example }
+    Sighting { side, signature, sentence, is_starved: false, role, has_moved: false, runs: 1, example }
 }
 
 impl Model {

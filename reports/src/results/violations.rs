@@ -1,9 +1,12 @@
 //! A violation as a value. Each checker stores all kinds that it has found, and signatures and the pages of nights are derived from them.
 
+use std::ops::Range;
+
 use rafture_checker::failure::Failure;
 use serde::{Deserialize, Serialize};
 
 use super::{CheckerResult, Results};
+use crate::story::Story;
 
 /// The detail of a checker with its [`Violation`]s.
 pub const FOUND: &str = "found";
@@ -25,17 +28,29 @@ pub struct Violation {
     pub node: Option<String>,
     /// When it showed, since the start of the run.
     pub time_ns: Option<u64>,
+    /// From its first evidence to its last, if they differ.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub span_ns: Option<Range<u64>>,
     /// What was seen, for people.
     pub evidence: String,
     /// What the machine did, if that may be the cause. Only a missed time limit can have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excuse: Option<String>,
-    /// What release 0.3.0 called it. Users still have these signatures in their files.
+    /// What earlier releases called it. Users still have these signatures in their files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_signatures: Vec<String>,
     /// The signature that release 0.4.0 would have given it, if that rule was wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub corrected: Option<String>,
+    /// Whether it is a dead thread, whose process has lived on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lives_on: bool,
+    /// Whether its name ends with the number of a line in the source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_line: bool,
+    /// Only the first violation of each signature has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub story: Option<Story>,
     /// The name of its checker. Files have the violation below that name.
     #[serde(skip)]
     pub check: String,
@@ -64,17 +79,20 @@ pub enum Kind {
 impl Violation {
     /// One without a node and a time.
     pub fn new(kind: Kind, name: &str, evidence: impl Into<String>) -> Violation {
-        let (node, time_ns, excuse, earlier_signatures, corrected, check) = Default::default();
         Violation {
             kind,
             name: name.into(),
-            node,
-            time_ns,
+            node: None,
+            time_ns: None,
+            span_ns: None,
             evidence: evidence.into(),
-            excuse,
-            earlier_signatures,
-            corrected,
-            check,
+            excuse: None,
+            earlier_signatures: Vec::new(),
+            corrected: None,
+            lives_on: false,
+            has_line: false,
+            story: None,
+            check: String::new(),
         }
     }
 
@@ -90,6 +108,14 @@ impl Violation {
         Violation { node: node.map(Into::into), time_ns, ..self }
     }
 
+    /// The same with evidence from the first of these times to the last.
+    #[must_use]
+    pub fn during(self, times_ns: impl IntoIterator<Item = u64>) -> Violation {
+        let spans = times_ns.into_iter().map(|time_ns| time_ns..time_ns);
+        let span = spans.reduce(|all, next| all.start.min(next.start)..all.end.max(next.end));
+        Violation { span_ns: span.filter(|span| !span.is_empty()), ..self }
+    }
+
     /// The name under which users accept it.
     pub fn signature(&self) -> String {
         crate::campaign::signature::signature(self.kind, &self.name)
@@ -103,7 +129,8 @@ impl Violation {
             let time_ns =
                 failure.operations.iter().map(|one| one.completed_ns.unwrap_or(one.invoked_ns)).max();
             let found = Violation::new(Kind::History, name, format!("{name}: {}", failure.sentence))
-                .at(culprit.and_then(|one| one.node.as_deref()), time_ns);
+                .at(culprit.and_then(|one| one.node.as_deref()), time_ns)
+                .during(failure.operations.iter().map(|one| one.invoked_ns).chain(time_ns));
             match all.iter_mut().find(|known| known.name == name) {
                 // The evidence stays that of the counterexample which the report draws.
                 Some(known) => known.time_ns = known.time_ns.min(time_ns),

@@ -131,14 +131,19 @@ pub(super) fn read(path: &Path) -> Result<Campaign, Error> {
 }
 
 /// The campaign of `--system`. It is a file too, so a night can tell whether it continues the same campaign.
-pub(super) fn of_system(system: &str, program: Option<&Path>) -> Result<Campaign, Error> {
+pub(super) fn of_system(system: &str, program: Option<&Path>, options: &[String]) -> Result<Campaign, Error> {
     let name =
         Arguments { system: system.into(), workload: String::new(), ..Arguments::default() }.run_name();
     // A string of JSON is also one of TOML.
     let line = |key: &str, value: &str| format!("{key} = {}\n", serde_json::json!(value));
     let program = program.map(|path| line("run.program", &path.to_string_lossy())).unwrap_or_default();
+    let options = if options.is_empty() {
+        String::new()
+    } else {
+        format!("run.option = {}\n", serde_json::json!(options))
+    };
     let text = format!(
-        "{}explore = true\n{}{program}",
+        "{}explore = true\n{}{program}{options}",
         line("name", name.trim_end_matches('-')),
         line("run.system", system)
     );

@@ -81,6 +81,9 @@ pub struct CampaignArguments {
     /// The path of a different build of that system
     #[arg(long, value_name = "PATH", conflicts_with = "file")]
     program: Option<PathBuf>,
+    /// Fix an option or a setting of that system for all runs; repeatable
+    #[arg(long = "option", value_name = "NAME=VALUE", conflicts_with = "file")]
+    options: Vec<String>,
     /// Start no run after this time [default: from the file; 1h with --system]
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
     time_budget: Option<Span>,
@@ -138,7 +141,9 @@ pub fn campaign(
     let campaign = match (&arguments.other, &arguments.system) {
         (Some(Other::Merge(arguments)), _) => return merge::merge(arguments),
         (Some(Other::Accept(arguments)), _) => return known::accept(arguments),
-        (None, Some(system)) => campaign_file::of_system(system, arguments.program.as_deref())?,
+        (None, Some(system)) => {
+            campaign_file::of_system(system, arguments.program.as_deref(), &arguments.options)?
+        }
         (None, None) => campaign_file::read(arguments.file.as_deref().expect("clap requires the file"))?,
     };
     let message =

@@ -115,6 +115,7 @@ impl Cell {
         let flags = flags::of(&arguments).into_iter().map(|flag| (flag.name, flag.value)).collect();
         stored.facts.example = Example { flags, features: features::of_run(&arguments, effective) };
         stored.facts.symptoms = Symptom::all(&results, &faults);
+        stored.read_errors(folder.path());
         Ok(stored)
     }
 

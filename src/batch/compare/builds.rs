@@ -8,7 +8,7 @@ use super::{CompareArguments, recipe};
 use crate::duration::Range;
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
-use crate::run::{Arguments, RunPlan, cluster, preview_launch, warn};
+use crate::run::{Arguments, RunPlan, preview_launch, program, warn};
 
 /// The runs of the old and the new build. They are possible, and their versions are installed.
 pub(super) fn of(
@@ -77,7 +77,7 @@ pub(super) fn of(
 fn program_of(plan: &RunPlan, system: &dyn System) -> Option<PathBuf> {
     let usual = || {
         let Launch { program, arguments, .. } = preview_launch(plan, system, Path::new("rafture"));
-        arguments.into_iter().map(PathBuf::from).find(|word| cluster::is_script(word)).unwrap_or(program)
+        arguments.into_iter().map(PathBuf::from).find(|word| program::is_script(word)).unwrap_or(program)
     };
     plan.arguments.program.clone().unwrap_or_else(usual).canonicalize().ok()
 }
@@ -112,7 +112,8 @@ pub(super) fn changed(run: &Arguments, changes: &[Flag]) -> Result<Arguments, Er
     // These pairs of flags exclude each other.
     run.program.take_if(|_| has("system"));
     run.schedule_file.take_if(|_| has("faults"));
-    if has("program") {
+    // A jar needs the other jars of its version.
+    if changes.iter().any(|flag| flag.name == "program" && !program::is_library(flag.value.as_ref())) {
         run.system = run.system.without_version().into();
     }
     let is_scheduled = |flag: &Flag| has("schedule") && flags::SCHEDULED.contains(&&*flag.name);

@@ -56,6 +56,8 @@ impl Question<'_> {
             sentence: symptom.sentence.clone(),
             is_starved: symptom.is_starved,
             role: *role,
+            has_moved: *role == Role::Failure
+                && self.failure.is_some_and(|one| symptom.has_moved_from(&one.signature)),
             runs: 1,
             example: format!("{}/{}", results.name, results.run),
         };
@@ -97,10 +99,14 @@ impl Question<'_> {
             *has_earlier_name && symptom.earlier.iter().chain(&symptom.corrected).any(|one| one == signature)
                 || signature == LOST_OR_STALE && MISSED_WRITES.contains(&&*symptom.signature)
         };
+        // A line at which the failed run has panicked too is another place.
+        let has_moved = |Failure { signature, reference, .. }: &Failure| {
+            symptom.has_moved_from(signature) && !reference.signatures.contains(&symptom.signature)
+        };
         match self.failure {
             Some(failure) if failure.signature == symptom.signature => Role::Failure,
             _ if is_accepted => Role::Accepted,
-            Some(failure) if is_renamed(failure) => Role::Failure,
+            Some(failure) if is_renamed(failure) || has_moved(failure) => Role::Failure,
             _ => Role::Open,
         }
     }

@@ -16,7 +16,7 @@ use crate::batch::journal::{read_json, write_json};
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
 use crate::run::history::read_history;
-use crate::run::{Arguments, KEEP_GOING, RunPlan, SCHEDULE_FILE, SHRUNK_FILE};
+use crate::run::{Arguments, DESCRIPTION_FILE, KEEP_GOING, RunPlan, SCHEDULE_FILE, SHRUNK_FILE, description};
 
 /// In the folder of a failed run: how often each recipe has repeated its failure.
 const REPEATS_FILE: &str = "repeats.json";
@@ -45,6 +45,21 @@ pub(super) struct Failure {
     pub(super) file: PathBuf,
 }
 
+/// The system of a stored run. If the run is from another checkout, its description may have another path here.
+fn system_here(stored: &Arguments, run: &Path, typed: &[Flag]) -> Result<String, Error> {
+    let (name, file) = (stored.system.to_string(), stored.system.without_version());
+    let Ok(text) = std::fs::read_to_string(run.join(DESCRIPTION_FILE)) else { return Ok(name) };
+    if description(stored).is_some() {
+        return Ok(name);
+    }
+    let mut ends = std::iter::successors(Some(file), |path| Some(path.split_once('/')?.1));
+    let same = ends.find(|end| std::fs::read_to_string(end).is_ok_and(|here| here == text));
+    let given = typed.iter().find(|flag| flag.name == "system").map(|flag| flag.value.clone());
+    given.or(same.map(|end| name.replacen(file, end, 1))).ok_or_else(|| {
+        Error::Argument(format!("the run has used `{file}`, which does not exist here (hint: --system names that description in this checkout)"))
+    })
+}
+
 impl Failure {
     /// The `typed` flags replace those of the recipe.
     pub(super) fn read(run: &Path, signature: Option<&str>, typed: &[Flag]) -> Result<Failure, Error> {
@@ -71,13 +86,16 @@ impl Failure {
         let reference =
             Reference { signatures: all.iter().cloned().collect(), service: service.unwrap_or_default() };
 
-        let own: Arguments = read_json(&path.join("plan.json"))?;
+        let mut own: Arguments = read_json(&path.join("plan.json"))?;
+        own.system = system_here(&own, path, typed)?.as_str().into();
         let shrunk = night_of(path, &results)
             .and_then(|night| night.shrunk(&signature, &format!("{}/{}", results.name, results.run)));
         let (recipe, known) = match shrunk {
             Some(shrunk) => {
-                let flags =
-                    Vec::from_iter(shrunk.example.flags.iter().map(|(name, value)| Flag::new(name, value)));
+                let flag = |(name, value): &(String, String)| {
+                    Flag::new(name, if name == "system" { &*own.system } else { value })
+                };
+                let flags = Vec::from_iter(shrunk.example.flags.iter().map(flag));
                 (campaign_file::meaning(&flags).map_err(Error::Argument)?, shrunk.repeats())
             }
             None if signature == all[0] && path.join(SHRUNK_FILE).exists() => {

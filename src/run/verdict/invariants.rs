@@ -65,6 +65,7 @@ pub(super) fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> Check
         let time_ns = broken.times_ns.iter().max().and_then(|time| time.checked_sub(evidence.clock_start_ns));
         Violation::of_rule(broken.invariant.name(), &broken.sentence)
             .at(broken.nodes.first().map(|name| node_of(name)), time_ns)
+            .during(broken.times_ns.iter().filter_map(|time| time.checked_sub(evidence.clock_start_ns)))
     });
     check.having_seen(seen).unless(found.collect()).with(details)
 }

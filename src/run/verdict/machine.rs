@@ -22,7 +22,9 @@ impl Slowness {
     /// A violation of liveness with this name.
     pub(super) fn new(name: &str, time: Range<u64>, limit: Duration, sentence: String) -> Slowness {
         Slowness {
-            violation: Violation::new(Kind::Liveness, name, sentence).at(None, Some(time.start)),
+            violation: Violation::new(Kind::Liveness, name, sentence)
+                .at(None, Some(time.start))
+                .during([time.start, time.end]),
             time,
             limit,
         }

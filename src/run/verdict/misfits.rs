@@ -72,7 +72,14 @@ fn unknown_errors(evidence: &Evidence<'_>) -> Option<Obstacle> {
         errors.count, errors.first
     );
     Some(if evidence.is_described {
-        let hint = "hint: if the program says what this answer means, list it in the description; see `rafture init`";
+        let hint = match evidence.has_client_process {
+            true => {
+                "hint: if this error is certain to mean that nothing has happened, let the client process say so"
+            }
+            false => {
+                "hint: if the program says what this answer means, list it in the description; see `rafture init`"
+            }
+        };
         Obstacle::new(Hindrance::Harness, format!("{reason} ({hint})"))
     } else {
         Obstacle::new(Hindrance::TooLittle, reason)
@@ -87,6 +94,7 @@ fn foreign_value(evidence: &Evidence<'_>, checkers: &Checks, first_fault_ns: u64
         let history = (evidence.read_values)(part).ok()?;
         let (f, value) = first_foreign_value(&history, workload.model(), first_fault_ns)?;
         let hint = match value.trim_matches('"').parse::<i64>() {
+            _ if evidence.has_client_process => "check what the client process returns, above all for a key without a value; if that is right, the server invents values",
             Ok(_) if value.starts_with('"') => "clients write numbers; with HTTP, `decode = \"text\"` reads a number in quotes",
             _ => "check `result`, `decode`, `missing` and `refused`; if they are right, the program invents values",
         };

@@ -71,6 +71,8 @@ pub(super) struct Evidence<'a> {
     pub(super) workloads: &'a [Box<dyn Workload>],
     /// Whether a file of the user says what the answers of the system mean.
     pub(super) is_described: bool,
+    /// Whether a program of the user reads those answers.
+    pub(super) has_client_process: bool,
     /// What the history of a workload with this model must satisfy.
     pub(super) consistency_of: &'a (dyn Fn(ModelKind) -> Consistency + Sync),
     /// What the clients did not get done.

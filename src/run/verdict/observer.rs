@@ -91,7 +91,8 @@ fn judged(broken: &samples::Violation, evidence: &Evidence<'_>, observed: &Obser
         first_ns.saturating_sub(AROUND_NS)..last_ns + AROUND_NS
     };
     let violation = Violation::of_rule(broken.invariant.name(), &broken.sentence)
-        .at(broken.nodes.first().map(|node| &**node), Some(last_ns));
+        .at(broken.nodes.first().map(|node| &**node), Some(last_ns))
+        .during([first_ns, last_ns]);
     let is_timed = matches!(broken.invariant, Calm | CatchUp | CheckQuorum | Members | PreVote | Transfer);
     if is_timed { Slowness { time, limit: observed.catch_up, violation }.judged(evidence) } else { violation }
 }

@@ -74,6 +74,7 @@ fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checke
         online: &Vec::new(),
         workloads: &workloads("register"),
         is_described: false,
+        has_client_process: false,
         consistency_of: &Consistency::strongest,
         model_program: None,
         gaps: &Gaps::default(),

@@ -22,7 +22,7 @@ pub(super) const SWITCHES: [Switch; 25] = [
     switch("rust", "crash/unexpected-message-node-rs"),
     switch("metrics", "crash/no-such-counter-metrics-rs"),
     switch("java", "crash/illegalstateexception-no-term-node-java-run"),
-    switch("python", "crash/keyerror-no-snapshot-server-py-throw"),
+    switch("python", "crash/keyerror-throw"),
     switch("go", "crash/http-panic-serving-lease-is-nil-lease-go-renew"),
     switch("race", "crash/data-race-node-go-tick"),
     switch("sanitizer", "crash/threadsanitizer-lock-order-inversion-node-cc-vote"),

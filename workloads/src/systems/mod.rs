@@ -510,15 +510,19 @@ pub fn configured(name: &str, options: &Options) -> Result<Box<dyn System>, Stri
     }
     let mut system = named(name)?;
     for (option, value) in options {
-        let known = system.options();
-        let Some(found) = known.iter().find(|known| known.name == option) else {
-            let names: Vec<String> = known.iter().map(|known| format!("`{}`", known.name)).collect();
+        let own = system
+            .options()
+            .iter()
+            .map(|one| (one.name.to_owned(), one.values.iter().map(ToString::to_string).collect()));
+        let known: Vec<(String, Vec<String>)> = own.chain(described::operator::settings(&*system)).collect();
+        let Some((_, values)) = known.iter().find(|(known, _)| known == option) else {
+            let names: Vec<String> = known.iter().map(|(known, _)| format!("`{known}`")).collect();
             let hint =
                 if names.is_empty() { "it has none".into() } else { format!("it has {}", names.join(", ")) };
             return Err(format!("`{name}` has no option `{option}` (hint: {hint})"));
         };
-        if !found.values.contains(&value.as_str()) {
-            let values = found.values.join(", ");
+        if !values.contains(value) {
+            let values = values.join(", ");
             return Err(format!(
                 "the option `{option}` of `{name}` cannot be `{value}` (hint: one of {values})"
             ));
@@ -561,6 +565,17 @@ fn unsupported(system: &dyn System, workload: &dyn Workload) -> Option<&'static 
 fn missing_program(program: &str, package: &str) -> Option<String> {
     let is_missing = find_program(Path::new(program)).is_none();
     is_missing.then(|| format!("there is no program `{program}` (hint: apt-get install {package})"))
+}
+
+/// The path of an existing file for a process with another working directory. A link at its end stays, because the Python of a virtual
+/// environment finds its packages by the path under which it was started.
+#[doc(hidden)]
+pub fn absolute(file: &Path) -> std::io::Result<PathBuf> {
+    let (real, folder) = (file.canonicalize()?, file.parent().filter(|folder| *folder != Path::new("")));
+    match file.file_name() {
+        Some(name) => Ok(folder.unwrap_or(Path::new(".")).canonicalize()?.join(name)),
+        None => Ok(real),
+    }
 }
 
 /// The file of a program that is named without a folder, as a shell finds it.

@@ -8,7 +8,6 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::coverage::Coverage;
 use rafture_reports::campaign::{Facts, StoredEntry};
-use rafture_reports::results::violations::Kind;
 
 use super::tally::EXAMPLES;
 use super::{Explorer, Made};
@@ -51,6 +50,7 @@ impl Explorer<'_> {
             let state = self.state();
             stored.facts.reached.reduce(&state.tally.coverage);
             let examples = self.keys(&stored).iter().map(|key| state.tally.runs_with(key)).min();
+            let leads_first = self.leading_keys(&stored).iter().any(|key| !state.led.contains(key));
             let is_early = obstacle.is_some_and(|obstacle| {
                 let most = if obstacle.0 == Verdict::Harness { BROKEN_EXAMPLES } else { EXAMPLES };
                 state
@@ -61,8 +61,8 @@ impl Explorer<'_> {
             drop(state);
             match examples {
                 _ if self.space.is_given("keep") => {}
-                // The data of a node can be hundreds of megabytes, and tells most about a crash.
-                Some(0) if stored.facts.symptoms.iter().any(|symptom| symptom.is(Kind::Crash)) => {
+                // The data of a node can be hundreds of megabytes, but only it shows a damaged log.
+                _ if leads_first || examples == Some(0) => {
                     retention::make_sparse(&folder.path().join("nodes"));
                 }
                 Some(0..EXAMPLES) => retention::delete_node_data(&folder)?,
@@ -72,6 +72,7 @@ impl Explorer<'_> {
                 _ => {
                     retention::keep_results(&folder)?;
                     stored.entry.run = None;
+                    stored.facts.symptoms.iter_mut().for_each(|symptom| symptom.story = None);
                 }
             }
         }
@@ -80,13 +81,14 @@ impl Explorer<'_> {
         Ok(())
     }
 
-    /// A trial counts if it has a violation that no run has. Otherwise it is deleted.
+    /// A trial counts if it has a violation that no run has, or that no run has without another one before it. Otherwise it is deleted.
     pub(super) fn end_trial(&self, made: Made) -> Result<(), Error> {
         let mut state = self.state();
         state.agenda.trial_s += made.stored.entry.seconds;
         let new_doubts = self.doubts(&made.stored).into_iter().filter(|key| !state.doubted.contains(key));
         let has_news =
-            self.keys(&made.stored).into_iter().chain(new_doubts).any(|key| state.tally.runs_with(&key) == 0);
+            self.keys(&made.stored).into_iter().chain(new_doubts).any(|key| state.tally.runs_with(&key) == 0)
+                || self.leading_keys(&made.stored).iter().any(|key| !state.led.contains(key));
         drop(state);
         let remove = |folder: RunFolder| fs::remove_dir_all(folder.path()).map_err(unwritable(folder.path()));
         if has_news { self.count(made) } else { self.folder(&made.stored)?.map_or(Ok(()), remove) }

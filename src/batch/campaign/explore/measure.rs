@@ -145,7 +145,7 @@ impl Explorer<'_> {
                 verdict: Verdict::Harness,
             });
         }
-        self.count(first).map(|()| results)
+        self.count_measured(first).map(|()| results)
     }
 
     /// All rates of the night follow from one run. A system that has stalled gets time to warm up, and one that keeps up gets more load.
@@ -164,10 +164,19 @@ impl Explorer<'_> {
         };
         if let Some(settings) = higher.or(has_stalled.then_some(settings)).filter(fits) {
             let made = self.make(&settings, Purpose::Trial)?;
+            tracing::info!(
+                "{:5.0} s  measured the most operations a second",
+                self.night.runner.spent().as_secs_f64()
+            );
             best = made.results.clone().filter(|other| other.throughput > best.throughput).unwrap_or(best);
             self.end_trial(made)?;
         }
         Ok(best)
+    }
+
+    /// On a JVM these runs take a minute together, so the user gets a line for each.
+    fn count_measured(&self, made: Made) -> Result<(), Error> {
+        self.announce(made).map(|line| tracing::info!("{line}"))
     }
 
     pub(super) fn light(&self) -> Settings {
@@ -203,7 +212,7 @@ impl Explorer<'_> {
         let outages = made.results.iter().flat_map(|results| &results.recovery.each);
         let outage_ms = upper_median(outages.map(|one| one.outage_ms).collect()).filter(|_| has_recovered);
         let waited = made.results.as_ref().and_then(|results| results.details_of("machine")?.node_cpu_wait());
-        self.count(made).map(|()| (outage_ms.map(|ms| ms / 1e3), waited > Some(BUSY_WAIT_SHARE)))
+        self.count_measured(made).map(|()| (outage_ms.map(|ms| ms / 1e3), waited > Some(BUSY_WAIT_SHARE)))
     }
 }
 

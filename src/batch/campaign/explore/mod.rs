@@ -39,7 +39,7 @@ use std::time::Duration;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
-use rafture_reports::campaign::verdict::{Gap, Meaning};
+use rafture_reports::campaign::verdict::Gap;
 use rafture_reports::campaign::{Cause, Setup, StoredEntry};
 use rafture_reports::results::violations::Kind;
 use rafture_reports::{Results, RunFolder, counted};
@@ -93,9 +93,11 @@ struct State {
     agenda: Agenda,
     /// The failures that are shrunk, or wait for that.
     explained: BTreeSet<Key>,
+    /// The failures that have come first in a run.
+    led: BTreeSet<Key>,
     /// The time limits that starved runs have missed.
     doubted: BTreeSet<Key>,
-    /// The kinds of faults that have had their trial on a healthy cluster.
+    /// The kinds of faults and the workloads that have had their trial on a healthy cluster.
     tried_alone: BTreeSet<String>,
     /// The processes of this shard so far.
     started: usize,
@@ -287,12 +289,18 @@ impl Explorer<'_> {
         run.facts.failures(self.accepted()).map(|(symptom, line)| (symptom.signature.clone(), line)).collect()
     }
 
+    /// Those that no other failure of the run leads.
+    fn leading_keys(&self, run: &StoredEntry) -> Vec<Key> {
+        let leading = run
+            .facts
+            .failures(self.accepted())
+            .filter(|(one, _)| run.facts.cause_of(one, self.accepted()).is_none());
+        leading.map(|(symptom, line)| (symptom.signature.clone(), line)).collect()
+    }
+
     /// The failures that a run has if its machine was not the cause.
     fn doubts(&self, run: &StoredEntry) -> Vec<Key> {
-        run.facts
-            .with(Meaning::Doubt, self.accepted())
-            .map(|symptom| (symptom.signature.clone(), None))
-            .collect()
+        run.facts.open_doubts(self.accepted()).map(|symptom| (symptom.signature.clone(), None)).collect()
     }
 
     /// Takes up the memory of the previous night, and the runs of this night before an interruption.
@@ -329,6 +337,8 @@ impl Explorer<'_> {
     fn learn(&self, state: &mut State, run: &StoredEntry) {
         let keys = self.keys(run);
         state.tally.add(run, run.verdict(self.accepted()), &keys);
+        let leading = self.leading_keys(run);
+        state.led.extend(leading.clone());
         state.agenda.note_visits(&run.facts.reached);
         self.obstacle(run)
             .into_iter()
@@ -349,7 +359,7 @@ impl Explorer<'_> {
             return;
         }
         let example = (tally::cost(run), run.entry.cell);
-        for key in keys.into_iter().filter(|key| key.1.is_none()) {
+        for key in leading.into_iter().filter(|key| key.1.is_none()) {
             if state.explained.insert(key.clone()) || state.agenda.unshrunk.get(&key) > Some(&example) {
                 state.agenda.unshrunk.insert(key, example);
             }

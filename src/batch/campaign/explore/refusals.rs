@@ -1,4 +1,5 @@
-//! Finds the settings with which no cluster starts, and the faults that the system refuses. An older version lacks some options and commands.
+//! Finds the settings with which no cluster starts, the faults that the system refuses, and the workloads that do not fit.
+//! An older version lacks some options and commands.
 //!
 //! A setting that has started in an earlier night is not lacking. If it no longer starts, that is a violation.
 
@@ -8,7 +9,7 @@ use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::results::violations::{Kind, Violation};
 
 use super::settings::Settings;
-use super::{Explorer, MEASURED_FILE, Made, Purpose};
+use super::{Explorer, MEASURED_FILE, Made, Purpose, State};
 use crate::batch::campaign::features;
 use crate::batch::campaign::night_folder::{self, NightFolder};
 use crate::batch::journal::write_json;
@@ -34,6 +35,13 @@ impl Made {
     pub(super) fn blame_start(&mut self, name: &str) {
         let evidence = format!("this has started in an earlier night. {}", self.stored.entry.sentence);
         self.stored.set_symptoms(Symptom::each(vec![Violation::new(Kind::Start, name, evidence)]));
+    }
+
+    /// Whether its clients have not understood the answers.
+    fn has_misread(&self) -> bool {
+        let operations = self.results.as_ref().and_then(|results| results.checkers.get("operations"));
+        self.stored.facts.symptoms.is_empty()
+            && operations.is_some_and(|check| check.verdict == Verdict::Harness)
     }
 
     /// The kind of fault that the system has refused each time, if the run proves nothing.
@@ -64,8 +72,38 @@ impl Explorer<'_> {
                 Ok(Some(format!("the system refuses `{kind}`, so the night leaves that out")))
             }
             _ if made.has_not_started() => self.find_refused_settings(settings),
+            _ if made.has_misread() => self.find_refused_workloads(settings),
             _ => Ok(None),
         }
+    }
+
+    /// A description has one request `add`, which fits either a counter or a set. A run without faults shows which.
+    fn find_refused_workloads(&self, settings: &Settings) -> Result<Option<String>, Error> {
+        let (usual, mut refused) = (&self.space.workloads[0].0, Vec::new());
+        for workload in settings.get("workload").unwrap_or_default().split(',').filter(|name| name != usual) {
+            let (feature, alone) = (
+                format!("workload={workload}"),
+                self.light().with("workload", workload).with("time-limit", "2s"),
+            );
+            let is_known = |state: &State| {
+                state.measured.refused.contains_key(&feature) || state.tried_alone.contains(&feature)
+            };
+            if !is_known(&self.state()) && !self.is_over() && self.space.plan(&alone).is_ok() {
+                let made = self.make(&alone, Purpose::Trial)?;
+                if made.has_misread() {
+                    self.refuse(&feature, &made)?;
+                }
+                self.state().tried_alone.insert(feature.clone());
+                self.end_trial(made)?;
+            }
+            refused.extend(self.state().measured.refused.contains_key(&feature).then_some(workload));
+        }
+        Ok((!refused.is_empty()).then(|| {
+            format!(
+                "the answers do not fit the workload `{}`, so the night leaves that out",
+                refused.join("`, `")
+            )
+        }))
     }
 
     /// The other faults of a run may be the cause of a refusal, so a healthy cluster decides.

@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::admin::Admin;
 pub use super::file::Affects;
+use super::file::expression::shown;
 use super::file::probe::Probe;
 use super::file::values::Time;
 use super::plan::{Plan, logs};
@@ -76,6 +77,21 @@ pub fn fatal_lines(system: &dyn System, folder: &Path) -> Vec<Vec<String>> {
         Some(plan) => logs::matches(&plan.file.fatal, folder),
         None => Vec::from_iter(system.fatal_line(folder).map(|line| vec![line])),
     }
+}
+
+/// The lists of `[settings]` in the description of a system. `--option` can fix each to one of its values.
+pub(crate) fn settings(system: &dyn System) -> Vec<(String, Vec<String>)> {
+    let Some(plan) = plan_of(system) else { return Vec::new() };
+    plan.file
+        .settings
+        .lists()
+        .map(|(_, name, values)| (name.into(), values.iter().map(shown).collect()))
+        .collect()
+}
+
+/// The patterns of `logs` in the description of a system.
+pub fn log_files(system: &dyn System) -> Vec<String> {
+    plan_of(system).map(|plan| plan.file.logs.clone()).unwrap_or_default()
 }
 
 /// Why a dead thread with one of these texts is no violation, if the description says so.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -56,6 +56,8 @@ pub(crate) struct Described {
     steps: tokio::sync::Mutex<Steps>,
     /// What the steps of the start were waiting for, and when.
     pub(super) waiting: Mutex<Option<(String, Instant)>>,
+    /// Whether the steps before the first node are done. One of them may build the client.
+    pub(super) is_set_up: AtomicBool,
 }
 
 impl Described {
@@ -69,6 +71,7 @@ impl Described {
             initial_members: AtomicUsize::new(usize::MAX),
             steps: tokio::sync::Mutex::default(),
             waiting: Mutex::default(),
+            is_set_up: false.into(),
         }
     }
 
@@ -181,7 +184,11 @@ impl System for Described {
     }
 
     fn before_start<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
-        Box::pin(async move { self.admin(layout).before_start(&mut *self.steps.lock().await).await })
+        Box::pin(async move {
+            self.admin(layout).before_start(&mut *self.steps.lock().await).await?;
+            self.is_set_up.store(true, Relaxed);
+            Ok(())
+        })
     }
 
     fn wait_for_node<'a>(&'a self, layout: &'a Layout, node: usize) -> Boxed<'a, ()> {

@@ -126,6 +126,9 @@ impl Trial {
     /// What a cluster that is starting still lacks.
     #[doc(hidden)]
     pub async fn waiting(&self, layout: &Layout) -> String {
+        if !self.0.is_set_up.load(std::sync::atomic::Ordering::Relaxed) {
+            return "the steps of `start.before-cluster` still run".into();
+        }
         let latest = self.0.waiting.lock().expect("no panic with the lock").clone();
         // An attempt that hangs leaves the message of the one before it.
         if let Some((step, _)) = latest.filter(|(_, time)| time.elapsed() < ATTEMPT / 2) {

@@ -62,7 +62,7 @@ pub(super) struct Maelstrom {
 /// The system for a command line. Files in it can be relative to the working directory.
 pub(super) fn new(name: &str, command: &str, options: MaelstromOptions) -> Maelstrom {
     // A node has another working directory.
-    let absolute = |word: &str| match Path::new(word).canonicalize() {
+    let absolute = |word: &str| match super::absolute(Path::new(word)) {
         Ok(path) if path.is_file() => path.display().to_string(),
         _ => word.to_owned(),
     };

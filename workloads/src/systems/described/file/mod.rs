@@ -72,6 +72,8 @@ pub(crate) struct Description {
     /// The longest one.
     pub(crate) election_timeout: Option<Time>,
     pub(crate) timing: Option<TimingDescription>,
+    /// Patterns for the log files that are not found by their names and their content.
+    pub(crate) logs: Vec<String>,
     /// Lines that a correct node never logs.
     pub(crate) fatal: Vec<Pattern>,
     /// Dead threads that are no violation.

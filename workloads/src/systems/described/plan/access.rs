@@ -42,11 +42,15 @@ impl Plan {
         self.access().options.insert(name.into(), value.into());
     }
 
+    /// Whether `--option` has given this value to an option or a setting.
+    pub(super) fn is_set(&self, name: &str, value: &Value) -> bool {
+        self.access().options.get(name) == Some(&shown(value))
+    }
+
     /// The value of each option.
     pub(super) fn options(&self) -> Vec<(&str, &Value)> {
-        let set = &self.access().options;
         let all = self.file.options.iter().map(|(name, option)| {
-            let chosen = option.values.iter().find(|value| set.get(name) == Some(&shown(value)));
+            let chosen = option.values.iter().find(|value| self.is_set(name, value));
             (name.as_str(), chosen.unwrap_or(&option.values[0]))
         });
         all.collect()

@@ -28,7 +28,8 @@ impl Plan {
             let turn = if self.file.settings.each_node.contains_key(name) { node } else { 0 };
             let mut values: Vec<&Value> = values.iter().collect();
             values.shuffle(&mut random);
-            chosen.push((name, values[turn % values.len()]));
+            let fixed = values.iter().find(|value| self.is_set(name, value));
+            chosen.push((name, *fixed.unwrap_or(&values[turn % values.len()])));
         }
         chosen.extend(self.options());
         chosen

@@ -18,6 +18,8 @@ use crate::systems::{NodeLayout, quoted, transcript};
 /// The file with the process id and the lengths of [`LOGS`] at the latest start.
 const STARTED: &str = "started";
 const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
+/// The nemesis copies the log files of a node to this one.
+const FILES: &str = "files.log";
 /// The most fatal lines of one node that differ, and the most lines that are read for each.
 const MATCHES_MAX: usize = 100;
 const LINES_MAX: usize = 100;
@@ -88,13 +90,16 @@ pub(crate) fn matches(patterns: &[Pattern], folder: &Path) -> Vec<Vec<String>> {
     let set = set.expect("each pattern was compiled before");
     let (mut found, mut seen, mut bytes) = (Vec::<Vec<String>>::new(), BTreeSet::new(), Vec::new());
     // A node that has never started has no logs.
-    for log in
-        LOGS.iter().filter(|_| !patterns.is_empty()).filter_map(|name| File::open(folder.join(name)).ok())
+    for log in LOGS
+        .iter()
+        .chain([&FILES])
+        .filter(|_| !patterns.is_empty())
+        .filter_map(|name| File::open(folder.join(name)).ok())
     {
         let (mut log, first) = (BufReader::new(log), found.len());
         while found.len() < MATCHES_MAX && log.read_until(b'\n', &mut bytes).is_ok_and(|read| read > 0) {
             let line = str::from_utf8(&bytes).map_or_else(|_| String::from_utf8_lossy(&bytes), Into::into);
-            let line = line.trim_end();
+            let line = Some(line.trim_end()).filter(|line| !is_file_name(line)).unwrap_or_default();
             let plain = if line.contains('\x1b') { colors.replace_all(line, "") } else { line.into() };
             let open = found[first..].iter_mut().rev().take_while(|lines| lines.len() < LINES_MAX);
             open.filter(|_| !plain.is_empty()).for_each(|lines| lines.push(plain.to_string()));
@@ -105,6 +110,11 @@ pub(crate) fn matches(patterns: &[Pattern], folder: &Path) -> Vec<Vec<String>> {
         }
     }
     found
+}
+
+/// Whether a line of [`FILES`] only says where the next ones are from.
+fn is_file_name(line: &str) -> bool {
+    line.starts_with("==> ") && line.ends_with(" <==")
 }
 
 /// The words of a line that have no digit.

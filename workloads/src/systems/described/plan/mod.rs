@@ -162,7 +162,9 @@ impl Plan {
         access::add_value_sizes(&mut file);
         // A node has another working directory.
         for (_, word) in file.words_mut().filter(|(_, word)| word.contains(['/', '.'])) {
-            if let Some(path) = folder.join(&word).canonicalize().ok().filter(|path| path.is_file()) {
+            if let Some(path) =
+                crate::systems::absolute(&folder.join(&word)).ok().filter(|path| path.is_file())
+            {
                 *word = path.display().to_string();
             }
         }
