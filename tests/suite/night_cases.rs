@@ -82,6 +82,10 @@ cases! {
     kit_hint_names_keys_of_http;
     #[ignore = "second tier: waits for a cluster"]
     venv_python_loses_packages;
+    #[ignore = "second tier: waits for a cluster"]
+    client_is_built_first;
+    #[ignore = "second tier: a night"]
+    counter_is_no_set;
     #[ignore = "second tier: a comparison"]
     bisect_panic_line_moved;
     #[ignore = "second tier: a comparison"]
@@ -138,7 +142,8 @@ cases! {
     #[ignore = "second tier: waits for a cluster"]
     socket_in_deep_workspace,
         [("store.toml", "{node-folder}/admin", "{cluster-folder}/{name}-admin")],
-        [("store.toml", "{node-folder}", "{folder}")];
+        [("store.toml", "{node-folder}", "{folder}")],
+        [("store.toml", "[node]", "start.before-cluster = [{ command = ['test', '!', '-L', '{cluster-folder}'] }]\n[node]")];
     #[ignore = "second tier: waits for a cluster"]
     console_log_is_full,
         [("scenario.py", "stdout=full, ", "")],

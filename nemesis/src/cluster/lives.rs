@@ -2,7 +2,6 @@
 //!
 //! During a run, the lengths of the logs are noted. They are searched at its end, or all the time if the run is to end at a dead thread.
 
-use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -52,8 +51,8 @@ pub(super) struct Lives {
 #[derive(Debug)]
 struct Life {
     folder: PathBuf,
-    /// The names of the files in its command.
-    scripts: Vec<OsString>,
+    /// The words of its command, of which one may be a script.
+    command: Vec<PathBuf>,
     /// The first is from before its start.
     marks: Vec<Mark>,
     /// Why it has crashed, if so.
@@ -91,10 +90,9 @@ impl Lives {
     pub(super) fn begin(&mut self, spec: &NodeSpec) {
         self.copy_files(&spec.folder, Writer::Down, true);
         let mark = Mark::now(&spec.folder, false);
-        let words = spec.arguments.iter().map(Path::new).chain([&*spec.program]);
         self.all.push(Life {
             folder: spec.folder.clone(),
-            scripts: words.filter_map(|word| Some(word.file_name()?.to_owned())).collect(),
+            command: spec.arguments.iter().map(PathBuf::from).chain([spec.program.clone()]).collect(),
             marks: vec![mark],
             end: None,
             searches: mark.lengths.map(|offset| Search { offset, ..Search::default() }),
@@ -152,7 +150,7 @@ impl Lives {
     /// Notes why the latest process has crashed. Returns that cause under its final name.
     pub(super) fn crashed(&mut self, cause: Cause) -> Cause {
         match self.all.last_mut() {
-            Some(life) => life.end.insert(cause.without_script(&life.scripts)).clone(),
+            Some(life) => life.end.insert(cause.without_script(&life.command)).clone(),
             None => cause,
         }
     }
@@ -186,7 +184,7 @@ impl Life {
                     .find(|mark| offset < mark.lengths[log])
                     .expect("the last one is behind it");
                 search.is_excused |= mark.is_excused;
-                let cause = cause.without_script(&self.scripts);
+                let cause = cause.without_script(&self.command);
                 let is_consequence = !search.dead.is_empty() && cause.message.contains("PoisonError");
                 match search.dead.iter_mut().find(|known| known.cause.name == cause.name) {
                     _ if search.is_excused || is_consequence => {}

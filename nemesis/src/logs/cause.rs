@@ -2,7 +2,7 @@
 //!
 //! Users accept a crash by its name. So the name must be the same in each run, and should survive an edit elsewhere in the file.
 
-use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,9 @@ pub struct Cause {
     pub message: String,
     /// Such as `log.go:7`.
     pub place: Option<String>,
+    /// The path of that file, as the log has it.
+    #[serde(default)]
+    pub file: Option<PathBuf>,
     /// Words that tell it from other causes: those of the message, the file and the function.
     pub name: String,
     /// Whether it is a panic, an uncaught exception, a failed assertion or the report of a sanitizer.
@@ -70,10 +73,17 @@ impl Cause {
         }
     }
 
-    /// Leaves the file out of the name if it is one of these, with which the node was started. Another build has another script.
-    pub(crate) fn without_script(mut self, scripts: &[OsString]) -> Cause {
-        let file = self.place.as_ref().and_then(|place| place.rsplit_once(':')).map(|(file, _)| file);
-        if let Some(file) = file.filter(|file| self.is_panic && scripts.iter().any(|script| script == file))
+    /// Leaves the file out of the name if it is the script among these words of a command, or a module beside it. Another build has
+    /// another script, which may import the old one.
+    pub(crate) fn without_script(mut self, command: &[PathBuf]) -> Cause {
+        let is_python = |path: &Path| path.extension().is_some_and(|ending| ending == "py");
+        let is_script = |file: &&Path| {
+            let is_beside =
+                |word: &Path| is_python(word) && is_python(file) && word.parent() == file.parent();
+            self.is_panic
+                && command.iter().any(|word| word.file_name() == file.file_name() || is_beside(word))
+        };
+        if let Some(file) = self.file.as_deref().filter(is_script).and_then(|file| file.file_name()?.to_str())
             && let Some((words, function)) = self.name.rsplit_once(&format!(" {file}"))
         {
             let name = format!("{words}{function}");
@@ -90,6 +100,7 @@ impl Cause {
 
     fn new(message: &str, frame: Option<Frame<'_>>) -> Cause {
         let message: String = message.trim().chars().take(MESSAGE_CHARACTERS).collect();
+        let file = frame.map(|frame| frame.file.into());
         let frame =
             frame.map(|frame| Frame { file: frame.file.rsplit('/').next().unwrap_or_default(), ..frame });
         let place =
@@ -98,6 +109,7 @@ impl Cause {
         Cause {
             message,
             place: frame.map(|frame| format!("{}:{}", frame.file, frame.line)),
+            file,
             name,
             ..Cause::default()
         }
@@ -332,8 +344,10 @@ mod tests {
             "  File \"/a/kv.py\", line 4, in tick",
             "KeyError: 'alpha'",
         ]);
-        let (own, library) =
-            (cause.clone().without_script(&["kv.py".into()]), cause.without_script(&["main.py".into()]));
+        let (own, library) = (
+            cause.clone().without_script(&["/a/main.py".into()]),
+            cause.without_script(&["/b/main.py".into()]),
+        );
         assert_eq!([&own.name, &library.name], ["KeyError tick", "KeyError kv.py tick"]);
         assert!([own, library].iter().all(|cause| cause.earlier[0] == "KeyError alpha kv.py tick"));
         let lines = [

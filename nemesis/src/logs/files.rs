@@ -3,7 +3,7 @@
 //! The originals are often in the data folder. There a power loss takes their last lines, a rotation renames them, and a wipe deletes them.
 //! The copy only grows, so the other modules read it like the standard output.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -31,7 +31,7 @@ pub(crate) struct LogFiles {
     named: Vec<String>,
     followed: VecDeque<Followed>,
     /// The heads of files that were truncated or closed, each with how far it was copied.
-    past: Vec<(Vec<u8>, u64)>,
+    past: BTreeMap<Vec<u8>, u64>,
     /// The file whose lines are the last ones in the copy.
     source: String,
 }
@@ -135,11 +135,12 @@ impl LogFiles {
                 continue;
             }
             let head = read(&log.file, 0, HEAD_BYTES as u64)?;
-            if writer == Writer::Down && length < log.copied {
-                log.copied = length;
-            } else if length < log.copied || !head.starts_with(&log.head) {
-                self.past.push((std::mem::take(&mut log.head), std::mem::take(&mut log.copied)));
+            // A power loss makes a file shorter, or leaves zeros in it. What remains is not new.
+            let is_same = head.starts_with(&log.head) || log.head.starts_with(&head) || head.contains(&0);
+            if !is_same || length < log.copied && writer != Writer::Down {
+                self.past.insert(std::mem::take(&mut log.head), std::mem::take(&mut log.copied));
             }
+            log.copied = log.copied.min(length);
             log.head = head;
             while let Some(lines) = log.next_lines(length, writer)? {
                 let mut copy = File::options().append(true).create(true).open(&copy)?;
@@ -295,10 +296,13 @@ mod tests {
         assert_eq!(node.copy(Writer::Down), "08:00:05 five\n08:00:06 lost\n");
         fs::write(node.path(log), "08:00:05 five\n").expect("a power loss");
         assert_eq!(node.copy(Writer::Down), "");
+        fs::write(node.path(log), "\0\0\0\0\0\0\0\0 five\n08:00:06 after a torn write\n")
+            .expect("a power loss");
+        assert_eq!(node.copy(Writer::Running), "08:00:06 after a torn write\n");
         node.append(log, "08:00:07 of a twin\n");
         assert_eq!(node.copy(Writer::WithTwin), "");
 
         fs::write(node.path(log), "08:00:08 a new process has emptied the file\n").expect("a start");
-        assert_eq!(node.copy(Writer::Running), "08:00:08 a new process has emptied the file\n");
+        assert_eq!(node.copy(Writer::Down), "08:00:08 a new process has emptied the file\n");
     }
 }

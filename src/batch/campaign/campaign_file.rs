@@ -137,17 +137,19 @@ pub(super) fn of_system(system: &str, program: Option<&Path>, options: &[String]
     // A string of JSON is also one of TOML.
     let line = |key: &str, value: &str| format!("{key} = {}\n", serde_json::json!(value));
     let program = program.map(|path| line("run.program", &path.to_string_lossy())).unwrap_or_default();
-    let options = if options.is_empty() {
+    let fixed = if options.is_empty() {
         String::new()
     } else {
         format!("run.option = {}\n", serde_json::json!(options))
     };
     let text = format!(
-        "{}explore = true\n{}{program}{options}",
+        "{}explore = true\n{}{program}{fixed}",
         line("name", name.trim_end_matches('-')),
         line("run.system", system)
     );
-    prepare(parse(&text).map_err(|error| Error::Argument(error.message))?)
+    let campaign = prepare(parse(&text).map_err(|error| Error::Argument(error.message))?)?;
+    systems::configured(system, &run::pairs("option", options)?).map_err(Error::Argument)?;
+    Ok(campaign)
 }
 
 fn prepare(campaign: Campaign) -> Result<Campaign, Error> {

@@ -27,14 +27,15 @@ impl Header {
                 let is_event = names.iter().any(|name| {
                     EventKind::from_name(name.as_bytes()).is_some_and(|kind| kind != EventKind::Info)
                 });
-                if is_event {
+                // A table of whole operations may have a column `ok`.
+                let has_both_times = whole_operations::has_both_times(names.iter().map(String::as_str));
+                if is_event && !has_both_times {
                     return None;
                 }
                 let columns: Vec<_> = names.iter().map(|name| (name.clone(), map.meaning(name))).collect();
                 let header = Header { separator, columns };
                 let has = |role| header.column(role).is_some();
-                let is_whole =
-                    whole_operations::has_both_times(names.iter().map(String::as_str)) && has(Role::F);
+                let is_whole = has_both_times && has(Role::F);
                 ((has(Role::Type) || is_whole) && [Role::Process, Role::F, Role::Value].into_iter().any(has))
                     .then_some(header)
             },

@@ -76,3 +76,29 @@ pub(super) fn split<'a>(
     }
     Some([invocation, completion])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::Reader;
+    use crate::history::Outcome::{self, Fail, Info, Ok};
+
+    fn read(text: &str) -> Result<Vec<(u64, Outcome)>, String> {
+        let mut reader = Reader::new(None);
+        let parsed =
+            reader.feed(text.as_bytes()).and_then(|()| reader.finish()).map_err(|error| error.to_string())?;
+        Result::Ok(parsed.history.operations.iter().map(|one| (one.invoked_ns, one.outcome)).collect())
+    }
+
+    #[test]
+    fn a_record_gives_one_operation_and_only_a_definite_failure_fails() {
+        let table =
+            "op,value,start_time,end_time,ok\nput,1,7,8,ok\nput,2,0,,timeout\nput,3,2,3,fail\nget,1,4,9,";
+        assert_eq!(read(table), Result::Ok(vec![(0, Info), (2, Fail), (4, Info), (7, Ok)]));
+        let list = r#"[{"client":1,"f":"write","value":1,"call":0,"return":2,"error":"timeout"}, {"client":1,"f":"read","call":3,"return":4}]"#;
+        assert_eq!(read(list), Result::Ok(vec![(0, Info), (3, Ok)]));
+        assert!(
+            read(r#"{"op":"put","start":2,"end":1}"#)
+                .is_err_and(|error| error.contains("ends before its start"))
+        );
+    }
+}

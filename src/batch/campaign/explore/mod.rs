@@ -171,6 +171,7 @@ impl Explorer<'_> {
         gate.quiet = Some(file);
         self.state().measured = measured.clone();
         self.try_options()?;
+        self.try_add()?;
 
         let had_canary = !self.needs_own_canary();
         self.state().agenda.needs_canary = !had_canary;

@@ -7,6 +7,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::{Accepted, Features};
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::results::violations::{Kind, Violation};
+use rafture_workloads::systems::described::operator;
 
 use super::settings::Settings;
 use super::{Explorer, MEASURED_FILE, Made, Purpose, State};
@@ -77,7 +78,20 @@ impl Explorer<'_> {
         }
     }
 
-    /// A description has one request `add`, which fits either a counter or a set. A run without faults shows which.
+    /// A description has one request `add`, which fits either a counter or a set.
+    pub(super) fn try_add(&self) -> Result<(), Error> {
+        let mut both = Vec::from_iter(self.space.workloads.iter().map(|(name, _)| &**name));
+        both.retain(|name| {
+            ["set", "counter"].contains(name) && operator::has_ambiguous_add(&*self.space.system)
+        });
+        if both.len() == 2 {
+            let line = self.find_refused_workloads(&self.light().with("workload", both.join(",")))?;
+            line.into_iter().for_each(|line| tracing::info!("{line}"));
+        }
+        Ok(())
+    }
+
+    /// Tries each workload of a run alone and without faults.
     fn find_refused_workloads(&self, settings: &Settings) -> Result<Option<String>, Error> {
         let (usual, mut refused) = (&self.space.workloads[0].0, Vec::new());
         for workload in settings.get("workload").unwrap_or_default().split(',').filter(|name| name != usual) {

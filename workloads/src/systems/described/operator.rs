@@ -13,7 +13,7 @@ pub use super::file::Affects;
 use super::file::expression::shown;
 use super::file::probe::Probe;
 use super::file::values::Time;
-use super::plan::{Plan, logs};
+use super::plan::{Clients, Plan, logs};
 use super::system::plan_of;
 use crate::systems::guarantees::Guarantees;
 use crate::systems::{Layout, System};
@@ -87,6 +87,12 @@ pub(crate) fn settings(system: &dyn System) -> Vec<(String, Vec<String>)> {
         .lists()
         .map(|(_, name, values)| (name.into(), values.iter().map(shown).collect()))
         .collect()
+}
+
+/// Whether one request of a description would have to serve both a counter and a set.
+pub fn has_ambiguous_add(system: &dyn System) -> bool {
+    plan_of(system)
+        .is_some_and(|plan| matches!(&plan.clients, Clients::Http(requests) if requests.contains_key("add")))
 }
 
 /// The patterns of `logs` in the description of a system.
