@@ -2,6 +2,7 @@
 //!
 //! The types of the messages come from `.proto` files (`proto_files`) or from the server (`reflection`), and end as a [`Schema`].
 
+mod any;
 mod proto_files;
 pub(super) mod raw;
 mod reflection;
@@ -105,9 +106,18 @@ impl GrpcClient {
             }
             _ => message,
         };
-        let (grpc, headers) = (Some(code as u16), received.headers);
+        let (grpc, mut headers) = (Some(code as u16), received.headers);
+        // The body stays the message alone, because the lists of a description match its words.
+        let details =
+            headers.get("grpc-status-details-bin").and_then(|header| method.details(header.to_str().ok()?));
+        if let Some(header) = details.as_ref().and_then(|json| HeaderValue::try_from(json).ok()) {
+            headers.insert("grpc-status-details", header);
+        }
         let response = Response { status: StatusCode::OK, grpc, headers, body, may_be_cut: false };
-        transcript::received(|| format!("{} {}", response.label(), response.body));
+        transcript::received(|| {
+            let details = details.map(|json| format!(" (grpc-status-details: {json})")).unwrap_or_default();
+            format!("{} {}{details}", response.label(), response.body)
+        });
         Ok(response)
     }
 

@@ -125,6 +125,28 @@ mod tests {
     }
 
     #[test]
+    fn an_any_of_an_unknown_type_keeps_its_name_and_its_words() {
+        use base64::Engine as _;
+        use prost::Message;
+        let types = "syntax = 'proto3'; import 'google/protobuf/any.proto'; message Pair { int32 term = 1; repeated google.protobuf.Any more = 3; }";
+        let put = schema(types).expect("a schema").method("Store/Put").expect("a method");
+        // `google.rpc.Status` has its details in the same field.
+        let pair = |name: &str, value: Vec<u8>| {
+            let any = prost_reflect::prost_types::Any { type_url: format!("t/{name}"), value };
+            [vec![8, 7, 3 << 3 | 2], any.encode_length_delimited_to_vec()].concat()
+        };
+        let unknown = pair("x.Reason", "NOT_LEADER".to_owned().encode_to_vec());
+        let list = r#"[{"@type":"t/x.Reason","value":"NOT_LEADER"}]"#;
+        assert_eq!(put.decode(&[unknown.clone().into()]), Ok(format!(r#"{{"term":7,"more":{list}}}"#)));
+        let nested = pair("Pair", unknown);
+        for engine in [base64::prelude::BASE64_STANDARD, base64::prelude::BASE64_STANDARD_NO_PAD] {
+            let expected = format!(r#"[{{"@type":"t/Pair","term":7,"more":{list}}}]"#);
+            assert_eq!(put.details(&engine.encode(&nested)), Some(expected));
+        }
+        assert_eq!(put.details("no base64"), None);
+    }
+
+    #[test]
     fn messages_have_the_declared_names_their_defaults_and_whole_numbers() {
         let schema = schema(TYPES).expect("a schema");
         let [put, list] = ["Store/Put", "List"].map(|name| schema.method(name).expect(name));

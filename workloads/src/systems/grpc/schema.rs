@@ -8,10 +8,12 @@ use prost::Message;
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, SerializeOptions};
 
+use super::any;
+
 /// A hint lists at most this many methods.
 const LISTED_MAX: usize = 12;
 /// As a reader of the `.proto` file expects them. Without its default value, `term` would be missing in term 0.
-const AS_DECLARED: SerializeOptions = SerializeOptions::new()
+pub(super) const AS_DECLARED: SerializeOptions = SerializeOptions::new()
     .use_proto_field_name(true)
     .skip_default_fields(false)
     .stringify_64_bit_integers(false);
@@ -153,6 +155,11 @@ impl Method {
         })
     }
 
+    /// The details of an error as JSON, from their header.
+    pub(super) fn details(&self, header: &str) -> Option<String> {
+        any::details(header, self.0.parent_pool())
+    }
+
     /// The responses of a stream become a list.
     pub(super) fn decode(&self, messages: &[Bytes]) -> Result<String, String> {
         let wrong = |error: &dyn std::fmt::Display| {
@@ -162,9 +169,7 @@ impl Method {
         for bytes in messages {
             let message =
                 DynamicMessage::decode(self.0.output(), &bytes[..]).map_err(|error| wrong(&error))?;
-            let mut json = serde_json::Serializer::new(Vec::new());
-            message.serialize_with_options(&mut json, &AS_DECLARED).map_err(|error| wrong(&error))?;
-            all.push(String::from_utf8_lossy(&json.into_inner()).into_owned());
+            all.push(any::to_json(message).map_err(|error| wrong(&error))?);
         }
         match all.len() {
             _ if self.0.is_server_streaming() => Ok(format!("[{}]", all.join(","))),
