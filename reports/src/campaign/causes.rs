@@ -1,4 +1,4 @@
-//! What the runs of a night say about the cause of one failure: what it comes with, and what only its runs log.
+//! What the runs of a night say about the cause of one failure: which failure it stands below, what it comes with, and what only its runs log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,9 @@ use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use super::StoredEntry;
-use super::failures::{Features, Shrunk};
+use super::failures::{Accepted, Features, Shrunk};
+use super::signature::Symptom;
+use crate::story::Story;
 use crate::story::logs::LoggedError;
 use crate::wording::counted;
 
@@ -15,6 +17,78 @@ use crate::wording::counted;
 const ERRORS_MAX: usize = 3;
 /// So many copies of a run are the load under which a failure is repeated.
 const COPIES: usize = 4;
+
+/// The failures of a night that get an entry of their own. Each other one stands below one of them.
+pub(super) struct Causes<'n> {
+    accepted: &'n [Accepted],
+    /// Their systems and signatures.
+    chosen: BTreeSet<(&'n str, &'n str)>,
+}
+
+impl<'n> Causes<'n> {
+    /// A failure that leads in a run is one of them, unless a more frequent one in that run could as well have come first.
+    pub(super) fn of(runs: &'n [StoredEntry], accepted: &'n [Accepted]) -> Causes<'n> {
+        let mut leaders = BTreeMap::<_, Vec<_>>::new();
+        for run in runs {
+            for one in open(run, accepted).filter(|one| run.facts.cause_of(one, accepted).is_none()) {
+                leaders.entry((without_version(&run.entry.system), &*one.signature)).or_default().push(run);
+            }
+        }
+        let mut leaders = Vec::from_iter(leaders);
+        leaders.order_by_key(|(_, runs)| std::cmp::Reverse(runs.len()));
+        let mut causes = Causes { accepted, chosen: BTreeSet::new() };
+        for (leader, runs) in leaders {
+            if runs.iter().any(|run| causes.in_place_of(run, leader.1).is_none()) {
+                causes.chosen.insert(leader);
+            }
+        }
+        causes
+    }
+
+    /// The signature below which a failure with these runs is shown, if it has no entry of its own.
+    pub(super) fn above(&self, runs: &[&StoredEntry], signature: &str) -> Option<String> {
+        let mut counts = BTreeMap::<&str, usize>::new();
+        for run in runs.iter().filter(|run| !self.has(run, signature)) {
+            let own = open(run, self.accepted).find(|one| one.signature == signature)?;
+            let leader = &run.facts.cause_of(own, self.accepted).unwrap_or(own).signature;
+            let cause = if self.has(run, leader) { leader } else { self.in_place_of(run, leader)? };
+            *counts.entry(cause).or_default() += 1;
+        }
+        counts.into_iter().max_by_key(|(_, count)| *count).map(|(signature, _)| signature.into())
+    }
+
+    fn has(&self, run: &StoredEntry, signature: &str) -> bool {
+        self.chosen.contains(&(without_version(&run.entry.system), signature))
+    }
+
+    /// One of them that came after `leader` in this run, and from which `leader` can follow.
+    fn in_place_of<'r>(&'r self, run: &'r StoredEntry, leader: &str) -> Option<&'r str> {
+        let later =
+            open(run, self.accepted).filter(|one| one.could_lead && one.follows.as_deref() == Some(leader));
+        later.map(|one| &*one.signature).find(|signature| self.has(run, signature))
+    }
+}
+
+/// The failures of a run that no line accepts.
+fn open<'r>(run: &'r StoredEntry, accepted: &'r [Accepted]) -> impl Iterator<Item = &'r Symptom> {
+    run.facts.failures(accepted).filter_map(|(one, line)| line.is_none().then_some(one))
+}
+
+/// A new version keeps the failures of the old one.
+pub(super) fn without_version(system: &str) -> &str {
+    system.split('@').next().unwrap_or_default()
+}
+
+/// What each passed run has logged, if its logs were read.
+fn passed_errors(all: &[StoredEntry]) -> impl Iterator<Item = &Vec<LoggedError>> + Clone {
+    all.iter().filter(|run| run.entry.verdict == Verdict::Valid).filter_map(|run| run.facts.errors.as_ref())
+}
+
+/// An error that passed runs log too explains nothing.
+pub(super) fn without_usual_errors(mut story: Story, all: &[StoredEntry]) -> Story {
+    story.errors.retain(|error| passed_errors(all).flatten().all(|usual| usual.shape != error.shape));
+    story
+}
 
 /// The same for all runs with one signature.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -53,10 +127,7 @@ impl Circumstances {
         let is_shared = |feature: &&String| features().all(|other| other.contains(*feature));
         let is_telling =
             |feature: &&String| all.iter().any(|run| !run.facts.example.features.contains(*feature));
-        let passed = all
-            .iter()
-            .filter(|run| run.entry.verdict == Verdict::Valid)
-            .filter_map(|run| run.facts.errors.as_ref());
+        let passed = passed_errors(all);
         let usual = BTreeSet::from_iter(passed.clone().flatten().map(|error| error.shape));
         let repeated = shrunk.filter(|(_, shrunk)| shrunk.failed > 0);
         let ruled_out = repeated
@@ -197,6 +268,11 @@ mod tests {
         assert!(
             Circumstances::of(&[&all[0]], &all[..2], None).errors.is_empty(),
             "without a passed run, nothing is special"
+        );
+        let story = Story { errors: all[1].facts.errors.clone().expect("errors"), ..Story::default() };
+        assert_eq!(
+            String::from_iter(without_usual_errors(story, &all).errors.into_iter().map(|one| one.line)),
+            "bc"
         );
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use super::causes::Circumstances;
+use super::causes::{Causes, Circumstances, without_usual_errors, without_version};
 use super::signature::Symptom;
 use super::{Entry, Group, StoredEntry};
 use crate::comparison::Repeats;
@@ -81,7 +81,7 @@ pub struct Failure {
     needs_power_loss: bool,
     /// The best example comes first.
     pub(super) cells: Vec<usize>,
-    /// The signature below which it is shown. In each of its runs it came after a failure that is not accepted, most often after this one.
+    /// The signature below which it is shown. Each of its runs has a failure with an entry of its own from which it can follow, most often this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) follows: Option<String>,
     /// That of the best example.
@@ -260,9 +260,9 @@ pub(super) fn sum_up(
     accepted: &[Accepted],
     before: &[Remembered],
 ) -> (Vec<Failure>, Vec<Remembered>) {
-    // The runs that a line does not accept may have another bug with the same signature. A new version keeps the failures of the old one.
+    // The runs that a line does not accept may have another bug with the same signature.
     let key = |system: &str, signature: &str, line: Option<usize>| {
-        (system.split('@').next().unwrap_or_default().to_owned(), signature.to_owned(), line)
+        (without_version(system).to_owned(), signature.to_owned(), line)
     };
     let mut groups: BTreeMap<_, Vec<(&StoredEntry, &Symptom, usize)>> = BTreeMap::new();
     for run in entries {
@@ -276,7 +276,7 @@ pub(super) fn sum_up(
     let mut earlier = BTreeMap::from_iter(
         before.iter().map(|old| (key(&old.system, &old.signature, old.line(accepted)), old)),
     );
-    let (mut failures, mut memory) = (Vec::new(), Vec::new());
+    let (mut failures, mut memory, causes) = (Vec::new(), Vec::new(), Causes::of(entries, accepted));
     for (key, mut runs) in groups {
         let (old, (system, signature, line)) = (earlier.remove(&key), key);
         // The sentence and the picture of a run show its first symptom. Later examples have no report.
@@ -321,8 +321,8 @@ pub(super) fn sum_up(
             needs_power_loss: shrunk.as_ref().is_some_and(|shrunk| shrunk.needs_power_loss)
                 && facts().all(|facts| has_power_loss(&facts.example)),
             cells: runs.iter().map(|(run, ..)| run.entry.cell).collect(),
-            follows: usual_cause(&runs, accepted).filter(|_| line.is_none()),
-            story: symptom.story.clone(),
+            follows: causes.above(&own, &signature).filter(|_| line.is_none()),
+            story: symptom.story.clone().map(|story| without_usual_errors(story, entries)),
             circumstances: Circumstances::of(&own, entries, trials),
         });
         let same = old.filter(|old| old.example.is_repeated_by(&example));
@@ -358,15 +358,6 @@ pub(super) fn sum_up(
     }
     failures.sort_by_key(|failure| (failure.status, std::cmp::Reverse(failure.runs)));
     (failures, memory)
-}
-
-/// The failure that most often leads this one. `None` if any run has it without such a failure.
-fn usual_cause(runs: &[(&StoredEntry, &Symptom, usize)], accepted: &[Accepted]) -> Option<String> {
-    let mut counts = BTreeMap::<&str, usize>::new();
-    for (run, symptom, _) in runs {
-        *counts.entry(&run.facts.cause_of(symptom, accepted)?.signature).or_default() += 1;
-    }
-    counts.into_iter().max_by_key(|(_, count)| *count).map(|(signature, _)| signature.into())
 }
 
 /// The runs that repeat the example, and either have this failure or are valid without their accepted violations.
@@ -406,7 +397,7 @@ mod tests {
             );
             let symptom = |text: &str| {
                 let follows = text.starts_with('^').then(|| signature.split('+').take(1).collect());
-                let text = text.trim_start_matches('^');
+                let (text, could_lead) = (text.trim_start_matches('^'), text.starts_with("^^"));
                 let (text, corrected) =
                     text.split_once('>').map_or((text, None), |(new, old)| (new, Some(old.into())));
                 let mut names = text.trim_end_matches(['?', '!']).split('<').map(str::to_owned);
@@ -417,6 +408,7 @@ mod tests {
                     is_starved,
                     corrected,
                     follows,
+                    could_lead,
                     ..Symptom::default()
                 }
             };
@@ -488,11 +480,26 @@ mod tests {
         let led = night(&runs, Setup::default(), None);
         assert_eq!((entries(&led), led.failures.len()), (vec![1], 2));
         for text in [led.terminal(), led.markdown(), led.html(&str::to_owned)] {
-            assert!(text.contains("came only after it") && text.contains("accept a/outage"), "{text}");
+            assert!(text.contains("came only with it") && text.contains("accept a/outage"), "{text}");
         }
         assert_eq!(entries(&night(&[runs[0], "a/outage kill"], Setup::default(), None)), [0, 0]);
         let accepted = night(&runs, accepting("a/dead"), None);
         assert_eq!((entries(&accepted), accepted.verdict()), (vec![0, 0], Verdict::Invalid));
+    }
+
+    #[test]
+    fn two_violations_that_come_together_in_either_order_are_one_entry() {
+        let entries = |runs: &[&str]| {
+            let night = night(runs, Setup::default(), None);
+            Vec::from_iter(night.groups().iter().map(|one| one.consequences.len()))
+        };
+        assert_eq!(entries(&["a/rule", "a/rule+^^a/lost", "a/lost+^^a/rule+^a/outage"]), [2]);
+        assert_eq!(entries(&["a/rule", "a/rule", "a/lost+^^a/rule", "a/lost"]), [0, 0], "it has come alone");
+        assert_eq!(
+            entries(&["a/outage", "a/outage", "a/dead+^a/outage"]),
+            [0, 0],
+            "an outage kills no thread"
+        );
     }
 
     #[test]

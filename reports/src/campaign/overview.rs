@@ -8,7 +8,7 @@ use super::verdict::brief;
 use crate::wording::{capitalized, counted};
 
 pub(super) const UNTESTED: &str = "What could not be tested";
-pub(super) const CONSEQUENCES: &str = "These came only after it, and may follow from it:";
+pub(super) const CONSEQUENCES: &str = "These came only with it, and may follow from it:";
 pub(super) const LINES: &str = "Known failures";
 pub(super) const ADVICE: &str = "What to do now";
 /// The most causes of inconclusive runs that the overview names.

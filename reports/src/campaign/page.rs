@@ -93,7 +93,7 @@ fn overview(stored: &StoredNight) -> Markup {
                 @for (number, group) in failed.iter().take(LISTED_MAX) { li {
                     a href={ "#cause-" (number) } { strong { (prose(&group.title)) } }
                     ", in " (counted(group.entries.len() as u64, "run")) ". " (prose(&brief(group.sentence)))
-                    @if !group.consequences.is_empty() { " " span.note { (counted(group.consequences.len() as u64, "more signature")) " came only after it." } }
+                    @if !group.consequences.is_empty() { " " span.note { (counted(group.consequences.len() as u64, "more signature")) " came only with it." } }
                 } }
                 @if failed.len() > LISTED_MAX { li { "See below for " (counted((failed.len() - LISTED_MAX) as u64, "more failure")) "." } }
                 @if !accepted.is_empty() { li { (counted(accepted.len() as u64, "accepted failure")) " came again." } }

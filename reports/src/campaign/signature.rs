@@ -34,6 +34,9 @@ pub struct Symptom {
     /// The signature of the violation that came first in its run, if it can follow from that one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub follows: Option<String>,
+    /// Whether that one could as well follow from this one, so that only the times have decided.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub could_lead: bool,
     /// See [`Violation::has_line`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_line: bool,
@@ -73,9 +76,13 @@ impl Symptom {
                 None => first.push(one),
             }
         }
-        let leaders =
-            Vec::from_iter(order::leaders(&first).into_iter().map(|place| Some(first[place?].signature())));
-        let symptom = |(one, follows): (Violation, Option<String>)| {
+        let leaders = order::leaders(&first).into_iter().zip(&first).map(|(place, one)| {
+            let leader = &first[place?];
+            // A crash has its own message and place, which must stay in view.
+            Some((leader.signature(), leader.kind != Kind::Crash && order::can_lead(one, leader)))
+        });
+        let leaders = Vec::from_iter(leaders);
+        let symptom = |(one, leader): (Violation, Option<(String, bool)>)| {
             let signature = one.signature();
             Symptom {
                 corrected: one.corrected.filter(|other| *other != signature),
@@ -84,7 +91,8 @@ impl Symptom {
                 signature,
                 sentence: capitalized(&one.evidence),
                 is_starved: one.excuse.is_some(),
-                follows,
+                could_lead: leader.as_ref().is_some_and(|(_, could_lead)| *could_lead),
+                follows: leader.map(|(signature, _)| signature),
                 has_line: one.has_line,
                 story: one.story,
             }

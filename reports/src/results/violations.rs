@@ -26,6 +26,9 @@ pub struct Violation {
     pub name: String,
     /// The node that shows it.
     pub node: Option<String>,
+    /// The node of its first evidence, if that is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_node: Option<String>,
     /// When it showed, since the start of the run.
     pub time_ns: Option<u64>,
     /// From its first evidence to its last, if they differ.
@@ -83,6 +86,7 @@ impl Violation {
             kind,
             name: name.into(),
             node: None,
+            first_node: None,
             time_ns: None,
             span_ns: None,
             evidence: evidence.into(),

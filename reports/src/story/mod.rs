@@ -18,7 +18,7 @@ pub use tell::{Sources, add_stories};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Story {
-    /// The role of the accused node when its evidence began, and the faults that affected it.
+    /// The role of the node with the first evidence at that time, and the faults that affected it.
     pub context: Option<String>,
     /// In the order of time.
     pub events: Vec<Event>,

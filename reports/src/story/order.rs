@@ -20,16 +20,21 @@ pub(crate) fn leaders(all: &[Violation]) -> Vec<Option<usize>> {
 }
 
 /// The time by which violations are ordered. A missed time limit counts from its end, because anything until then can have prolonged it.
+/// A broken rule counts from its first evidence, because the proof may have to wait for a node that is down.
 fn began_ns(one: &Violation) -> Option<u64> {
     match one.kind {
         Kind::Liveness => one.span_ns.as_ref().map(|span| span.end).or(one.time_ns),
         Kind::Crash => Some(one.time_ns.map_or(0, |time_ns| time_ns.saturating_sub(LAG_NS))),
-        Kind::Rule => Some(one.time_ns?.saturating_sub(LAG_NS)),
+        Kind::Rule => {
+            let first_ns = one.span_ns.as_ref().map_or(u64::MAX, |span| span.start);
+            Some(one.time_ns?.min(first_ns).saturating_sub(LAG_NS))
+        }
         Kind::Start | Kind::History | Kind::Assertions | Kind::Checks => one.time_ns,
     }
 }
 
-fn can_lead(first: &Violation, later: &Violation) -> bool {
+/// Whether `later` can follow from `first`, if it comes later.
+pub(crate) fn can_lead(first: &Violation, later: &Violation) -> bool {
     match (first.kind, later.kind) {
         _ if first.excuse.is_some() => false,
         (Kind::Crash | Kind::Liveness, Kind::Liveness) => true,
@@ -83,6 +88,14 @@ mod tests {
         ] {
             assert_eq!(led(run), expected, "{run}");
         }
+    }
+
+    #[test]
+    fn a_broken_rule_counts_from_its_first_evidence() {
+        let lost = Violation::new(Kind::History, LOST_WRITE, "").at(None, Some(5 * LAG_NS));
+        let rule = Violation::of_rule("durable", "").at(None, Some(9 * LAG_NS));
+        assert_eq!(leaders(&[lost.clone(), rule.clone()]), [None, Some(0)]);
+        assert_eq!(leaders(&[lost, rule.during([4 * LAG_NS, 9 * LAG_NS])]), [Some(1), None]);
     }
 
     #[test]

@@ -53,6 +53,8 @@ struct Teller<'a, 's> {
     sources: &'a Sources<'s>,
     results: &'a Results,
     accused: Option<&'a str>,
+    /// The node of the first evidence.
+    witness: Option<&'a str>,
     from_ns: i64,
     until_ns: i64,
 }
@@ -99,7 +101,8 @@ fn tell(
         logs::errors(sources.run, |node, line| accused.is_none_or(|own| own == node) && is_in_time(line))
             .unwrap_or_default();
     errors.truncate(ERRORS_MAX);
-    let teller = Teller { sources, results, accused, from_ns, until_ns };
+    let witness = one.first_node.as_deref().or(accused);
+    let teller = Teller { sources, results, accused, witness, from_ns, until_ns };
     let (mut nodes, changes) = teller.statuses();
     for (node, answer) in
         failure.zip(checked).map(|(failure, history)| answers(failure, history)).unwrap_or_default()
@@ -129,7 +132,7 @@ fn tell(
     story.events.order_by_key(|event| event.time_ns);
     let elected = Vec::from_iter(sources.leaders.iter().filter(|leader| leader.term > 0).cloned());
     // The sentence of a counterexample has this already.
-    story.context = accused.filter(|_| failure.is_none()).and_then(|node| {
+    story.context = witness.filter(|_| failure.is_none()).and_then(|node| {
         let known =
             circumstances(node, from_ns.cast_unsigned(), sources.faults, &elected, [node, "earlier"])?;
         Some(format!("At {}, {known}", seconds(from_ns)))
@@ -146,7 +149,8 @@ impl Teller<'_, '_> {
         });
         let mut all = Vec::from_iter(active);
         all.order_by_key(|&(fault, from_ns, until_ns)| {
-            let is_own = fault.affected_nodes().iter().any(|node| Some(&**node) == self.accused);
+            let is_own =
+                fault.affected_nodes().iter().any(|node| [self.accused, self.witness].contains(&Some(node)));
             Reverse((u8::from(until_ns >= self.from_ns - BEFORE_NS) + u8::from(is_own), from_ns))
         });
         let event = |(fault, time_ns, until_ns): (&FaultSpan, i64, i64)| {
@@ -172,6 +176,7 @@ impl Teller<'_, '_> {
     }
 
     /// The last status of each node. And of the accused one: its latest changes, and its status at both ends of the evidence.
+    /// If the evidence compares two nodes, also the first status of each other node since it began.
     fn statuses(&self) -> (BTreeMap<String, NodeState>, Vec<Event>) {
         let (mut last, mut changes, mut ends) = (BTreeMap::<String, Answer>::new(), Vec::new(), [None, None]);
         let event = |answer: &Answer, how: &str| Event {
@@ -180,7 +185,14 @@ impl Teller<'_, '_> {
             node: Some(answer.node.clone()),
             text: format!("{how} {}", status(&answer.sample)),
         };
+        let mut others = BTreeMap::new();
         for answer in (self.sources.samples)() {
+            if self.witness != self.accused
+                && Some(&*answer.node) != self.accused
+                && (self.from_ns..=self.until_ns).contains(&answer.time.cast_signed())
+            {
+                others.entry(answer.node.clone()).or_insert_with(|| event(&answer, "reports"));
+            }
             if Some(&*answer.node) == self.accused && answer.time.cast_signed() <= self.until_ns {
                 let state = |one: &Answer| {
                     (one.sample.role, one.sample.term, one.sample.members.as_ref().map(Vec::len))
@@ -206,6 +218,7 @@ impl Teller<'_, '_> {
         changes.extend(
             ends.iter().flatten().skip(usize::from(are_equal)).map(|answer| event(answer, "reports")),
         );
+        changes.extend(others.into_values());
         let state = |(node, Answer { time, sample, .. }): (String, Answer)| {
             (node.clone(), NodeState { node, status: Some((time.cast_signed(), sample)), answer: None })
         };
@@ -325,7 +338,7 @@ mod tests {
         let broken = Violation::of_rule("durable", "")
             .at(Some("n4"), Some(3 * SECOND_NS))
             .during([2 * SECOND_NS, 3 * SECOND_NS]);
-        results.checkers.values_mut().next().expect("a checker").add_found(vec![broken]);
+        results.checkers.values_mut().next().expect("a checker").add_found(vec![broken.clone()]);
         let partition = |second: u64| FaultSpan {
             kind: "partition".into(),
             label: "partition:isolate@leader".into(),
@@ -360,5 +373,12 @@ logged 1 time until then, first by n4: SEVERE cannot delete <b>entry</b> 10";
         assert_eq!(story.lines().join("\n"), expected);
         let page = story.html().into_string();
         assert!(page.contains("leader, term 3, commit 12") && !page.contains("<b>"), "{page}");
+        // The rule shows at n1, but its evidence begins at the partitioned leader.
+        let shown = Violation { node: Some("n1".into()), first_node: Some("n4".into()), ..broken };
+        let lines = tell(&shown, None, None, &results, &sources).lines().join("\n");
+        assert!(
+            lines.starts_with("At 2.000 s, n4 had been partitioned") && lines.contains("n4  reports leader"),
+            "{lines}"
+        );
     }
 }

@@ -93,6 +93,9 @@ fn judged(broken: &samples::Violation, evidence: &Evidence<'_>, observed: &Obser
     let violation = Violation::of_rule(broken.invariant.name(), &broken.sentence)
         .at(broken.nodes.first().map(|node| &**node), Some(last_ns))
         .during([first_ns, last_ns]);
+    let first = broken.times_ns.iter().zip(&broken.nodes).min().map(|(_, node)| node.clone());
+    let violation =
+        Violation { first_node: first.filter(|first| violation.node.as_ref() != Some(first)), ..violation };
     let is_timed = matches!(broken.invariant, Calm | CatchUp | CheckQuorum | Members | PreVote | Transfer);
     if is_timed { Slowness { time, limit: observed.catch_up, violation }.judged(evidence) } else { violation }
 }
@@ -185,7 +188,7 @@ fn harm(fault: &FaultSpan, kind: FaultKind) -> Harm {
 
 /// The comparison of the copies at the end. A node that has lost synced data, crashed or is no member may stay behind for ever.
 pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
-    let Replicas { equal, open, differences, .. } = evidence.replicas?;
+    let Replicas { equal, open, differences, odd_node, .. } = evidence.replicas?;
     let is_whole =
         evidence.faults.iter().all(|fault| fault.applied_ns.is_none() || fault.undone_ns.is_some());
     let is_judged = is_whole && forgetful(evidence.faults).is_empty() && crashed(evidence) == 0;
@@ -195,7 +198,7 @@ pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
     let slow = slow.map(|sentence| Slowness {
         time: time.clone(),
         limit: evidence.serve_within,
-        violation: Violation::new(Kind::Rule, "state", sentence).at(None, Some(time.start)),
+        violation: Violation::new(Kind::Rule, "state", sentence).at(odd_node.as_deref(), Some(time.start)),
     });
     let (all, left) =
         (equal + open + differences.len(), open + if is_judged { 0 } else { differences.len() });

@@ -32,6 +32,9 @@ pub struct Replicas {
     pub open: usize,
     /// One sentence for each key whose answers were different, and the same all the time.
     pub differences: Vec<String>,
+    /// The node whose answer differs from the common answer of all others, if it is the same one for all those keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub odd_node: Option<String>,
 }
 
 /// Reads the keys of the workloads at every node until all answers are equal, or for `limit`. Nobody may write meanwhile. `None` if
@@ -72,11 +75,23 @@ pub fn compare_replicas<'a>(
             }
         }
         let lasting = open.iter().filter(|(.., since)| since.elapsed() >= limit / 2);
+        let odd =
+            BTreeSet::from_iter(lasting.clone().filter_map(|(_, values, _)| values.as_deref().map(odd_one)));
+        let odd_node = odd
+            .first()
+            .copied()
+            .flatten()
+            .filter(|_| odd.len() == 1)
+            .map(|node| layout.nodes[node].name.clone());
         let differences: Vec<String> = lasting
             .filter_map(|(read, values, since)| Some(sentence(layout, read, values.as_ref()?, *since)))
             .collect();
-        let replicas =
-            Replicas { equal: count - open.len(), open: open.len() - differences.len(), differences };
+        let replicas = Replicas {
+            equal: count - open.len(),
+            open: open.len() - differences.len(),
+            differences,
+            odd_node,
+        };
         (count > 0 && readers.len() > 1).then_some(replicas)
     })
 }
@@ -94,6 +109,13 @@ async fn read_everywhere(readers: &mut [Box<dyn Client>], read: &Operation) -> O
     Some(values)
 }
 
+/// The position of the only value that differs from at least two others, which are equal.
+fn odd_one(values: &[Value]) -> Option<usize> {
+    let count = |value: &Value| values.iter().filter(|other| *other == value).count();
+    let usual = values.iter().find(|value| count(value) == values.len() - 1).filter(|_| values.len() > 2)?;
+    values.iter().position(|value| value != usual)
+}
+
 fn sentence(layout: &Layout, read: &Operation, values: &[Value], since: Instant) -> String {
     let mut holders: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (node, value) in layout.nodes.iter().zip(values) {
@@ -106,4 +128,16 @@ fn sentence(layout: &Layout, read: &Operation, values: &[Value], since: Instant)
         "the copies of `{key}` stayed different for {seconds:.1} s without faults and writes: {}",
         parts.join(", ")
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_odd_only_if_all_others_agree() {
+        let odd = |values: &[u64]| odd_one(&Vec::from_iter(values.iter().copied().map(Value::from)));
+        assert_eq!([odd(&[1, 2, 1]), odd(&[2, 1, 1, 1])], [Some(1), Some(0)]);
+        assert_eq!([odd(&[1, 2]), odd(&[1, 2, 3]), odd(&[1, 1, 2, 2, 2])], [None; 3]);
+    }
 }

@@ -34,8 +34,20 @@ pub(super) struct Majority {
 struct Holder {
     /// The disk with which the node once had everything. Before that, it may be a new member that does not count yet.
     complete_disk: Option<u64>,
-    /// Numbers that it lacked after they were reached.
-    gaps: VecDeque<RangeInclusive<u64>>,
+    /// Numbers that it lacked after they were reached, each with `steady_since` of that moment.
+    gaps: VecDeque<(RangeInclusive<u64>, u64)>,
+    /// The process and the number of its last answer.
+    last: (u64, u64),
+    /// Since this time it has not restarted, and its number has not decreased.
+    steady_since: u64,
+}
+
+/// A number that a quorum has lacked after it was reached.
+pub(super) struct Lacked {
+    pub(super) reached: Reached,
+    pub(super) nodes: Vec<String>,
+    /// Whether one of them may have had it: its number has decreased since, or it has restarted.
+    pub(super) may_be_lost: bool,
 }
 
 impl Majority {
@@ -52,17 +64,15 @@ impl Majority {
         }
     }
 
-    /// Notes that the node of this answer has all numbers up to `own`. If now a quorum of the `cluster` has lacked a number,
-    /// returns where that number was reached, and these nodes.
-    pub(super) fn hold(
-        &mut self,
-        answer: &Answer,
-        own: u64,
-        cluster: Topology,
-    ) -> Option<(Reached, Vec<String>)> {
+    /// Notes that the node of this answer has all numbers up to `own`. Returns a number that now a quorum of the `cluster` has lacked.
+    pub(super) fn hold(&mut self, answer: &Answer, own: u64, cluster: Topology) -> Option<Lacked> {
+        let holder = self.nodes.entry(answer.node.clone()).or_default();
+        let (life, before) = std::mem::replace(&mut holder.last, (answer.life, own));
+        if life != answer.life || own < before {
+            holder.steady_since = answer.time;
+        }
         let known = self.steps.partition_point(|step| step.time < answer.asked).checked_sub(1)?;
         let reached = self.steps[known].number;
-        let holder = self.nodes.entry(answer.node.clone()).or_default();
         if own >= reached {
             holder.complete_disk = Some(answer.disk);
             return None;
@@ -71,18 +81,23 @@ impl Majority {
         if holder.complete_disk != Some(answer.disk) {
             return None;
         }
-        holder.gaps.retain(|earlier| !(gap.contains(earlier.start()) && gap.contains(earlier.end())));
-        holder.gaps.push_back(gap.clone());
+        holder.gaps.retain(|(earlier, _)| !(gap.contains(earlier.start()) && gap.contains(earlier.end())));
+        holder.gaps.push_back((gap.clone(), holder.steady_since));
         holder.gaps.drain(..holder.gaps.len().saturating_sub(GAPS_MAX));
         let lacking = |number: u64| {
-            let lacks = move |holder: &Holder| holder.gaps.iter().any(|gap| gap.contains(&number));
-            self.nodes.iter().filter(move |(_, holder)| lacks(holder)).map(|(node, _)| node.clone())
+            self.nodes.iter().filter_map(move |(node, holder)| {
+                holder.gaps.iter().find(|(gap, _)| gap.contains(&number)).map(|(_, since)| (node, *since))
+            })
         };
         // If gaps have a number in common, the end of one of them is such a number.
-        let ends = self.nodes.values().flat_map(|holder| &holder.gaps).map(|gap| *gap.end());
+        let ends = self.nodes.values().flat_map(|holder| &holder.gaps).map(|(gap, _)| *gap.end());
         let lost =
             ends.filter(|end| gap.contains(end)).find(|&end| lacking(end).count() >= cluster.quorum())?;
         let step = self.steps.get(self.steps.partition_point(|step| step.number < lost))?;
-        Some((Reached { number: lost, ..step.clone() }, lacking(lost).collect()))
+        Some(Lacked {
+            reached: Reached { number: lost, ..step.clone() },
+            nodes: lacking(lost).map(|(node, _)| node.clone()).collect(),
+            may_be_lost: lacking(lost).any(|(_, steady_since)| steady_since > step.time),
+        })
     }
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rafture_topology::Topology;
 
-use super::majority::{Majority, Reached};
+use super::majority::{Lacked, Majority, Reached};
 use super::{Answer, Promise, Promises, Sample, Violation, Violations};
 use crate::trace::Role;
 
@@ -179,7 +179,7 @@ impl Monitor {
                 format!("`{name}` was the leader of term {high}, but is in term {term} after a restart");
             self.report(Promise::Term, now, (name, led.time), sentence);
         }
-        if let Some((Reached { number, node: leader, time }, nodes)) =
+        if let Some(Lacked { reached: Reached { number, node: leader, time }, nodes, .. }) =
             self.terms.hold(now, term, self.cluster)
         {
             let sentence = format!(
@@ -213,9 +213,17 @@ impl Monitor {
         let committed = commit.max(applied);
         // After a snapshot was installed, some logs are empty, and their last index is an old one.
         if let Some(own) = last.and(last.max(committed).max(snapshot)) {
-            if let Some((Reached { number, node, time }, nodes)) = self.entries.hold(now, own, self.cluster) {
+            if let Some(Lacked { reached: Reached { number, node, time }, nodes, may_be_lost }) =
+                self.entries.hold(now, own, self.cluster)
+            {
+                let hint = match may_be_lost {
+                    true => "",
+                    false => {
+                        ". None of them was seen to restart or to shorten its log since then, so the entry may have been committed without a majority"
+                    }
+                };
                 let sentence = format!(
-                    "`{node}` had committed entry {number}, but later the logs of a majority ended before it: {}",
+                    "`{node}` had committed entry {number}, but later the logs of a majority ended before it: {}{hint}",
                     quoted(&nodes)
                 );
                 self.report(Promise::Durable, now, (&node, time), sentence);

@@ -52,7 +52,7 @@ impl Run {
         self
     }
 
-    fn judged(&self, change: impl FnOnce(&mut Circumstances)) -> Vec<&'static str> {
+    fn violations(&self, change: impl FnOnce(&mut Circumstances)) -> Vec<Violation> {
         let mut circumstances = Circumstances {
             nodes: ["n1", "n2", "n3"].map(String::from).into(),
             promises: Promises::all(),
@@ -61,8 +61,11 @@ impl Run {
             ..Circumstances::default()
         };
         change(&mut circumstances);
-        let outcome = check(&mut self.answers.iter().cloned(), &circumstances);
-        let mut names: Vec<_> = outcome.violations.iter().map(|one| one.invariant.name()).collect();
+        check(&mut self.answers.iter().cloned(), &circumstances).violations
+    }
+
+    fn judged(&self, change: impl FnOnce(&mut Circumstances)) -> Vec<&'static str> {
+        let mut names: Vec<_> = self.violations(change).iter().map(|one| one.invariant.name()).collect();
         names.dedup();
         names
     }
@@ -174,6 +177,19 @@ fn a_committed_entry_is_on_a_majority() {
     );
     // n3 had the entry before it was replaced.
     assert_eq!(healthy().say(1, ahead).say(2, behind.clone()).replace(3).say(3, behind).broken(), NONE);
+}
+
+#[test]
+fn an_entry_that_a_majority_never_had_is_not_called_lost() {
+    let (ahead, behind) = (state("leader", 2, 12, 12), state("follower", 2, 11, 10));
+    let has_hint = |run: &mut Run| {
+        run.say(2, behind.clone()).say(3, behind.clone()).violations(|_| {})[0]
+            .sentence
+            .contains("without a majority")
+    };
+    assert!(has_hint(healthy().say(1, ahead.clone())));
+    assert!(!has_hint(healthy().say(1, ahead.clone()).restart(2)));
+    assert!(!has_hint(healthy().say(1, ahead).say(3, state("follower", 2, 12, 10))));
 }
 
 #[test]
