@@ -44,12 +44,15 @@ check_go() (
     done
 )
 
-# Checks the kit for Java and the sources for Ratis, as `rafture init` writes them.
+# Checks the kit for Java and the sources for Ratis, as `rafture init` writes them, and the other Java files.
 check_java() {
-    local folder=target/java-kit jars=("${XDG_CACHE_HOME:-$HOME/.cache}"/rafture/packages/ratis-server-3.2.2-*/lib)
+    local folder=target/java-kit packages=${XDG_CACHE_HOME:-$HOME/.cache}/rafture/packages
+    local jars=("$packages"/ratis-server-3.2.2-*/lib) jgroups=("$packages"/jgroups-raft-1.1.4.Final-*/lib)
     rm -rf "$folder"
     target/debug/rafture init --client java "$folder"
     target/debug/rafture init --like ratis "$folder/ratis.toml"
     javac -Xlint -Werror "$folder/Client.java"
     javac -Xlint -Werror -cp "${jars[0]}/*" "$folder"/Ratis*.java
+    javac -Xlint -Werror -cp "${jars[0]}/*" -d "$folder" reproducers/ratis/*.java
+    javac -Xlint -Werror -cp "${jgroups[0]}/*" -d "$folder" {examples,reproducers}/jgroups-raft/*.java
 }

@@ -102,6 +102,44 @@ fn assert_script_reproduces(system: &str, name: &str, harm: &str) {
     assert_says(command.arg("--control"), true, "");
 }
 
+/// Runs `Reproducer.java` of a folder for each bug. The last one needs a loop device.
+fn assert_java_reproduces(package: &Package, folder: &str, bugs: &[&str]) {
+    reserve(Load::Alone);
+    if let Err(reason) = package.install(&|line| eprintln!("{line}")) {
+        return skip(&reason);
+    }
+    for bug in bugs {
+        if bugs.last() == Some(bug) && !has_loop_device() {
+            return skip("there is no loop device");
+        }
+        let mut command = Command::new(package.program());
+        command.arg(root().join(format!("reproducers/{folder}/Reproducer.java"))).arg(bug);
+        assert_says(&mut command, false, "BUG: ");
+        assert_says(command.arg("--control"), true, "no harm");
+    }
+}
+
+fn has_loop_device() -> bool {
+    fs::OpenOptions::new().write(true).open("/dev/loop-control").is_ok()
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn of_jgroups_raft() {
+    let description: toml::Table =
+        include_str!("../../examples/jgroups-raft/store.toml").parse().expect("TOML");
+    let recipe = description["package"].clone().try_into().expect("a recipe");
+    let bugs = ["read-commits-alone", "early-snapshot-stops-writes", "snapshot-is-not-synced"];
+    assert_java_reproduces(&Package::new(recipe, "1.1.4.Final").expect("a package"), "jgroups-raft", &bugs);
+}
+
+#[test]
+#[ignore = "second tier: another system"]
+fn of_ratis() {
+    let package = Package::named("ratis@3.2.2").expect("a recipe").expect("a version");
+    assert_java_reproduces(&package, "ratis", &["old-leader-stale-read", "vote-is-not-synced"]);
+}
+
 #[test]
 #[ignore = "second tier: another system"]
 fn of_nats() {
@@ -118,7 +156,7 @@ fn of_vault() {
 #[test]
 #[ignore = "second tier: another system"]
 fn of_kafka() {
-    if fs::OpenOptions::new().write(true).open("/dev/loop-control").is_err() {
+    if !has_loop_device() {
         return skip("there is no loop device");
     }
     assert_script_reproduces("kafka@4.4.0", "kafka-retention-after-power-loss", "the first record is lost");

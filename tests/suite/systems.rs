@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rafture_workloads::systems::package::Package;
 
-use crate::command::{Folder, Load, Run, has, need, reserve, skip};
+use crate::command::{Folder, Load, Run, end, has, need, reserve, skip};
 use crate::programs::write_script;
 
 /// Both faults hit n3, which is no primary at the start. Some of these systems lose data in a failover by design, or have no failover.
@@ -174,4 +174,15 @@ fn pysyncobj() {
 fn ratis() {
     reserve(Load::Alone);
     check_description("ratis@3.2.2", "");
+}
+
+/// Its runs break a rule even without faults, so only the description is tested.
+#[test]
+#[ignore = "second tier: another system"]
+fn jgroups_raft() {
+    reserve(Load::Alone);
+    let folder = Folder::copy_of(&["../examples/jgroups-raft"]);
+    let doctor = end(folder.command("doctor store.toml@1.1.4.Final").env("TMPDIR", folder.path()));
+    let Some(ended) = doctor.if_possible() else { return };
+    ended.assert_says(0, "yes restart of n3");
 }
