@@ -1,4 +1,4 @@
-# For `.ci/run`: decides which slow parts run, and records those that have passed. docs/testing.md has the rules.
+# For `.ci/run`: decides which slow parts run, and records those that have passed. tests/README.md has the rules.
 #
 # Each file in `.ci/parts/` is one part. It defines the first two of these, and may define the others:
 #   tests           a regular expression for the names of its tests in the second tier

@@ -32,7 +32,7 @@ pub fn public_data(name: &str) -> Option<PathBuf> {
         return Some(path);
     }
     let is_allowed = std::env::var_os(REQUIRE_ALL).is_none_or(|value| value == "except-data");
-    skip_if_allowed(&format!("`../shared/data/{name}` is missing (hint: see docs/testing.md)"), is_allowed);
+    skip_if_allowed(&format!("`../shared/data/{name}` is missing (hint: see tests/README.md)"), is_allowed);
     None
 }
 

@@ -1,4 +1,4 @@
-//! `.ci/run` leaves out a slow part only if the rules of `docs/testing.md` allow it, and `.ci/full` continues where it stopped.
+//! `.ci/run` leaves out a slow part only if the rules of `tests/README.md` allow it, and `.ci/full` continues where it stopped.
 
 use std::collections::BTreeSet;
 use std::process::Command;

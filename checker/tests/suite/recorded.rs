@@ -1,4 +1,4 @@
-//! Histories of real systems with known verdicts. Most are public data, which `docs/testing.md` lists.
+//! Histories of real systems with known verdicts. Most are public data, which `tests/README.md` lists.
 
 use std::fs;
 use std::path::{Path, PathBuf};
