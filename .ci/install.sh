@@ -21,6 +21,8 @@ nft                             nftables
 mkfs.ext4                       e2fsprogs
 javac                           default-jdk-headless
 mvn                             maven
+genhtml                         lcov
+llvm-cov-22                     llvm-22
 ping                            iputils-ping
 strace                          strace
 redis-server                    redis-server

@@ -52,6 +52,7 @@ check_java() {
     target/debug/rafture init --client java "$folder"
     target/debug/rafture init --like ratis "$folder/ratis.toml"
     javac -Xlint -Werror "$folder/Client.java"
+    javac -Xlint -Werror -d "$folder" tests/coverage/others/Store.java
     javac -Xlint -Werror -cp "${jars[0]}/*" "$folder"/Ratis*.java
     javac -Xlint -Werror -cp "${jars[0]}/*" -d "$folder" reproducers/ratis/*.java
     javac -Xlint -Werror -cp "${jgroups[0]}/*" -d "$folder" {examples,reproducers}/jgroups-raft/*.java

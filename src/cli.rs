@@ -36,9 +36,8 @@ enum Command {
     Run {
         #[command(flatten)]
         arguments: Box<Arguments>,
-        /// Print the plan; start nothing and write nothing
-        #[arg(long)]
-        dry_run: bool,
+        #[command(flatten)]
+        command: run::CommandFlags,
     },
     Campaign(campaign::CampaignArguments),
     #[command(args = flags::short_forms())]
@@ -159,12 +158,15 @@ fn show_messages() {
 }
 
 fn execute(command: Command, typed: &[Flag]) -> Result<Verdict, Error> {
-    let only_prints = matches!(command, Command::Systems | Command::Run { dry_run: true, .. });
+    let only_prints = matches!(
+        command,
+        Command::Systems | Command::Run { command: run::CommandFlags { dry_run: true, .. }, .. }
+    );
     if only_prints || matches!(command, Command::Check(_) | Command::History(_) | Command::Sim(_)) {
         end_on_closed_pipe();
     }
     match command {
-        Command::Run { arguments, dry_run } => run::run(&arguments, typed, dry_run),
+        Command::Run { arguments, command } => run::run(&arguments, typed, &command),
         Command::Campaign(arguments) => campaign::campaign(&arguments, || {
             interrupt::watch(
                 "the current runs end early and are checked; the same command continues the night",

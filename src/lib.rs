@@ -19,6 +19,7 @@ mod bundle;
 pub mod cli;
 mod command_line;
 mod commands;
+mod coverage;
 pub mod error;
 mod git;
 mod history_reader;

@@ -151,16 +151,10 @@ impl Family {
         listening.map(|socket| socket.inode).collect()
     }
 
-    /// Sends SIGKILL to the family if this thread belongs to it. Returns whether it did.
-    pub(crate) fn kill_with_thread(&mut self, thread: u32) -> bool {
+    /// Whether this thread belongs to a member.
+    pub(crate) fn has_thread(&mut self, thread: u32) -> bool {
         self.refresh();
-        let has_it = |id: &u32| fs::exists(format!("/proc/{id}/task/{thread}")).unwrap_or(false);
-        let is_member = self.members.keys().any(has_it);
-        if is_member {
-            // If one signal is refused, the others are still sent.
-            let _ = self.signal(Signal::SIGKILL);
-        }
-        is_member
+        self.members.keys().any(|id| fs::exists(format!("/proc/{id}/task/{thread}")).unwrap_or(false))
     }
 
     /// Sends a signal once to each member, and to the rest of the process group. It does nothing to those that have ended.

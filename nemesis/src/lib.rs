@@ -14,6 +14,7 @@
 //! | [`process`], [`quota`], [`machine`] | the processes of a node, their processor time, and what else may end them |
 //! | [`hosts`], [`disk`], [`clocks`] | a network, a file system and clocks that can be wrong |
 //! | `family`, `logs`, `short_path` | which processes belong to a node; what its logs say about a crash; a short name for its folder |
+//! | `counters` | when a collector of line coverage may save the counters of a node |
 //! | [`admin`] | what faults ask the system under test |
 //! | `topology`, `node_spec`, `controller`, [`error`] | what all of them name: nodes, links, programs, the controller, errors |
 //! | [`clock`], [`duration`], [`toml_file`] | the time axis of a run; durations as text; TOML with positions in errors |
@@ -26,6 +27,8 @@ pub mod clocks;
 pub mod cluster;
 mod controller;
 mod core_dumps;
+#[doc(hidden)]
+pub mod counters;
 pub mod disk;
 pub mod doctor;
 pub mod duration;

@@ -7,6 +7,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
@@ -22,6 +23,7 @@ use crate::controller::{CONTROLLER_VARIABLE, controller};
 use crate::core_dumps;
 #[doc(hidden)]
 pub use crate::core_dumps::CORE;
+use crate::counters::Counters;
 use crate::family::{Ancestry, Family, MARK_VARIABLE};
 use crate::hosts::{RemoteShell, names, remote};
 use crate::logs::last_words::{self, LastWords};
@@ -67,6 +69,8 @@ pub struct Process {
     memory_limit: Option<libc::rlimit64>,
     /// Set if the node runs on another machine. Then `child` is its connection.
     shell: Option<RemoteShell>,
+    /// Set if line coverage is collected.
+    pub(crate) counters: Option<Arc<dyn Counters>>,
 }
 
 /// A thread that starts processes. The kernel sends a parent-death signal when the *thread* ends that started the process. So one thread
@@ -163,7 +167,7 @@ impl Process {
                 command
             }
         };
-        let host = is_named.then(|| names::host_named(&spec.name).map(std::sync::Arc::new)).transpose()?;
+        let host = is_named.then(|| names::host_named(&spec.name).map(Arc::new)).transpose()?;
         let mut ancestry = Ancestry::new();
         ancestry.host.clone_from(&host);
         // One dump is kept for each node. Only the programs of users run in their data.
@@ -217,6 +221,7 @@ impl Process {
             is_paused: false,
             memory_limit: None,
             shell: shell.cloned(),
+            counters: None,
         })
     }
 
@@ -234,6 +239,11 @@ impl Process {
     /// Its family, as far as it is known.
     pub(crate) fn family(&self) -> &Family {
         &self.family
+    }
+
+    /// Its family and its counters, if it has any.
+    pub(crate) fn with_counters(&self) -> Option<(&Family, &Arc<dyn Counters>)> {
+        Some((&self.family, self.counters.as_ref()?))
     }
 
     /// Looks for new processes of its family.

@@ -5,7 +5,8 @@
 //! `text_drawing`, `figures`, `junit`. `write` writes all reports with one call.
 //!
 //! Of many runs: `campaign` is one night, `index` the table of all runs, `trend` finds changes over time, `web` serves the store
-//! to browsers. `tune` is about the measurement of election timeouts, and `comparison` about two builds.
+//! to browsers. `tune` is about the measurement of election timeouts, `comparison` about two builds, and `line_coverage` about the lines of a
+//! server that ran.
 
 pub mod campaign;
 #[doc(hidden)]
@@ -15,6 +16,8 @@ pub mod fault;
 mod figures;
 mod index;
 mod junit;
+#[doc(hidden)]
+pub mod line_coverage;
 pub mod measure;
 mod messages;
 mod node_log;

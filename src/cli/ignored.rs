@@ -93,7 +93,12 @@ fn modes<'a>(command: &Command, value: &dyn Fn(&str) -> Option<&'a str>) -> Vec<
         ],
         Command::Bench(_) => vec![(has("rate"), "with `--rate`", "concurrency")],
         Command::Replay(_) => vec![(has("shell"), "with `--shell`", "json")],
-        Command::Doctor(_) => vec![(has("adaptor store"), "without a description", "workload")],
+        Command::Doctor(_) => vec![
+            (has("adaptor"), "with `--adaptor`", "coverage sources changed-since"),
+            (has("adaptor store"), "without a description", "workload"),
+            (has("coverage sources changed-since"), "with `--coverage`", "store"),
+            (!has("coverage sources changed-since"), "without `--coverage`", "program"),
+        ],
         Command::Node(_) => {
             vec![(is_turned("self-checks", true) && !has("trace"), "without `--trace`", "self-checks")]
         }

@@ -11,8 +11,9 @@ use rafture_workloads::systems::described::{SHIPPED, Shipped};
 use rafture_workloads::systems::package::{self, Package};
 use rafture_workloads::{systems, workload};
 
+use crate::coverage::CoverageFlags;
 use crate::error::Error;
-use crate::run::flags::no_effect;
+use crate::run::flags::{Flag, no_effect};
 use crate::run::{exact, packages, trial, warn};
 
 /// Where the runs are.
@@ -38,6 +39,11 @@ pub(crate) struct DoctorArguments {
     /// Folder of all runs
     #[arg(long, default_value = "runs", value_name = "FOLDER", conflicts_with = "description")]
     store: PathBuf,
+    #[command(flatten)]
+    coverage: CoverageFlags,
+    /// With --coverage: try this build of the system
+    #[arg(long, value_name = "PATH", conflicts_with = "adaptor")]
+    program: Option<PathBuf>,
 }
 
 /// Prints every system, its options, whether it can run on this machine, and its workloads; then all workloads.
@@ -79,6 +85,13 @@ pub(crate) fn systems() {
 pub(crate) fn doctor(arguments: &DoctorArguments) -> Result<Verdict, Error> {
     if let Some(command) = &arguments.adaptor {
         return crate::adaptor::doctor(command);
+    }
+    if arguments.coverage.is_on() {
+        let program = arguments.program.as_ref().map(|program| program.display().to_string());
+        let run =
+            [("system", &arguments.description), ("program", &program), ("workload", &arguments.workload)];
+        let run = run.into_iter().filter_map(|(name, value)| Some(Flag::new(name, value.as_ref()?)));
+        return arguments.coverage.examine(&Vec::from_iter(run));
     }
     if let Some(description) = &arguments.description {
         packages::install_system(description)?;

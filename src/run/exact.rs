@@ -299,7 +299,7 @@ pub(crate) fn run_request() -> Result<(), Error> {
     let system = plan.arguments.configured_system()?;
     let hosts = check_requirements(&plan, &*system)?;
     let (_stop, stopped) = watch::channel(false);
-    let record = super::record(&plan, answer, hosts, system, env::current_exe()?, stopped)?;
+    let record = super::record(&plan, answer, hosts, system, env::current_exe()?, None, stopped)?;
     let file = File::create(answer.join(RECORD_FILE))?;
     serde_json::to_writer(file, &record).map_err(io::Error::from)?;
     Ok(())

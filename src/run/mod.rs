@@ -6,6 +6,7 @@
 //! | `arguments` | the flags of `rafture run`, each with its value |
 //! | `system_name`, `fault_list` | the values of `--system` and `--faults` |
 //! | `plan` | what the flags mean, checked before anything starts |
+//! | `features` | what a run has, as words that a night can count |
 //! | `released` | the public types and `plan.json`, which releases have fixed |
 //! | `packages` | installs the versions that they name |
 //! | `cluster` | the nodes, on top of the launcher |
@@ -42,6 +43,7 @@ pub(crate) mod exact;
 mod execution;
 mod fault_activity;
 mod fault_list;
+pub(crate) mod features;
 pub(crate) mod flags;
 pub(crate) mod history;
 mod live;
@@ -78,6 +80,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use rafture_checker::models::ModelKind;
 use rafture_checker::samples::Promise;
 use rafture_checker::verdict::Verdict;
+use rafture_coverage::RunCollector;
 use rafture_exact::machine::Booted;
 use rafture_nemesis::clean;
 use rafture_nemesis::fault::Available;
@@ -201,14 +204,18 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
     let Arguments { nodes, system: system_name, seed, .. } = &plan.arguments;
     let nodes = counted(*nodes as u64, "node");
     tracing::info!("{name}: {nodes} of {system_name} on {network}, seed {seed}");
+    let collector =
+        plan.coverage.clone().map(|setup| RunCollector::start(setup, folder.path())).transpose()?;
     let record = match place {
         Place::Machine(machine) => match exact::record(plan, &machine, folder.path(), &stop) {
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             recorded => recorded.unwrap_or_else(|error| Record { failure: Some(error), ..Record::new() }),
         },
-        Place::Here(hosts) => record(plan, folder.path(), *hosts, system, rafture, stop)?,
+        Place::Here(hosts) => record(plan, folder.path(), *hosts, system, rafture, collector.as_ref(), stop)?,
     };
     let results = conclude(plan, &folder, &record, network, started, began)?;
+    // After the verdict, which it must neither change nor delay.
+    warn(collector.and_then(|collector| collector.finish().err()));
     // Before files are deleted that a replay compares.
     if plan.arguments.pack && plan.arguments.exact {
         exact::pack(folder.path())?;
@@ -254,13 +261,15 @@ fn record(
     hosts: Hosts,
     system: Box<dyn System>,
     rafture: PathBuf,
+    collector: Option<&RunCollector>,
     stop: watch::Receiver<bool>,
 ) -> Result<Record, Error> {
     let workloads = plan.arguments.workloads()?;
     let control = control_runtime(&hosts)?;
     let cluster = TestCluster::new(plan, folder, hosts, system.into(), rafture, control.handle().clone());
     let record = match cluster {
-        Ok(cluster) => {
+        Ok(mut cluster) => {
+            collector.inspect(|collector| collector.attach(&mut cluster.cluster));
             let threads = if plan.arguments.rate.is_some_and(|rate| rate <= ONE_THREAD_RATE) { 1 } else { 2 };
             let runtime =
                 tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build()?;

@@ -27,7 +27,7 @@ impl Arguments {
     }
 
     /// The packages of the run, if they fit its other flags.
-    pub(super) fn packages(&self) -> Result<Vec<Package>, Error> {
+    pub(crate) fn packages(&self) -> Result<Vec<Package>, Error> {
         let first = Package::named(&self.system).map_err(Error::Argument)?;
         require(
             first.is_none() || self.program.as_deref().is_none_or(super::program::is_library),
@@ -47,7 +47,7 @@ impl Arguments {
     }
 
     /// `None` if `--upgrade-to` is a path.
-    pub(super) fn upgrade_package(&self) -> Result<Option<Package>, Error> {
+    pub(crate) fn upgrade_package(&self) -> Result<Option<Package>, Error> {
         let text = self.upgrade_to.as_ref().and_then(|path| path.to_str()).unwrap_or_default();
         let ((name, version), own) = (package::split(text), self.system.without_version());
         if version.is_none() || systems::named(name).is_err() {

@@ -94,7 +94,10 @@ impl RunProcess {
 
     /// The command that makes the same run by hand.
     pub(crate) fn command(&self) -> String {
-        let arguments = self.arguments.iter().filter(|argument| !argument.starts_with("--label="));
+        let arguments = self
+            .arguments
+            .iter()
+            .filter(|word| !["--label=", "--coverage-setup="].iter().any(|own| word.starts_with(own)));
         let words = [format!("rafture {}", self.subcommand)]
             .into_iter()
             .chain(arguments.map(|argument| quoted(argument)));

@@ -100,19 +100,26 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     Ok(Verdict::Valid)
 }
 
+/// The flags for a small cluster of this system, with `workload` or one that the system supports.
+pub(crate) fn fitting_flags(system: &dyn System, workload: Option<&str>) -> Vec<Flag> {
+    let mut flags = Vec::new();
+    if !system.usual_run().contains("--nodes") {
+        flags.push(Flag::new("nodes", if system.missing_connection(3).is_some() { 1 } else { 3 }));
+    }
+    let supported = systems::supported_workloads(system);
+    let needs_other = !system.usual_run().contains("--workload") && !supported.contains(&"register");
+    let workload = workload.or(supported.first().copied().filter(|_| needs_other));
+    flags.extend(workload.map(|name| Flag::new("workload", name)));
+    flags
+}
+
 fn plan(system: &dyn System, workload: Option<&str>, store: &Path) -> Result<RunPlan, Error> {
     let mut typed = vec![
         Flag::new("system", system.name()),
         Flag::new("faults", "none"),
         Flag::new("store", store.display()),
     ];
-    if !system.usual_run().contains("--nodes") {
-        typed.push(Flag::new("nodes", if system.missing_connection(3).is_some() { 1 } else { 3 }));
-    }
-    let supported = systems::supported_workloads(system);
-    let needs_other = !system.usual_run().contains("--workload") && !supported.contains(&"register");
-    let workload = workload.or(supported.first().copied().filter(|_| needs_other));
-    typed.extend(workload.map(|name| Flag::new("workload", name)));
+    typed.extend(fitting_flags(system, workload));
     let refused = |error: clap::Error| {
         Error::Argument(error.to_string().trim_start_matches("error: ").trim_end().into())
     };

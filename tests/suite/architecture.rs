@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 16] = [
+const PARTS: [(&str, &[&str]); 17] = [
     ("checker/topology", &[]),
     ("node/trace", &[]),
     ("nemesis/duration", &[]),
@@ -20,6 +20,7 @@ const PARTS: [(&str, &[&str]); 16] = [
     ("simulator/builtin", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
     ("nemesis/exact", &[]),
     ("nemesis/launcher", &["nemesis", "workloads", "reports"]),
+    ("coverage", &["nemesis", "reports"]),
     ("tune/measured", &["nemesis", "reports", "sim"]),
     (
         "tune",

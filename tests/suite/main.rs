@@ -12,6 +12,7 @@ mod client_kits;
 #[path = "../command/mod.rs"]
 mod command;
 mod compare;
+mod coverage;
 mod descriptions;
 mod documents;
 mod etcd;

@@ -10,6 +10,12 @@ inputs:
   time-budget:
     description: No run starts after this time. GitHub ends a job after 6 hours.
     default: 5h
+  coverage:
+    description: With `true`, the night reports which lines of the server ran.
+  changed-since:
+    description: A git revision. The job summary names the lines that have changed since then and never ran.
+  sources:
+    description: The folder with the server's source, if it is not in the workspace.
   name:
     description: Tells the memories and artifacts of several jobs apart.
     default: night
@@ -67,6 +73,9 @@ runs:
         PROGRAM: ${{ inputs.program }}
         FILE: ${{ inputs.file }}
         TIME_BUDGET: ${{ inputs.time-budget }}
+        LINE_COVERAGE: ${{ inputs.coverage }}
+        CHANGED_SINCE: ${{ inputs.changed-since }}
+        COVERAGE_SOURCES: ${{ inputs.sources }}
       run: exec "$GITHUB_ACTION_PATH/night.sh"
     - if: always()
       uses: actions/cache/save@v5

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # One night in a CI job. Only the folder `.rafture-memory` must survive until the next job.
-# The variables SYSTEM, PROGRAM, FILE and TIME_BUDGET are the inputs of action.yml.
+# The variables SYSTEM, PROGRAM, FILE, TIME_BUDGET, LINE_COVERAGE, CHANGED_SINCE and COVERAGE_SOURCES are the inputs of action.yml.
 set -euo pipefail
 memory=.rafture-memory
 night=$(date -u +%Y%m%dT%H%M%S)
@@ -14,6 +14,8 @@ cp -R "$memory/." runs
 
 command=(rafture campaign ${FILE:+"$FILE"} ${SYSTEM:+"--system=$SYSTEM"} ${PROGRAM:+"--program=$PROGRAM"})
 command+=(${TIME_BUDGET:+"--time-budget=$TIME_BUDGET"} ${commit:+"--label=commit=$commit"} --night "$night")
+[ "${LINE_COVERAGE:-}" != true ] || command+=(--coverage)
+command+=(${CHANGED_SINCE:+"--changed-since=$CHANGED_SINCE"} ${COVERAGE_SOURCES:+"--sources=$COVERAGE_SOURCES"})
 as_root=()
 # As root, every fault is possible.
 [ "$(id -u)" = 0 ] || ! sudo -n true 2>/dev/null || as_root=(sudo)

@@ -8,6 +8,7 @@ use std::{fs, io};
 use regex::{Captures, Regex};
 
 use super::Cluster;
+use crate::counters::{Collector, Processes};
 use crate::error::{ClusterError, failed};
 use crate::hosts::Hosts;
 use crate::logs::REPLACED;
@@ -43,13 +44,16 @@ impl Launch {
         prefix: &str,
         hosts: &Hosts,
         spawner: &Spawner,
+        collector: Option<&dyn Collector>,
     ) -> Result<Process, ClusterError> {
         let Launch { spec, number, host, .. } = self;
         let namespace = hosts.namespace(*host).map(|namespace| namespace.as_fd().try_clone_to_owned());
         let arguments = if self.replaced > 0 { &spec.joining } else { &spec.arguments };
         let [own, other] = [number, host].map(|&host| hosts.addresses(host).client.ip().to_string());
         let arguments = arguments.iter().map(|argument| exchanged(argument, &own, &other)).collect();
-        let chosen = NodeSpec { arguments, ..spec.clone() };
+        let mut chosen = NodeSpec { arguments, ..spec.clone() };
+        let counters = collector.map(|collector| collector.prepare(spec, hosts.namespace(*host)));
+        chosen.environment.extend(counters.iter().flat_map(|counters| counters.environment()));
         let start = |namespace| {
             Process::start_on(&chosen, prefix, namespace, hosts.has_names, hosts.shell(*number), spawner)
         };
@@ -57,6 +61,7 @@ impl Launch {
             namespace.transpose().and_then(start).map_err(failed(format!("start {}", spec.name)))?;
         process.port = Some(hosts.addresses(*number).client.port());
         process.is_daemon = self.is_daemon;
+        process.counters = counters.inspect(|counters| counters.follow(Processes(process.family().clone())));
         Ok(process)
     }
 }

@@ -23,12 +23,14 @@ mod starts;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use nix::sys::stat::fstat;
 
 use crate::clock::RunClock;
+use crate::counters::{self, Collector};
 use crate::disk::{Disks, whole_syncs};
 use crate::error::{ClusterError, failed};
 use crate::hosts::Hosts;
@@ -65,6 +67,9 @@ pub struct Cluster {
     pub disks: Option<Disks>,
     /// The program that nodes are upgraded to.
     pub upgrade: Option<PathBuf>,
+    /// It gets the counters of the nodes that start from now on.
+    #[doc(hidden)]
+    pub collector: Option<Arc<dyn Collector>>,
 }
 
 #[derive(Debug)]
@@ -105,6 +110,7 @@ impl Cluster {
             quorum,
             disks: None,
             upgrade: None,
+            collector: None,
         })
     }
 
@@ -172,9 +178,11 @@ impl Cluster {
         self.starts.set_life(node, launch.disk_at_home());
         self.quorum.release(&[node]);
         self.ends.lives[node].begin(&launch.spec);
-        let started = launch.start("", &self.hosts, spawner.as_ref().unwrap_or(&self.spawner))?;
+        let spawner = spawner.as_ref().unwrap_or(&self.spawner);
+        let started = launch.start("", &self.hosts, spawner, self.collector.as_deref())?;
         self.cpu_times.follow(node, started.family().clone());
-        *family = Some(process.insert(started).family().clone());
+        let started = process.insert(started);
+        *family = Some((started.family().clone(), started.counters.clone()));
         drop(family);
         let (now, is_restart) = (Instant::now(), std::mem::replace(&mut self.nodes[node].was_started, true));
         self.starts.begin(node, now, is_restart);
@@ -236,7 +244,8 @@ impl Cluster {
     pub fn start_twin(&mut self, node: usize) -> Result<u32, ClusterError> {
         self.note_twin(node, true);
         let Node { launch, twin, spawner, .. } = &mut self.nodes[node];
-        Ok(twin.insert(launch.start("twin-", &self.hosts, spawner.as_ref().unwrap_or(&self.spawner))?).id())
+        let spawner = spawner.as_ref().unwrap_or(&self.spawner);
+        Ok(twin.insert(launch.start("twin-", &self.hosts, spawner, self.collector.as_deref())?).id())
     }
 
     /// How the second process of a node ended, and the last line of its log. `None` while it runs.
@@ -257,6 +266,8 @@ impl Cluster {
     pub fn kill_twins(&mut self, nodes: &[usize]) -> Result<(), ClusterError> {
         for &node in nodes {
             if let Some(mut twin) = self.nodes[node].twin.take() {
+                twin.refresh();
+                counters::save(twin.with_counters(), Signal::SIGKILL);
                 let gone = twin.signal(Signal::SIGKILL).and_then(|()| twin.reap());
                 gone.map_err(failed(format!("kill the second process of {}", self.name(node))))?;
                 self.note_twin(node, false);
@@ -387,6 +398,7 @@ impl Cluster {
     fn signal(&mut self, nodes: &[usize], signal: Signal, task: &str) -> Result<Vec<u32>, ClusterError> {
         // First, so that all nodes get the signal at the same time.
         self.running(nodes).for_each(Process::refresh);
+        counters::save(nodes.iter().filter_map(|&node| self.process(node)?.with_counters()), signal);
         let alive: Vec<usize> = nodes.iter().copied().filter(|&node| self.process(node).is_some()).collect();
         match signal {
             Signal::SIGSTOP | Signal::SIGKILL => self.quorum.stop(&alive),

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use fuser::{Errno, INodeNo};
+use nix::sys::signal::Signal;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -19,7 +20,11 @@ use super::effects::Reply;
 use super::files::Files;
 use super::undo::Loss;
 use super::{locked, pick};
+use crate::counters::{self, Counters};
 use crate::family::Family;
+
+/// The processes that a crash point ends, and their counters of line coverage.
+pub(crate) type Victim = (Family, Option<Arc<dyn Counters>>);
 
 /// A call of a program that changes its disk.
 #[derive(Clone, Copy)]
@@ -41,7 +46,7 @@ pub(super) struct CrashPoints {
     /// Until it is set, operations are not named.
     pub(super) catalog: OnceLock<Arc<Mutex<Catalog>>>,
     /// The processes of the node, while it runs.
-    pub(super) family: Arc<Mutex<Option<Family>>>,
+    pub(super) family: Arc<Mutex<Option<Victim>>>,
     state: Mutex<State>,
 }
 
@@ -187,7 +192,7 @@ impl Files {
         let State { trap: Some(trap), is_suspended: false, hit: hit @ None, .. } = &mut *state else {
             return false;
         };
-        if !locked(&self.points.family).as_mut().is_some_and(|family| family.kill_with_thread(thread)) {
+        if !locked(&self.points.family).as_mut().is_some_and(|node| kill_with_thread(node, thread)) {
             return false;
         }
         // After the signal, so that no program sees the error of a sync.
@@ -206,6 +211,17 @@ impl Files {
         path.extend(name);
         Some(path.strip_prefix(&self.backing).ok()?.to_owned()).filter(|path| !pick::is_own(path))
     }
+}
+
+/// Sends SIGKILL to a node if this thread belongs to it. Returns whether it did.
+fn kill_with_thread((family, counters): &mut Victim, thread: u32) -> bool {
+    let is_member = family.has_thread(thread);
+    if is_member {
+        counters::save(counters.iter().map(|counters| (&*family, counters)), Signal::SIGKILL);
+        // If one signal is refused, the others are still sent.
+        let _ = family.signal(Signal::SIGKILL);
+    }
+    is_member
 }
 
 /// Whether a thread belongs neither to the kernel nor to the controller.

@@ -49,7 +49,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use crate::error::{ClusterError, failed};
-use crate::family::Family;
 use crate::hosts::{Privilege, privilege};
 use crate::node_spec::{DATA, DISK};
 use catalog::Catalog;
@@ -211,7 +210,7 @@ impl Disks {
     }
 
     /// The processes that a crash point of a node kills. Whoever starts the node sets them.
-    pub(crate) fn family(&self, node: usize) -> Arc<Mutex<Option<Family>>> {
+    pub(crate) fn family(&self, node: usize) -> Arc<Mutex<Option<crash_points::Victim>>> {
         Arc::clone(&self.points(node).family)
     }
 

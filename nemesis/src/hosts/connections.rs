@@ -5,6 +5,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 use super::netlink::{ACK, DUMP, Message, Socket};
+use crate::counters::COLLECTOR_ADDRESS;
 
 const BY_FAMILY: u16 = 20;
 const DESTROY: u16 = 21;
@@ -16,12 +17,16 @@ const RETRANSMISSIONS: usize = 3;
 const IDENTITY: std::ops::Range<usize> = 4..52;
 const PORTS: std::ops::Range<usize> = 4..8;
 const REMOTE_PORT: std::ops::Range<usize> = 6..8;
+const ADDRESSES: std::ops::Range<usize> = 8..40;
 const REMOTE_ADDRESS: std::ops::Range<usize> = 24..28;
 
 /// Resets all connections, or only that with this local and this remote port. Returns how many there were.
 pub(super) fn reset(socket: &mut Socket, ports: Option<[u16; 2]>) -> io::Result<usize> {
     let is_chosen = |entry: &[u8]| {
-        ports.is_none_or(|ports| entry.get(PORTS) == Some(ports.map(u16::to_be_bytes).as_flattened()))
+        // An address of IPv4 is the first or the last part of its field, by the family of the socket.
+        let mut parts = entry.get(ADDRESSES).unwrap_or_default().chunks(4);
+        !parts.any(|part| part == COLLECTOR_ADDRESS.octets())
+            && ports.is_none_or(|ports| entry.get(PORTS) == Some(ports.map(u16::to_be_bytes).as_flattened()))
     };
     let mut count = 0;
     for family in FAMILIES {

@@ -39,6 +39,7 @@ impl StoredNight {
             }
             (overview(self))
             (failures(self, link))
+            @if let Some(lines) = &self.line_coverage { (lines.section()) }
             @if !self.notes().is_empty() { section {
                 h2 { "How the night was made" }
                 ul { @for note in self.notes() { li { (prose(&capitalized(&note))) } } }

@@ -12,6 +12,7 @@ use super::failures::{self, Accepted, Example, Failure, Features, Remembered, Sh
 use super::signature::Symptom;
 use super::verdict::{self, Gap, Meaning, PlannedCanary, Remainder, is_conclusive};
 use super::{Entry, Group, Night};
+use crate::line_coverage::LineCoverage;
 use crate::recovery_time::{FaultTime, RecoveryTimes, Summary, Time};
 use crate::results::Results;
 use crate::results::findings::Proof;
@@ -113,6 +114,9 @@ pub struct StoredNight {
     /// Of this night and all earlier ones.
     #[serde(default)]
     pub coverage: Coverage,
+    /// Of this night alone, if it has `--coverage`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line_coverage: Option<LineCoverage>,
     /// The errors that most of its runs have logged.
     #[serde(default)]
     pub(super) frequent_errors: Vec<SharedError>,
@@ -216,6 +220,7 @@ impl StoredNight {
             remainders,
             remembered,
             coverage,
+            line_coverage: None,
             frequent_errors: causes::shared_errors(entries.iter(), |error| error.level == Level::Error),
             drawn_cells,
         }

@@ -9,6 +9,7 @@ use super::overview::{ADVICE, CONSEQUENCES, LINES, UNTESTED};
 use super::verdict::brief;
 use super::{Canary, Entry, Group, Night, StoredNight};
 use crate::junit::{self, Case};
+use crate::line_coverage::LineCoverage;
 use crate::page::markdown;
 use crate::story::Story;
 use crate::terminal::Row;
@@ -66,6 +67,7 @@ impl StoredNight {
                 text.extend((!command.is_empty()).then(|| format!("\n  ```sh\n  {command}\n  ```\n")));
             }
         }
+        text.extend(self.line_coverage.as_ref().map(LineCoverage::markdown));
         let figures = figures(self);
         if figures.len() > 1 {
             let _ = write!(text, "\n### Recovery and throughput\n{}", markdown::table(&figures));
@@ -116,6 +118,7 @@ impl StoredNight {
             let lines = lines.into_iter().flat_map(<[String; 2]>::from).filter(|line| !line.is_empty());
             text.extend(lines.map(|line| format!("    {line}\n")));
         }
+        text.extend(self.line_coverage.as_ref().map(LineCoverage::terminal));
         let figures = figures(self);
         if figures.len() > 1 {
             text.push('\n');

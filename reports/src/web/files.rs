@@ -32,7 +32,7 @@ const REPORT_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; scri
 const FILE_POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox; frame-ancestors 'none'";
 
-const PAGES: [&str; 2] = ["report.html", "counterexample.html"];
+const PAGES: [&str; 3] = ["report.html", "counterexample.html", crate::line_coverage::PAGE];
 
 pub(super) async fn file(
     State(server): Shared,

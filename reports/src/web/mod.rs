@@ -131,6 +131,7 @@ fn router(server: Arc<Server>) -> Router {
         .route("/compare", get(compare::page))
         .route("/nights", get(nights::page))
         .route("/night/{name}/{night}/", get(nights::night))
+        .route("/night/{name}/{night}/coverage/{file}", get(nights::coverage))
         .route("/tunings", get(tunings::page))
         .route("/tuning/{tuning}/", get(tunings::report))
         .route("/tuning/{tuning}/{*file}", get(tunings::file))

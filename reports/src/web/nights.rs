@@ -56,6 +56,21 @@ pub(super) async fn night(State(server): Shared, extract::Path((name, night)): N
     .await
 }
 
+/// A file about the line coverage of a night.
+pub(super) async fn coverage(
+    State(server): Shared,
+    extract::Path((name, night, file)): extract::Path<(String, String, String)>,
+) -> Response {
+    blocking(move || {
+        let nights =
+            server.folder(&name, "nights").filter(|_| is_folder_name(&night) && is_folder_name(&file));
+        let sent =
+            nights.and_then(|nights| super::files::send(&nights.join(night), &format!("coverage/{file}")));
+        Ok(sent.unwrap_or_else(|| frame::failure(StatusCode::NOT_FOUND, "The night has no such file.")))
+    })
+    .await
+}
+
 fn row(listed: &Listed) -> Markup {
     html! {
         tr {

@@ -72,6 +72,7 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
     println!("{copied} runs copied, {known} were there already");
     let mut verdicts = Vec::new();
     for path in changed {
+        super::lines::write_reports(&path);
         let stored = write_summaries(&path)?;
         verdicts.push(stored.verdict());
         super::print_summary(&path, stored);
@@ -162,6 +163,8 @@ fn merge_night(from: &Path, to: &Path) -> Result<(), Error> {
     let hint = "(hint: start all shards of a night with the same `--night NAME`)";
     let message = format!("`{one}` and `{other}` have different campaign files {hint}");
     require(merged.file == new.file && merged.cells == new.cells, &message)?;
+    rafture_coverage::check_merge(from, to).map_err(Error::Argument)?;
+    rafture_coverage::merge(from, to).map_err(Error::Cluster)?;
     // A shard can be merged again after it has continued.
     merged.unfinished.retain(|shard| !new.shards.contains(shard));
     merged.unfinished.extend(new.shards.iter().filter(|_| !new.ended));

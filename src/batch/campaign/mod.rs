@@ -7,7 +7,8 @@
 //! | `campaign_file` | the file, and the matrix of its runs |
 //! | `canary` | the run that must fail |
 //! | `explore` | a night that chooses its own runs |
-//! | `features`, `known` | what a run has, and which failures the user accepts |
+//! | `known` | which failures the user accepts |
+//! | `lines` | the sum of the line coverage |
 //! | `spelling` | names in the known failures that cannot exist |
 //! | `night_folder` | what is stored of a night |
 //! | `searches` | runs that are searches in the simulator |
@@ -16,8 +17,8 @@
 pub(crate) mod campaign_file;
 mod canary;
 mod explore;
-pub(super) mod features;
 pub(super) mod known;
+mod lines;
 mod merge;
 mod night_folder;
 mod searches;
@@ -42,15 +43,16 @@ use tokio::sync::watch;
 use super::journal::Journal;
 use super::runner::{Done, Runner, Shard, child};
 use crate::command_line::as_started;
+use crate::coverage::CoverageFlags;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
 use crate::run::process::{RunProcess, end_with_parent};
 use crate::run::{KEEP_GOING, hand_over, pairs};
 use crate::workers::{self, NO_PANIC};
 use campaign_file::{Campaign, Cell, Kind};
+use lines::Lines;
 use night_folder::{CANARY, NightFolder};
 
-pub(super) use features::faults_for_situations;
 pub use merge::MergeArguments;
 pub(super) use night_folder::{night_of, runs_of_nights};
 
@@ -111,6 +113,8 @@ pub struct CampaignArguments {
     /// Print one JSON object on one line
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    coverage: CoverageFlags,
 }
 
 #[derive(Debug, Subcommand)]
@@ -129,6 +133,7 @@ struct Night<'a> {
     cancelled: OnceLock<Instant>,
     /// Before this time, a valid run is no reason to write the summaries.
     next_summary: Mutex<Instant>,
+    lines: Option<Lines>,
 }
 
 /// Makes the runs of a night, or merges stores. Returns the worst verdict of all runs, or `vacuous` if the planted bug was not
@@ -173,11 +178,14 @@ pub fn campaign(
     let jobs = given_jobs.unwrap_or(default_jobs.clamp(1, JOBS_MAX));
     let message = format!("cannot make {jobs} runs at the same time (hint: 1 to {JOBS_MAX})");
     require((1..=JOBS_MAX).contains(&jobs), &message)?;
+    let prepare = || lines::prepare(&arguments.coverage, &campaign, &arguments.store);
+    let prepared = arguments.coverage.is_on().then(prepare).transpose()?;
     let store = Store::open(&arguments.store)?;
     clean::clean(store.path()).map_err(Error::CleanUp)?;
     let mut folder = NightFolder::open(store.path(), &campaign, shard, arguments.night.as_deref())?;
     (folder.record.setup.is_exploring, folder.record.setup.accepted) = (campaign.is_exploring, accepted);
     folder.record.setup.known_file = arguments.known.as_ref().map(|file| file.display().to_string());
+    let lines = prepared.map(|prepared| Lines::open(prepared, &folder, shard)).transpose()?;
     let budget = arguments.time_budget.map(|budget| budget.0).or(campaign.time_budget);
     let runner = Runner {
         interrupt: Some(stop()?),
@@ -188,7 +196,7 @@ pub fn campaign(
     };
     (folder.record.ended, folder.record.stopped) = (false, None);
     let (cancelled, next_summary) = (OnceLock::new(), Mutex::new(Instant::now()));
-    let mut night = Night { campaign: &campaign, folder, labels, runner, cancelled, next_summary };
+    let mut night = Night { campaign: &campaign, folder, labels, runner, cancelled, next_summary, lines };
     let stored = if campaign.is_exploring {
         night.explore(shard, given_jobs.is_some())?
     } else {
@@ -221,6 +229,9 @@ fn print_summary(folder: &Path, mut stored: StoredNight) {
     let failures = stored.failures.iter_mut().map(|failure| &mut failure.command);
     entries.chain(canaries).chain(failures).for_each(|command| *command = as_started(command));
     println!("page: {}", folder.join("night.html").display());
+    if stored.line_coverage.is_some() {
+        println!("coverage: {}", folder.join(rafture_reports::line_coverage::PAGE).display());
+    }
     print!("{}", stored.terminal());
 }
 
@@ -328,6 +339,7 @@ impl Night<'_> {
         // A night that has reached its own limits must not continue tomorrow.
         self.folder.record.ended = is_complete || !self.runner.is_interrupted();
         self.folder.save(self.runner.spent())?;
+        lines::write_reports(&self.folder.path);
         night_folder::write_summaries(&self.folder.path)
     }
 
@@ -359,6 +371,9 @@ impl Night<'_> {
         {
             arguments.push(format!("--{KEEP_GOING}"));
         }
+        // A canary is another program, or has a fault that no system survives.
+        let lines = self.lines.as_ref().filter(|_| !key.starts_with(CANARY));
+        arguments.extend(lines.map(|lines| lines.flag.clone()));
         let process = RunProcess {
             is_disposable: cell.is_disposable,
             quiet: cell.quiet.clone(),
@@ -373,8 +388,9 @@ impl Night<'_> {
             }
             (Err(_), _) if self.runner.is_interrupted() => Err(Error::Interrupted),
             (Ok(results), _) => {
-                let mut stored =
-                    cell.entry(&RunFolder::open(store.join(&results.name).join(&results.run))?)?;
+                let folder = RunFolder::open(store.join(&results.name).join(&results.run))?;
+                lines.inspect(|lines| lines.add(&folder));
+                let mut stored = cell.entry(&folder)?;
                 stored.facts.after_s = (10.0 * self.runner.spent().as_secs_f64()).round() / 10.0;
                 Ok(stored)
             }

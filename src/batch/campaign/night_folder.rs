@@ -7,6 +7,7 @@
 //!   canaries.json         planted bugs that had to be found
 //!   measured.json         what a night that draws its runs has measured first
 //!   logs/17.log           messages of a run that was not valid
+//!   coverage/             with `--coverage`: the counts of the lines, and their reports
 //!   night.html summary.json summary.md junit.xml
 //! ```
 //!
@@ -29,13 +30,12 @@ use rafture_reports::store::{RunFolder, UtcTime, check_name};
 use serde::{Deserialize, Serialize};
 
 use super::campaign_file::{Campaign, Cell, hash};
-use super::features;
 use crate::batch::journal::{Journal, Layout, names, read_json, unwritable, write, write_json};
 use crate::batch::runner::Shard;
 use crate::command_line::quoted;
 use crate::error::{Error, require};
 use crate::run::process::RunProcess;
-use crate::run::{Arguments, RunPlan, flags};
+use crate::run::{Arguments, RunPlan, features, flags};
 
 /// Names of the labels of each run.
 const CAMPAIGN: &str = "campaign";
@@ -206,6 +206,11 @@ impl NightFolder {
         self.path.join("logs").join(format!("{cell}.log"))
     }
 
+    /// Whether this night has made a run.
+    pub(super) fn has(&self, run: &RunFolder) -> bool {
+        RunPlan::read(run).is_ok_and(|plan| plan.labels.get(NIGHT) == Some(&self.record.night))
+    }
+
     /// Finds runs of this night whose results were not written down, because the campaign was killed. Complete runs count; others
     /// are deleted.
     pub(super) fn recover_runs(&self, cells: &[Cell], journal: &Journal<StoredEntry>) -> Result<(), Error> {
@@ -331,6 +336,7 @@ pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
     };
     let setup = Setup { is_unfinished: !record.ended && night.stopped.is_some(), ..record.setup };
     let mut stored = StoredNight::new(night, &entries, before.as_ref(), setup);
+    stored.line_coverage = rafture_coverage::stored_summary(path);
     let store = path.ancestors().nth(3).unwrap_or(path);
     let known = stored.setup.known_file.as_ref().map(|file| format!(" --known {}", quoted(file)));
     stored.add_comparisons(&|run| quoted(&store.join(run).to_string_lossy()), &known.unwrap_or_default());

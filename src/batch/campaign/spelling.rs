@@ -11,8 +11,8 @@ use rafture_reports::campaign::names;
 use rafture_workloads::systems::package;
 use rafture_workloads::workload;
 
-use super::features;
 use crate::batch::journal;
+use crate::run::features;
 
 /// Descriptions are sought this many folders below the current one.
 const DEPTH_MAX: usize = 2;

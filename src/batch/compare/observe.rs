@@ -12,8 +12,8 @@ use rafture_reports::results::findings::{Proof, State};
 use rafture_reports::{Results, RunFolder};
 
 use super::recipe::Failure;
-use crate::batch::campaign::features;
 use crate::error::Error;
+use crate::run::features;
 use crate::run::history::read_history;
 use crate::run::{Arguments, quiet};
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use rafture_nemesis::fault::steering::SITUATIONS;
 use rafture_reports::{Results, RunFolder};
 
-use crate::batch::campaign::faults_for_situations;
 use crate::batch::runner::child;
 use crate::duration::Span;
 use crate::error::Error;
+use crate::run::features::faults_for_situations;
 use crate::run::{Arguments, FaultList, RunPlan, flags};
 
 /// The state of a search. Several threads can make its runs.

@@ -15,6 +15,7 @@ mod warnings;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rafture_nemesis::clean;
@@ -54,6 +55,9 @@ pub(crate) struct RunPlan {
     /// The flags of the run. Faults that depend on the machine are filled in.
     #[serde(flatten)]
     pub(crate) arguments: Arguments,
+    /// Set if the run collects line coverage. It is not stored: a run that repeats this one may have a program without instruments.
+    #[serde(skip)]
+    pub(crate) coverage: Option<Arc<rafture_coverage::Setup>>,
 }
 
 impl RunPlan {
@@ -88,6 +92,7 @@ impl RunPlan {
             labels,
             schedule,
             arguments,
+            coverage: None,
         })
     }
 

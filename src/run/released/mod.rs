@@ -52,7 +52,7 @@ impl Plan {
     /// # Errors
     /// When an argument is wrong, with a hint what to use instead.
     pub fn new(arguments: &RunArguments) -> Result<Plan, Error> {
-        let RunPlan { rafture, command, controller, labels, schedule, arguments } =
+        let RunPlan { rafture, command, controller, labels, schedule, arguments, .. } =
             RunPlan::new(&arguments.current())?;
         Ok(Plan { rafture, command, controller, labels, schedule, arguments: RunArguments::of(arguments) })
     }
@@ -64,7 +64,15 @@ impl Plan {
 
     fn current(&self) -> RunPlan {
         let Plan { rafture, command, controller, labels, schedule, arguments } = self.clone();
-        RunPlan { rafture, command, controller, labels, schedule, arguments: arguments.current() }
+        RunPlan {
+            rafture,
+            command,
+            controller,
+            labels,
+            schedule,
+            arguments: arguments.current(),
+            coverage: None,
+        }
     }
 }
 

@@ -14,9 +14,9 @@ use super::settings::Settings;
 use super::tally::Key;
 use super::weights::{MISSED_VISIT, TOUR_SHARE, TOUR_USUAL_SHARE};
 use super::{Explorer, State, aim, draw, random_faults, tour};
-use crate::batch::campaign::features;
 use crate::batch::gate::Gate;
 use crate::error::Error;
+use crate::run::features;
 
 /// The shares of the night for earlier failures, for second tries, for shrinking, and for crash points that were never hit.
 const EARLIER_SHARE: f64 = 0.3;

@@ -7,7 +7,7 @@ use super::draw::{lasting, length, time};
 use super::measure::Measured;
 use super::settings::Settings;
 use super::space::Space;
-use crate::batch::campaign::features;
+use crate::run::features;
 use crate::run::{FaultList, ListedFault};
 
 /// These faults bring only the files of a start, of an election and of catching up.

@@ -14,9 +14,9 @@ use super::measure::Measured;
 use super::settings::Settings;
 use super::space::Space;
 use super::weights::{self, Profile, Table, WORKLOAD_RATE_MIN};
-use crate::batch::campaign::features;
 use crate::duration::Span;
 use crate::run::ListedFault;
+use crate::run::features;
 
 /// The timeout that clients get on a quick cluster, if no flag sets it.
 const USUAL_TIMEOUT_S: f64 = 0.5;

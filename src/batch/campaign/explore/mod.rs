@@ -46,11 +46,12 @@ use rafture_reports::{Results, RunFolder, counted};
 
 use super::campaign_file::Cell;
 use super::night_folder::{self, OWN_CANARY, TRIAL};
-use super::{Night, features, until_interrupt};
+use super::{Night, until_interrupt};
 use crate::batch::gate::Gate;
 use crate::batch::journal::{Journal, read_json, write_json};
 use crate::batch::runner::Shard;
 use crate::error::Error;
+use crate::run::features;
 use crate::run::{KEEP_GOING, flags, quiet};
 use crate::workers::{self, NO_PANIC};
 use agenda::{Agenda, Retry, Task};

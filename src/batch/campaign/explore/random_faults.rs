@@ -146,8 +146,9 @@ mod tests {
     use rafture_reports::campaign::failures::Features;
 
     use super::*;
-    use crate::batch::campaign::{campaign_file, features};
+    use crate::batch::campaign::campaign_file;
     use crate::duration::Span;
+    use crate::run::features;
 
     /// The features of each possible run among the first seeds.
     fn drawn(keys: &str) -> Vec<Features> {

@@ -11,10 +11,10 @@ use rafture_workloads::systems::described::operator;
 
 use super::settings::Settings;
 use super::{Explorer, MEASURED_FILE, Made, Purpose, State};
-use crate::batch::campaign::features;
 use crate::batch::campaign::night_folder::{self, NightFolder};
 use crate::batch::journal::write_json;
 use crate::error::Error;
+use crate::run::features;
 use crate::workers;
 
 /// The settings with which a cluster has served in earlier nights, unless the description has changed since.

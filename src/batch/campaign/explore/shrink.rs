@@ -14,9 +14,9 @@ use super::settings::Settings;
 use super::space::Space;
 use super::weights::TOUR_S;
 use super::{Explorer, Purpose};
-use crate::batch::campaign::features;
 use crate::batch::gate::Gate;
 use crate::error::Error;
+use crate::run::features;
 use crate::run::{FaultList, ListedFault};
 use crate::trials::{Goal, Outcome, REPEATS, Trials};
 

@@ -14,8 +14,8 @@ use rafture_workloads::workload;
 
 use super::settings::{Settings, key};
 use crate::batch::campaign::campaign_file::{Campaign, meaning};
-use crate::batch::campaign::features;
 use crate::error::Error;
+use crate::run::features;
 use crate::run::flags::Flag;
 use crate::run::{Arguments, FaultList, ListedFault, RunPlan};
 

@@ -8,10 +8,12 @@
 //! | `recipe` | what to install, as data |
 //! | `tools` | the commands of Go, Maven, conda and pip |
 //! | `cache` | one installation at a time, complete or not at all |
+//! | `coverage` | what line coverage needs: a build with instruments, or sources |
 //! | `edits` | a Go module with changes that a switch turns on |
 //! | `versioned` | a built-in system with the program of a package |
 
 mod cache;
+mod coverage;
 mod edits;
 mod recipe;
 mod tools;
@@ -33,6 +35,7 @@ pub struct Package {
     version: String,
     folder: PathBuf,
     edits: Vec<(String, Edit)>,
+    is_for_coverage: bool,
 }
 
 /// The name of a system, and the version after its `@`. The name of a file or of a program for Maelstrom can have an `@` of its own.
@@ -102,6 +105,7 @@ impl Package {
             recipe,
             version: version.to_owned(),
             edits: Vec::new(),
+            is_for_coverage: false,
         })
     }
 
@@ -126,7 +130,13 @@ impl Package {
         let mut others = self.recipe.others(&self.version);
         others.extend(self.recipe.python.iter().map(|library| format!("{library} from PyPI")));
         let with = if others.is_empty() { String::new() } else { format!(" (with {})", others.join(", ")) };
-        format!("{}{with} from {} into `{}`", self.title(), self.recipe.registry(), self.folder.display())
+        let purpose = if self.is_for_coverage { " for coverage" } else { "" };
+        format!(
+            "{}{with}{purpose} from {} into `{}`",
+            self.title(),
+            self.recipe.registry(),
+            self.folder.display()
+        )
     }
 }
 

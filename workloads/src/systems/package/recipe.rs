@@ -23,7 +23,7 @@ pub struct Recipe {
     pub(super) main: Option<String>,
     /// More packages, as the tool writes them.
     #[serde(default)]
-    with: Vec<String>,
+    pub(super) with: Vec<String>,
     /// Libraries from PyPI, such as the driver of a client process. The package gets a `python3` that finds them.
     #[serde(default)]
     pub(super) python: Vec<String>,

@@ -12,7 +12,7 @@ use super::recipe::{Recipe, Tool};
 use crate::systems::{find_program, quoted};
 
 /// With a version, because Maven's own choice depends on the version of Maven.
-const COPY_JARS: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
+const MAVEN_PLUGIN: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1";
 /// It builds a module for which the installed Go is too old. The Go adaptors use the same version, so one download serves both.
 const TESTED_GO: &str = "go1.27.3";
 /// This many characters of a tool's error are shown.
@@ -83,13 +83,15 @@ impl Package {
                     "--quiet",
                     "--strict-checksums",
                     "--update-snapshots",
-                    COPY_JARS,
                     "-DincludeScope=runtime",
                 ]);
-                // Two groups can have an artifact of the same name.
-                command
-                    .arg("-Dmdep.prependGroupId")
-                    .arg(format!("-DoutputDirectory={}/lib", folder.display()));
+                if self.is_for_coverage {
+                    command.arg(format!("{MAVEN_PLUGIN}:unpack-dependencies")).args(self.flags_for_sources());
+                } else {
+                    // Two groups can have an artifact of the same name.
+                    command.arg(format!("{MAVEN_PLUGIN}:copy-dependencies")).arg("-Dmdep.prependGroupId");
+                    command.arg(format!("-DoutputDirectory={}/lib", folder.display()));
+                }
             }
             // With `--quiet`, micromamba does not say why it has failed.
             Tool::Conda => {
@@ -162,6 +164,9 @@ impl Package {
             self.apply_edits(&work.join("vendor"))?;
             build = go("build -mod=vendor -trimpath");
         }
+        if self.is_for_coverage {
+            build.args(self.flags_for_instruments());
+        }
         run(build.args(["-buildvcs=false", "-ldflags=-s -w", "-o"]).arg(self.program()).arg(main))?;
         self.link_switches()
     }
@@ -211,10 +216,10 @@ fn interpreter(work: &Path) -> io::Result<String> {
     Ok(if path.is_empty() { python.get_program().to_string_lossy().into_owned() } else { path })
 }
 
-/// A Maven project that depends on these artifacts, each `GROUP:ARTIFACT:VERSION`.
+/// A Maven project that depends on these artifacts, each `GROUP:ARTIFACT:VERSION` and perhaps `:CLASSIFIER`.
 fn project(artifacts: &[String]) -> String {
     let coordinates = |artifact: &str| {
-        let parts = ["groupId", "artifactId", "version"].into_iter().zip(artifact.split(':'));
+        let parts = ["groupId", "artifactId", "version", "classifier"].into_iter().zip(artifact.split(':'));
         parts.map(|(tag, part)| format!("<{tag}>{part}</{tag}>")).collect::<String>()
     };
     let dependency = |artifact: &String| format!("<dependency>{}</dependency>", coordinates(artifact));

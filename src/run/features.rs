@@ -25,12 +25,12 @@ pub(crate) fn effective(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator
     faults.iter().filter(counts).map(|fault| FaultSpec::recorded(&fault.label))
 }
 
-pub(super) fn of_plan(plan: &RunPlan) -> Features {
+pub(crate) fn of_plan(plan: &RunPlan) -> Features {
     of_run(&plan.arguments, plan.schedule.injected().map(FaultSpec::from))
 }
 
 /// Its kind, and the simpler kinds that it includes. A bug that needs a kill also shows in a power loss.
-pub(super) fn of_fault(fault: FaultSpec) -> Vec<String> {
+pub(crate) fn of_fault(fault: FaultSpec) -> Vec<String> {
     let kind = fault.kind.to_string();
     let loses_power =
         fault.is("torn-write") || fault.is("crash-point") && !killing_crash_point().covers(&fault);
@@ -43,12 +43,12 @@ pub(super) fn of_fault(fault: FaultSpec) -> Vec<String> {
 }
 
 /// The crash points that lose no data.
-pub(super) fn killing_crash_point() -> FaultSpec {
+pub(crate) fn killing_crash_point() -> FaultSpec {
     FaultSpec::recorded("crash-point:kill")
 }
 
 /// The name of an option or of a kind of fault, without what follows it.
-pub(super) fn name(feature: &str) -> &str {
+pub(crate) fn name(feature: &str) -> &str {
     feature.split([':', '=', '@', '+']).next().unwrap_or_default()
 }
 

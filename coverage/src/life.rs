@@ -1,0 +1,226 @@
+//! The counters of one node from a start to its end. Its command may be any script, so its processes show what kind of server it is.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use rafture_nemesis::counters::{Counters, Processes};
+
+use crate::go::memory::{COUNTERS, GoProcess, META};
+use crate::jvm::agent::{Agent, Probes};
+use crate::program::{Program, mapped_files};
+use crate::tool::entries;
+use crate::{llvm, locked};
+
+/// After SIGTERM, the counters of Go are saved this often, and so many times at most.
+const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(10);
+const SHUTDOWN_READINGS: usize = 200;
+
+/// What the processes of some lives have run.
+#[derive(Debug, Default)]
+pub(crate) struct Seen {
+    /// The headers of each executable and library. `None` for another file.
+    pub(crate) programs: BTreeMap<PathBuf, Option<Program>>,
+    pub(crate) executables: BTreeSet<PathBuf>,
+    /// Those of Go that have counters.
+    pub(crate) go: BTreeSet<PathBuf>,
+    /// Those of LLVM whose counters are a mapped file.
+    pub(crate) llvm: BTreeSet<PathBuf>,
+    pub(crate) has_jvm: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Life {
+    /// Go and the JVM write here.
+    folder: PathBuf,
+    environment: Vec<(OsString, OsString)>,
+    seen: Arc<Mutex<Seen>>,
+    /// It is not in `state`, because a reading of memory can hold that lock for as long as a disk hangs.
+    has_agent: AtomicBool,
+    /// It has ended by our SIGTERM, and so not by a panic.
+    is_terminated: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// `None` before the start and after the end.
+    processes: Option<Processes>,
+    /// Each with whether it was saved when it could no longer run.
+    go: BTreeMap<u32, (Arc<GoProcess>, bool)>,
+    /// The JVMs, which need no further look.
+    jvms: BTreeSet<u32>,
+    has_llvm: bool,
+    listener: Option<TcpListener>,
+    agents: Vec<Arc<Agent>>,
+    is_paused: bool,
+    is_asked_to_end: bool,
+    is_killed: bool,
+}
+
+/// What an ended life leaves beside its files.
+pub(crate) struct Remains {
+    pub(crate) probes: Option<Probes>,
+    pub(crate) is_go: bool,
+    pub(crate) is_complete: bool,
+}
+
+impl Life {
+    pub(crate) fn new(
+        folder: PathBuf,
+        environment: Vec<(OsString, OsString)>,
+        listener: Option<TcpListener>,
+        seen: Arc<Mutex<Seen>>,
+    ) -> Life {
+        let state = Mutex::new(State { listener, ..State::default() });
+        Life { folder, environment, seen, has_agent: false.into(), is_terminated: false.into(), state }
+    }
+
+    /// Finds the processes with counters. A `thorough` look also finds further ones, and saves what a panic of Go would lose.
+    pub(crate) fn look(&self, is_thorough: bool) {
+        let state = &mut *locked(&self.state);
+        let is_known = !state.go.is_empty() || !state.jvms.is_empty() || state.has_llvm;
+        let processes = state.processes.as_mut().filter(|_| is_thorough || !is_known);
+        let Some(living) = processes.map(Processes::living) else { return };
+        self.examine(state, &living);
+        state.go.values().for_each(|(process, _)| _ = process.save(&self.folder));
+        if living.is_empty() {
+            (state.processes, state.listener) = (None, None);
+        }
+    }
+
+    /// Go writes no counters if a signal ends it, and many servers end their shutdown like that.
+    fn follow_shutdown(&self, process: Arc<GoProcess>) {
+        let folder = self.folder.clone();
+        // Without the thread, the lines of the shutdown are missing.
+        let _ = std::thread::Builder::new().name("shutdown".into()).spawn(move || {
+            for _ in (0..SHUTDOWN_READINGS).take_while(|_| process.save(&folder).is_some()) {
+                std::thread::sleep(SHUTDOWN_INTERVAL);
+            }
+        });
+    }
+
+    fn examine(&self, state: &mut State, processes: &[u32]) {
+        while let Some(Ok((stream, _))) = state.listener.as_ref().map(TcpListener::accept) {
+            state.agents.extend(Agent::start(stream));
+            self.has_agent.store(true, Relaxed);
+        }
+        for &id in processes {
+            if state.go.contains_key(&id) || state.jvms.contains(&id) {
+                continue;
+            }
+            let Ok(executable) = fs::read_link(format!("/proc/{id}/exe")) else { continue };
+            locked(&self.seen).executables.insert(executable.clone());
+            if let Some(program) = self.program(&executable).filter(|program| program.go_variables.is_some())
+            {
+                if let Some(process) = GoProcess::find(id, &program, &self.folder) {
+                    state.go.insert(id, (process.into(), false));
+                    locked(&self.seen).go.insert(executable);
+                }
+                continue;
+            }
+            let files = Vec::from_iter(mapped_files(id).into_iter().map(|(_, file)| file));
+            if files.iter().any(|file| file.ends_with("libjvm.so")) {
+                state.jvms.insert(id);
+                locked(&self.seen).has_jvm = true;
+            } else if files.iter().any(|file| file.to_string_lossy().ends_with(llvm::ENDING)) {
+                // Other mapped files can be on a disk that hangs.
+                let is_code = |file: &PathBuf| *file == executable || file.to_string_lossy().contains(".so");
+                let has_counters =
+                    |file: &PathBuf| self.program(file).is_some_and(|one| one.has_llvm_counters);
+                let found = Vec::from_iter(files.into_iter().filter(is_code).filter(has_counters));
+                state.has_llvm = true;
+                locked(&self.seen).llvm.extend(found);
+            }
+        }
+    }
+
+    fn program(&self, file: &Path) -> Option<Program> {
+        locked(&self.seen).programs.entry(file.to_owned()).or_insert_with(|| Program::read(file)).clone()
+    }
+
+    /// Call it when all processes have ended.
+    pub(crate) fn finish(&self) -> Remains {
+        let state = &mut *locked(&self.state);
+        self.examine(state, &[]);
+        let has = |start| entries(&self.folder).iter().any(|(name, _)| name.starts_with(start));
+        let is_terminated = state.is_asked_to_end && self.is_terminated.load(Relaxed);
+        // A process can panic before the first look.
+        let mut is_complete = (has(COUNTERS) || !has(META))
+            && state
+                .go
+                .values()
+                .all(|(process, is_final)| *is_final || is_terminated || process.has_exited(&self.folder));
+        let mut probes = None::<Probes>;
+        for (more, is_whole) in state.agents.iter().map(|agent| agent.finish()) {
+            probes.get_or_insert_default().add(more);
+            is_complete &= is_whole;
+        }
+        Remains { probes, is_go: has(META), is_complete }
+    }
+}
+
+impl Counters for Life {
+    fn environment(&self) -> Vec<(OsString, OsString)> {
+        self.environment.clone()
+    }
+
+    fn follow(&self, processes: Processes) {
+        locked(&self.state).processes = Some(processes);
+    }
+
+    fn must_run(&self) -> bool {
+        // An agent may be waiting to be accepted.
+        self.has_agent.load(Relaxed) || self.state.try_lock().is_ok_and(|state| state.listener.is_some())
+    }
+
+    fn ended(&self, status: ExitStatus) {
+        // A shell reports the signal of its program as an exit code above 128.
+        let signal = status.signal().or(status.code().map(|code| code - 128));
+        self.is_terminated.store(signal == Some(Signal::SIGTERM as i32), Relaxed);
+    }
+
+    fn save(&self, processes: &[u32], signal: Signal) {
+        let mut state = locked(&self.state);
+        if state.is_killed {
+            return;
+        }
+        let was_paused = state.is_paused;
+        match signal {
+            Signal::SIGKILL => state.is_killed = true,
+            Signal::SIGTERM => state.is_asked_to_end = true,
+            Signal::SIGSTOP => state.is_paused = true,
+            Signal::SIGCONT => state.is_paused = false,
+            _ => {}
+        }
+        self.examine(&mut state, processes);
+        for (process, is_final) in state.go.values_mut() {
+            match signal {
+                Signal::SIGKILL => *is_final = process.save(&self.folder).is_some(),
+                Signal::SIGTERM if process.save(&self.folder).is_some() => {
+                    self.follow_shutdown(Arc::clone(process))
+                }
+                _ => {}
+            }
+        }
+        // An answer may take until the JVM continues, which needs the lock.
+        let agents = state.agents.clone();
+        drop(state);
+        for agent in agents {
+            // A paused JVM cannot answer, and was asked before its pause.
+            if !was_paused && matches!(signal, Signal::SIGKILL | Signal::SIGSTOP) {
+                agent.save();
+            } else if signal == Signal::SIGCONT {
+                agent.outdate();
+            }
+        }
+    }
+}

@@ -1,0 +1,275 @@
+//! `--coverage` for `run`, `campaign` and `doctor`: its flags, the packages that it needs, and the trial that comes before any run.
+//!
+//! The trial is a short run without faults. It proves that counts arrive and fit the sources, and it shows which code needs no fault.
+//! The crate `rafture-coverage` does all the rest.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rafture_checker::verdict::Verdict;
+use rafture_coverage::{Changes, Circumstances, Problem, RunCounts, Setup, Sum};
+use rafture_reports::line_coverage::LineCoverage;
+use rafture_reports::text_drawing::plain;
+use rafture_reports::{RunFolder, counted};
+use rafture_workloads::systems::package::Package;
+
+use crate::error::{Error, require};
+use crate::run::flags::{self, Flag};
+use crate::run::process::RunProcess;
+use crate::run::{Arguments, RunPlan, features, packages, trial, warn};
+
+/// The trial takes these flags from the runs.
+const TRIAL_FLAGS: &str = "system program option nodes workload network election-timeout heartbeat rate concurrency operation-timeout";
+/// The temporary folder of a trial begins with this, and the id of its process.
+const TRIAL_FOLDER: &str = "rafture-coverage-";
+/// The hidden flag that gives a child process the set-up of its parent.
+const SETUP_FLAG: &str = "coverage-setup";
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct CoverageFlags {
+    /// Report which lines of the server ran; `rafture doctor --coverage` says how to build it
+    #[arg(long)]
+    coverage: bool,
+    /// Folder with the server's source, for --coverage; repeatable [default: the current folder]
+    #[arg(long, value_name = "FOLDER")]
+    sources: Vec<PathBuf>,
+    /// Also report the lines that have changed since this git revision and never ran
+    #[arg(long, value_name = "REVISION")]
+    changed_since: Option<String>,
+}
+
+/// What the runs need, after the trial.
+pub(crate) struct Prepared {
+    pub(crate) setup: Setup,
+    trial: RunCounts,
+    changes: Option<Changes>,
+}
+
+impl CoverageFlags {
+    /// The other two flags make sense only with `--coverage`, so each stands for it.
+    pub(crate) fn is_on(&self) -> bool {
+        self.coverage || !self.sources.is_empty() || self.changed_since.is_some()
+    }
+
+    /// Installs what runs with these flags need, and makes the trial. It starts no thread.
+    pub(crate) fn prepare(&self, run: &[Flag], store: &Path) -> Result<Prepared, Error> {
+        let (prepared, failure) = self.attempt(run, store)?;
+        let has_upgrade = run.iter().any(|flag| flag.name == "upgrade-to");
+        match (failure, prepared.trial.obstacle()) {
+            // The runs must report that themselves, as they would without coverage.
+            (Some(failure), _) => warn([format!("the trial for --coverage has failed: {failure}")]),
+            // Only the new program may have instruments and sources.
+            (None, Some(obstacle)) if !has_upgrade => {
+                return Err(Error::MissingRequirement(format!("--coverage: {}", plain(&obstacle))));
+            }
+            (None, _) => warn(
+                prepared.trial.warnings().iter().map(|warning| format!("--coverage: {}", plain(warning))),
+            ),
+        }
+        Ok(prepared)
+    }
+
+    /// The same, with the reason if the cluster of the trial did not start.
+    fn attempt(&self, run: &[Flag], store: &Path) -> Result<(Prepared, Option<String>), Error> {
+        let arguments =
+            flags::meaning(run).map_err(|error| Error::Argument(error.to_string().trim_end().into()))?;
+        require(
+            !arguments.exact && arguments.hosts.is_none(),
+            "--coverage works neither with --exact nor with --hosts (hint: leave one out)",
+        )?;
+        let (mut setup, is_java) = self.setup(&arguments, store)?;
+        let folder = self.sources.first().map_or(Path::new("."), PathBuf::as_path);
+        let changes = self
+            .changed_since
+            .as_ref()
+            .map(|revision| Changes::since(revision, folder))
+            .transpose()
+            .map_err(Error::Argument)?;
+        if is_java {
+            add_agent(&mut setup)?;
+        }
+        let mut tried = make_trial(run, &arguments, &setup)?;
+        // Only its processes show that a script starts a JVM.
+        if !is_java && tried.0.problems.contains(&Problem::NoAgent) {
+            add_agent(&mut setup)?;
+            tried = make_trial(run, &arguments, &setup)?;
+        }
+        Ok((Prepared { setup, trial: tried.0, changes }, tried.1))
+    }
+
+    /// Also returns whether the server is known to run in a JVM.
+    fn setup(&self, arguments: &Arguments, store: &Path) -> Result<(Setup, bool), Error> {
+        arguments.install()?;
+        let (mut roots, mut replacements, mut is_java) = (self.sources.clone(), Vec::new(), false);
+        let is_own = arguments.system.version().is_none()
+            || arguments.program.is_some()
+            || self.changed_since.is_some();
+        if roots.is_empty()
+            && (is_own || arguments.upgrade_to.is_some() && arguments.upgrade_package()?.is_none())
+        {
+            roots.push(".".into());
+        }
+        for plain in arguments.packages()? {
+            let Some(package) = plain.for_coverage() else { continue };
+            packages::install(&package)?;
+            is_java |= package.sources().is_some();
+            match package.sources() {
+                Some(sources) => roots.extend(Some(sources).filter(|sources| sources.is_dir())),
+                None => replacements.push((plain.program(), package.program())),
+            }
+        }
+        let mut setup = Setup::new(&roots, store).map_err(Error::Argument)?;
+        setup.replacements.extend(replacements);
+        Ok((setup, is_java))
+    }
+
+    /// `rafture doctor --coverage`: says how servers get their instruments. With the flags of a `run`, it makes the trial.
+    pub(crate) fn examine(&self, run: &[Flag]) -> Result<Verdict, Error> {
+        if run.is_empty() {
+            print_toolchains();
+            println!("\nnext: rafture doctor FILE.toml --coverage");
+            return Ok(Verdict::Valid);
+        }
+        let (Prepared { trial, .. }, failure) = self.attempt(run, Path::new("runs"))?;
+        if let Some(problem) = failure.or_else(|| trial.obstacle()) {
+            println!("no  {:<20} {}\n", "coverage", plain(&problem));
+            print_toolchains();
+            return Ok(Verdict::Harness);
+        }
+        let [files, lines, ran] = trial.size().map(|count| count as u64);
+        println!(
+            "yes {:<20} counts arrive for {} in {}; {} ran without faults",
+            "coverage",
+            counted(lines, "line"),
+            counted(files, "file"),
+            counted(ran, "line")
+        );
+        trial.warnings().iter().for_each(|warning| println!("    {:<20} {}", "", plain(warning)));
+        Ok(Verdict::Valid)
+    }
+}
+
+fn print_toolchains() {
+    let maven = || {
+        rafture_workloads::systems::find_program(Path::new("mvn"))
+            .map(|maven| format!("JaCoCo, which {} installs", maven.display()))
+    };
+    let maven = maven().ok_or_else(|| "there is no program `mvn` (hint: apt-get install maven)".to_owned());
+    for (language, build, reader) in
+        rafture_coverage::toolchains().into_iter().chain([("JVM", "as usual; rafture adds the agent", maven)])
+    {
+        let (mark, text) =
+            reader.map_or_else(|problem| ("no ", problem), |reader| ("yes", format!("read with {reader}")));
+        println!("{mark} {language:<20} {text}\n    {:<20} build: {build}", "");
+    }
+}
+
+fn add_agent(setup: &mut Setup) -> Result<(), Error> {
+    let (jacoco, agent) = Package::jacoco().map_err(Error::MissingRequirement)?;
+    setup
+        .add_agent(jacoco.program(), agent)
+        .map_err(|problem| Error::MissingRequirement(format!("--coverage: {problem}")))?;
+    packages::install(&jacoco)
+}
+
+/// Its counts, and the reason if its cluster did not start.
+fn make_trial(
+    run: &[Flag],
+    arguments: &Arguments,
+    setup: &Setup,
+) -> Result<(RunCounts, Option<String>), Error> {
+    tracing::info!("coverage: a short trial without faults");
+    remove_old_trials();
+    let folder =
+        tempfile::Builder::new().prefix(&format!("{TRIAL_FOLDER}{}-", std::process::id())).tempdir()?;
+    let mut flags = Vec::from_iter(
+        run.iter().filter(|flag| TRIAL_FLAGS.split(' ').any(|name| name == flag.name)).cloned(),
+    );
+    let fitting = trial::fitting_flags(&*arguments.configured_system()?, None);
+    flags.extend(fitting.into_iter().filter(|fitting| run.iter().all(|flag| flag.name != fitting.name)));
+    let short = [("faults", "none"), ("time-limit", "1s"), ("recovery-time", "1s"), ("keep", "results")];
+    flags.extend(short.map(|(name, value)| Flag::new(name, value)));
+    flags.push(Flag::new("store", folder.path().display()));
+    let process = RunProcess {
+        rafture: std::env::current_exe()?,
+        subcommand: "run",
+        arguments: [flags::words(&flags), vec![flag_for_children(setup, &folder.path().join("setup.json"))?]]
+            .concat(),
+        log: folder.path().join("trial.log"),
+        is_disposable: true,
+        quiet: None,
+    };
+    let results = process.run()?.0.map_err(|_| Error::MissingRequirement(process.last_message()))?;
+    let counts = RunCounts::take(&folder.path().join(&results.name).join(&results.run)).unwrap_or_default();
+    let has_failed = results.operations.is_empty() && results.verdict != Verdict::Valid;
+    Ok((counts, has_failed.then(|| results.reasons.join("; "))))
+}
+
+/// Ctrl-C during a trial leaves its folder.
+fn remove_old_trials() {
+    for entry in fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let process =
+            name.strip_prefix(TRIAL_FOLDER).and_then(|rest| rest.split_once('-')?.0.parse::<u32>().ok());
+        if process.is_some_and(|process| !Path::new(&format!("/proc/{process}")).exists()) {
+            // It may belong to another user.
+            let _ = fs::remove_dir_all(entry.path());
+        }
+    }
+}
+
+/// Stores the set-up in `file`, and returns the argument with which a run collects its counts and leaves them in its folder.
+pub(crate) fn flag_for_children(setup: &Setup, file: &Path) -> Result<String, Error> {
+    let written = serde_json::to_vec(setup)
+        .map_err(Into::into)
+        .and_then(|bytes| rafture_reports::store::replace(file, &bytes));
+    written.map_err(|source| Error::UnwritableFile(file.to_owned(), source))?;
+    Ok(format!("--{SETUP_FLAG}={}", file.display()))
+}
+
+/// The set-up that [`flag_for_children`] has stored.
+pub(crate) fn read_setup(file: &Path) -> Result<Setup, Error> {
+    let bytes = fs::read(file).map_err(|source| Error::UnreadableFile(file.to_owned(), source, ""))?;
+    serde_json::from_slice(&bytes).map_err(|error| Error::invalid_json(file.to_owned(), &error))
+}
+
+impl Prepared {
+    /// Begins or continues the sum of a shard, in the folder of a night or a run.
+    pub(crate) fn open(self, owner: &Path, shard: &str) -> Result<Sum, String> {
+        Sum::open(owner, shard, self.trial, self.changes)
+    }
+
+    /// Writes the reports of one run, and adds their summary to its `summary.md`.
+    pub(crate) fn report(self, run: &RunFolder) -> Option<LineCoverage> {
+        let (counts, circumstances) = take(run)?;
+        let summary = only_warning(self.open(run.path(), "1/1").and_then(|mut sum| {
+            sum.add(counts, &circumstances)?;
+            let summary = rafture_coverage::write_reports(run.path(), &run.name());
+            sum.remove();
+            summary
+        }))??;
+        if let Ok(text) = run.read("summary.md") {
+            only_warning(
+                run.write_atomic("summary.md", (text + &summary.markdown()).as_bytes())
+                    .map_err(|error| error.to_string()),
+            );
+        }
+        Some(summary)
+    }
+}
+
+/// Takes the counts out of the folder of a run.
+pub(crate) fn take(run: &RunFolder) -> Option<(RunCounts, Circumstances)> {
+    let counts = RunCounts::take(run.path())?;
+    let (plan, faults) = (RunPlan::read(run).ok()?, run.faults().ok()?);
+    // A command that the cluster has declined has run code too.
+    let faults = || features::effective(&faults, Verdict::Invalid);
+    let settings = features::of_run(&plan.arguments, std::iter::empty());
+    Some((counts, Circumstances { faults: faults().flat_map(features::of_fault).collect(), settings }))
+}
+
+/// Coverage never changes a verdict or an exit code.
+pub(crate) fn only_warning<T>(result: Result<T, String>) -> Option<T> {
+    result.map_err(|error| warn([format!("--coverage: {error}")])).ok()
+}
