@@ -211,7 +211,7 @@ pub(crate) fn sentences<'a>(problems: impl Iterator<Item = &'a Problem>) -> Vec<
 }
 
 impl Counts {
-    /// The counts of one run. Without `circumstances` it is the trial, which only shows what runs without faults.
+    /// The counts of one run. Without `circumstances` it is a trial, which only shows what runs without faults.
     pub(crate) fn of(run: RunCounts, circumstances: Option<&Circumstances>) -> Counts {
         let needs = match circumstances.filter(|run| !run.faults.is_empty()) {
             Some(Circumstances { faults, settings }) => {

@@ -41,14 +41,14 @@ pub struct Sum {
 }
 
 impl Sum {
-    /// Begins or continues the sum in the folder `owner`. `trial` is a run without faults. `shard` is a name such as `1/4`.
+    /// Begins or continues the sum in the folder `owner`. The `trials` had no faults. `shard` is a name such as `1/4`.
     ///
     /// # Errors
     /// If the sum has counts of another build, or cannot be read or written.
     pub fn open(
         owner: &Path,
         shard: &str,
-        trial: RunCounts,
+        trials: Vec<RunCounts>,
         changes: Option<Changes>,
     ) -> Result<Sum, String> {
         let file = owner.join(FOLDER).join(format!("{COUNTS}{}.json", shard.replace('/', "-of-")));
@@ -57,7 +57,7 @@ impl Sum {
             sources: read_or_default(&file.with_file_name(SOURCES))?,
             file,
         };
-        sum.counts.add(Counts::of(trial, None)).map_err(|name| {
+        trials.into_iter().try_for_each(|trial| sum.counts.add(Counts::of(trial, None))).map_err(|name| {
             format!(
                 "`{}` has counts of another build of {name} (hint: --night NAME starts another night)",
                 owner.display()
@@ -191,7 +191,7 @@ mod tests {
     use crate::counts::tests::{run, under};
 
     fn night(folder: &Path, shard: &str, build: &str, runs: &[&str]) -> Result<(), String> {
-        let mut sum = Sum::open(folder, shard, run(build, "x---"), None)?;
+        let mut sum = Sum::open(folder, shard, vec![run(build, "x---")], None)?;
         runs.iter().try_for_each(|lines| sum.add(run(build, lines), &under("kill")))
     }
 

@@ -56,6 +56,11 @@ impl<'a> Part<'a> {
         self.lines.iter().filter(|(_, line)| line.has_run()).all(|(_, line)| line.needs_faults())
     }
 
+    /// Whether the name of its function speaks of recovery.
+    pub(crate) fn is_recovery(&self) -> bool {
+        names_recovery(self.name)
+    }
+
     /// The stretches of lines that have the same key. Lines without a key are left out.
     pub(crate) fn stretches<K: PartialEq>(
         &self,
@@ -99,7 +104,7 @@ impl<'a> Part<'a> {
         let (texts, before) = self.texts(code);
         let reasons = [
             (layer(file), true),
-            (2, names_recovery(self.name)),
+            (2, self.is_recovery()),
             (1, texts.into_iter().chain([before]).any(names_recovery)),
             (1, function.needs_faults()),
             (1, self.lines.len() > 1),

@@ -152,7 +152,8 @@ impl Life {
         let state = &mut *locked(&self.state);
         self.examine(state, &[]);
         let has = |start| entries(&self.folder).iter().any(|(name, _)| name.starts_with(start));
-        let is_terminated = state.is_asked_to_end && self.is_terminated.load(Relaxed);
+        // A shutdown can also end in the moment in which SIGKILL is due.
+        let is_terminated = state.is_asked_to_end && (state.is_killed || self.is_terminated.load(Relaxed));
         // A process can panic before the first look.
         let mut is_complete = (has(COUNTERS) || !has(META))
             && state
@@ -206,7 +207,7 @@ impl Counters for Life {
             match signal {
                 Signal::SIGKILL => *is_final = process.save(&self.folder).is_some(),
                 Signal::SIGTERM if process.save(&self.folder).is_some() => {
-                    self.follow_shutdown(Arc::clone(process))
+                    self.follow_shutdown(Arc::clone(process));
                 }
                 _ => {}
             }

@@ -20,6 +20,8 @@ const GAPS_MAX: usize = 400;
 const ERROR_PATHS_MAX: usize = 100;
 const CHANGES_MAX: usize = 400;
 const GROUP_MAX: usize = 12;
+/// So many functions that never ran are listed apart from their files.
+const FUNCTIONS_MAX: usize = 20;
 /// The JSON has this many gaps.
 const SUMMARY_GAPS: usize = 20;
 /// An excerpt has so many lines before its place, and at most so many in all.
@@ -38,6 +40,7 @@ struct Found<'a> {
 
 pub(crate) fn of(counts: &Counts, sources: &Sources) -> (LineCoverage, Details) {
     let (mut gaps, mut error_paths, mut files) = (Vec::new(), Vec::new(), Vec::new());
+    let mut never_entered = Vec::new();
     let mut groups = BTreeMap::<&Names, Vec<Found<'_>>>::new();
     for (name, file) in counts.files.iter().filter(|(_, file)| !file.lines.is_empty()) {
         let code = Code::new(sources.texts.get(name).map_or("", String::as_str));
@@ -62,6 +65,9 @@ pub(crate) fn of(counts: &Counts, sources: &Sources) -> (LineCoverage, Details) 
                 let remark = remark(part.lines[0].1, counts);
                 groups.entry(faults).or_default().push(found(part, remark));
             }
+        }
+        for function in unused.iter().filter(|function| function.is_recovery() && layer(name) > 0) {
+            never_entered.push((Reverse(function.lines.len()), place(name, function)));
         }
         let count =
             |counts: fn(&Line) -> bool| file.lines.values().filter(|line| counts(line)).count() as u64;
@@ -101,7 +107,9 @@ pub(crate) fn of(counts: &Counts, sources: &Sources) -> (LineCoverage, Details) 
         changes,
     };
     let changed = changed.unwrap_or_default();
-    (summary, Details { changed, gaps, error_paths, groups, calm_runs: counts.calm_runs, files })
+    never_entered.sort_by_key(|(length, _)| *length);
+    let functions = never_entered.into_iter().take(FUNCTIONS_MAX).map(|(_, place)| place).collect();
+    (summary, Details { changed, gaps, error_paths, groups, calm_runs: counts.calm_runs, functions, files })
 }
 
 /// How often a line ran under faults, and what its group does not say.

@@ -44,7 +44,7 @@ pub(crate) fn run(arguments: &Arguments, typed: &[Flag], command: &CommandFlags)
         return Ok(Verdict::Valid);
     }
     plan.arguments.install()?;
-    let prepare = || command.coverage.prepare(&flags::of(&plan.arguments), &arguments.store);
+    let prepare = || command.coverage.prepare(&flags::of(&plan.arguments), &[], &arguments.store);
     let prepared = command.coverage.is_on().then(prepare).transpose()?;
     // A night has its results even without its counts.
     let of_parent = command.coverage_setup.as_deref().and_then(|file| {

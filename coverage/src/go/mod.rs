@@ -55,7 +55,7 @@ pub(crate) fn read(
             }
             // `go build main.go` names its files by their paths.
             None if file.name.starts_with('/') => {
-                (file.name, file.path) = setup.locate(Path::new(&file.name))
+                (file.name, file.path) = setup.locate(Path::new(&file.name));
             }
             // The standard library has no dot in its first word, and is not the user's code.
             None if is_standard(&file.name) => return None,

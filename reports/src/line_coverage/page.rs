@@ -8,7 +8,7 @@ use crate::page::{STYLE, document, prose, table};
 use crate::wording::{counted, grouped};
 
 /// This many excerpts of a list are shown at once,
-const OPEN_MAX: usize = 12;
+const OPEN_MAX: usize = 8;
 /// and this many groups of faults.
 const GROUPS_MAX: usize = 15;
 
@@ -23,7 +23,7 @@ header { --tone: var(--focus); } h1 { font-size: 34px; }
 .excerpt pre .never { color: var(--ink); border-color: var(--bad); background: #c8102e18; }
 .excerpt pre .ran { color: var(--ink); border-color: var(--good); background: #00795a18; }
 details details { margin: 8px 0 8px 16px; } details > summary { margin-bottom: 8px; } summary strong { color: var(--ink); }
-tbody th { overflow-wrap: anywhere; white-space: normal; } h2 + .note { margin: 0 0 14px; }";
+li, td { overflow-wrap: anywhere; } h2 + .note { margin: 0 0 14px; }";
 
 /// What the page has beyond the summary.
 #[derive(Debug, Default)]
@@ -36,8 +36,10 @@ pub struct Details {
     pub error_paths: (Vec<Excerpt>, usize),
     /// The code that ran only under faults.
     pub groups: Vec<FaultGroup>,
-    /// The runs without faults, apart from the trial before the first run.
+    /// The runs without faults, apart from the trials before the first run.
     pub calm_runs: u64,
+    /// The longest functions of consensus and recovery that never ran.
+    pub functions: Vec<Place>,
     /// All files with counters.
     pub files: Vec<FileRow>,
 }
@@ -93,6 +95,7 @@ pub fn page(subject: &str, summary: &LineCoverage, details: &Details) -> String 
             p.eyebrow { (subject) }
             h1 { "Line coverage" }
             p.why { (summary.sentence()) }
+            p { a href="#gaps" { "Branches that never ran" } " · " a href="#faults" { "Only under faults" } " · " a href="#functions" { "Functions that never ran" } }
             p.note { "Generated files are left out. " a href="lcov.info" { "lcov.info" } " has every line, for other viewers." }
         }
         @for warning in summary.warnings() { p.warning { (prose(&warning)) } }
@@ -106,7 +109,7 @@ pub fn page(subject: &str, summary: &LineCoverage, details: &Details) -> String 
             }
         } }
         section {
-            h2 { "Branches that never ran in functions that did" }
+            h2 #gaps { "Branches that never ran in functions that did" }
             p.note { "Code comes first if its names speak of consensus and recovery, or if its function ran only under faults." }
             @if details.gaps.1 == 0 { p { "There are none, apart from error paths." } }
             (excerpts(&details.gaps.0, details.gaps.1))
@@ -116,7 +119,7 @@ pub fn page(subject: &str, summary: &LineCoverage, details: &Details) -> String 
             } }
         }
         (under_faults(details))
-        (files(&details.files))
+        (files(details))
     };
     document(&format!("Line coverage · {subject}"), &[STYLE, OWN_STYLE], &main, &html! {}, &[])
 }
@@ -131,11 +134,12 @@ fn under_faults(Details { groups, calm_runs, .. }: &Details) -> Markup {
     };
     let (first, rest) = groups.split_at(groups.len().min(GROUPS_MAX));
     html! { section {
-        h2 { "Code that ran only under faults" }
+        h2 #faults { "Code that ran only under faults" }
         p.note {
-            "It did not run in the short trial without faults"
+            "It did not run in a short trial of each workload without faults"
             @if *calm_runs > 0 { ", nor in " (counted(*calm_runs, "other run")) " without faults" }
-            ". A group names the faults that all runs had which reached its code. With few runs, these can be more than the code needs."
+            ". A group names the faults that all runs had which reached its code. With few runs, these can be more than the code needs. "
+            "Code that needs only time or an option is here too."
         }
         @if groups.is_empty() { p { "There is none." } }
         @for one in first { (group(one)) }
@@ -146,7 +150,7 @@ fn under_faults(Details { groups, calm_runs, .. }: &Details) -> Markup {
     } }
 }
 
-fn files(files: &[FileRow]) -> Markup {
+fn files(Details { functions, files, .. }: &Details) -> Markup {
     let columns = [
         Text("file, and its functions that never ran"),
         Number("lines"),
@@ -158,7 +162,9 @@ fn files(files: &[FileRow]) -> Markup {
         @for count in file.counts { td.number { (grouped(count)) } }
     } } };
     html! { section {
-        h2 { "Files, and functions that never ran" }
+        h2 #functions { "Functions that never ran" }
+        p.note { "The list has the longest ones whose names speak of consensus and recovery. The table of the files has all." }
+        ul { @for function in functions { li { code { (function) } } } }
         details { summary { (counted(files.len() as u64, "file")) } (table("Files", &columns, &rows)) }
     } }
 }

@@ -1,12 +1,14 @@
 //! The line coverage of a night. Each run leaves its counts in its folder, and the night moves them into one sum.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
 
 use rafture_coverage::{RunCounts, Sum};
 use rafture_reports::RunFolder;
+use rafture_workloads::systems;
 
-use super::campaign_file::{Campaign, Kind};
+use super::campaign_file::{Campaign, Kind, meaning};
 use super::night_folder::NightFolder;
 use crate::batch::journal::names;
 use crate::batch::runner::Shard;
@@ -20,7 +22,7 @@ pub(super) struct Lines {
     sum: Mutex<Sum>,
 }
 
-/// Makes the trial. It comes before the night has a folder, so that a refused night leaves nothing.
+/// Makes the trials. They come before the night has a folder, so that a refused night leaves nothing.
 pub(super) fn prepare(flags: &CoverageFlags, campaign: &Campaign, store: &Path) -> Result<Prepared, Error> {
     require(
         campaign.kind == Kind::Runs,
@@ -34,8 +36,14 @@ pub(super) fn prepare(flags: &CoverageFlags, campaign: &Campaign, store: &Path) 
         !has_builds,
         "--coverage cannot add up the counts of several programs (hint: one campaign for each)",
     )?;
-    run.extend(axes.into_iter().filter_map(|axis| axis.into_iter().next()));
-    flags.prepare(&run, store)
+    run.extend(axes.iter().filter_map(|axis| axis.first().cloned()));
+    let given = run.iter().chain(axes.iter().flatten()).filter(|flag| flag.name == "workload");
+    let mut workloads = BTreeSet::from_iter(given.map(|flag| flag.value.as_str()));
+    if workloads.is_empty() && campaign.is_exploring {
+        let system = meaning(&run).map_err(Error::Argument)?.configured_system()?;
+        workloads.extend(systems::supported_workloads(&*system));
+    }
+    flags.prepare(&run, &Vec::from_iter(workloads), store)
 }
 
 impl Lines {

@@ -1,9 +1,9 @@
-//! `--coverage` for `run`, `campaign` and `doctor`: its flags, the packages that it needs, and the trial that comes before any run.
+//! `--coverage` for `run`, `campaign` and `doctor`: its flags, the packages that it needs, and the counts of a finished run.
 //!
-//! The trial is a short run without faults. It proves that counts arrive and fit the sources, and it shows which code needs no fault.
-//! The crate `rafture-coverage` does all the rest.
+//! `trial` makes the short runs that come before any other. The crate `rafture-coverage` does all the rest.
 
-use std::fs;
+mod trial;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -15,16 +15,10 @@ use rafture_reports::{RunFolder, counted};
 use rafture_workloads::systems::package::Package;
 
 use crate::error::{Error, require};
-use crate::run::flags::{self, Flag};
-use crate::run::process::RunProcess;
-use crate::run::{Arguments, RunPlan, features, packages, trial, warn};
-
-/// The trial takes these flags from the runs.
-const TRIAL_FLAGS: &str = "system program option nodes workload network election-timeout heartbeat rate concurrency operation-timeout";
-/// The temporary folder of a trial begins with this, and the id of its process.
-const TRIAL_FOLDER: &str = "rafture-coverage-";
-/// The hidden flag that gives a child process the set-up of its parent.
-const SETUP_FLAG: &str = "coverage-setup";
+use crate::run::flags::Flag;
+use crate::run::{Arguments, RunPlan, features, packages, warn};
+use trial::Trial;
+pub(crate) use trial::{flag_for_children, read_setup};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct CoverageFlags {
@@ -42,7 +36,7 @@ pub(crate) struct CoverageFlags {
 /// What the runs need, after the trial.
 pub(crate) struct Prepared {
     pub(crate) setup: Setup,
-    trial: RunCounts,
+    trials: Vec<RunCounts>,
     changes: Option<Changes>,
 }
 
@@ -52,28 +46,30 @@ impl CoverageFlags {
         self.coverage || !self.sources.is_empty() || self.changed_since.is_some()
     }
 
-    /// Installs what runs with these flags need, and makes the trial. It starts no thread.
-    pub(crate) fn prepare(&self, run: &[Flag], store: &Path) -> Result<Prepared, Error> {
-        let (prepared, failure) = self.attempt(run, store)?;
+    /// Installs what runs with these flags need, and makes the trials, also for further `workloads`. It starts no thread.
+    pub(crate) fn prepare(&self, run: &[Flag], workloads: &[&str], store: &Path) -> Result<Prepared, Error> {
+        let (setup, changes, Trial { counts, failure }) = self.attempt(run, store)?;
         let has_upgrade = run.iter().any(|flag| flag.name == "upgrade-to");
-        match (failure, prepared.trial.obstacle()) {
+        let mut trials = Vec::new();
+        match (failure, counts.obstacle()) {
             // The runs must report that themselves, as they would without coverage.
             (Some(failure), _) => warn([format!("the trial for --coverage has failed: {failure}")]),
-            // Only the new program may have instruments and sources.
+            // In an upgrade, it is enough that the new program has instruments and sources.
             (None, Some(obstacle)) if !has_upgrade => {
                 return Err(Error::MissingRequirement(format!("--coverage: {}", plain(&obstacle))));
             }
-            (None, _) => warn(
-                prepared.trial.warnings().iter().map(|warning| format!("--coverage: {}", plain(warning))),
-            ),
+            (None, _) => {
+                warn(counts.warnings().iter().map(|warning| format!("--coverage: {}", plain(warning))));
+                trials = trial::for_workloads(run, workloads, &setup)?;
+            }
         }
-        Ok(prepared)
+        trials.push(counts);
+        Ok(Prepared { setup, trials, changes })
     }
 
-    /// The same, with the reason if the cluster of the trial did not start.
-    fn attempt(&self, run: &[Flag], store: &Path) -> Result<(Prepared, Option<String>), Error> {
-        let arguments =
-            flags::meaning(run).map_err(|error| Error::Argument(error.to_string().trim_end().into()))?;
+    /// The same up to the first trial.
+    fn attempt(&self, run: &[Flag], store: &Path) -> Result<(Setup, Option<Changes>, Trial), Error> {
+        let arguments = trial::arguments(run)?;
         require(
             !arguments.exact && arguments.hosts.is_none(),
             "--coverage works neither with --exact nor with --hosts (hint: leave one out)",
@@ -89,13 +85,13 @@ impl CoverageFlags {
         if is_java {
             add_agent(&mut setup)?;
         }
-        let mut tried = make_trial(run, &arguments, &setup)?;
+        let mut tried = trial::make(run, &setup)?;
         // Only its processes show that a script starts a JVM.
-        if !is_java && tried.0.problems.contains(&Problem::NoAgent) {
+        if !is_java && tried.counts.problems.contains(&Problem::NoAgent) {
             add_agent(&mut setup)?;
-            tried = make_trial(run, &arguments, &setup)?;
+            tried = trial::make(run, &setup)?;
         }
-        Ok((Prepared { setup, trial: tried.0, changes }, tried.1))
+        Ok((setup, changes, tried))
     }
 
     /// Also returns whether the server is known to run in a JVM.
@@ -131,7 +127,7 @@ impl CoverageFlags {
             println!("\nnext: rafture doctor FILE.toml --coverage");
             return Ok(Verdict::Valid);
         }
-        let (Prepared { trial, .. }, failure) = self.attempt(run, Path::new("runs"))?;
+        let (.., Trial { counts: trial, failure }) = self.attempt(run, Path::new("runs"))?;
         if let Some(problem) = failure.or_else(|| trial.obstacle()) {
             println!("no  {:<20} {}\n", "coverage", plain(&problem));
             print_toolchains();
@@ -173,71 +169,10 @@ fn add_agent(setup: &mut Setup) -> Result<(), Error> {
     packages::install(&jacoco)
 }
 
-/// Its counts, and the reason if its cluster did not start.
-fn make_trial(
-    run: &[Flag],
-    arguments: &Arguments,
-    setup: &Setup,
-) -> Result<(RunCounts, Option<String>), Error> {
-    tracing::info!("coverage: a short trial without faults");
-    remove_old_trials();
-    let folder =
-        tempfile::Builder::new().prefix(&format!("{TRIAL_FOLDER}{}-", std::process::id())).tempdir()?;
-    let mut flags = Vec::from_iter(
-        run.iter().filter(|flag| TRIAL_FLAGS.split(' ').any(|name| name == flag.name)).cloned(),
-    );
-    let fitting = trial::fitting_flags(&*arguments.configured_system()?, None);
-    flags.extend(fitting.into_iter().filter(|fitting| run.iter().all(|flag| flag.name != fitting.name)));
-    let short = [("faults", "none"), ("time-limit", "1s"), ("recovery-time", "1s"), ("keep", "results")];
-    flags.extend(short.map(|(name, value)| Flag::new(name, value)));
-    flags.push(Flag::new("store", folder.path().display()));
-    let process = RunProcess {
-        rafture: std::env::current_exe()?,
-        subcommand: "run",
-        arguments: [flags::words(&flags), vec![flag_for_children(setup, &folder.path().join("setup.json"))?]]
-            .concat(),
-        log: folder.path().join("trial.log"),
-        is_disposable: true,
-        quiet: None,
-    };
-    let results = process.run()?.0.map_err(|_| Error::MissingRequirement(process.last_message()))?;
-    let counts = RunCounts::take(&folder.path().join(&results.name).join(&results.run)).unwrap_or_default();
-    let has_failed = results.operations.is_empty() && results.verdict != Verdict::Valid;
-    Ok((counts, has_failed.then(|| results.reasons.join("; "))))
-}
-
-/// Ctrl-C during a trial leaves its folder.
-fn remove_old_trials() {
-    for entry in fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten() {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let process =
-            name.strip_prefix(TRIAL_FOLDER).and_then(|rest| rest.split_once('-')?.0.parse::<u32>().ok());
-        if process.is_some_and(|process| !Path::new(&format!("/proc/{process}")).exists()) {
-            // It may belong to another user.
-            let _ = fs::remove_dir_all(entry.path());
-        }
-    }
-}
-
-/// Stores the set-up in `file`, and returns the argument with which a run collects its counts and leaves them in its folder.
-pub(crate) fn flag_for_children(setup: &Setup, file: &Path) -> Result<String, Error> {
-    let written = serde_json::to_vec(setup)
-        .map_err(Into::into)
-        .and_then(|bytes| rafture_reports::store::replace(file, &bytes));
-    written.map_err(|source| Error::UnwritableFile(file.to_owned(), source))?;
-    Ok(format!("--{SETUP_FLAG}={}", file.display()))
-}
-
-/// The set-up that [`flag_for_children`] has stored.
-pub(crate) fn read_setup(file: &Path) -> Result<Setup, Error> {
-    let bytes = fs::read(file).map_err(|source| Error::UnreadableFile(file.to_owned(), source, ""))?;
-    serde_json::from_slice(&bytes).map_err(|error| Error::invalid_json(file.to_owned(), &error))
-}
-
 impl Prepared {
     /// Begins or continues the sum of a shard, in the folder of a night or a run.
     pub(crate) fn open(self, owner: &Path, shard: &str) -> Result<Sum, String> {
-        Sum::open(owner, shard, self.trial, self.changes)
+        Sum::open(owner, shard, self.trials, self.changes)
     }
 
     /// Writes the reports of one run, and adds their summary to its `summary.md`.
