@@ -79,7 +79,9 @@ impl<'a> Code<'a> {
         static CALL: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"([\w:~]+|\])\s*\(").expect("a pattern"));
         let lines = (1..=body).rev().take(SIGNATURE_LINES).filter_map(|number| self.line(number));
         let name = lines.filter_map(|line| CALL.captures(line)).next()?[1].to_owned();
-        self.line(body).is_some_and(|line| !line.contains("](")).then_some(name)
+        self.line(body)
+            .is_some_and(|line| !["](", "] (", "]{", "] {"].iter().any(|lambda| line.contains(lambda)))
+            .then_some(name)
     }
 }
 

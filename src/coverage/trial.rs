@@ -37,7 +37,13 @@ fn own_flags(run: &[Flag]) -> Result<Vec<Flag>, Error> {
     );
     let fitting = fitting_flags(&*arguments(run)?.configured_system()?, None);
     flags.extend(fitting.into_iter().filter(|fitting| run.iter().all(|flag| flag.name != fitting.name)));
-    let short = [("faults", "none"), ("time-limit", "1s"), ("recovery-time", "1s"), ("keep", "results")];
+    let short = [
+        ("faults", "none"),
+        ("time-limit", "1s"),
+        ("recovery-time", "1s"),
+        ("fail-fast", "true"),
+        ("keep", "results"),
+    ];
     flags.extend(short.map(|(name, value)| Flag::new(name, value)));
     Ok(flags)
 }

@@ -85,8 +85,8 @@ fn the_counts_of_a_jvm_survive_resets_kills_power_losses_and_crash_points() {
 #[ignore = "second tier: Go"]
 fn a_panic_keeps_its_verdict_and_the_report_says_that_counts_are_lost() {
     need!(has("go", &["version"]));
-    let folder = built(&GO.replace("-o", "-buildmode=pie -o"));
-    let ended = end(folder.command(&format!("{CALM} --coverage")).env("PANIC", "1"));
+    let folder = built(GO);
+    let ended = end(folder.command(&format!("{CALM} --fail-fast --coverage")).env("PANIC", "1"));
     ended.assert_says(1, "In 1 of 1 start, the node ended before its last counts were saved");
 }
 
@@ -114,7 +114,7 @@ fn a_program_without_instruments_or_with_other_sources_is_refused_before_the_nig
 #[ignore = "second tier: Go"]
 fn counts_of_both_programs_of_an_upgrade_add_up() {
     need!(has("go", &["version"]));
-    let folder = built(&format!("{GO} && {}", GO.replace("-o store", "-gcflags=-N -o new")));
+    let folder = built(&format!("{GO} && {}", GO.replace("-o store", "-buildmode=pie -o new")));
     folder.write(
         "upgrade.toml",
         "[[phase]]\nsequence = [{ fault = 'upgrade', when = { log = 'now' }, for = '2s' }]\n",
