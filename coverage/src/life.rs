@@ -4,25 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs;
 use std::net::TcpListener;
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use rafture_nemesis::counters::{Counters, Processes};
 
+use crate::go::exit::Exit;
 use crate::go::memory::{COUNTERS, GoProcess, META};
 use crate::jvm::agent::{Agent, Probes};
 use crate::program::{Program, mapped_files};
 use crate::tool::entries;
 use crate::{llvm, locked};
-
-/// After SIGTERM, the counters of Go are saved this often, and so many times at most.
-const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(10);
-const SHUTDOWN_READINGS: usize = 200;
 
 /// What the processes of some lives have run.
 #[derive(Debug, Default)]
@@ -45,8 +39,6 @@ pub(crate) struct Life {
     seen: Arc<Mutex<Seen>>,
     /// It is not in `state`, because a reading of memory can hold that lock for as long as a disk hangs.
     has_agent: AtomicBool,
-    /// It has ended by our SIGTERM, and so not by a panic.
-    is_terminated: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -54,16 +46,22 @@ pub(crate) struct Life {
 struct State {
     /// `None` before the start and after the end.
     processes: Option<Processes>,
-    /// Each with whether it was saved when it could no longer run.
-    go: BTreeMap<u32, (Arc<GoProcess>, bool)>,
+    go: BTreeMap<u32, Go>,
     /// The JVMs, which need no further look.
     jvms: BTreeSet<u32>,
     has_llvm: bool,
     listener: Option<TcpListener>,
     agents: Vec<Arc<Agent>>,
     is_paused: bool,
-    is_asked_to_end: bool,
     is_killed: bool,
+}
+
+#[derive(Debug)]
+struct Go {
+    process: Arc<GoProcess>,
+    /// It was saved when it could no longer run.
+    is_final: bool,
+    exit: Option<Exit>,
 }
 
 /// What an ended life leaves beside its files.
@@ -81,7 +79,7 @@ impl Life {
         seen: Arc<Mutex<Seen>>,
     ) -> Life {
         let state = Mutex::new(State { listener, ..State::default() });
-        Life { folder, environment, seen, has_agent: false.into(), is_terminated: false.into(), state }
+        Life { folder, environment, seen, has_agent: false.into(), state }
     }
 
     /// Finds the processes with counters. A `thorough` look also finds further ones, and saves what a panic of Go would lose.
@@ -91,21 +89,10 @@ impl Life {
         let processes = state.processes.as_mut().filter(|_| is_thorough || !is_known);
         let Some(living) = processes.map(Processes::living) else { return };
         self.examine(state, &living);
-        state.go.values().for_each(|(process, _)| _ = process.save(&self.folder));
+        state.go.values().for_each(|go| _ = go.process.save(&self.folder));
         if living.is_empty() {
             (state.processes, state.listener) = (None, None);
         }
-    }
-
-    /// Go writes no counters if a signal ends it, and many servers end their shutdown like that.
-    fn follow_shutdown(&self, process: Arc<GoProcess>) {
-        let folder = self.folder.clone();
-        // Without the thread, the lines of the shutdown are missing.
-        let _ = std::thread::Builder::new().name("shutdown".into()).spawn(move || {
-            for _ in (0..SHUTDOWN_READINGS).take_while(|_| process.save(&folder).is_some()) {
-                std::thread::sleep(SHUTDOWN_INTERVAL);
-            }
-        });
     }
 
     fn examine(&self, state: &mut State, processes: &[u32]) {
@@ -122,7 +109,7 @@ impl Life {
             if let Some(program) = self.program(&executable).filter(|program| program.go_variables.is_some())
             {
                 if let Some(process) = GoProcess::find(id, &program, &self.folder) {
-                    state.go.insert(id, (process.into(), false));
+                    state.go.insert(id, Go { process: process.into(), is_final: false, exit: None });
                     locked(&self.seen).go.insert(executable);
                 }
                 continue;
@@ -152,14 +139,13 @@ impl Life {
         let state = &mut *locked(&self.state);
         self.examine(state, &[]);
         let has = |start| entries(&self.folder).iter().any(|(name, _)| name.starts_with(start));
-        // A shutdown can also end in the moment in which SIGKILL is due.
-        let is_terminated = state.is_asked_to_end && (state.is_killed || self.is_terminated.load(Relaxed));
         // A process can panic before the first look.
         let mut is_complete = (has(COUNTERS) || !has(META))
-            && state
-                .go
-                .values()
-                .all(|(process, is_final)| *is_final || is_terminated || process.has_exited(&self.folder));
+            && state.go.values().all(|go| {
+                go.exit.as_ref().is_some_and(Exit::is_saved)
+                    || go.is_final
+                    || go.process.has_exited(&self.folder)
+            });
         let mut probes = None::<Probes>;
         for (more, is_whole) in state.agents.iter().map(|agent| agent.finish()) {
             probes.get_or_insert_default().add(more);
@@ -183,12 +169,6 @@ impl Counters for Life {
         self.has_agent.load(Relaxed) || self.state.try_lock().is_ok_and(|state| state.listener.is_some())
     }
 
-    fn ended(&self, status: ExitStatus) {
-        // A shell reports the signal of its program as an exit code above 128.
-        let signal = status.signal().or(status.code().map(|code| code - 128));
-        self.is_terminated.store(signal == Some(Signal::SIGTERM as i32), Relaxed);
-    }
-
     fn save(&self, processes: &[u32], signal: Signal) {
         let mut state = locked(&self.state);
         if state.is_killed {
@@ -197,17 +177,16 @@ impl Counters for Life {
         let was_paused = state.is_paused;
         match signal {
             Signal::SIGKILL => state.is_killed = true,
-            Signal::SIGTERM => state.is_asked_to_end = true,
             Signal::SIGSTOP => state.is_paused = true,
             Signal::SIGCONT => state.is_paused = false,
             _ => {}
         }
         self.examine(&mut state, processes);
-        for (process, is_final) in state.go.values_mut() {
+        for Go { process, is_final, exit } in state.go.values_mut() {
             match signal {
                 Signal::SIGKILL => *is_final = process.save(&self.folder).is_some(),
-                Signal::SIGTERM if process.save(&self.folder).is_some() => {
-                    self.follow_shutdown(Arc::clone(process));
+                Signal::SIGTERM if exit.is_none() => {
+                    *exit = Exit::follow(Arc::clone(process), self.folder.clone())
                 }
                 _ => {}
             }

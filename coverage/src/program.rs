@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use elf::ElfStream;
-use elf::abi::{ET_DYN, PF_W, PT_LOAD};
+use elf::abi::{PF_W, PT_LOAD};
 use elf::endian::AnyEndian;
 
 #[derive(Debug, Clone)]
@@ -15,8 +15,8 @@ pub(crate) struct Program {
     pub(crate) go_variables: Option<Range<u64>>,
     /// The addresses of all variables that have an initial value.
     pub(crate) initialized: Vec<Range<u64>>,
-    /// Whether all addresses are relative to the place where it is loaded.
-    pub(crate) is_relative: bool,
+    /// The address of the start of its file. A position-independent program is loaded elsewhere, which moves all addresses.
+    pub(crate) start: u64,
     pub(crate) has_llvm_counters: bool,
     build_id: Option<Vec<u8>>,
 }
@@ -30,12 +30,13 @@ impl Program {
         let has_llvm_counters = section("__llvm_covmap").is_some();
         let note = section(".note.go.buildid").or_else(|| section(".note.gnu.build-id"));
         let build_id = note.and_then(|note| Some(file.section_data(&note).ok()?.0.to_vec()));
-        let writable = file.segments().iter().filter(|one| one.p_type == PT_LOAD && one.p_flags & PF_W != 0);
+        let loaded = file.segments().iter().filter(|one| one.p_type == PT_LOAD);
+        let writable = loaded.clone().filter(|one| one.p_flags & PF_W != 0);
         Some(Program {
             path: path.to_owned(),
             go_variables,
             initialized: writable.map(|one| one.p_vaddr..one.p_vaddr + one.p_filesz).collect(),
-            is_relative: file.ehdr.e_type == ET_DYN,
+            start: loaded.clone().next().and_then(|first| first.p_vaddr.checked_sub(first.p_offset))?,
             has_llvm_counters,
             build_id,
         })

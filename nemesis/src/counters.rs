@@ -6,7 +6,6 @@ use std::ffi::OsString;
 use std::fmt::Debug;
 use std::net::Ipv4Addr;
 use std::os::fd::BorrowedFd;
-use std::process::ExitStatus;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
@@ -37,8 +36,6 @@ pub trait Counters: Debug + Send + Sync {
     fn must_run(&self) -> bool;
     /// These processes are about to get `signal`. It may be called twice for one signal.
     fn save(&self, processes: &[u32], signal: Signal);
-    /// The node has ended without SIGKILL.
-    fn ended(&self, status: ExitStatus);
 }
 
 /// The processes of a node.

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 )
 
 var (
@@ -88,7 +90,19 @@ func serve(connection net.Conn) {
 	}
 }
 
+// shutDown ends as etcd does: by the signal, so that Go writes no counters.
+func shutDown(signals chan os.Signal) {
+	<-signals
+	signal.Reset(syscall.SIGTERM)
+	if syscall.Getpid() > 0 {
+		must(0, syscall.Kill(syscall.Getpid(), syscall.SIGTERM)) // last
+	}
+}
+
 func main() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM)
+	go shutDown(signals)
 	mark("")
 	life = must(os.Stat(os.Args[2])).Size()
 	listener := must(net.Listen("tcp", os.Args[1]))

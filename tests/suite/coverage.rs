@@ -1,7 +1,7 @@
 //! `--coverage` on the small stores in `tests/coverage`.
 //!
 //! Each of the first three lives of a store runs one line that is marked `// once`, and a fault ends that life right after it. No life runs
-//! the line that is marked `// never`.
+//! the line that is marked `// never`. The line `// last` ends the shutdown of the store in Go.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -30,14 +30,17 @@ fn built(script: &str) -> Folder {
 
 /// For each marked line of the source, whether LCOV says that it ran.
 fn marked_lines(folder: &Folder, source: &str, lcov: &str) -> Vec<bool> {
+    lines_with(&["// once", "// never"], folder, source, lcov)
+}
+
+fn lines_with(marks: &[&str], folder: &Folder, source: &str, lcov: &str) -> Vec<bool> {
     let lcov = folder.read(lcov);
     let record =
         lcov.split("end_of_record").find(|record| record.contains(&format!("/{source}\n"))).expect(source);
     let counts =
         BTreeMap::from_iter(record.lines().filter_map(|line| line.strip_prefix("DA:")?.split_once(',')));
     let text = folder.read(source);
-    let marked =
-        (1..).zip(text.lines()).filter(|(_, line)| line.ends_with("// once") || line.ends_with("// never"));
+    let marked = (1..).zip(text.lines()).filter(|(_, line)| marks.iter().any(|mark| line.ends_with(mark)));
     marked.map(|(number, _)| counts[&*format!("{number}")] != "0").collect()
 }
 
@@ -79,6 +82,21 @@ fn the_counts_of_rust_survive_kills_power_losses_and_crash_points() {
 fn the_counts_of_a_jvm_survive_resets_kills_power_losses_and_crash_points() {
     need!(has_disk_faults() && has("mvn", &["--version"]) && has("genhtml", &["--version"]));
     assert_counts_survive(JAVA, "others/Store.java");
+}
+
+#[test]
+#[ignore = "second tier: Go"]
+fn the_last_line_of_a_shutdown_counts_also_behind_a_script() {
+    need!(has("go", &["version"]));
+    let script =
+        r#"mv store real && printf '#!/bin/sh\n"%s" "$@"\nexit\n' "$PWD/real" >store && chmod +x store"#;
+    for build in [GO.into(), format!("{GO} && {script}")] {
+        let folder = built(&build);
+        let results = folder.end(&format!("{CALM} --coverage --json")).with_code(0).json();
+        assert_eq!(results["line_coverage"]["lost"], 0);
+        let lcov = "runs/latest/coverage/lcov.info";
+        assert_eq!(lines_with(&["// never", "// last"], &folder, "main.go", lcov), [false, true]);
+    }
 }
 
 #[test]

@@ -20,10 +20,12 @@ const MAGIC: &[u8] = b"\0cwm";
 const HEADER_WORDS: usize = 3;
 /// A function can begin to write its header in the middle of a reading.
 const READINGS_MAX: usize = 5;
+/// Variables are searched in parts of this size. The small ones come first, and the others can have more than 30 MB.
+const PART_BYTES: usize = 16 << 10;
 
 #[derive(Debug)]
 pub(crate) struct GoProcess {
-    id: u32,
+    pub(super) id: u32,
     /// An open file stays with its process, also if a later one gets the same id.
     memory: Mutex<File>,
     counters: Range<u64>,
@@ -37,17 +39,21 @@ impl GoProcess {
         let hash_of = |name: &str| u128::from_str_radix(name.strip_prefix(META)?, 16).ok();
         let hashes = Vec::from_iter(entries(folder).iter().filter_map(|(name, _)| hash_of(name)));
         let variables = program.go_variables.clone().filter(|_| !hashes.is_empty())?;
-        let loaded_at = || Some(mapped_files(id).into_iter().find(|(_, file)| *file == program.path)?.0);
-        let base = if program.is_relative { loaded_at()? } else { 0 };
+        let (loaded_at, _) = mapped_files(id).into_iter().find(|(_, file)| *file == program.path)?;
+        let base = loaded_at.checked_sub(program.start)?;
         let moved = |range: &Range<u64>| base + range.start..base + range.end;
         let (memory, variables) = (File::open(format!("/proc/{id}/mem")).ok()?, moved(&variables));
         let counters = program.initialized.iter().find_map(|part| {
             counters_in(&read(&memory, &moved(&(part.start.next_multiple_of(8)..part.end)))?, &variables)
         })?;
         // Several programs can share the folder. Each has its own hash in a variable, which comes before the counters.
-        let others = read(&memory, &(variables.start..counters.start))?;
-        let is_own = |hash: &u128| others.windows(16).any(|bytes| bytes == hash.to_be_bytes());
-        Some(GoProcess { id, memory: memory.into(), counters, hash: hashes.into_iter().find(is_own)? })
+        let starts = (variables.start..counters.start).step_by(PART_BYTES);
+        let parts =
+            starts.map(|start| start..counters.start.min(start + (PART_BYTES + size_of::<u128>()) as u64));
+        let hash = parts.map_while(|part| read(&memory, &part)).find_map(|bytes| {
+            bytes.array_windows().map(|bytes| u128::from_be_bytes(*bytes)).find(|hash| hashes.contains(hash))
+        })?;
+        Some(GoProcess { id, memory: memory.into(), counters, hash })
     }
 
     /// Replaces its earlier file in `folder`. `None` if the process has ended, or the disk is full.

@@ -1,5 +1,6 @@
-//! Go: `memory` saves the counters of a running process, and this file reads all counters with `go tool covdata`.
+//! Go: `memory` saves the counters of a running process, `exit` those of one that ends, and this file reads all counters with `go tool covdata`.
 
+pub(crate) mod exit;
 pub(crate) mod memory;
 
 use std::collections::BTreeMap;

@@ -228,7 +228,6 @@ impl Cluster {
             if let Some(status) = ended
                 && let Some(process) = self.nodes[node].process.take()
             {
-                process.counters.iter().for_each(|counters| counters.ended(status));
                 let (point, was_starting) = (self.settle_disk(node), self.starts.cancel(node));
                 self.ends.mark(node);
                 let crashes_before = self.ends.times.len();
