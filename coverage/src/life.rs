@@ -186,7 +186,7 @@ impl Counters for Life {
             match signal {
                 Signal::SIGKILL => *is_final = process.save(&self.folder).is_some(),
                 Signal::SIGTERM if exit.is_none() => {
-                    *exit = Exit::follow(Arc::clone(process), self.folder.clone())
+                    *exit = Exit::follow(Arc::clone(process), self.folder.clone());
                 }
                 _ => {}
             }
