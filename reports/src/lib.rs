@@ -20,7 +20,8 @@ mod junit;
 pub mod line_coverage;
 pub mod measure;
 mod messages;
-mod node_log;
+#[doc(hidden)]
+pub mod node_log;
 mod page;
 pub mod plot;
 #[doc(hidden)]

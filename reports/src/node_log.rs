@@ -16,7 +16,7 @@ use rafture_checker::trace::{Role, TraceBody, TraceEvent};
 
 use crate::results::Results;
 use crate::wording::shortened;
-pub(crate) use clock::time_ns;
+pub use clock::time_ns;
 
 /// The logs in the folder of a node, each with the name under which its lines are shown. The last is a copy of its own log files.
 const LOGS: [(&str, &str); 3] = [("stderr", "stderr.log"), ("stdout", "stdout.log"), ("file", "files.log")];
@@ -89,6 +89,13 @@ pub(crate) fn last_lines(folder: &Path, wanted: impl Fn(&String) -> bool) -> Vec
         nearest(node, Vec::new(), lines, 0)
     });
     logs.filter(|log| !log.lines.is_empty()).collect()
+}
+
+/// Gives `take` each line of the logs in the folder of a run, after the name of its node.
+pub fn each_line(folder: &Path, mut take: impl FnMut(&str, &str)) {
+    for (node, logs) in nodes(folder) {
+        whole_lines(&logs, |line| take(&node, line));
+    }
 }
 
 /// Gives `take` each line of the logs in the folder of one node, without shortening it.

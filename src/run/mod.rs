@@ -56,6 +56,7 @@ mod plan;
 pub(crate) mod process;
 pub(crate) mod program;
 mod progress;
+mod proofs;
 pub(crate) mod quiet;
 mod reached;
 mod record;
@@ -75,7 +76,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use rafture_checker::models::ModelKind;
 use rafture_checker::samples::Promise;
@@ -468,15 +469,14 @@ fn conclude(
     if let Some(invariants) = checks.get_mut(verdict::INVARIANTS) {
         invariants.set("self_checks", plan.has_self_checks());
     }
+    // A fault of the clocks also changes the times in traces and logs.
+    let timed_traces = Some(&traces).filter(|_| fault_kinds.iter().all(|kind| kind != verdict::CLOCK));
     if let Some(faults) = checks.get_mut(verdict::FAULTS) {
         record.crash_points.iter().for_each(|points| reached::add_crash_points(points, faults));
-        reached::add_situations(&record.visits, faults);
+        reached::add_situations(&proofs::of_visits(record, &*system, folder.path(), timed_traces), faults);
     }
     let mut checkers = verdict::stored(checks);
-    // A fault of the clocks also changes the times in traces.
-    let has_true_times = !fault_kinds.iter().any(|kind| kind == verdict::CLOCK);
-    let statuses =
-        traces::statuses(folder.path(), has_true_times.then_some(&traces), record.clock.start_ns());
+    let statuses = traces::statuses(folder.path(), timed_traces, record.clock.start_ns());
     if let Some(times) = record.availability.recovery_times(
         &record.machine,
         &statuses,
@@ -525,7 +525,7 @@ fn conclude(
         labels: plan.labels.clone(),
         started_at: UtcTime::from(started).to_string(),
         clock_start_ns: record.clock.start_ns(),
-        wall_start_ns: record.wall_start.duration_since(UNIX_EPOCH).ok().map(|time| time.as_nanos() as i64),
+        wall_start_ns: record.wall_start_ns(),
         time_limit_s: plan.time_limit().as_secs_f64(),
         seconds: began.elapsed().as_secs_f64(),
         lateness: record.machine.lateness,

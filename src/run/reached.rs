@@ -25,7 +25,7 @@ pub(super) fn add_situations(visits: &[Visit], faults: &mut Check) {
     let Some(last) = visits.last() else { return };
     let remark = format!(
         "the run reached its situation in {} of {}; the last one was `{}`, from {:.1} s on",
-        visits.iter().filter(|visit| visit.reached).count(),
+        visits.iter().filter(|visit| visit.proved.unwrap_or(visit.reached)).count(),
         counted(visits.len() as u64, "attempt"),
         last.name,
         last.time_ns as f64 / 1e9

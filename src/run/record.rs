@@ -1,6 +1,6 @@
 //! All that is known of a run when its cluster has stopped. The checkers judge it, and an emulated machine passes it on as JSON.
 
-use std::time::SystemTime;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::disk::CrashPoint;
@@ -104,5 +104,10 @@ impl Record {
             stopped_ns: None,
             failure: None,
         }
+    }
+
+    /// Its start in nanoseconds since 1970.
+    pub(super) fn wall_start_ns(&self) -> Option<i64> {
+        self.wall_start.duration_since(UNIX_EPOCH).ok().map(|time| time.as_nanos() as i64)
     }
 }

@@ -72,7 +72,7 @@ pub(crate) fn of_run(run: &Path, nodes: usize) -> Traces {
 
 impl TraceFile {
     /// The same trace with only the lines that have this text.
-    fn only(&self, text: &'static [u8]) -> TraceFile {
+    pub(super) fn only(&self, text: &'static [u8]) -> TraceFile {
         TraceFile { file: self.file.clone(), only: Some(text), error: OnceLock::new() }
     }
 }

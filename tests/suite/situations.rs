@@ -34,6 +34,19 @@ fn a_fact_that_never_comes_is_the_obstacle() {
 }
 
 #[test]
+fn the_same_situation_is_proved_only_by_steps_that_truncate_a_log() {
+    let proofs = |steps: &str, limit: &str| {
+        let faults =
+            format!("--faults situation:conflict+0s..61s,{steps} --interval 1s --time-limit {limit}");
+        let run = Run::plain(&format!("--nodes 3 --rate 100 --workload set {faults}"));
+        Vec::from_iter(visits(run.assert_ends(0, "")).iter().map(|visit| visit["proved"].as_bool()))
+    };
+    let alone = "partition:isolate@n1+0s..60s,wait:burst+0s..1s,wait:new-leader+1s..30s,wait:writes+30s..60s";
+    assert!(proofs(alone, "186s").contains(&Some(true)));
+    assert_eq!(proofs("wait:writes+0s..61s", "62s"), [Some(false)]);
+}
+
+#[test]
 #[ignore = "second tier: several runs"]
 fn a_situation_shows_a_planted_bug_and_its_recorded_schedule_passes_without_the_bug() {
     let faults = "--faults situation:old-leader,pause,partition --time-limit 2m";

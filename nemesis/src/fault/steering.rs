@@ -3,6 +3,8 @@
 //! They are written like faults, so commands, schedule files and shrinking need nothing else for them. They always have a shape. That
 //! tells them from a fault of a description with the name `wait` or `situation`.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Fault, FaultKind, FaultSpec, Shape, Strength, Target};
 
 const SITUATION: FaultKind = FaultKind("situation");
@@ -23,6 +25,19 @@ pub struct Situation {
     pub what: &'static str,
     /// The names of the rules that it tests, as in `docs/raft-rules.md`.
     pub rules: &'static [&'static str],
+}
+
+/// What the nodes report only if the cluster really is in a situation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Proof {
+    /// A node has got a snapshot from another one.
+    InstalledSnapshot,
+    /// A node has removed entries that conflict with those of its leader.
+    TruncatedLog,
+    /// Two nodes have asked for votes in the same term.
+    TwoCandidates,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +102,17 @@ pub(super) fn kinds() -> [(FaultKind, Vec<Shape>); 2] {
 }
 
 impl Situation {
+    /// `None` if no fact of the nodes shows it.
+    pub(crate) fn proof(self) -> Option<Proof> {
+        let all = [
+            (FAR_BEHIND, Proof::InstalledSnapshot),
+            (CONFLICT, Proof::TruncatedLog),
+            (SPLIT_VOTE, Proof::TwoCandidates),
+            (RIVALS, Proof::TwoCandidates),
+        ];
+        all.into_iter().find(|(situation, _)| *situation == self).map(|(_, proof)| proof)
+    }
+
     /// Its entry in `--faults`.
     pub fn spec(self) -> FaultSpec {
         FaultSpec { shape: Some(Shape(self.name)), ..FaultSpec::of(SITUATION) }

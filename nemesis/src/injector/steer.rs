@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::{Injector, InjectorError, POLL_INTERVAL};
-use crate::fault::steering::{Fact, Situation};
+use crate::fault::steering::{Fact, Proof, Situation};
 use crate::fault::{NamedLink, NodeNumber, Simulated, Target};
 use crate::ledger::{LedgerLine, State};
 use crate::schedule::PlannedFault;
@@ -38,6 +38,12 @@ pub struct Visit {
     /// The first step that did not work.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
+    /// The fact that would prove the situation, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proof: Option<Proof>,
+    /// Whether the nodes have reported that fact. `None` if they cannot, and while the run lasts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proved: Option<bool>,
 }
 
 /// What the injector knows for steering.
@@ -121,6 +127,8 @@ impl Injector<'_> {
             time_ns: self.clock.now(),
             reached: false,
             obstacle,
+            proof: situation.proof(),
+            proved: None,
         });
     }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+pub use super::situations::Visits;
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
 use crate::results::Results;
@@ -41,31 +42,12 @@ pub struct Coverage {
     pub situations: BTreeMap<String, Visits>,
 }
 
-/// The attempts to steer a cluster into one situation.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Visits {
-    /// The situation in words. The file of a single run leaves it out.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    what: String,
-    tried: u64,
-    /// The attempts in which the run has confirmed each step.
-    pub reached: u64,
-}
-
-impl Visits {
-    /// A situation that is possible.
-    pub fn none(what: &str) -> Visits {
-        Visits { what: what.into(), ..Visits::default() }
-    }
-}
-
 impl Coverage {
     /// What the run in `folder` has reached.
     pub fn of(folder: &Path, results: &Results, faults: &[FaultSpan], leaders: &[LeaderChange]) -> Coverage {
         let mut reached = Coverage::default();
         for visit in results.all_details().filter_map(Details::situations).flatten() {
-            let visits = reached.situations.entry(visit.name).or_default();
-            (visits.tried, visits.reached) = (visits.tried + 1, visits.reached + u64::from(visit.reached));
+            reached.situations.entry(visit.name.clone()).or_default().add(&Visits::of(&visit));
         }
         for point in results.all_details().filter_map(Details::crash_points).flatten() {
             let follows = point.follows.as_ref().map(|other| format!(" after {other}")).unwrap_or_default();
@@ -74,7 +56,7 @@ impl Coverage {
             reached.crash_points.entry(file).or_default().insert(name, point.hits());
         }
         let mut activities = Vec::new();
-        let mut take = |node: &str, line: &str| {
+        node_log::each_line(folder, |node, line| {
             let words = logs::words(line);
             for (stem, activity) in [("napshot", "snapshot"), ("ompact", "compaction")] {
                 let time_ns = words.contains(stem).then(|| node_log::time_ns(line, results.wall_start_ns));
@@ -84,10 +66,7 @@ impl Coverage {
                 reached.log_examples.entry(words.clone()).or_insert_with(|| logs::gist(line));
                 reached.log_lines.insert(words, 1);
             }
-        };
-        for (node, logs) in node_log::nodes(folder) {
-            node_log::whole_lines(&logs, |line| take(&node, line));
-        }
+        });
         for fault in faults.iter().filter(|fault| fault.proven()) {
             let at_ns = fault.planned_ns;
             let leader = leaders.iter().rfind(|leader| leader.time_ns <= at_ns.cast_signed());
@@ -180,11 +159,7 @@ impl Coverage {
             more.iter().for_each(|(name, more)| add(sums.entry(name.clone()).or_default(), more));
         }
         for (name, more) in &other.situations {
-            let sum = self.situations.entry(name.clone()).or_default();
-            (sum.tried, sum.reached) = (sum.tried + more.tried, sum.reached + more.reached);
-            if sum.what.is_empty() {
-                sum.what.clone_from(&more.what);
-            }
+            self.situations.entry(name.clone()).or_default().add(more);
         }
         add(&mut self.settings, &other.settings);
         add(&mut self.log_lines, &other.log_lines);
@@ -198,7 +173,7 @@ impl Coverage {
 
     pub(super) fn sentence(&self) -> String {
         let shares: [(&str, Vec<u64>); 4] = [
-            ("situations", self.situations.values().map(|visits| visits.reached).collect()),
+            ("situations", self.situations.values().map(|visits| visits.is_reached().into()).collect()),
             ("kinds of faults", self.faults.values().map(|met| met.values().sum()).collect()),
             ("settings", self.settings.values().copied().collect()),
             ("known crash points", self.crash_points.values().flat_map(BTreeMap::values).copied().collect()),
@@ -213,16 +188,6 @@ impl Coverage {
                 format!("All nights so far have reached {}, and {last}.", others.join(", "))
             }
         }
-    }
-
-    /// The situations that were reached least come first, after the heading.
-    pub(super) fn situations_table(&self) -> Vec<Row> {
-        let mut all = Vec::from_iter(&self.situations);
-        all.sort_by_key(|(_, visits)| visits.reached);
-        let rows = all.into_iter().map(|(name, Visits { what, tried, reached })| {
-            vec![format!("{what} ({name})"), tried.to_string(), reached.to_string()]
-        });
-        [["situation", "attempts", "reached"].map(str::to_owned).to_vec()].into_iter().chain(rows).collect()
     }
 
     /// How often each kind of fault has met each role and activity. The first row is the heading.

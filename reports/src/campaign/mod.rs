@@ -20,6 +20,7 @@ mod page;
 mod properties;
 #[doc(hidden)]
 pub mod signature;
+mod situations;
 mod stored;
 mod text;
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use rafture_checker::verdict::Verdict;
 use super::causes::SharedError;
 use super::failures::Status;
 use super::overview::{ADVICE, CONSEQUENCES, UNTESTED};
+use super::situations;
 use super::text::{figures, overload_note, previous, sentence};
 use super::verdict::brief;
 use super::{Entry, Group, Night, StoredNight};
@@ -47,8 +48,8 @@ impl StoredNight {
             @if self.coverage.table()[0].len() > 1 { section {
                 h2 { "What all nights have covered" }
                 @if !self.coverage.situations.is_empty() {
-                    (page::figures("Situations in which a mistake in Raft does harm", &self.coverage.situations_table()))
-                    p.note { "An attempt has reached its situation if each fault took effect, and the status or the clients confirmed each expected election, write and recovery." }
+                    (page::figures("Situations in which a mistake in Raft does harm", &situations::table(&self.coverage.situations)))
+                    p.note { (situations::LEGEND) }
                 }
                 details {
                     summary { "Faults" }

@@ -10,6 +10,7 @@ use super::causes::{self, SharedError};
 use super::coverage::Coverage;
 use super::failures::{self, Accepted, Example, Failure, Features, Remembered, Shrunk, Status};
 use super::signature::Symptom;
+use super::situations;
 use super::verdict::{self, Gap, Meaning, PlannedCanary, Remainder, is_conclusive};
 use super::{Entry, Group, Night};
 use crate::line_coverage::LineCoverage;
@@ -177,7 +178,7 @@ impl StoredNight {
         let by_system = pooled.into_iter().map(|(system, times)| (system, Summary::of(&times))).collect();
         let (failures, remembered) =
             failures::sum_up(entries, &setup.accepted, before.map_or(&[], |before| &before.remembered));
-        let gaps = verdict::gaps(entries, &night.canaries, &setup);
+        let mut gaps = verdict::gaps(entries, &night.canaries, &setup);
         let unmatched = setup.accepted.iter().filter(|line| !line.matches_any(entries)).cloned().collect();
         let remainders =
             entries.iter().filter_map(|run| Some((run.entry.cell, run.remainder(&setup.accepted)?)));
@@ -207,6 +208,7 @@ impl StoredNight {
         let mut coverage = std::mem::take(&mut setup.possible);
         before.iter().for_each(|before| coverage.add(&before.coverage));
         entries.iter().for_each(|run| coverage.add(&run.facts.reached));
+        gaps.extend(situations::gap(&coverage.situations, entries));
         let drawn_cells = entries.iter().filter(|run| run.facts.is_drawn).map(|run| run.entry.cell).collect();
         let before = before.map(|before| before.recovery_times.by_system.clone()).unwrap_or_default();
         let recovery_times = NightTimes { by_system, before, by_cell };

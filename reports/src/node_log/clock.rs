@@ -4,7 +4,7 @@ use chrono::{DateTime, NaiveDateTime, NaiveTime};
 
 /// When a line was written, in nanoseconds since the start of the run. `None` if the line has no time, or if the wall clock at the start
 /// of the run is unknown.
-pub(crate) fn time_ns(line: &str, wall_start_ns: Option<i64>) -> Option<i64> {
+pub fn time_ns(line: &str, wall_start_ns: Option<i64>) -> Option<i64> {
     let wall_start_ns = wall_start_ns?;
     find_time(line).map(|time_ns| time_ns - wall_start_ns).or_else(|| by_time_of_day(line, wall_start_ns))
 }

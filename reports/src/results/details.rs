@@ -130,6 +130,7 @@ pub struct CrashPoint {
 pub struct Visit {
     pub name: String,
     pub reached: bool,
+    pub proved: Option<bool>,
 }
 
 impl CheckerResult {

@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::admin::Admin;
 pub use super::file::Affects;
 use super::file::expression::shown;
+pub use super::file::facts::{LogFacts, NodeFact};
 use super::file::probe::Probe;
 use super::file::values::Time;
 use super::plan::{Clients, Plan, logs};
@@ -77,6 +78,11 @@ pub fn fatal_lines(system: &dyn System, folder: &Path) -> Vec<Vec<String>> {
         Some(plan) => logs::matches(&plan.file.fatal, folder),
         None => Vec::from_iter(system.fatal_line(folder).map(|line| vec![line])),
     }
+}
+
+/// The lines in the logs of a system that prove situations.
+pub fn log_facts(system: &dyn System) -> LogFacts {
+    plan_of(system).map_or_else(|| LogFacts::built_in(system.name()), |plan| plan.file.facts.clone())
 }
 
 /// The lists of `[settings]` in the description of a system. `--option` can fix each to one of its values.

@@ -338,6 +338,11 @@ impl Trial {
             (!has_timeout, "election-timeout", "time limits that fit the system"),
             (!has_settings, "settings", "snapshots and other rare paths in short runs"),
             (description.fatal.is_empty(), "fatal", "a check of the logs for more than panics"),
+            (
+                description.facts.kinds().next().is_none(),
+                "facts",
+                "proof that a night has reached snapshots, conflicts and split votes",
+            ),
             (!has_traces, "{trace-file}", "the invariants of Raft at every step, not only in samples"),
             (!unpromised.is_empty(), "promises", &promises),
         ] {

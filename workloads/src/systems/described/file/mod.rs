@@ -3,6 +3,7 @@
 //! A value that is wrong by itself is refused here. What the keys mean together is the job of `plan`.
 
 pub(super) mod expression;
+pub(super) mod facts;
 pub(super) mod probe;
 pub(super) mod request;
 pub(super) mod start;
@@ -21,6 +22,7 @@ use crate::systems::guarantees::GivesUp;
 use crate::systems::package::Recipe;
 use crate::systems::rafture::Dialect;
 use expression::{Expression, Pattern};
+use facts::LogFacts;
 use probe::Probe;
 use request::Requests;
 use start::{Choices, Node, Start};
@@ -78,6 +80,7 @@ pub(crate) struct Description {
     pub(crate) fatal: Vec<Pattern>,
     /// Dead threads that are no violation.
     pub(crate) harmless: Vec<Harmless>,
+    pub(crate) facts: LogFacts,
     pub(crate) start: Start,
     pub(crate) settings: Choices,
     pub(crate) status: Option<StatusDescription>,

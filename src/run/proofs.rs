@@ -1,0 +1,163 @@
+//! Whether the cluster really was in the situations of a run. The facts come from the nodes: their logs, their traces and their status.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::path::Path;
+
+use rafture_checker::trace::{Role, Trace, TraceBody};
+use rafture_nemesis::fault::steering::Proof;
+use rafture_nemesis::injector::Visit;
+use rafture_workloads::systems::System;
+use rafture_workloads::systems::described::operator::{LogFacts, NodeFact, log_facts};
+
+use super::observation;
+use super::record::Record;
+use super::traces::{Traces, node_of};
+
+/// What the nodes of one run have reported.
+#[derive(Default)]
+struct Reports {
+    /// Each with its time since the start of the run, and its node.
+    facts: Vec<(u64, String, NodeFact)>,
+    /// The proofs that this run would show. Only for these, a missing fact means that it has not happened.
+    visible: BTreeSet<Proof>,
+}
+
+/// The visits of a run, each with whether its fact has come. `traces` is `None` if a fault has changed the clocks of the nodes.
+pub(super) fn of_visits(
+    record: &Record,
+    system: &dyn System,
+    run: &Path,
+    traces: Option<&Traces>,
+) -> Vec<Visit> {
+    let (mut visits, mut reports) = (record.visits.clone(), Reports::default());
+    let wanted = BTreeSet::from_iter(visits.iter().filter_map(|visit| visit.proof));
+    if wanted.contains(&Proof::TwoCandidates) {
+        for answer in observation::answers(run).into_iter().flatten() {
+            let term = answer.sample.term.filter(|_| answer.sample.role == Some(Role::Candidate));
+            term.into_iter()
+                .for_each(|term| reports.add(answer.time, &answer.node, NodeFact::Candidate(term)));
+        }
+    }
+    if let Some(traces) = traces.filter(|_| !wanted.is_empty()) {
+        reports.read_logs(&log_facts(system), run, record);
+        for (name, trace) in traces {
+            // Only a truncation needs the entries, which are most of a trace.
+            let only = (!wanted.contains(&Proof::TruncatedLog)).then(|| trace.only(br#""term""#));
+            reports.read_trace(node_of(name), only.as_ref().unwrap_or(trace), record.clock.start_ns());
+        }
+        // Another program may leave out some kinds of events.
+        if system.has_planted_bugs() && !traces.is_empty() {
+            reports.visible.extend(wanted);
+        }
+    }
+    // The recovery after a situation belongs to it. The shutdown of the cluster does not.
+    let ends = record.visits.iter().skip(1).map(|next| next.time_ns).chain([record.availability.end_ns]);
+    for (visit, end_ns) in visits.iter_mut().zip(ends) {
+        visit.proved = visit.proof.and_then(|proof| reports.show(proof, visit.time_ns..end_ns));
+    }
+    visits
+}
+
+fn proof_from(fact: NodeFact) -> Proof {
+    match fact {
+        NodeFact::InstalledSnapshot => Proof::InstalledSnapshot,
+        NodeFact::TruncatedLog => Proof::TruncatedLog,
+        NodeFact::Candidate(_) => Proof::TwoCandidates,
+    }
+}
+
+impl Reports {
+    fn add(&mut self, time_ns: u64, node: &str, fact: NodeFact) {
+        self.visible.insert(proof_from(fact));
+        self.facts.push((time_ns, node.into(), fact));
+    }
+
+    /// A log whose lines have no time, or that of another zone, shows nothing.
+    fn read_logs(&mut self, patterns: &LogFacts, run: &Path, record: &Record) {
+        if patterns.kinds().next().is_none() {
+            return;
+        }
+        let (wall_start_ns, mut has_times) = (record.wall_start_ns(), false);
+        rafture_reports::node_log::each_line(run, |node, line| {
+            let time_ns = || {
+                let time_ns = u64::try_from(rafture_reports::node_log::time_ns(line, wall_start_ns)?).ok();
+                time_ns.filter(|&time_ns| time_ns < record.availability.end_ns)
+            };
+            has_times = has_times || time_ns().is_some();
+            if let Some((time_ns, fact)) = patterns.read(line).and_then(|fact| Some((time_ns()?, fact))) {
+                self.add(time_ns, node, fact);
+            }
+        });
+        self.visible.extend(patterns.kinds().map(proof_from).filter(|_| has_times));
+    }
+
+    fn read_trace(&mut self, node: &str, trace: &impl Trace, start_ns: u64) {
+        let mut last = 0;
+        for event in trace.events() {
+            let mut add = |fact| self.add(event.time.saturating_sub(start_ns), node, fact);
+            match event.body {
+                TraceBody::Start { last_index, .. } => last = last_index,
+                TraceBody::Append { first, entries } => {
+                    if first <= last {
+                        add(NodeFact::TruncatedLog);
+                    }
+                    last = first.saturating_add(entries.len() as u64).saturating_sub(1);
+                }
+                TraceBody::Install { index, .. } => {
+                    last = index;
+                    add(NodeFact::InstalledSnapshot);
+                }
+                TraceBody::Role { role: Role::Candidate, term, .. } => add(NodeFact::Candidate(term)),
+                _ => {}
+            }
+        }
+    }
+
+    /// Whether the proof has come within these times. `None` if the run could not show it.
+    fn show(&self, proof: Proof, times: Range<u64>) -> Option<bool> {
+        let mut first_candidates = BTreeMap::new();
+        let mut facts =
+            self.facts.iter().filter(|(time, _, fact)| times.contains(time) && proof_from(*fact) == proof);
+        let is_proved = facts.any(|(_, node, fact)| match fact {
+            NodeFact::Candidate(term) => *first_candidates.entry(term).or_insert(node) != node,
+            NodeFact::InstalledSnapshot | NodeFact::TruncatedLog => true,
+        });
+        self.visible.contains(&proof).then_some(is_proved)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rafture_checker::trace::parse_trace;
+
+    use super::*;
+
+    #[test]
+    fn two_candidates_are_two_nodes_in_one_term_within_the_attempt() {
+        let mut reports = Reports::default();
+        for (time_ns, node, term) in [(1, "n1", 2), (2, "n1", 2), (3, "n2", 3), (5, "n3", 3)] {
+            reports.add(time_ns, node, NodeFact::Candidate(term));
+        }
+        assert_eq!(
+            [0..5, 3..6, 4..6].map(|times| reports.show(Proof::TwoCandidates, times)),
+            [false, true, false].map(Some)
+        );
+        assert_eq!(reports.show(Proof::InstalledSnapshot, 0..6), None);
+    }
+
+    #[test]
+    fn entries_that_a_crash_has_lost_are_no_truncation() {
+        let trace = br#"{"time":1,"event":"append","first":1,"entries":[[1,0],[1,0]]}
+{"time":2,"event":"start","term":1,"vote":null,"last_index":1,"last_term":1,"last_chain":0}
+{"time":3,"event":"append","first":2,"entries":[[2,0]]}
+{"time":4,"event":"append","first":2,"entries":[[3,0]]}
+"#;
+        let mut reports = Reports::default();
+        reports.read_trace("n1", &parse_trace(trace).expect("a trace"), 0);
+        assert_eq!(
+            [0..4, 4..5].map(|times| reports.show(Proof::TruncatedLog, times)),
+            [Some(false), Some(true)]
+        );
+    }
+}
