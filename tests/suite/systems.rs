@@ -184,5 +184,6 @@ fn jgroups_raft() {
     let folder = Folder::copy_of(&["../examples/jgroups-raft"]);
     let doctor = end(folder.command("doctor store.toml@1.1.4.Final").env("TMPDIR", folder.path()));
     let Some(ended) = doctor.if_possible() else { return };
-    ended.assert_says(0, "yes restart of n3");
+    // The doctor restarts a follower, and any node can win the first election.
+    ended.assert_says(0, "yes restart of n");
 }
