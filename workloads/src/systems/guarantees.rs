@@ -40,9 +40,11 @@ impl Guarantees {
         };
         described::operator::guarantees(system).unwrap_or_else(|| match system.name() {
             "etcd" => with(&[("read=serializable", Consistency), ("fsync=off", Durability)]),
-            "nats" => {
-                with(&[("read=direct", Consistency), ("sync=2m", Durability), ("sync=10s", Durability)])
-            }
+            // Each node has a replica of the stream, and NATS refuses more than five replicas.
+            "nats" => Guarantees {
+                cluster_sizes: (1..=5).collect(),
+                ..with(&[("read=direct", Consistency), ("sync=2m", Durability), ("sync=10s", Durability)])
+            },
             "zookeeper" => with(&[("read=local", Consistency), ("read=sync", Consistency)]),
             "redis" => Guarantees {
                 workload: Some("g-set"),
