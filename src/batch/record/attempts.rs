@@ -29,6 +29,18 @@ pub(super) enum Kind {
     Night(u64),
     /// A night on a server whose regressions are all off.
     GoodNight,
+    /// Runs of such a server that count its marks.
+    Marked(Marked),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Marked {
+    /// The aimed run, which must reach the mark.
+    Aimed,
+    /// The same run without faults, which must not.
+    Calm,
+    /// A night, with its number.
+    Night(u64),
 }
 
 /// An attempt that may still be to make.
@@ -63,6 +75,9 @@ pub(super) struct Attempt {
     /// Of all failures of a night.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) signatures: BTreeSet<String>,
+    /// How often the mark was reached, if it counts marks. `seconds` is then the time until the first one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) marks: Option<u64>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -85,7 +100,8 @@ impl<'a> Attempts<'a> {
         let version = match kind {
             Kind::Written if bug.case.is_none() && bug.schedule.is_none() => return None,
             Kind::Search(_) if bug.is_regression() => return None,
-            Kind::Search(_) | Kind::Written | Kind::Night(_) => &bug.bad,
+            Kind::Marked(_) if bug.marks.is_empty() => return None,
+            Kind::Search(_) | Kind::Written | Kind::Night(_) | Kind::Marked(_) => &bug.bad,
             Kind::GoodCase | Kind::GoodNight if bug.is_regression() => &bug.bad,
             Kind::GoodNight => return None,
             Kind::GoodSearch | Kind::GoodCase => bug.good.as_ref()?,
@@ -107,14 +123,14 @@ impl Task<'_> {
 
     pub(super) fn seed(&self) -> Option<u64> {
         match self.kind {
-            Kind::Search(seed) | Kind::Night(seed) => Some(seed),
+            Kind::Search(seed) | Kind::Night(seed) | Kind::Marked(Marked::Night(seed)) => Some(seed),
             Kind::GoodSearch | Kind::GoodNight => Some(1),
-            Kind::Written | Kind::GoodCase => None,
+            Kind::Written | Kind::GoodCase | Kind::Marked(_) => None,
         }
     }
 
     pub(super) fn is_night(&self) -> bool {
-        matches!(self.kind, Kind::Night(_) | Kind::GoodNight)
+        matches!(self.kind, Kind::Night(_) | Kind::GoodNight | Kind::Marked(Marked::Night(_)))
     }
 
     /// The regression that is on.
@@ -130,6 +146,9 @@ impl Task<'_> {
             Kind::Written => "written".into(),
             Kind::GoodCase => "good-case".into(),
             Kind::Night(number) => format!("night-{number}"),
+            Kind::Marked(Marked::Aimed) => "mark-aimed".into(),
+            Kind::Marked(Marked::Calm) => "mark-calm".into(),
+            Kind::Marked(Marked::Night(number)) => format!("mark-night-{number}"),
             // All regressions of a version share it.
             Kind::GoodNight => return format!("{}-{}.good-night", self.row.system.id, self.version),
         };
@@ -158,10 +177,18 @@ impl Task<'_> {
             return (*version).to_owned();
         }
         let edits = bug.is_regression().then(|| format!("{:?}", bug.edits));
+        let marks =
+            matches!(self.kind, Kind::Marked(_)).then(|| format!("{:?}{:?}", system.notes, bug.marks));
         let night = self.is_night().then(|| format!("{:?}", bug.night));
         let flags = self.runs().iter().chain([&system.flags]).map(ToString::to_string);
         let parts = [(*version).to_owned(), signature.to_string()].into_iter().chain(flags);
-        parts.chain(bug.without.clone()).chain(edits).chain(night).collect::<Vec<_>>().join(" | ")
+        parts
+            .chain(bug.without.clone())
+            .chain(edits)
+            .chain(marks)
+            .chain(night)
+            .collect::<Vec<_>>()
+            .join(" | ")
     }
 
     /// What the store has of it, unless that is out of date.
@@ -187,7 +214,7 @@ impl Task<'_> {
 
     /// Whether the store has it for this budget in seconds.
     pub(super) fn is_done(&self, budget: f64) -> bool {
-        self.stored().is_some_and(|attempt| attempt.find.is_some() || attempt.seconds >= budget)
+        self.stored().is_some_and(|one| one.find.is_some() || one.marks.is_some() || one.seconds >= budget)
     }
 }
 

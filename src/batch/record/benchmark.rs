@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Mutex;
 
-use super::attempts::{Attempts, Kind, Task};
+use rafture_reports::counted;
+
+use super::attempts::{Attempts, Kind, Marked, Task};
 use super::bugs::Row;
-use super::{Part, RecordArguments, night_table, nights, real, simulated, table};
+use super::{Part, RecordArguments, marks, night_table, nights, real, simulated, table};
 use crate::batch::runner::{Done, Runner};
 use crate::error::Error;
 use crate::workers::NO_PANIC;
@@ -26,15 +28,21 @@ pub(super) fn record(rows: &[Row<'_>], arguments: &RecordArguments, store: &Path
     let is_skipped = |task: &Task<'_>| skipped.lock().expect(NO_PANIC).contains_key(&task.row.bug.id);
     // Bugs of one version stay in one shard, because one search looks for all of them.
     let version = |Row { system, bug }: &Row<'_>| {
-        (system.id.clone(), bug.bad.clone(), bug.is_regression().then(|| bug.id.clone()))
+        (
+            system.id.clone(),
+            bug.bad.clone(),
+            (bug.is_regression() && !arguments.marks).then(|| bug.id.clone()),
+        )
     };
     let own_versions = arguments.shard.select(rows.iter().map(version).collect::<BTreeSet<_>>());
     let own = || rows.iter().filter(|row| arguments.searches > 0 && own_versions.contains(&version(row)));
     let series = |kind: fn(u64) -> Kind| Vec::from_iter((1..=arguments.searches).map(kind));
     // The results of each phase decide which attempts the next one needs.
-    let phases = match arguments.nights {
-        true => vec![vec![Kind::GoodNight], series(Kind::Night)],
-        false => {
+    let phases = match (arguments.marks, arguments.nights) {
+        (true, true) => vec![series(|number| Kind::Marked(Marked::Night(number)))],
+        (true, false) => vec![vec![Kind::Marked(Marked::Aimed), Kind::Marked(Marked::Calm)]],
+        (false, true) => vec![vec![Kind::GoodNight], series(Kind::Night)],
+        (false, false) => {
             vec![series(Kind::Search), vec![Kind::Written], vec![Kind::GoodCase], vec![Kind::GoodSearch]]
         }
     };
@@ -44,8 +52,11 @@ pub(super) fn record(rows: &[Row<'_>], arguments: &RecordArguments, store: &Path
         let groups = groups(missing.collect()).filter(|group| !group.iter().all(is_skipped));
         Runner::new(arguments.jobs).run(groups, |group| make(&group, arguments, &skipped))?;
     }
-    let table =
-        if arguments.nights || rows[0].bug.is_regression() { night_table::table } else { table::table };
+    let table = match arguments.nights || rows[0].bug.is_regression() {
+        _ if arguments.marks => marks::table,
+        true => night_table::table,
+        false => table::table,
+    };
     // Read again, because other shards may share the store.
     Ok(table(rows, &Attempts::open(store)?, &skipped.lock().expect(NO_PANIC)))
 }
@@ -53,7 +64,7 @@ pub(super) fn record(rows: &[Row<'_>], arguments: &RecordArguments, store: &Path
 fn is_needed(&Task { row, kind, attempts, .. }: &Task<'_>) -> bool {
     let is_found = || attempts.series(row, Kind::Search).iter().any(|search| search.find.is_some());
     match kind {
-        Kind::Search(_) | Kind::Night(_) | Kind::GoodNight => true,
+        Kind::Search(_) | Kind::Night(_) | Kind::GoodNight | Kind::Marked(_) => true,
         Kind::Written => !is_found(),
         Kind::GoodSearch => is_found(),
         // A find with real processes has no case that repeats.
@@ -88,7 +99,7 @@ fn groups(tasks: Vec<Task<'_>>) -> impl Iterator<Item = Vec<Task<'_>>> {
 fn make(group: &[Task<'_>], arguments: &RecordArguments, skipped: &Mutex<Skipped>) -> Done<()> {
     let (first, budget) = (&group[0], budget(&group[0], arguments));
     let what = match first.kind {
-        Kind::Night(number) => format!("night {number}"),
+        Kind::Night(number) | Kind::Marked(Marked::Night(number)) => format!("night {number}"),
         Kind::GoodNight => "night without regressions".into(),
         _ => first.seed().map_or("one case".into(), |seed| format!("search {seed}")),
     };
@@ -97,6 +108,7 @@ fn make(group: &[Task<'_>], arguments: &RecordArguments, skipped: &Mutex<Skipped
     tracing::info!("{title}: started");
     let made = match first.row.system.adaptor() {
         Some(adaptor) => simulated::make(&adaptor, group, budget)?,
+        None if matches!(first.kind, Kind::Marked(_)) => marks::make(group, budget)?,
         None if first.is_night() => nights::make(group, budget)?,
         None => real::make(group, budget)?,
     };
@@ -109,7 +121,10 @@ fn make(group: &[Task<'_>], arguments: &RecordArguments, skipped: &Mutex<Skipped
         let id = &task.row.bug.id;
         outcomes.push(match (task.stored().filter(|attempt| attempt.find.is_some()), &made) {
             (Some(attempt), _) => format!("{id} found after {:.1} s", attempt.seconds),
-            (None, Ok(())) => format!("{id} not found"),
+            (None, Ok(())) => match task.stored().and_then(|attempt| attempt.marks) {
+                Some(count) => format!("{id} reached {}", counted(count, "time")),
+                None => format!("{id} not found"),
+            },
             (None, Err(reason)) => {
                 skipped.lock().expect(NO_PANIC).insert(id.clone(), reason.clone());
                 format!("{id} skipped: {reason}")

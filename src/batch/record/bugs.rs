@@ -61,6 +61,9 @@ pub(super) struct System {
     /// Signatures of failures that the unchanged server has. They count for no regression.
     #[serde(default)]
     pub(super) known: Vec<String>,
+    /// Edits that write down what several marks must know.
+    #[serde(default, rename = "note")]
+    pub(super) notes: Vec<Edit>,
     bug: Vec<Bug>,
 }
 
@@ -95,6 +98,9 @@ pub(super) struct Bug {
     /// They put a regression into the version `bad`. The good version is the same build without them.
     #[serde(default, rename = "edit")]
     pub(super) edits: Vec<Edit>,
+    /// Edits that count how often the regression would have acted, and could have done harm. They change no behaviour.
+    #[serde(default, rename = "mark")]
+    pub(super) marks: Vec<Edit>,
     /// Whether it is part of the test set, on which nobody may tune the search.
     #[serde(default, rename = "held-out")]
     pub(super) held_out: bool,
@@ -146,7 +152,11 @@ impl Row<'_> {
     /// The edits of all regressions that are built with this one, each with the id of its regression.
     pub(super) fn all_edits(&self) -> Vec<(String, Edit)> {
         let together = self.system.bug.iter().filter(|bug| bug.bad == self.bug.bad);
-        together.flat_map(|bug| bug.edits.iter().map(|edit| (bug.id.clone(), edit.clone()))).collect()
+        // The edits come first, so a mark cannot take their place in the source.
+        let edits = together.clone().flat_map(|bug| bug.edits.iter().map(move |edit| (&bug.id, edit)));
+        let notes = self.system.notes.iter().map(|edit| (&self.system.id, edit));
+        let marks = together.flat_map(|bug| bug.marks.iter().map(move |edit| (&bug.id, edit)));
+        edits.chain(notes).chain(marks).map(|(id, edit)| (id.clone(), edit.clone())).collect()
     }
 
     pub(super) fn aim(&self) -> Aim {
@@ -261,6 +271,7 @@ impl Bug {
                 self.is_regression() && (self.good.is_some() || !self.runs.is_empty()),
                 "a regression has no `good` and no `runs`",
             ),
+            (!self.is_regression() && !self.marks.is_empty(), "a `mark` needs an `edit`"),
             (!is_simulated && self.warning, "`warning` is for an adaptor"),
         ];
         problems

@@ -6,6 +6,7 @@
 //! | `benchmark` | which attempts are missing, and in which order they are made |
 //! | `attempts` | one attempt to find a bug, and its file |
 //! | `simulated`, `real`, `nights` | make attempts: in the simulator, with aimed runs, and with nights |
+//! | `marks` | counts how often runs get to where a regression would do harm |
 //! | `packages` | installs a version of a server |
 //! | `table`, `night_table` | judge the attempts, and write their parts of the page |
 //! | `controlled` | findings that one aimed command shows, each with a control |
@@ -14,6 +15,7 @@ mod attempts;
 mod benchmark;
 mod bugs;
 mod controlled;
+mod marks;
 mod night_table;
 mod nights;
 mod packages;
@@ -38,11 +40,12 @@ use bugs::Row;
 pub(super) const ATTEMPTS: &str = "attempts";
 const TITLE: &str = "# Track record\n";
 /// The parts of the page that are measured.
-const HEADINGS: [&str; 4] = [
+const HEADINGS: [&str; 5] = [
     "## Published bugs",
     "## Findings with a control",
     "## Published bugs in nights",
     "## Regressions in nights",
+    "## Marks of regressions",
 ];
 /// The heading of the first part in a page that release 0.2.0 wrote.
 const OLD_HEADING: &str = "## Bugs that a general search finds";
@@ -78,6 +81,9 @@ pub(crate) struct RecordArguments {
     /// Search the servers with nights that choose their own runs, instead of aimed runs
     #[arg(long, conflicts_with_all = ["runs", "controls", "budget"])]
     nights: bool,
+    /// Leave the regressions off, and count how often the runs get to where they would do harm
+    #[arg(long, conflicts_with_all = ["runs", "controls", "budget"])]
+    marks: bool,
     /// Take the bugs from this file, and no others; repeatable
     #[arg(long, value_name = "FILE.toml")]
     bugs: Vec<PathBuf>,
@@ -103,6 +109,9 @@ impl RecordArguments {
 
     fn has_row(&self, row: &Row<'_>) -> bool {
         let Row { system, bug } = row;
+        if self.marks {
+            return !bug.marks.is_empty() && self.has(&[ALL_REGRESSIONS, &system.id, &bug.id]);
+        }
         if bug.is_regression() {
             let is_default = self.only.is_empty() && self.bugs.is_empty();
             return !is_default && self.has(&[ALL_REGRESSIONS, &system.id, &bug.id]);
@@ -128,12 +137,17 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
     }
     rows.retain(|row| arguments.has_row(row));
     require(
+        !arguments.marks || !rows.is_empty(),
+        "only regressions with a `mark` have marks (hint: `rafture record regressions --marks`)",
+    )?;
+    require(
         !arguments.nights || !rows.is_empty(),
         "nights search only for bugs of servers that aimed runs find (hint: leave out --nights)",
     )?;
 
     let store = Store::open(&arguments.store)?;
-    let has_findings = !arguments.nights && findings.iter().any(|id| arguments.has(&[id]));
+    let has_findings =
+        !arguments.nights && !arguments.marks && findings.iter().any(|id| arguments.has(&[id]));
     let controlled = has_findings.then(|| controlled::record(arguments, &store)).transpose()?;
     let (regressions, published): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row.bug.is_regression());
     let measure = |rows: &[Row<'_>]| {
@@ -141,8 +155,9 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
     };
     let (published, regressions) = (measure(&published)?, measure(&regressions)?);
     let parts = match arguments.nights {
-        true => [None, controlled, published, regressions],
-        false => [published, controlled, None, regressions],
+        _ if arguments.marks => [None, None, None, None, regressions],
+        true => [None, controlled, published, regressions, None],
+        false => [published, controlled, None, regressions, None],
     };
     let verdict = Verdict::worst(parts.iter().flatten().map(|(_, verdict)| *verdict));
     let parts = parts.map(|part| part.map(|(text, _)| text));

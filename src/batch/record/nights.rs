@@ -1,7 +1,7 @@
 //! Attempts that are nights: campaigns that get only a server, a time budget and an empty store. A night never sees the file of bugs.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use rafture_reports::campaign::signature::Symptom;
 use super::attempts::{Attempt, Find, Kind, Task};
 use super::benchmark::Made;
 use super::bugs::Words;
-use super::packages::prepare;
+use super::packages::{Prepared, prepare};
 use crate::batch::campaign::runs_of_nights;
 use crate::batch::journal::unwritable;
 use crate::batch::runner::child;
@@ -24,22 +24,15 @@ const STORES: &str = ".nights";
 /// How often the finished runs are read. The measurement should leave the CPUs to the night.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The exit codes of a night whose set-up has worked, from `valid` to `vacuous`.
-const VERDICT_CODES: std::ops::Range<i32> = 0..4;
+pub(super) const VERDICT_CODES: std::ops::Range<i32> = 0..4;
 
 /// Makes one night for all these bugs. It ends as soon as it has shown them all. The budget is in seconds.
 pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
     let first = &group[0];
-    let system = Words(Vec::from_iter(first.row.server().map(|name| format!("--system={name}"))));
-    let mut prepared = match prepare(&system, first) {
-        Ok(prepared) => prepared,
+    let (prepared, store) = match prepared(first, budget)? {
+        Ok(night) => night,
         Err(reason) => return Ok(Err(reason)),
     };
-    let store = first.store.join(STORES).join(first.key());
-    // A night learns from earlier ones in its store.
-    if store.exists() {
-        fs::remove_dir_all(&store).map_err(unwritable(&store))?;
-    }
-    prepared.arguments.extend([format!("--time-budget={budget}s"), format!("--store={}", store.display())]);
     let process = child("campaign", prepared.arguments.clone(), first.log()?)?;
     let mut night = process.process()?.env("PATH", prepared.search_path()).stdout(Stdio::null()).spawn()?;
     while night.try_wait()?.is_none() {
@@ -60,6 +53,22 @@ pub(super) fn make(group: &[Task<'_>], budget: f64) -> Result<Made, Error> {
         }
     }
     Ok(made)
+}
+
+/// The night of a task with its emptied store, or why this machine cannot make it.
+pub(super) fn prepared(first: &Task<'_>, budget: f64) -> Result<Result<(Prepared, PathBuf), String>, Error> {
+    let system = Words(Vec::from_iter(first.row.server().map(|name| format!("--system={name}"))));
+    let mut prepared = match prepare(&system, first) {
+        Ok(prepared) => prepared,
+        Err(reason) => return Ok(Err(reason)),
+    };
+    let store = first.store.join(STORES).join(first.key());
+    // A night learns from earlier ones in its store.
+    if store.exists() {
+        fs::remove_dir_all(&store).map_err(unwritable(&store))?;
+    }
+    prepared.arguments.extend([format!("--time-budget={budget}s"), format!("--store={}", store.display())]);
+    Ok(Ok((prepared, store)))
 }
 
 /// What the night in `store` has shown so far, for each task.

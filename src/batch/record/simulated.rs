@@ -60,7 +60,7 @@ fn case(task: &Task<'_>) -> Option<PathBuf> {
     let found =
         || task.attempts.series(task.row, Kind::Search).into_iter().find_map(|search| search.find?.case);
     match task.kind {
-        Kind::Search(_) | Kind::GoodSearch | Kind::Night(_) | Kind::GoodNight => None,
+        Kind::Search(_) | Kind::GoodSearch | Kind::Night(_) | Kind::GoodNight | Kind::Marked(_) => None,
         Kind::Written => task.row.bug.case.clone(),
         Kind::GoodCase => found().map(|case| task.store.join(case)).or_else(|| task.row.bug.case.clone()),
     }

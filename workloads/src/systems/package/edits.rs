@@ -14,8 +14,11 @@ use super::recipe::{Tool, check_word, fingerprint};
 
 /// Each edited Go package gets this file.
 const SWITCH_FILE: &str = "rafture_switch.go";
-const SWITCH_CODE: &str =
-    "import (\"os\"; \"path/filepath\")\n\nvar regression = filepath.Base(filepath.Dir(os.Args[0]))\n";
+/// It is a Go file of the package `switches`.
+const SWITCH_CODE: &str = include_str!("switches/switches.go");
+/// The variable that names the file to which the marks of a program are appended.
+#[doc(hidden)]
+pub const MARKS_VARIABLE: &str = "RAFTURE_MARKS";
 
 /// Replaces one piece of text in a source file.
 #[derive(Debug, Clone, Deserialize)]
@@ -27,7 +30,7 @@ pub struct Edit {
     #[serde(rename = "in")]
     within: Option<String>,
     old: String,
-    /// `{old}` stands for the old text, and `{on}` for the condition that the switch is on.
+    /// `{old}` stands for the old text, `{on}` for the condition that the switch is on, and `{mark}` for a call that counts its mark.
     new: String,
 }
 
@@ -42,6 +45,7 @@ impl Edit {
             .split_once(&self.old)
             .ok_or_else(|| format!("{:?} does not follow {anchor:?}", self.old))?;
         let new = self.new.replace("{on}", &format!("(regression == {switch:?})"));
+        let new = new.replace("{mark}", &format!("mark({switch:?})"));
         Ok([&source[..place], before, &new.replace("{old}", &self.old), after].concat())
     }
 }
@@ -59,7 +63,9 @@ impl Package {
         for (switch, edit) in &edits {
             edit.file.split('/').chain([switch.as_str()]).try_for_each(check_word)?;
         }
-        self.folder.as_mut_os_string().push(format!("-edited-{:08x}", fingerprint(&format!("{edits:?}"))));
+        self.folder
+            .as_mut_os_string()
+            .push(format!("-edited-{:08x}", fingerprint(&format!("{edits:?}{SWITCH_CODE}"))));
         Ok(Package { edits, ..self })
     }
 
@@ -78,7 +84,10 @@ impl Package {
                 io::Error::other(format!("the edit of `{switch}` does not fit `{}`: {why}", edit.file))
             })?;
             let package = source.lines().find(|line| line.starts_with("package ")).unwrap_or_default();
-            fs::write(file.with_file_name(SWITCH_FILE), format!("{package}\n\n{SWITCH_CODE}"))?;
+            fs::write(
+                file.with_file_name(SWITCH_FILE),
+                SWITCH_CODE.replacen("package switches", package, 1),
+            )?;
             fs::write(file, source)?;
         }
         Ok(())
