@@ -6,6 +6,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use crate::trigger::TriggerEvent;
+
 /// How long a quick cluster under faults may take to execute a command.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_millis(600);
 
@@ -115,6 +117,22 @@ pub trait ClusterAdmin {
     /// Asks the clients to begin this many operations now, beyond their rate.
     #[doc(hidden)]
     fn add_operations(&self, _count: u64) {}
+
+    /// The same with operations that write.
+    #[doc(hidden)]
+    fn add_writes(&self, _count: u64) {}
+
+    /// Sends large writes until a node has a further file of its log, and says whether one came. `None` if the run may have no such writes.
+    #[doc(hidden)]
+    fn fill_log(&self) -> Boxed<'_, Option<bool>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// How a node reports that it has got a snapshot from another one. `None` if it does not.
+    #[doc(hidden)]
+    fn snapshot_report(&self) -> Option<TriggerEvent> {
+        None
+    }
 
     /// The fault with this name, if the system defines it.
     #[doc(hidden)]

@@ -8,10 +8,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::OptionFuture;
 use rafture_nemesis::admin::{AdminCommand, Boxed, COMMAND_TIMEOUT, ClusterAdmin, OwnFault, OwnStep};
 use rafture_nemesis::cluster::Starts;
 use rafture_nemesis::grudge::Roles;
 use rafture_nemesis::hosts::Hosts;
+use rafture_nemesis::trigger::{RaftEvent, TriggerEvent};
+use rafture_workloads::load::fill_log;
 use rafture_workloads::observer::Observer;
 use rafture_workloads::recorder::Recorder;
 use rafture_workloads::systems::described::operator::{self, Affects, FaultStep, Operator};
@@ -43,6 +46,9 @@ pub(super) struct SystemAdmin {
     /// What the clients got done is the progress of a system that reports none.
     recorder: Recorder,
     command_time: Duration,
+    /// Whether the run may fill the log with writes outside of its history.
+    may_fill_log: bool,
+    has_traces: bool,
     /// Whether a fault names a role that no node reports.
     has_unknown_role: bool,
     /// The last known leader, and the leader before it.
@@ -99,6 +105,8 @@ impl SystemAdmin {
             control: cluster.control.clone(),
             operator: start_operator(cluster),
             has_unknown_role: plan.unknown_role(&*cluster.system).is_some(),
+            may_fill_log: plan.may_fill_log(&*cluster.system),
+            has_traces: plan.arguments.reads_traces(&*cluster.system),
             observer,
             recorder,
             command_time: command_time(&plan.arguments, &*cluster.system),
@@ -209,6 +217,21 @@ impl ClusterAdmin for SystemAdmin {
 
     fn add_operations(&self, count: u64) {
         self.recorder.add_operations(count as usize);
+    }
+
+    fn add_writes(&self, count: u64) {
+        self.recorder.add_writes(count as usize);
+    }
+
+    fn fill_log(&self) -> Boxed<'_, Option<bool>> {
+        Box::pin(OptionFuture::from(self.may_fill_log.then(|| fill_log(&*self.system, &self.layout))))
+    }
+
+    fn snapshot_report(&self) -> Option<TriggerEvent> {
+        let has_events = self.has_traces || self.observer.as_ref().is_some_and(Observer::sees_snapshots);
+        let line =
+            operator::log_facts(&*self.system).snapshot_line().map(|line| TriggerEvent::Log(line.into()));
+        line.or(has_events.then_some(TriggerEvent::Event(RaftEvent::SnapshotInstalled)))
     }
 
     fn progress(&self) -> Boxed<'_, Option<u64>> {

@@ -19,7 +19,7 @@ use super::live::{Live, unless};
 use super::record::Record;
 use super::roll_call::{Absent, return_time};
 use super::verdict::{NO_RECOVERY, excusing_fault};
-use super::{Arguments, observation, recovery};
+use super::{Arguments, RunPlan, observation, recovery};
 
 /// The last reads are given up if none gets done for this long, or for `--serve-within` if that is longer.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,6 +54,14 @@ pub(super) fn writes_once(
         || models().any(|model| matches!(model, ModelKind::Register | ModelKind::CasRegister));
     let is_allowed = recovery::allows_other_writes(arguments) && arguments.model.is_none();
     is_allowed && has_registers && models().all(is_strict) && WriteOnce::is_possible(system)
+}
+
+impl RunPlan {
+    /// Whether `wait:log-file` is possible. It writes a key of its own too, and looks into the data folders on this machine.
+    pub(crate) fn may_fill_log(&self, system: &dyn System) -> bool {
+        let has_keys = |workloads: Vec<_>| writes_once(&self.arguments, system, &workloads);
+        self.arguments.hosts.is_none() && self.arguments.workloads().is_ok_and(has_keys)
+    }
 }
 
 impl Live<'_> {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
 
+use rafture_checker::samples::{self, Answer};
 use rafture_checker::trace::{Role, Trace, TraceBody};
 use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::injector::Visit;
@@ -32,13 +33,6 @@ pub(super) fn of_visits(
 ) -> Vec<Visit> {
     let (mut visits, mut reports) = (record.visits.clone(), Reports::default());
     let wanted = BTreeSet::from_iter(visits.iter().filter_map(|visit| visit.proof));
-    if wanted.contains(&Proof::TwoCandidates) {
-        for answer in observation::answers(run).into_iter().flatten() {
-            let term = answer.sample.term.filter(|_| answer.sample.role == Some(Role::Candidate));
-            term.into_iter()
-                .for_each(|term| reports.add(answer.time, &answer.node, NodeFact::Candidate(term)));
-        }
-    }
     if let Some(traces) = traces.filter(|_| !wanted.is_empty()) {
         reports.read_logs(&log_facts(system), run, record);
         for (name, trace) in traces {
@@ -48,13 +42,19 @@ pub(super) fn of_visits(
         }
         // Another program may leave out some kinds of events.
         if system.has_planted_bugs() && !traces.is_empty() {
-            reports.visible.extend(wanted);
+            reports.visible.extend(&wanted);
         }
+    }
+    if !wanted.is_empty() {
+        reports.read_status(observation::answers(run).into_iter().flatten());
     }
     // The recovery after a situation belongs to it. The shutdown of the cluster does not.
     let ends = record.visits.iter().skip(1).map(|next| next.time_ns).chain([record.availability.end_ns]);
     for (visit, end_ns) in visits.iter_mut().zip(ends) {
-        visit.proved = visit.proof.and_then(|proof| reports.show(proof, visit.time_ns..end_ns));
+        // The run itself has looked for a new file.
+        if let Some(proof) = visit.proof.filter(|&proof| proof != Proof::NewLogFile) {
+            visit.proved = reports.show(proof, visit.time_ns..end_ns);
+        }
     }
     visits
 }
@@ -62,6 +62,7 @@ pub(super) fn of_visits(
 fn proof_from(fact: NodeFact) -> Proof {
     match fact {
         NodeFact::InstalledSnapshot => Proof::InstalledSnapshot,
+        NodeFact::StartedFromSnapshot => Proof::StartedFromSnapshot,
         NodeFact::TruncatedLog => Proof::TruncatedLog,
         NodeFact::Candidate(_) => Proof::TwoCandidates,
     }
@@ -71,6 +72,32 @@ impl Reports {
     fn add(&mut self, time_ns: u64, node: &str, fact: NodeFact) {
         self.visible.insert(proof_from(fact));
         self.facts.push((time_ns, node.into(), fact));
+    }
+
+    /// A status does not say who made a snapshot. So it proves an installed one only where no line and no trace can.
+    fn read_status(&mut self, answers: impl Iterator<Item = Answer>) {
+        let (may_guess, mut latest) =
+            (!self.visible.contains(&Proof::InstalledSnapshot), BTreeMap::<_, Answer>::new());
+        for now in answers {
+            if let Some(term) = now.sample.term.filter(|_| now.sample.role == Some(Role::Candidate)) {
+                self.add(now.time, &now.node, NodeFact::Candidate(term));
+            }
+            let before = latest.get(&now.node).filter(|before| before.disk == now.disk);
+            if let Some(before) = before.filter(|_| now.sample.snapshot.is_some()) {
+                self.visible.extend([Proof::InstalledSnapshot, Proof::StartedFromSnapshot]);
+                if before.life != now.life
+                    && before.sample.snapshot > Some(0)
+                    && now.sample.snapshot > Some(0)
+                {
+                    self.add(now.time, &now.node, NodeFact::StartedFromSnapshot);
+                }
+                let events = samples::events(Some(&before.sample), &now.sample);
+                if may_guess && events.iter().any(|event| matches!(event, TraceBody::Install { .. })) {
+                    self.add(now.time, &now.node, NodeFact::InstalledSnapshot);
+                }
+            }
+            latest.insert(now.node.clone(), now);
+        }
     }
 
     /// A log whose lines have no time, or that of another zone, shows nothing.
@@ -93,11 +120,12 @@ impl Reports {
     }
 
     fn read_trace(&mut self, node: &str, trace: &impl Trace, start_ns: u64) {
-        let mut last = 0;
+        let (mut last, mut is_starting) = (0, false);
         for event in trace.events() {
             let mut add = |fact| self.add(event.time.saturating_sub(start_ns), node, fact);
             match event.body {
-                TraceBody::Start { last_index, .. } => last = last_index,
+                TraceBody::Start { last_index, .. } => (last, is_starting) = (last_index, true),
+                TraceBody::Restore { .. } if is_starting => add(NodeFact::StartedFromSnapshot),
                 TraceBody::Append { first, entries } => {
                     if first <= last {
                         add(NodeFact::TruncatedLog);
@@ -105,7 +133,7 @@ impl Reports {
                     last = first.saturating_add(entries.len() as u64).saturating_sub(1);
                 }
                 TraceBody::Install { index, .. } => {
-                    last = index;
+                    (last, is_starting) = (index, false);
                     add(NodeFact::InstalledSnapshot);
                 }
                 TraceBody::Role { role: Role::Candidate, term, .. } => add(NodeFact::Candidate(term)),
@@ -121,7 +149,7 @@ impl Reports {
             self.facts.iter().filter(|(time, _, fact)| times.contains(time) && proof_from(*fact) == proof);
         let is_proved = facts.any(|(_, node, fact)| match fact {
             NodeFact::Candidate(term) => *first_candidates.entry(term).or_insert(node) != node,
-            NodeFact::InstalledSnapshot | NodeFact::TruncatedLog => true,
+            _ => true,
         });
         self.visible.contains(&proof).then_some(is_proved)
     }

@@ -118,6 +118,12 @@ impl Observer {
         self.state().highest
     }
 
+    /// Whether the status of the nodes says where their snapshots end.
+    #[doc(hidden)]
+    pub fn sees_snapshots(&self) -> bool {
+        self.state().latest.iter().flatten().any(|answer| answer.sample.snapshot.is_some())
+    }
+
     /// The least progress among these nodes. `None` unless the running process of each has answered, and all terms are the same.
     pub fn common_progress(&self, nodes: &[usize]) -> Option<u64> {
         let state = self.state();

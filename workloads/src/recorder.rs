@@ -37,6 +37,8 @@ pub struct Recorder {
     inner: Arc<Mutex<Inner>>,
     /// One permit for each operation that an open loop should begin beyond its rate.
     pub(crate) extra: Arc<Semaphore>,
+    /// The same for operations that should write.
+    pub(crate) extra_writes: Arc<Semaphore>,
 }
 
 #[derive(Default)]
@@ -83,13 +85,20 @@ pub struct Invocation<'o> {
 impl Recorder {
     /// A recorder with an empty history.
     pub fn new(clock: Clock) -> Recorder {
-        Recorder { clock, workload: None, inner: Arc::default(), extra: Arc::new(Semaphore::new(0)) }
+        let [extra, extra_writes] = [0, 0].map(|permits| Arc::new(Semaphore::new(permits)));
+        Recorder { clock, workload: None, inner: Arc::default(), extra, extra_writes }
     }
 
     /// Asks an open loop to begin this many operations now, beyond its rate. A closed loop is always busy, and ignores it.
     #[doc(hidden)]
     pub fn add_operations(&self, count: usize) {
         self.extra.add_permits(count);
+    }
+
+    /// The same with operations that write, as far as the workloads have those.
+    #[doc(hidden)]
+    pub fn add_writes(&self, count: usize) {
+        self.extra_writes.add_permits(count);
     }
 
     /// A recorder of the same history that names the workload in each event.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::context::{Context, POLL_INTERVAL};
 use super::disks::{disks, set_conditions};
-use crate::disk::Loss;
+use crate::disk::{Loss, Trap};
 use crate::error::ClusterError;
 use crate::fault::effect::Injection;
 use crate::topology::NodeState;
@@ -12,7 +12,7 @@ use crate::topology::NodeState;
 pub(super) fn begin(
     loss: Option<Loss>,
     in_start: bool,
-    Injection { nodes, lasts, seed, .. }: &Injection,
+    Injection { nodes, lasts, is_steered, seed, .. }: &Injection,
     context: &mut Context<'_>,
 ) -> Result<(), ClusterError> {
     if in_start {
@@ -20,7 +20,9 @@ pub(super) fn begin(
     }
     // Before torn writes, the disk is busy. An idle one has nothing to tear.
     set_conditions(context, *seed);
-    nodes.iter().for_each(|&node| disks(context).arm_crash_points(node, loss, *lasts, seed ^ node as u64));
+    for &node in nodes {
+        disks(context).arm_crash_points(node, Trap::new(loss, *lasts, *is_steered, seed ^ node as u64));
+    }
     if in_start { context.start(&context.not_kept_down(nodes)) } else { Ok(()) }
 }
 

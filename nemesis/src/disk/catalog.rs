@@ -135,6 +135,10 @@ impl Catalog {
         self.points.iter().map(listed).collect()
     }
 
+    pub(super) fn has_rare(&self, point: &Point) -> bool {
+        self.points.get(point).is_some_and(|counts| self.is_rare(counts))
+    }
+
     fn is_rare(&self, counts: &Counts) -> bool {
         counts.seen <= RARE_SEEN_MAX.max(self.seen_max / RARE_RATIO)
     }

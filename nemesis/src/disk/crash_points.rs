@@ -23,6 +23,9 @@ use super::{locked, pick};
 use crate::counters::{self, Counters};
 use crate::family::Family;
 
+/// A start, a snapshot or a new file of the log takes about so many operations.
+const SPREAD: u32 = 20;
+
 /// The processes that a crash point ends, and their counters of line coverage.
 pub(crate) type Victim = (Family, Option<Arc<dyn Counters>>);
 
@@ -63,12 +66,40 @@ struct State {
 
 /// A fault that waits for a point.
 #[derive(Debug)]
-struct Trap {
+pub(crate) struct Trap {
     loss: Option<Loss>,
     lasts: Duration,
     /// Its beginning, or its last hit.
     since: Instant,
     random: ChaCha8Rng,
+    /// A short fault that takes the first rare point would take the same few in each run. This one takes any operation soon after it.
+    is_spread: bool,
+    /// The operations that it still lets pass, from the first rare point on.
+    countdown: Option<u32>,
+}
+
+impl Trap {
+    /// The node loses this at a point. `lasts` is the duration of the fault.
+    pub(crate) fn new(loss: Option<Loss>, lasts: Duration, is_spread: bool, seed: u64) -> Trap {
+        let random = ChaCha8Rng::seed_from_u64(seed);
+        Trap { loss, lasts, since: Instant::now(), random, is_spread, countdown: None }
+    }
+
+    /// On which side of this point the node is to end, if on any.
+    fn choose(&mut self, catalog: &Catalog, point: &Point) -> Option<Attempt> {
+        let mut sides = [Attempt::Before, Attempt::After];
+        sides.rotate_left(self.random.random_range(0..2));
+        if self.is_spread && self.countdown.is_none() && catalog.has_rare(point) {
+            self.countdown = Some(self.random.random_range(0..SPREAD));
+        }
+        match self.countdown {
+            None => catalog.choose(point, &sides, Wait { waited: self.since.elapsed(), lasts: self.lasts }),
+            Some(left) => {
+                self.countdown = Some(left.saturating_sub(1));
+                (left == 0).then_some(sides[0])
+            }
+        }
+    }
 }
 
 /// The node was killed at a point, and the controller has not dealt with that yet.
@@ -81,11 +112,10 @@ pub(super) struct Hit {
 }
 
 impl CrashPoints {
-    /// From now on, the node ends at points, and loses this. `lasts` is the duration of the fault.
-    pub(super) fn arm(&self, loss: Option<Loss>, lasts: Duration, seed: u64) {
+    /// From now on, the node ends at points.
+    pub(super) fn arm(&self, trap: Trap) {
         let mut state = locked(&self.state);
-        state.trap =
-            Some(Trap { loss, lasts, since: Instant::now(), random: ChaCha8Rng::seed_from_u64(seed) });
+        state.trap = Some(trap);
         state.is_suspended = false;
     }
 
@@ -128,13 +158,8 @@ impl CrashPoints {
         point
     }
 
-    /// On which side of this point the node is to end, if on any.
     fn choose(&self, catalog: &Mutex<Catalog>, point: &Point) -> Option<Attempt> {
-        let mut state = locked(&self.state);
-        let trap = state.trap.as_mut()?;
-        let mut sides = [Attempt::Before, Attempt::After];
-        sides.rotate_left(trap.random.random_range(0..2));
-        locked(catalog).choose(point, &sides, Wait { waited: trap.since.elapsed(), lasts: trap.lasts })
+        locked(&self.state).trap.as_mut()?.choose(&locked(catalog), point)
     }
 }
 
@@ -199,7 +224,7 @@ impl Files {
         self.faults.is_off.fetch_or(trap.loss.is_some(), Ordering::Relaxed);
         self.hangs.spare(true);
         locked(catalog).note_tried(point, side);
-        trap.since = Instant::now();
+        (trap.since, trap.countdown) = (Instant::now(), None);
         let side = if side == Attempt::Before { "before" } else { "after" };
         *hit = Some(Hit { moment: format!("just {side} {point}"), loss: trap.loss });
         true

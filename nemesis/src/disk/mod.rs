@@ -46,7 +46,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::error::{ClusterError, failed};
 use crate::hosts::{Privilege, privilege};
@@ -61,6 +61,7 @@ use whole_syncs::WholeSyncs;
 
 pub use catalog::CrashPoint;
 pub use condition::{ALWAYS, DiskCondition, Full, ONCE};
+pub(crate) use crash_points::Trap;
 pub use effects::DiskCounts;
 pub use mount::{Mount, enter_mount_namespace};
 pub use pick::Bit;
@@ -189,11 +190,11 @@ impl Disks {
         self.has_crash_points.then(|| locked(&self.catalog).list())
     }
 
-    /// From now on, a node is killed at crash points, and loses this. `lasts` is the duration of the fault.
-    pub(crate) fn arm_crash_points(&mut self, node: usize, loss: Option<Loss>, lasts: Duration, seed: u64) {
+    /// From now on, a node is killed at crash points.
+    pub(crate) fn arm_crash_points(&mut self, node: usize, trap: Trap) {
         self.watch_operations();
         self.has_crash_points = true;
-        self.points(node).arm(loss, lasts, seed);
+        self.points(node).arm(trap);
     }
 
     pub(crate) fn disarm_crash_points(&self, node: usize) {

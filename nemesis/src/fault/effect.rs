@@ -31,6 +31,8 @@ pub(crate) struct Injection {
     pub(crate) steps: u64,
     /// How long it is planned to last.
     pub(crate) lasts: Duration,
+    /// Whether it is a step of a situation.
+    pub(crate) is_steered: bool,
     pub(crate) progress: Progress,
 }
 

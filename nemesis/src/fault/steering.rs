@@ -1,17 +1,21 @@
-//! Entries of a schedule that steer the faults around them, and do nothing to the cluster: `situation:NAME` and `wait:FACT`.
+//! Entries of a schedule that steer the faults around them, and do nothing to the cluster: `situation:NAME`, `retry:NAME` and `wait:FACT`.
 //!
 //! They are written like faults, so commands, schedule files and shrinking need nothing else for them. They always have a shape. That
-//! tells them from a fault of a description with the name `wait` or `situation`.
+//! tells them from a fault of a description with one of these names.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Fault, FaultKind, FaultSpec, Shape, Strength, Target};
 
 const SITUATION: FaultKind = FaultKind("situation");
+const RETRY: FaultKind = FaultKind("retry");
 const WAIT: FaultKind = FaultKind("wait");
 const NEW_LEADER: Shape = Shape("new-leader");
-pub(super) const WRITES: Shape = Shape("writes");
-pub(super) const BURST: Shape = Shape("burst");
+const WRITES: Shape = Shape("writes");
+const BURST: Shape = Shape("burst");
+const WRITE_BURST: Shape = Shape("write-burst");
+const SNAPSHOT: Shape = Shape("snapshot");
+const LOG_FILE: Shape = Shape("log-file");
 const RECOVERY: Shape = Shape("recovery");
 /// The operations of a burst without a number. With them, each of five nodes gets a few reads and writes.
 const USUAL_BURST: u64 = 30;
@@ -38,11 +42,17 @@ pub enum Proof {
     TruncatedLog,
     /// Two nodes have asked for votes in the same term.
     TwoCandidates,
+    /// A node has restarted from a snapshot.
+    StartedFromSnapshot,
+    /// A node has begun a further file of its log.
+    NewLogFile,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Steering {
     Situation(Situation),
+    /// A second attempt. It is left out with all its entries, unless the fact of the attempt before is missing.
+    Retry(Situation),
     Wait(Fact),
 }
 
@@ -54,6 +64,12 @@ pub(crate) enum Fact {
     Writes(u64),
     /// The clients have begun this many operations beyond their rate.
     Burst(u64),
+    /// The same with writes only.
+    WriteBurst(u64),
+    /// A node has got a snapshot in this situation, or all have caught up without one.
+    Snapshot,
+    /// Large writes have filled a file of the log.
+    LogFile,
     /// All nodes that no fault affects follow one leader, and have a new entry of it.
     Recovery,
 }
@@ -75,6 +91,7 @@ situations! {
     NEW_LEADER_WAITS "new-leader" "A new leader has not committed an entry yet" ["fresh-read", "own-term"];
     CONFLICT "conflict" "An old leader must replace the end of its log" ["log-matching", "committed-immutable", "once"];
     RESTART "restart" "All nodes restart from their disks" ["persistent-state", "once", "commit"];
+    FROM_SNAPSHOT "from-snapshot" "A node restarts from a snapshot and the entries after it" ["persistent-state", "state-machine-safety"];
     MINORITY "minority" "A leader and one follower are partitioned from the majority" ["quorum"];
     SHORT_LOG "short-log" "A candidate lacks committed entries" ["leader-completeness"];
     FIGURE_8 "figure-8" "Several leaders in a row fail before they commit, as in Figure 8 of the paper" ["own-term", "log-matching"];
@@ -89,6 +106,7 @@ situations! {
     MEMBERS_CHANGE "members-change" "A node fails during a membership change" ["members", "election-safety", "quorum"];
     PARTIAL "partial-network" "A follower does not hear its leader, while the others do" ["pre-vote", "leader-stability", "majority"];
     DISK_FAILS "disk-fails" "A write to the disk fails or is cut short" ["persistent-state", "serves"];
+    NEW_LOG_FILE "new-log-file" "Nodes crash when their log continues in a new file" ["persistent-state"];
 }
 
 /// The kind with this name and its shapes, if it steers.
@@ -96,21 +114,48 @@ pub(super) fn named(name: &str) -> Option<(FaultKind, Vec<Shape>)> {
     kinds().into_iter().find(|(kind, _)| kind.0 == name)
 }
 
-pub(super) fn kinds() -> [(FaultKind, Vec<Shape>); 2] {
-    let situations = SITUATIONS.iter().map(|situation| Shape(situation.name));
-    [(SITUATION, situations.collect()), (WAIT, vec![NEW_LEADER, WRITES, BURST, RECOVERY])]
+pub(super) fn kinds() -> [(FaultKind, Vec<Shape>); 3] {
+    let shape = |situation: &Situation| Shape(situation.name);
+    [
+        (SITUATION, SITUATIONS.iter().map(shape).collect()),
+        (RETRY, SITUATIONS.iter().filter(|one| one.needs_snapshot()).map(shape).collect()),
+        (WAIT, vec![NEW_LEADER, WRITES, BURST, WRITE_BURST, RECOVERY, SNAPSHOT, LOG_FILE]),
+    ]
+}
+
+/// Whether this entry can have a number of operations.
+pub(super) fn has_count(kind: FaultKind, shape: Shape) -> bool {
+    match (FaultSpec { shape: Some(shape), ..FaultSpec::of(kind) }).steering() {
+        Some(Steering::Situation(situation)) => situation.needs_snapshot(),
+        _ => kind == WAIT && [WRITES, BURST, WRITE_BURST].contains(&shape),
+    }
 }
 
 impl Situation {
     /// `None` if no fact of the nodes shows it.
-    pub(crate) fn proof(self) -> Option<Proof> {
+    #[doc(hidden)]
+    pub fn proof(self) -> Option<Proof> {
         let all = [
             (FAR_BEHIND, Proof::InstalledSnapshot),
+            (BROKEN_CATCH_UP, Proof::InstalledSnapshot),
+            (MEMBERS_MISSED, Proof::InstalledSnapshot),
+            (FROM_SNAPSHOT, Proof::StartedFromSnapshot),
+            (NEW_LOG_FILE, Proof::NewLogFile),
             (CONFLICT, Proof::TruncatedLog),
             (SPLIT_VOTE, Proof::TwoCandidates),
             (RIVALS, Proof::TwoCandidates),
         ];
         all.into_iter().find(|(situation, _)| *situation == self).map(|(_, proof)| proof)
+    }
+
+    /// Whether a follower must get a snapshot in it.
+    #[doc(hidden)]
+    pub fn needs_snapshot(self) -> bool {
+        self.proof() == Some(Proof::InstalledSnapshot)
+    }
+
+    pub(crate) fn retry(self) -> FaultSpec {
+        FaultSpec { kind: RETRY, ..self.spec() }
     }
 
     /// Its entry in `--faults`.
@@ -121,18 +166,26 @@ impl Situation {
 
 impl FaultSpec {
     pub(crate) fn steering(&self) -> Option<Steering> {
-        Some(match (self.kind, self.shape?, self.strength) {
-            (SITUATION, Shape(name), _) => {
-                Steering::Situation(*SITUATIONS.iter().find(|one| one.name == name)?)
-            }
-            (WAIT, NEW_LEADER, _) => Steering::Wait(Fact::NewLeader),
-            (WAIT, RECOVERY, _) => Steering::Wait(Fact::Recovery),
-            (WAIT, WRITES, Some(Strength::Operations(count))) => Steering::Wait(Fact::Writes(count)),
-            (WAIT, WRITES, _) => Steering::Wait(Fact::Writes(1)),
-            (WAIT, BURST, Some(Strength::Operations(count))) => Steering::Wait(Fact::Burst(count)),
-            (WAIT, BURST, _) => Steering::Wait(Fact::Burst(USUAL_BURST)),
+        let named = |name| SITUATIONS.iter().copied().find(|one| one.name == name);
+        let count = self.count();
+        Some(match (self.kind, self.shape?) {
+            (SITUATION, Shape(name)) => Steering::Situation(named(name)?),
+            (RETRY, Shape(name)) => Steering::Retry(named(name)?),
+            (WAIT, NEW_LEADER) => Steering::Wait(Fact::NewLeader),
+            (WAIT, RECOVERY) => Steering::Wait(Fact::Recovery),
+            (WAIT, SNAPSHOT) => Steering::Wait(Fact::Snapshot),
+            (WAIT, LOG_FILE) => Steering::Wait(Fact::LogFile),
+            (WAIT, WRITES) => Steering::Wait(Fact::Writes(count.unwrap_or(1))),
+            (WAIT, BURST) => Steering::Wait(Fact::Burst(count.unwrap_or(USUAL_BURST))),
+            (WAIT, WRITE_BURST) => Steering::Wait(Fact::WriteBurst(count.unwrap_or(USUAL_BURST))),
             _ => return None,
         })
+    }
+
+    /// The number of operations of a wait, or the writes that a follower misses in a situation.
+    #[doc(hidden)]
+    pub fn count(&self) -> Option<u64> {
+        if let Some(Strength::Operations(count)) = self.strength { Some(count) } else { None }
     }
 
     /// Whether it is a situation or a wait.
@@ -154,10 +207,10 @@ impl Fault {
         self.steering().is_some()
     }
 
-    /// Whether it is a situation.
+    /// Whether it is a situation, or its second attempt.
     #[doc(hidden)]
     pub fn is_situation(&self) -> bool {
-        matches!(self.steering(), Some(Steering::Situation(_)))
+        matches!(self.steering(), Some(Steering::Situation(_) | Steering::Retry(_)))
     }
 
     pub(crate) fn steering(&self) -> Option<Steering> {

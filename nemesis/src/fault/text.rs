@@ -120,14 +120,14 @@ impl FromStr for FaultSpec {
             target.map(|name| find("target", [((), "all")].into_iter(), name)).transpose()?;
             let strength = strength.map(|text| match text.parse() {
                 Ok(count @ Strength::Operations(1..=0xffff_ffff))
-                    if [steering::WRITES, steering::BURST].contains(&shape) =>
+                    if steering::has_count(kind, shape) =>
                 {
                     Ok(count)
                 }
                 _ => Err(FaultError::Strength {
                     fault: fault.into(),
                     strength: text.into(),
-                    hint: "only `wait:writes` has one, as in `wait:writes=50ops`",
+                    hint: "only waits for operations and situations with a snapshot have one, as in `wait:writes=50ops`",
                 }),
             });
             return Ok(FaultSpec { kind, shape: Some(shape), strength: strength.transpose()?, target: None });

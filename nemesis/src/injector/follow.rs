@@ -49,6 +49,13 @@ impl Injector<'_> {
             let overtime = if self.postponed_ms == 0 { OVERTIME_MAX } else { Duration::ZERO };
             let is_too_late = Duration::from_nanos(self.clock.now()) > limit + overtime;
             if !is_too_late && let Some(due) = agenda.due(self.now_ms()) {
+                if let Due::Inject(retry) = due
+                    && matches!(retry.fault.steering(), Some(Steering::Retry(_)))
+                    && !self.stage.lacks_snapshot()
+                {
+                    self.leave_out(retry, &mut agenda);
+                    continue;
+                }
                 if let Due::Inject(planned) | Due::Await(planned, _) = due
                     && let Some(within_ms) = planned.recovery_ms
                     && waited.insert(planned.id)
@@ -132,6 +139,8 @@ impl Injector<'_> {
         }
         self.context.restart_late().map_err(|error| InjectorError::Heal(error.to_string()))?;
         self.context.cluster.settle_clocks();
+        // One look reads only a part of a long trace.
+        self.stage.lacks_snapshot();
         self.take_steps().await
     }
 
@@ -197,7 +206,7 @@ impl Injector<'_> {
                 }
             }
             Due::Undo(planned) => {
-                if let Some(Steering::Situation(_)) = planned.fault.steering() {
+                if planned.fault.is_situation() {
                     self.stage.leave(true);
                 }
                 self.undo(planned.id).await?;
@@ -226,7 +235,9 @@ impl Injector<'_> {
         let begun_ms = self.now_ms();
         match planned.fault.steering() {
             None => self.inject(planned, found).await?,
-            Some(Steering::Situation(situation)) => self.enter(situation, planned.seed).await,
+            Some(Steering::Situation(situation) | Steering::Retry(situation)) => {
+                self.enter(situation, planned.seed).await;
+            }
             Some(Steering::Wait(fact)) => {
                 self.await_fact(fact, planned, stop).await?;
                 self.saved_ms += (begun_ms + planned.lasts_ms).saturating_sub(self.now_ms());
@@ -234,6 +245,16 @@ impl Injector<'_> {
         }
         agenda.set_active(planned, begun_ms);
         Ok(())
+    }
+
+    /// Jumps over a second attempt, and over the wait that follows it. They were not needed, so the ledger does not get them.
+    fn leave_out(&mut self, retry: &PlannedFault, agenda: &mut Agenda<'_>) {
+        let mut end_ms = 0;
+        for planned in agenda.not_begun().into_iter().filter(|planned| retry.spans(planned)) {
+            end_ms = end_ms.max(planned.at_ms + planned.lasts_ms);
+            agenda.set_over(planned, self.now_ms());
+        }
+        self.saved_ms += end_ms - retry.at_ms;
     }
 
     /// Records that a fault is not injected, and why.

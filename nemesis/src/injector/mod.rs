@@ -310,7 +310,9 @@ impl<'a> Injector<'a> {
         let nodes = choose(fault.target, cluster_size, &available, roles, &mut random);
         let missing_role = missing_role(fault.target, &nodes, roles);
         let (seed, lasts, progress) = (planned.seed, self.stage.usual_length(planned), Progress::default());
-        let injection = Injection { id, fault, nodes, cluster_size, seed, steps: 0, lasts, progress };
+        let is_steered = self.stage.is_in_situation();
+        let injection =
+            Injection { id, fault, nodes, cluster_size, seed, steps: 0, lasts, is_steered, progress };
         let own = self.context.admin.own_fault(&fault.kind.to_string());
         let undo = own.as_ref().and_then(|own| own.undo.clone()).unwrap_or_else(|| fault.kind.undo.into());
         let color = own.as_ref().map_or(fault.kind.color, OwnFault::color);

@@ -7,19 +7,25 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{Injector, InjectorError, POLL_INTERVAL};
 use crate::fault::steering::{Fact, Proof, Situation};
 use crate::fault::{NamedLink, NodeNumber, Simulated, Target};
 use crate::ledger::{LedgerLine, State};
 use crate::schedule::PlannedFault;
+use crate::topology::NodeState;
+use crate::trigger::{Trigger, TriggerWatch};
 
 /// How often a wait looks for its fact. The next fault must often come within one round trip.
 const FACT_INTERVAL: Duration = Duration::from_millis(5);
 /// The most extra operations in one such interval.
 const BURST_STEP: u64 = 5;
-/// While a situation waits for many writes, each acknowledged one brings this many extra operations. About half of them write, so the
+/// From this number of writes on, a wait only needs entries. A wait for fewer is also there to bring reads.
+const MANY_WRITES: u64 = 20;
+/// In such a wait, each acknowledged write brings this many extra writes.
+const WRITES_PER_WRITE: u64 = 2;
+/// While a situation waits for a few writes, each acknowledged one brings this many extra operations. About half of them write, so the
 /// rate grows while the cluster keeps up, and an outage gets no extra load.
 const OPERATIONS_PER_WRITE: u64 = 4;
 /// A wait usually takes this share of its time limit. If no leader is known, a wait for the next one takes exactly that.
@@ -41,7 +47,7 @@ pub struct Visit {
     /// The fact that would prove the situation, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proof: Option<Proof>,
-    /// Whether the nodes have reported that fact. `None` if they cannot, and while the run lasts.
+    /// Whether the nodes have reported that fact. `None` if they cannot. Most facts are added after the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proved: Option<bool>,
 }
@@ -56,11 +62,19 @@ pub(super) struct Stage {
     /// Whether a wait has just seen it win, so that the next fault need not ask for the leader.
     is_just_elected: bool,
     visits: Vec<Visit>,
+    /// It waits for the snapshot of the latest attempt. `None` when that has come, or if the nodes do not report it.
+    snapshot: Option<TriggerWatch>,
 }
 
 impl Stage {
     pub(super) fn is_in_situation(&self) -> bool {
         !self.parts.is_empty()
+    }
+
+    /// Whether the latest attempt needs a snapshot, and the nodes could report one and have not.
+    pub(super) fn lacks_snapshot(&mut self) -> bool {
+        self.snapshot.take_if(|watch| watch.poll().is_some());
+        self.snapshot.is_some()
     }
 
     /// A crash point gets less choosy towards the end of its fault. In a situation, that end comes early.
@@ -130,6 +144,10 @@ impl Injector<'_> {
             proof: situation.proof(),
             proved: None,
         });
+        stage.snapshot = None;
+        if situation.needs_snapshot() {
+            self.watch_for_snapshot();
+        }
     }
 
     /// Waits for the fact of `planned`, but no longer than that lasts.
@@ -140,6 +158,11 @@ impl Injector<'_> {
         stop: &watch::Receiver<bool>,
     ) -> Result<(), InjectorError> {
         let (admin, limit) = (self.context.admin, Duration::from_millis(planned.lasts_ms));
+        match fact {
+            Fact::Snapshot => return self.await_snapshot(limit, stop).await,
+            Fact::LogFile => return self.await_log_file(limit, stop).await,
+            _ => {}
+        }
         if !self.stage.is_in_situation() && fact == Fact::NewLeader {
             self.stage.leader = admin.latest_leader().await;
         }
@@ -147,9 +170,14 @@ impl Injector<'_> {
         let limit = if is_blind { limit.mul_f64(USUAL_SHARE) } else { limit };
         let (began, mut watched, mut writes) = (Instant::now(), Instant::now(), admin.acknowledged_writes());
         let (mut is_met, mut added) = (false, 0);
+        let only_writes = matches!(fact, Fact::WriteBurst(_) | Fact::Writes(MANY_WRITES..));
         let add_up_to = |total: u64, added: &mut u64| {
             let count = total.saturating_sub(*added).min(BURST_STEP);
-            admin.add_operations(count);
+            if only_writes {
+                admin.add_writes(count)
+            } else {
+                admin.add_operations(count)
+            }
             *added += count;
         };
         while !is_met && began.elapsed() < limit && !*stop.borrow() {
@@ -164,7 +192,7 @@ impl Injector<'_> {
                     self.stage.leader = new.or(self.stage.leader);
                     new.is_some()
                 }
-                Fact::Burst(count) => {
+                Fact::Burst(count) | Fact::WriteBurst(count) => {
                     let is_sent = added == count;
                     add_up_to(count, &mut added);
                     is_sent
@@ -177,10 +205,14 @@ impl Injector<'_> {
                 Fact::Writes(count) => {
                     let done = admin.acknowledged_writes() - writes;
                     if done < count && self.stage.is_in_situation() {
-                        add_up_to(OPERATIONS_PER_WRITE * done, &mut added);
+                        add_up_to(
+                            done * if only_writes { WRITES_PER_WRITE } else { OPERATIONS_PER_WRITE },
+                            &mut added,
+                        );
                     }
                     done >= count
                 }
+                Fact::Snapshot | Fact::LogFile => unreachable!("they have their own waits"),
                 Fact::Recovery => {
                     let until =
                         Duration::from_nanos(self.clock.now()) + limit.saturating_sub(began.elapsed());
@@ -188,7 +220,7 @@ impl Injector<'_> {
                 }
             };
         }
-        if let Fact::Burst(_) = fact {
+        if let Fact::Burst(_) | Fact::WriteBurst(_) = fact {
             return Ok(());
         }
         self.stage.is_just_elected = is_met && fact == Fact::NewLeader;
@@ -198,6 +230,65 @@ impl Injector<'_> {
         }
         if !is_met && !*stop.borrow() {
             self.stage.miss(format!("`{}` reached its time limit", planned.text()));
+        }
+        Ok(())
+    }
+
+    /// A missing snapshot is no obstacle here. It shows in the proof of the attempt.
+    async fn await_snapshot(
+        &mut self,
+        limit: Duration,
+        stop: &watch::Receiver<bool>,
+    ) -> Result<(), InjectorError> {
+        let admin = self.context.admin;
+        if !self.stage.is_in_situation() {
+            self.watch_for_snapshot();
+        }
+        let (began, mut watched, goal) = (Instant::now(), Instant::now(), admin.progress().await);
+        while self.stage.lacks_snapshot() && began.elapsed() < limit && !*stop.borrow() {
+            sleep(FACT_INTERVAL).await;
+            if watched.elapsed() >= POLL_INTERVAL {
+                self.watch_nodes().await?;
+                watched = Instant::now();
+                let cluster = &self.context.cluster;
+                let up =
+                    Vec::from_iter((0..cluster.len()).filter(|&node| cluster.state(node) == NodeState::Up));
+                if goal.is_some() && admin.common_progress(&up).await >= goal {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn watch_for_snapshot(&mut self) {
+        let trigger =
+            self.context.admin.snapshot_report().map(|event| Trigger { event, node: None, within_ms: 0 });
+        self.stage.snapshot =
+            trigger.and_then(|trigger| TriggerWatch::begin(&trigger, &self.context.cluster.folders()).ok());
+    }
+
+    async fn await_log_file(
+        &mut self,
+        limit: Duration,
+        stop: &watch::Receiver<bool>,
+    ) -> Result<(), InjectorError> {
+        let (began, mut filling) = (Instant::now(), self.context.admin.fill_log());
+        let has_come = loop {
+            match timeout(POLL_INTERVAL, &mut filling).await {
+                Ok(has_come) => break has_come,
+                Err(_) if *stop.borrow() => return Ok(()),
+                Err(_) if began.elapsed() >= limit => break Some(false),
+                Err(_) => self.watch_nodes().await?,
+            }
+        };
+        if has_come.is_none() {
+            self.stage.miss("this run may have no writes outside of its history".into());
+        }
+        if let Some(visit) =
+            self.stage.visits.last_mut().filter(|visit| visit.proof == Some(Proof::NewLogFile))
+        {
+            visit.proved = visit.proved.max(has_come);
         }
         Ok(())
     }

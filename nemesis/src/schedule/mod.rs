@@ -37,6 +37,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::Fault;
+use crate::fault::steering::Steering;
 use crate::ledger::is_false;
 use crate::trigger::Trigger;
 
@@ -122,11 +123,22 @@ impl PlannedFault {
     }
 }
 
+impl PlannedFault {
+    /// Whether `other` is planned to begin while this entry lasts, or at its end.
+    pub(crate) fn spans(&self, other: &PlannedFault) -> bool {
+        self.after == other.after && (self.at_ms..=self.at_ms + self.lasts_ms).contains(&other.at_ms)
+    }
+}
+
 impl Schedule {
-    /// Its faults, without the situations and waits that steer them.
+    /// Its faults, without the situations and waits that steer them, and without the second attempts that may be left out.
     #[doc(hidden)]
     pub fn injected(&self) -> impl Iterator<Item = Fault> {
-        self.faults.iter().map(|planned| planned.fault).filter(|fault| !fault.steers())
+        let is_retry = |planned: &&PlannedFault| matches!(planned.fault.steering(), Some(Steering::Retry(_)));
+        let retries = Vec::from_iter(self.faults.iter().filter(is_retry));
+        let certain =
+            self.faults.iter().filter(move |planned| !retries.iter().any(|retry| retry.spans(planned)));
+        certain.map(|planned| planned.fault).filter(|fault| !fault.steers())
     }
 
     /// The schedule with the times that it had in a run, and without waits for the recovery. `began_ms` says when a fault was injected, if

@@ -11,7 +11,7 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::catalogue::{ELECTION_MS, Pace, SEQUENCES, Sequence, Step, Wait, play};
+use super::catalogue::{Compaction, ELECTION_MS, Pace, SEQUENCES, Sequence, Step, Wait, play};
 use super::phases::span;
 use super::timed::FAULTS_MAX;
 use super::{Anchor, PlannedFault, Schedule};
@@ -25,22 +25,78 @@ const LEAD_MS: u64 = 500;
 const WAIT_FAILOVERS: u64 = 3;
 /// It also has time for a restart, or for TCP to retransmit after a partition.
 const WAIT_MS: u64 = 2000;
-/// A wait for writes expects at least 25 of them in a second.
+/// A wait for writes expects at least 25 of them in a second,
 const WRITE_MS: u64 = 40;
+/// and 200 after the first [`USUAL_WRITES`], because the clients send more and more.
+const LATER_WRITE_MS: u64 = 5;
+/// The time limit for the writes that fill a file of the log.
+const LOG_FILE_MS: u64 = 20_000;
 /// The time limit of a burst, for each of its operations.
 const BURST_MS: u64 = 5;
 /// Delays grow with the time of a failover, but only by this factor. Otherwise each request would time out.
 const DELAY_SCALE_MAX: f64 = 4.0;
 /// How often the sequences with fixed times may be chosen. They miss their situation more often than those that wait for facts.
 const FIXED_SHARE: f64 = 0.15;
+/// How often a first attempt uses each way. A restart works best, but it repairs much.
+const COMPACTIONS: [Compaction; 5] = [
+    Compaction::ByItself,
+    Compaction::Transfer,
+    Compaction::Transfer,
+    Compaction::Restart,
+    Compaction::Restart,
+];
+/// In a second attempt, the follower misses this many times as many writes.
+#[doc(hidden)]
+pub const RETRY_FACTOR: u64 = 4;
+/// The writes that it misses in a usual first attempt.
+#[doc(hidden)]
+pub const USUAL_WRITES: u64 = 160;
 
 /// The situations of a list, and the faults that they may use.
+#[derive(Clone)]
 pub struct Tour {
-    situations: Vec<Situation>,
+    /// Each with the writes that a follower must miss, if the list says so.
+    situations: Vec<(Situation, Option<u64>)>,
     allowed: Vec<FaultSpec>,
     nodes: usize,
     failover_ms: u64,
     seed: u64,
+    has_retries: bool,
+    /// The time limits of all waits are divided by this.
+    haste: u64,
+}
+
+/// One of the sequences of a situation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[doc(hidden)]
+pub struct SequenceId(usize);
+
+/// The attempts at one situation, each with times from 0.
+#[derive(Debug, PartialEq)]
+struct Visit {
+    sequence: SequenceId,
+    attempts: Vec<Vec<PlannedFault>>,
+}
+
+/// How one attempt makes a follower need a snapshot.
+#[derive(Clone, Copy)]
+struct Effort {
+    compaction: Compaction,
+    /// `None` leaves the missed writes to the sequence.
+    writes: Option<u64>,
+}
+
+impl SequenceId {
+    /// Whether it waits for facts. The others have fixed times.
+    pub fn is_steered(self) -> bool {
+        SEQUENCES[self.0].is_steered()
+    }
+}
+
+impl Visit {
+    fn length_ms(&self) -> u64 {
+        self.attempts.iter().map(|attempt| end_ms(attempt)).sum()
+    }
 }
 
 impl Tour {
@@ -52,7 +108,13 @@ impl Tour {
         let (mut situations, mut allowed) = (Vec::new(), Vec::new());
         for spec in list {
             match spec.steering() {
-                Some(Steering::Situation(situation)) => situations.push(situation),
+                Some(Steering::Situation(situation)) => situations.push((situation, spec.count())),
+                Some(Steering::Retry(situation)) => {
+                    return Err(format!(
+                        "a situation adds `{spec}` by itself (hint: `{}`)",
+                        situation.spec()
+                    ));
+                }
                 Some(Steering::Wait(_)) => {
                     return Err(format!(
                         "`{spec}` needs a sequence with times (hint: as in `kill@leader+0s..3s,{spec}+0s..3s`)"
@@ -68,7 +130,20 @@ impl Tour {
             }
         }
         let failover_ms = failover.as_millis().min(u32::MAX.into()) as u64;
-        Ok(Tour { situations, allowed, nodes, failover_ms, seed })
+        Ok(Tour { situations, allowed, nodes, failover_ms, seed, has_retries: true, haste: 1 })
+    }
+
+    /// The same tour with only one attempt at each situation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_retries(self) -> Tour {
+        Tour { has_retries: false, ..self }
+    }
+
+    /// The sequence that the seed takes for a situation. `None` if none is possible.
+    #[doc(hidden)]
+    pub fn sequence(&self, situation: Situation) -> Option<SequenceId> {
+        Some(self.visit(situation, None).ok()?.sequence)
     }
 
     /// The longest time for one visit of each situation, and the faults that they use.
@@ -77,60 +152,86 @@ impl Tour {
     /// A line for the user, if a situation is not possible.
     pub fn needs(&self) -> Result<(Duration, Vec<FaultSpec>), String> {
         let visits = self.visits()?;
-        let is_used = |spec: &FaultSpec| visits.iter().flatten().any(|planned| allows(spec, &planned.fault));
-        let length_ms = LEAD_MS + visits.iter().map(|visit| end_ms(visit)).sum::<u64>();
+        let entries = visits.iter().flat_map(|visit| &visit.attempts).flatten();
+        let is_used = |spec: &FaultSpec| entries.clone().any(|planned| allows(spec, &planned.fault));
+        let length_ms = LEAD_MS + visits.iter().map(Visit::length_ms).sum::<u64>();
         Ok((Duration::from_millis(length_ms), self.allowed.iter().copied().filter(is_used).collect()))
     }
 
-    /// As many visits as fit into `limit` if each wait takes its whole time.
+    /// As many visits as fit into `limit` if each wait takes its whole time. A short limit leaves out the second attempts, and then
+    /// halves the waits.
     ///
     /// # Errors
     /// A line for the user, if a situation is not possible or does not fit.
     pub fn schedule(&self, limit: Duration) -> Result<Schedule, String> {
-        let (needed, limit_ms) = (self.needs()?.0, limit.as_millis() as u64);
-        if needed > limit {
-            return Err(format!(
+        let (needed, single) = (self.needs()?.0, self.clone().without_retries());
+        let hasty = Tour { haste: 2, ..single.clone() };
+        match [self, &single, &hasty]
+            .into_iter()
+            .find(|tour| tour.needs().is_ok_and(|needs| needs.0 <= limit))
+        {
+            Some(tour) => tour.fill(limit.as_millis() as u64),
+            None => Err(format!(
                 "the situations may need more than {} (hint: --time-limit {}s)",
-                span(limit_ms),
+                span(limit.as_millis() as u64),
                 needed.as_secs() + 1
-            ));
+            )),
         }
+    }
+
+    fn fill(&self, limit_ms: u64) -> Result<Schedule, String> {
         let (mut faults, mut at_ms, mut random) = (Vec::new(), LEAD_MS, ChaCha8Rng::seed_from_u64(self.seed));
         for visit in self.visits()?.iter().cycle() {
-            if at_ms + end_ms(visit) > limit_ms {
+            if at_ms + visit.length_ms() > limit_ms {
                 break;
             } else if faults.len() > FAULTS_MAX {
                 return Err(format!(
                     "the run would have more than {FAULTS_MAX} faults (hint: a shorter --time-limit)"
                 ));
             }
-            let (first, seed) = (faults.len(), random.random());
-            faults.extend(visit.iter().map(|planned| PlannedFault {
-                at_ms: at_ms + planned.at_ms,
-                seed,
-                ..planned.clone()
-            }));
-            // Another fault would free a node that is stuck, before the checkers have seen it.
-            faults[first].recovery_ms = Some(limit_ms);
-            at_ms += end_ms(visit);
+            for attempt in &visit.attempts {
+                let (first, seed) = (faults.len(), random.random());
+                faults.extend(attempt.iter().map(|planned| PlannedFault {
+                    at_ms: at_ms + planned.at_ms,
+                    seed,
+                    ..planned.clone()
+                }));
+                // Another fault would free a node that is stuck, before the checkers have seen it.
+                faults[first].recovery_ms = Some(limit_ms);
+                at_ms += end_ms(attempt);
+            }
         }
         Ok(Schedule { faults, end: Some(Anchor { at_ms, after: None }) }.in_order())
     }
 
-    fn visits(&self) -> Result<Vec<Vec<PlannedFault>>, String> {
-        self.situations.iter().map(|&situation| self.visit(situation)).collect()
+    fn visits(&self) -> Result<Vec<Visit>, String> {
+        self.situations.iter().map(|&(situation, writes)| self.visit(situation, writes)).collect()
     }
 
-    fn visit(&self, situation: Situation) -> Result<Vec<PlannedFault>, String> {
+    fn visit(&self, situation: Situation, writes: Option<u64>) -> Result<Visit, String> {
         let mut own =
             Vec::from_iter(SEQUENCES.iter().zip(0..).filter(|(sequence, _)| sequence.0 == situation));
         let mut random = ChaCha8Rng::seed_from_u64(self.seed);
-        random.set_stream(1 + own[0].1);
+        random.set_stream(1 + own[0].1 as u64);
         own.shuffle(&mut random);
-        if !random.random_bool(FIXED_SHARE) {
+        // Fixed times seldom leave a follower far enough behind.
+        if !random.random_bool(FIXED_SHARE) || situation.needs_snapshot() {
             own.sort_by_key(|(sequence, _)| !sequence.is_steered());
         }
-        own.iter().find_map(|(sequence, _)| self.expand(sequence, random.clone())).ok_or_else(|| {
+        let drawn = COMPACTIONS[random.random_range(0..COMPACTIONS.len())];
+        let first = Effort { compaction: writes.map_or(drawn, |_| Compaction::Restart), writes };
+        let second = Effort {
+            compaction: Compaction::Restart,
+            writes: Some(RETRY_FACTOR * writes.unwrap_or(USUAL_WRITES)),
+        };
+        let visit = |&(sequence, number): &(&Sequence, usize)| {
+            let mut attempts = vec![self.expand(sequence, situation.spec(), first, random.clone())?];
+            if self.has_retries && situation.needs_snapshot() && sequence.is_steered() {
+                attempts.extend(self.expand(sequence, situation.retry(), second, random.clone()));
+            }
+            Some(Visit { sequence: SequenceId(number), attempts })
+        };
+        own.iter().find_map(visit).ok_or_else(|| {
             let steps = own.iter().flat_map(|(sequence, _)| &sequence.1).flat_map(Step::alternatives).flatten();
             let kinds = BTreeSet::from_iter(steps.filter(|spec| !spec.steers()).map(|spec| spec.kind.name));
             let nodes = own.iter().map(|(sequence, _)| sequence.nodes_min()).min().unwrap_or_default();
@@ -139,16 +240,23 @@ impl Tour {
         })
     }
 
-    /// The entries of one visit, with times from 0.
-    fn expand(&self, sequence: &Sequence, mut random: ChaCha8Rng) -> Option<Vec<PlannedFault>> {
-        let Sequence(situation, steps) = sequence;
+    /// The entries of one attempt, with times from 0. The first one is `heading`.
+    fn expand(
+        &self,
+        sequence: &Sequence,
+        heading: FaultSpec,
+        effort: Effort,
+        mut random: ChaCha8Rng,
+    ) -> Option<Vec<PlannedFault>> {
+        let steps = &sequence.1;
         // Only some systems report events.
         if self.nodes < sequence.nodes_min() || steps.iter().any(|step| matches!(step.3, Wait::Event(_))) {
             return None;
         }
         let scale = (self.failover_ms as f64 / ELECTION_MS as f64).max(1.0);
-        let chosen: Vec<_> =
-            steps.iter().map(|step| self.choose(step, scale, &mut random)).collect::<Option<_>>()?;
+        let chosen =
+            steps.iter().map(|step| Some(effort.applied(step, self.choose(step, scale, &mut random)?)));
+        let chosen: Vec<_> = chosen.collect::<Option<_>>()?;
         // The right moment differs from system to system, so the times between the waits vary.
         let stretch = scale * random.random_range(1.0..1.5);
         let pace = Pace { stretch, recovery_ms: self.usual_wait_ms(), wait_ms: &|fault| self.wait_ms(fault) };
@@ -166,7 +274,7 @@ impl Tour {
             }
         }
         let (length_ms, recovery) = (end_ms(&faults), "wait:recovery".parse::<FaultSpec>().expect("a wait"));
-        faults.insert(0, PlannedFault::at(0, 0, length_ms + 1, situation.spec().as_steering(), 0));
+        faults.insert(0, PlannedFault::at(0, 0, length_ms + 1, heading.as_steering(), 0));
         faults.push(PlannedFault::at(0, length_ms + 1, self.usual_wait_ms(), recovery.as_steering(), 0));
         Some(faults)
     }
@@ -177,6 +285,7 @@ impl Tour {
         let mut all =
             Vec::from_iter(step.alternatives().map(|spec| Some(spec?.deck(self.nodes.max(3), random)[0])));
         all.shuffle(random);
+        all.extend(step.is_optional().then_some(None));
         let is_possible = |fault: &Fault| {
             let has_nodes = (fault.kind.nodes_min)(fault.shape) <= self.nodes;
             fault.steers() || has_nodes && self.allowed.iter().any(|spec| allows(spec, fault))
@@ -208,16 +317,33 @@ impl Tour {
     }
 
     fn usual_wait_ms(&self) -> u64 {
-        WAIT_MS + WAIT_FAILOVERS * self.failover_ms
+        (WAIT_MS + WAIT_FAILOVERS * self.failover_ms) / self.haste
     }
 
     /// The time limit of a wait, and 0 for a fault.
     fn wait_ms(&self, fault: &Fault) -> u64 {
         match fault.steering() {
-            Some(Steering::Wait(Fact::Writes(count))) => self.usual_wait_ms() + count * WRITE_MS,
-            Some(Steering::Wait(Fact::Burst(count))) => count * BURST_MS,
+            Some(Steering::Wait(Fact::Writes(count))) => {
+                let first = count.min(USUAL_WRITES);
+                self.usual_wait_ms() + (first * WRITE_MS + (count - first) * LATER_WRITE_MS) / self.haste
+            }
+            Some(Steering::Wait(Fact::Burst(count) | Fact::WriteBurst(count))) => count * BURST_MS,
+            Some(Steering::Wait(Fact::LogFile)) => LOG_FILE_MS,
             Some(_) => self.usual_wait_ms(),
             None => 0,
+        }
+    }
+}
+
+impl Effort {
+    /// What becomes of the fault that was chosen for a step.
+    fn applied(self, step: &Step, fault: Option<Fault>) -> Option<Fault> {
+        match (step.3, self.writes) {
+            (Wait::Only(ways), _) if !ways.contains(&self.compaction) => None,
+            (Wait::MissedWrites, Some(count)) => {
+                Some(Fault { strength: Some(Strength::Operations(count)), ..fault? })
+            }
+            _ => fault,
         }
     }
 }

@@ -23,14 +23,16 @@ pub struct Visits {
     /// The situation in words. The file of a single run leaves it out.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     what: String,
-    tried: u64,
+    /// All attempts.
+    pub tried: u64,
     /// The attempts in which the run has confirmed each step.
     pub reached: u64,
-    /// The attempts in which the nodes could report the fact that proves it, and those in which they did.
+    /// The attempts in which the nodes could report the fact that proves it.
     #[serde(default)]
-    provable: u64,
+    pub provable: u64,
+    /// Those in which they did.
     #[serde(default)]
-    proved: u64,
+    pub proved: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +53,8 @@ impl Visits {
         Visits { what: String::new(), tried: 1, reached: visit.reached.into(), provable, proved }
     }
 
-    pub(super) fn add(&mut self, more: &Visits) {
+    /// Adds further attempts.
+    pub fn add(&mut self, more: &Visits) {
         (self.tried, self.reached) = (self.tried + more.tried, self.reached + more.reached);
         (self.provable, self.proved) = (self.provable + more.provable, self.proved + more.proved);
         if self.what.is_empty() {
@@ -68,7 +71,8 @@ impl Visits {
         }
     }
 
-    pub(super) fn is_reached(&self) -> bool {
+    /// Whether it is proved or tried.
+    pub fn is_reached(&self) -> bool {
         self.state() != State::NotReached
     }
 }

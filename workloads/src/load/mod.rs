@@ -5,9 +5,10 @@
 //! - *Open loop*: operations start on schedule, whether or not earlier ones have ended. Their latency counts from the
 //!   scheduled start, so that a stall shows in full (coordinated omission). See `open_loop`.
 //!
-//! `probes` finds the end of an outage, and `write_once` has the keys that show a lost write. At the end of a run, `proof` asks for service
-//! on each key, `last_operations` reads them, and `replicas` compares the copies of the nodes.
+//! `probes` finds the end of an outage, and `write_once` has the keys that show a lost write. `filler` fills a file of the log.
+//! At the end of a run, `proof` asks for service on each key, `last_operations` reads them, and `replicas` compares the copies of the nodes.
 
+mod filler;
 mod last_operations;
 mod open_loop;
 mod probes;
@@ -31,6 +32,8 @@ use crate::operation_timeout::OperationTimeout;
 use crate::recorder::Recorder;
 use crate::systems::{Boxed, Client, Layout, Route, System};
 use crate::workload::{Age, Chooser, Generator, Pin, Workload};
+#[doc(hidden)]
+pub use filler::fill_log;
 pub use last_operations::finish;
 use open_loop::Schedule;
 pub use probes::Probes;
@@ -42,6 +45,8 @@ pub use write_once::{Durability, WriteOnce, Written};
 
 /// The most operations that an open loop has open at once. Later ones wait, and their waiting counts as latency.
 pub const CLIENTS_MAX: usize = 1000;
+/// A client that should write leaves out at most so many reads. Some clients only read.
+const READS_SKIPPED_MAX: usize = 12;
 
 /// From this rate on, new operations and probes show the end of an outage, so no client needs to retry eagerly.
 const FREQUENT_RATE: f64 = 20.0;
@@ -197,7 +202,7 @@ async fn closed(workers: Vec<Worker>, stop: watch::Receiver<bool>) -> Vec<Worker
         let stop = stop.clone();
         tasks.spawn(async move {
             while !*stop.borrow() {
-                worker.operate(None).await;
+                worker.operate(None, false).await;
                 // If every answer is there at once, the other clients still get their turn.
                 consume_budget().await;
             }
@@ -228,14 +233,22 @@ struct Worker {
 }
 
 impl Worker {
-    async fn operate(&mut self, intended_ns: Option<u64>) {
+    async fn operate(&mut self, intended_ns: Option<u64>, should_write: bool) {
         let pause = self.generator.pause();
         // An open loop has its own schedule.
         if intended_ns.is_none() && !pause.is_zero() {
             sleep(pause).await;
         }
         self.recorder.wait_for_room().await;
-        let operation = self.generator.next();
+        let mut operation = self.generator.next();
+        for _ in (0..READS_SKIPPED_MAX).filter(|_| should_write) {
+            if !operation.is_read() {
+                break;
+            }
+            // For a generator with a state, a read that was never sent is one that has failed.
+            self.generator.learn(&operation, &Completion::Fail("not sent".into()));
+            operation = self.generator.next();
+        }
         self.send(&operation, intended_ns, Duration::ZERO).await;
     }
 

@@ -55,13 +55,17 @@ pub(super) async fn run(
     let mut is_behind = false;
     loop {
         is_behind &= next < Instant::now();
-        let is_extra = tokio::select! {
+        let (is_extra, should_write) = tokio::select! {
             biased;
             _ = stop.wait_for(|&stop| stop) => break,
-            () = sleep_until(next) => false,
+            () = sleep_until(next) => (false, false),
             Ok(permit) = recorder.extra.acquire() => {
                 permit.forget();
-                true
+                (true, false)
+            }
+            Ok(permit) = recorder.extra_writes.acquire() => {
+                permit.forget();
+                (true, true)
             }
         };
         let (due, due_ns) = if is_extra { (Instant::now(), recorder.now()) } else { (next, next_ns) };
@@ -73,7 +77,7 @@ pub(super) async fn run(
         while let Ok(worker) = freed.try_recv() {
             idle.add(worker);
         }
-        let mut worker = match idle.take(due_ns) {
+        let mut worker = match if should_write { idle.take_writer() } else { idle.take(due_ns) } {
             Some(worker) => worker,
             None if count < clients_max => {
                 count += 1;
@@ -102,7 +106,7 @@ pub(super) async fn run(
         }
         let free = free.clone();
         tokio::spawn(async move {
-            worker.operate(Some(due_ns)).await;
+            worker.operate(Some(due_ns), should_write).await;
             // The loop may have ended.
             let _ = free.send(worker).await;
         });
@@ -134,6 +138,18 @@ impl Idle {
             self.others.push_back(worker);
         } else {
             self.spares.push(worker);
+        }
+    }
+
+    /// The first client that may write, and holds nothing.
+    fn take_writer(&mut self) -> Option<Worker> {
+        match self.others.iter().position(|worker| !worker.reads_only) {
+            Some(place) => self.others.remove(place),
+            None => self
+                .spares
+                .iter()
+                .rposition(|worker| !worker.reads_only)
+                .map(|place| self.spares.remove(place)),
         }
     }
 

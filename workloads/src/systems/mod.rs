@@ -28,7 +28,7 @@ pub mod timing;
 #[cfg(test)]
 mod toy;
 mod transcript;
-mod value_sizes;
+pub(crate) mod value_sizes;
 
 use std::collections::BTreeMap;
 use std::env;

@@ -15,6 +15,11 @@ pub(super) const OPTION: SystemOption = SystemOption {
 /// A description with this placeholder in the body of a request has [`OPTION`].
 pub(super) const PLACEHOLDER: &str = "{value-padding}";
 
+/// Its values always get the largest padding. No workload has so many keys.
+pub(crate) const FILLER_KEY: &str = "k999999999";
+/// Some servers refuse more than 64 KiB.
+const PADDING_MAX: usize = 60_000;
+
 /// A value of [`OPTION`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct ValueSizes {
@@ -28,6 +33,9 @@ impl ValueSizes {
 
     /// The padding for the first value that an operation writes.
     pub(super) fn padding(self, operation: &Operation) -> String {
+        if operation.steps.iter().any(|step| step.key == FILLER_KEY) {
+            return " ".repeat(PADDING_MAX);
+        }
         let written = operation.steps.iter().find_map(|step| match step.access {
             Access::Write(value) | Access::Insert(value) | Access::Push(value) => Some(value),
             _ => None,
@@ -42,11 +50,11 @@ impl ValueSizes {
 }
 
 /// The size follows from the value, so the seed of a run repeats it.
-/// Large values are rare, because a night has measured the throughput with small ones. Some servers refuse more than 64 KiB.
+/// Large values are rare, because a night has measured the throughput with small ones.
 fn padding_bytes(value: u64) -> usize {
     let mut random = ChaCha8Rng::seed_from_u64(value);
     let most = match random.random_range(0..100) {
-        0 => 60_000,
+        0 => PADDING_MAX,
         1..8 => 9_000,
         8..25 => 1_000,
         _ => 0,

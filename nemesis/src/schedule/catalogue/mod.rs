@@ -7,6 +7,7 @@
 //! - The load is light. A `burst` adds the requests that a short state needs: writes in flight at a crash, or reads at a new leader.
 //! - No step may wait for more than the Raft paper guarantees. For example, a leader that can only send may lead for ever.
 //! - `a|b@n2` are alternatives, of which the seed takes one. `none` leaves the step out, and `away` stands for [`AWAY`].
+//!   `else` leaves it out only if the run allows no other alternative.
 //! - After a short partition or pause, TCP delivers all that a node has missed. Only a kill or a `reset` makes it need a snapshot.
 
 mod fixed;
@@ -16,7 +17,7 @@ mod script;
 use std::sync::LazyLock;
 
 use super::PlannedFault;
-use crate::fault::steering::{RESTART, Situation};
+use crate::fault::steering::{FROM_SNAPSHOT, NEW_LOG_FILE, RESTART, Situation};
 use crate::fault::{Fault, FaultSpec, NodeNumber, Target};
 use crate::trigger::{RaftEvent, Trigger, TriggerEvent};
 pub(super) use fixed::FIXED;
@@ -50,6 +51,21 @@ pub(super) enum Wait {
     Event(RaftEvent),
     /// The step has a fact instead of a fault.
     Fact,
+    /// The same for the writes that a follower misses. The run may know that it must miss more.
+    MissedWrites,
+    /// No wait. The step is left out unless the attempt uses one of these ways.
+    Only(&'static [Compaction]),
+}
+
+/// What makes a leader drop the entries that a follower lacks, beside the writes and the fault `snapshot`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Compaction {
+    /// The leader stays, with all that it knows of the follower.
+    ByItself,
+    /// A leader may keep its entries for a while after it has sent a snapshot. Another node has sent none, or takes one when it leads.
+    Transfer,
+    /// Many servers take a snapshot at an orderly stop, and most drop the entries behind their snapshot at a start.
+    Restart,
 }
 
 /// How the times of a sequence fit one cluster.
@@ -90,13 +106,23 @@ pub(super) const fn step(from_ms: u64, to_ms: u64, fault: &'static str) -> Step 
 }
 
 impl Step {
+    fn is_wait(&self) -> bool {
+        matches!(self.3, Wait::Fact | Wait::MissedWrites)
+    }
+
+    /// Whether it is left out if no alternative is possible.
+    pub(super) fn is_optional(&self) -> bool {
+        self.2.contains("|else")
+    }
+
     /// `None` leaves the step out.
     pub(super) fn alternatives(&self) -> impl Iterator<Item = Option<FaultSpec>> + use<> {
         let (names, target) = self.2.split_at(self.2.find('@').unwrap_or(self.2.len()));
         let (names, kind) =
-            (if names == "away" { AWAY } else { names }, if self.3 == Wait::Fact { "wait:" } else { "" });
+            (if names == "away" { AWAY } else { names }, if self.is_wait() { "wait:" } else { "" });
         names
             .split('|')
+            .filter(|name| *name != "else")
             .map(move |name| (name != "none").then(|| [kind, name, target].concat().parse().expect(name)))
     }
 }
@@ -104,12 +130,12 @@ impl Step {
 impl Sequence {
     /// Whether it waits for facts. The others have fixed times.
     pub(super) fn is_steered(&self) -> bool {
-        self.1.iter().any(|step| step.3 == Wait::Fact)
+        self.1.iter().any(Step::is_wait)
     }
 
     pub(super) fn nodes_min(&self) -> usize {
         let nodes = self.1.iter().flat_map(Step::alternatives).flatten().map(|spec| match spec.target {
-            None | Some(Target::All) if self.0 == RESTART => 1,
+            None | Some(Target::All) if [RESTART, FROM_SNAPSHOT, NEW_LOG_FILE].contains(&self.0) => 1,
             Some(Target::Node(NodeNumber(number))) => number.max(3),
             _ => 3,
         });
@@ -125,11 +151,7 @@ mod tests {
     fn steps_are_in_order_and_each_fault_has_a_length() {
         for Sequence(situation, steps) in &*SEQUENCES {
             assert!(steps.is_sorted_by_key(|step| step.0), "{}", situation.name);
-            assert!(
-                steps.iter().all(|step| (step.0 < step.1) == (step.3 != Wait::Fact)),
-                "{}",
-                situation.name
-            );
+            assert!(steps.iter().all(|step| (step.0 < step.1) == !step.is_wait()), "{}", situation.name);
         }
     }
 }

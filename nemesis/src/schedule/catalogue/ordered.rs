@@ -3,53 +3,62 @@
 //! `script` explains the words. For example, `brief("pause@n1"), wait("new-leader"), THEN, wait("writes")` pauses the leader until
 //! there is another one, lets it go on, and waits for a write.
 
-use super::script::{HEAL_ALL, Line, THEN, at_ms, brief, heal, start, wait};
+use super::script::{Compact, HEAL_ALL, Line, THEN, at_ms, brief, compact, heal, miss, start, wait};
 use crate::fault::steering::{
-    BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, FRESH_VOTE, LATE_MESSAGES, MEMBERS_CHANGE,
-    MEMBERS_MISSED, MEMBERS_RESTART, MINORITY, NEW_LEADER_WAITS, OLD_LEADER, OLD_LOG, PARTIAL, RESTART,
-    RIVALS, SECOND_TERM, SHORT_LOG, SPLIT_VOTE, Situation, TRANSFER, UNSYNCED,
+    BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, FRESH_VOTE, FROM_SNAPSHOT, LATE_MESSAGES,
+    MEMBERS_CHANGE, MEMBERS_MISSED, MEMBERS_RESTART, MINORITY, NEW_LEADER_WAITS, NEW_LOG_FILE, OLD_LEADER,
+    OLD_LOG, PARTIAL, RESTART, RIVALS, SECOND_TERM, SHORT_LOG, SPLIT_VOTE, Situation, TRANSFER, UNSYNCED,
 };
 
 /// Enough for a snapshot under the small thresholds that tests use. Many servers keep some entries behind a snapshot, and need more.
-const MANY_WRITES: &str = "writes=70ops|writes=160ops";
+const MANY_WRITES: Line = miss("writes=160ops");
+const COMPACT_WITHOUT_N3: Line =
+    compact(&Compact { reset: "reset|else@n3", restarts: &["kill:gentle|else@n2", "kill:gentle|else@n1"] });
+const COMPACT_WITHOUT_N1: Line =
+    compact(&Compact { reset: "reset|else@n1", restarts: &["kill:gentle|else@n2", "kill:gentle|else@n3"] });
+/// n4 is removed, or has just joined with a snapshot.
+const COMPACT_WITHOUT_N5: Line = compact(&Compact {
+    reset: "reset|else@n5",
+    restarts: &["kill:gentle|else@n3", "kill:gentle|else@n2", "kill:gentle|else@n1"],
+});
 
 /// Their order decides what a seed means.
 #[rustfmt::skip]
 pub(super) const ORDERED: &[(Situation, &[Line])] = &[
     // The leader collects entries alone. Its successor commits only a few, and fails. If the longer log wins, those are lost.
     (OLD_LOG, &[
-        start("partition:clients|none@n2"), start("partition:clients|none@n3"), start("partition:isolate@n1"), wait("burst=100ops"),
-        at_ms(100), wait("new-leader"), THEN, heal("n2"), heal("n3"), wait("writes"), start("partition:isolate|kill@leader"),
-        THEN, heal("n1"), wait("new-leader"), wait("writes"), THEN, HEAL_ALL,
+        start("partition:clients|none@n2"), start("partition:clients|none@n3"), start("partition:isolate@n1"), wait("write-burst=80ops"),
+        at_ms(100), wait("new-leader"), THEN, heal("n2"), heal("n3"), wait("writes=3ops"), start("partition:isolate|kill@leader"),
+        THEN, heal("n1"), wait("new-leader"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
     ]),
     // The same while clients reach only the old leader, so that its log is surely the longest.
     (OLD_LOG, &[
-        start("partition:clients@n2"), start("partition:clients@n3"), start("partition:isolate@n1"), wait("burst=60ops"),
+        start("partition:clients@n2"), start("partition:clients@n3"), start("partition:isolate@n1"), wait("write-burst"),
         at_ms(100), wait("new-leader"), at_ms(150), start("partition:isolate|kill@leader"), THEN, heal("n1"), wait("new-leader"),
         THEN, HEAL_ALL,
     ]),
     // The same, but the old leader has outlived its followers, and all restart. It has had more time to collect entries.
     (OLD_LOG, &[
-        start("kill@n2"), start("kill@n3"), wait("burst=100ops"), at_ms(20), start("kill@n1"), start("partition:clients|none@all"),
+        start("kill@n2"), start("kill@n3"), wait("write-burst=60ops"), at_ms(20), start("kill@n1"), start("partition:clients|none@all"),
         THEN, heal("n2"), heal("n3"), wait("new-leader"), at_ms(40), start("partition:isolate|kill@leader"),
-        THEN, THEN, heal("n1"), wait("new-leader"), THEN, heal("partition:clients"), wait("writes"), THEN, HEAL_ALL,
+        THEN, THEN, heal("n1"), wait("new-leader"), THEN, heal("partition:clients"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
     ]),
     // The voter has restarted, so it knows the term of its last entry only from its disk.
     (OLD_LOG, &[
-        start("partition:isolate@n1"), wait("burst=60ops"), wait("new-leader"), wait("writes"), brief("snapshot|none@all"),
-        THEN, start("partition:isolate@leader"), THEN, brief("kill|kill:gentle@all"), THEN, heal("n1"), wait("new-leader"), wait("writes"),
-        THEN, HEAL_ALL,
+        start("partition:isolate@n1"), wait("write-burst=80ops"), wait("new-leader"), wait("writes"), brief("snapshot|none@all"),
+        THEN, start("partition:isolate@leader"), THEN, brief("kill|kill:gentle@all"), THEN, heal("n1"), wait("new-leader"), wait("burst"),
+        wait("writes"), THEN, HEAL_ALL,
     ]),
     // Only n1 and n2 have the latest writes. n2 crashes, and must then hand them on without n1.
     (UNSYNCED, &[
         start("partition:isolate@n3"), wait("writes"), start("slow-disk=80ms|slow-disk=200ms|none@n2"),
-        at_ms(150), wait("burst"), wait("writes"), start("power-loss|power-loss|torn-write|kill@n2"), start("away@n1"),
-        THEN, THEN, heal("slow-disk"), heal("n2"), THEN, heal("n3"), wait("new-leader"), wait("writes"), THEN, HEAL_ALL,
+        at_ms(150), wait("write-burst=15ops"), wait("writes"), start("power-loss|power-loss|torn-write|kill@n2"), start("away@n1"),
+        THEN, THEN, heal("slow-disk"), heal("n2"), THEN, heal("n3"), wait("new-leader"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
     ]),
     // The same for the leader, which may count its own entries before they are on its disk.
     (UNSYNCED, &[
         start("partition:isolate@n3"), wait("writes"), start("slow-disk=60ms|slow-disk=60ms|none@n1"),
-        at_ms(150), wait("burst"), wait("writes"), start("power-loss|power-loss|torn-write|kill@n1"), start("away@n2"),
+        at_ms(150), wait("write-burst=15ops"), wait("writes"), start("power-loss|power-loss|torn-write|kill@n1"), start("away@n2"),
         THEN, THEN, heal("slow-disk"), heal("n1"), THEN, heal("n3"), wait("writes=3ops"), THEN, HEAL_ALL,
     ]),
     // The leader wakes up after its successor has committed, and hears nobody. Its timers have stood still.
@@ -68,30 +77,35 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
         at_ms(60), start("partition:isolate@n1"),
         THEN, heal("n2-n1"), heal("n3-n1"), wait("new-leader"), wait("writes=10ops"), wait("burst"), at_ms(200), HEAL_ALL,
     ]),
-    // Many servers drop the entries behind their snapshot at a restart. The follower then restarts from what it got, and leads with it.
+    // The follower restarts from what it got, and leads with it.
     (FAR_BEHIND, &[
-        start("away@n3"), wait(MANY_WRITES), brief("snapshot|none@all"), THEN, brief("kill|kill:gentle@n2"), brief("kill|kill:gentle@n1"),
-        THEN, wait("writes"), THEN, heal("n3"), wait("recovery"), brief("kill|power-loss|none@n3"),
-        THEN, wait("recovery"), brief("transfer|transfer|none@n3"), THEN, wait("writes=10ops"),
+        start("away@n3"), MANY_WRITES, COMPACT_WITHOUT_N3, heal("n3"), wait("recovery"), brief("kill|power-loss|none@n3"),
+        THEN, wait("recovery"), brief("transfer|else@n3"), THEN, wait("writes=10ops"),
     ]),
-    // The same under one leader. The follower falls behind twice, because the first catch-up may leave wrong state at the leader.
+    // The follower keeps its clients. It falls behind twice, because the first catch-up may leave wrong state at the leader.
     (FAR_BEHIND, &[
-        start("kill|kill|partition:isolate@n3"), wait(MANY_WRITES), brief("reset|reset|reset|none@n3"), brief("snapshot|none@all"),
-        THEN, wait("writes"), THEN, heal("n3"), wait("recovery"), brief("kill|power-loss|partition:isolate@n3"), wait("writes=60ops"),
-        THEN, wait("recovery"), brief("transfer|none@n3"), THEN, wait("writes=10ops"),
+        start("partition:isolate|partition:isolate|kill@n3"), MANY_WRITES, COMPACT_WITHOUT_N3, heal("n3"), wait("recovery"), wait("burst"),
+        brief("kill|power-loss|partition:isolate@n3"), wait("writes=60ops"),
+        THEN, wait("recovery"), brief("transfer|else@n3"), THEN, wait("writes=10ops"),
     ]),
-    // Nobody writes after the catch-up, so no later entry syncs or repairs what it has left. Then the follower's vote decides.
+    // Nobody writes after the snapshot, so no later entry syncs or repairs what it has left. Then the follower's vote decides.
     (FAR_BEHIND, &[
-        start("kill|kill|partition:isolate@n3"), wait(MANY_WRITES), brief("reset|reset|reset|none@n3"), start("partition:clients@all"),
-        THEN, brief("snapshot|none@all"), THEN, heal("n3"), wait("recovery"), brief("kill|power-loss@n3"), THEN, start("away@n1"),
-        THEN, wait("new-leader"), THEN, heal("partition"), wait("writes"), THEN, HEAL_ALL,
+        start("kill|kill|partition:isolate@n3"), MANY_WRITES, start("partition:clients@all"), THEN, COMPACT_WITHOUT_N3,
+        heal("n3"), wait("recovery"), at_ms(40), brief("kill|power-loss@n3"), THEN, start("away@leader"),
+        THEN, wait("new-leader"), THEN, heal("partition:clients"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
+    ]),
+    // The snapshot goes to an old leader. Its log may be longer than the snapshot, and none of its latest entries is committed.
+    (FAR_BEHIND, &[
+        start("partition:isolate@n1"), wait("write-burst=200ops"), wait("new-leader"), miss("writes=20ops|writes=40ops"), COMPACT_WITHOUT_N1,
+        heal("n1"), wait("recovery"), brief("kill|power-loss|none|none@n1"),
+        THEN, wait("recovery"), brief("transfer|else@n1"), THEN, wait("writes=10ops"),
     ]),
     // n3 is behind, so it elects n2. It crashes before it has an entry of n2. Then n1 asks for its vote in the same term.
     (FRESH_VOTE, &[
         start("partition@n1-n3"), wait("writes=3ops"), start("delay=35ms|none@all"),
         THEN, start("partition:isolate|partition:isolate|kill@n1"),
         THEN, heal("n1-n3"), wait("new-leader"), brief("power-loss|power-loss|kill@n3"), start("partition:isolate@n2"),
-        THEN, heal("delay"), heal("n1"), wait("new-leader"), wait("writes"), THEN, HEAL_ALL,
+        THEN, heal("delay"), heal("n1"), wait("new-leader"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
     ]),
     // All nodes crash just after an election. None may return to an earlier term.
     (FRESH_VOTE, &[
@@ -129,33 +143,32 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
     ]),
     // The replaced entries must not be applied, and must not return at a restart or when the node leads again.
     (CONFLICT, &[
-        brief("partition:isolate|partition:halves@n1"), wait("burst"), wait("new-leader"), wait("writes=3ops"),
-        THEN, wait("recovery"), brief("kill|power-loss|none@n1"), THEN, wait("recovery"), brief("transfer|none@n1"),
+        brief("partition:isolate|partition:halves@n1"), wait("write-burst|write-burst=80ops"), wait("new-leader"), wait("writes=3ops"),
+        THEN, wait("recovery"), brief("kill|power-loss|none@n1"), THEN, wait("recovery"), brief("transfer|else@n1"),
         THEN, wait("writes=10ops"),
     ]),
-    // The old leader restarts with its uncommitted entries, and may get a snapshot over them.
+    // The old leader restarts with its uncommitted entries.
     (CONFLICT, &[
-        start("partition:isolate@n1"), wait("burst|burst=150ops"), at_ms(100), brief("kill|kill|kill:gentle|none@n1"),
-        THEN, wait("new-leader"), wait("writes=20ops|writes=60ops"), brief("reset|reset|none@n1"), brief("snapshot|none@all"),
-        THEN, wait("writes"), THEN, heal("n1"), wait("recovery"), brief("kill|power-loss|none@n1"),
-        THEN, wait("recovery"), brief("transfer|none@n1"), THEN, wait("writes=10ops"),
+        start("partition:isolate@n1"), wait("write-burst|write-burst=80ops"), at_ms(100), brief("kill|kill|kill:gentle@n1"),
+        THEN, wait("new-leader"), wait("writes=3ops|writes=20ops"), THEN, heal("n1"), wait("recovery"), brief("kill|power-loss|none@n1"),
+        THEN, wait("recovery"), brief("transfer|else@n1"), THEN, wait("writes=10ops"),
     ]),
     // The old leader is down while its entries are replaced. It starts with them, and at once meets the new leader.
     (CONFLICT, &[
-        start("partition:isolate@n1"), wait("burst"), at_ms(20), start("kill@n1"), wait("new-leader"),
-        THEN, heal("partition"), wait("writes=3ops|writes=20ops"), THEN, heal("n1"), wait("recovery"), brief("transfer|none@n1"),
+        start("partition:isolate@n1"), wait("write-burst"), at_ms(20), start("kill@n1"), wait("new-leader"),
+        THEN, heal("partition"), wait("writes=3ops|writes=20ops"), THEN, heal("n1"), wait("recovery"), brief("transfer|else@n1"),
         THEN, wait("writes=10ops"),
     ]),
     // The new log is shorter than the one that it replaces, and the node crashes before more is written.
     (CONFLICT, &[
-        start("partition:clients@n2"), start("partition:clients@n3"), start("partition:isolate@n1"), wait("burst=60ops"),
+        start("partition:clients@n2"), start("partition:clients@n3"), start("partition:isolate@n1"), wait("write-burst"),
         at_ms(100), wait("new-leader"), start("partition:clients@n1"), brief("snapshot|none@all"),
         THEN, heal("partition:isolate"), wait("recovery"), brief("kill|power-loss@n1"), THEN, wait("recovery"), THEN, HEAL_ALL,
     ]),
     // The old leader returns two terms later, to a leader that guesses the end of its log.
     (CONFLICT, &[
-        start("partition:isolate@n1"), wait("burst"), wait("new-leader"), wait("writes=3ops"), brief("kill|kill:gentle@leader"),
-        THEN, wait("writes=3ops"), THEN, heal("n1"), wait("recovery"), brief("transfer|none@n1"), THEN, wait("writes=10ops"),
+        start("partition:isolate@n1"), wait("write-burst"), wait("new-leader"), wait("writes=3ops"), brief("kill|kill:gentle@leader"),
+        THEN, wait("writes=3ops"), THEN, heal("n1"), wait("recovery"), brief("transfer|else@n1"), THEN, wait("writes=10ops"),
     ]),
     // A slow disk widens the time between an answer and its sync. The second crash shows what the first recovery has not saved.
     (RESTART, &[
@@ -163,19 +176,25 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
         THEN, heal("slow-disk"), wait("writes"), brief("power-loss|kill|none@all"), THEN, wait("writes"),
     ]),
     // The nodes start from a snapshot and the entries after it.
-    (RESTART, &[
-        wait("writes=60ops"), brief("snapshot|none@all"), THEN, wait("writes"), brief("kill:gentle|kill|power-loss@all"),
+    (FROM_SNAPSHOT, &[
+        wait("writes=60ops"), brief("snapshot|else@all"), THEN, wait("writes"), brief("kill:gentle|kill|power-loss@all"),
         THEN, wait("writes=3ops"), brief("power-loss|kill@all"), THEN, wait("writes"),
     ]),
-    // Many servers take a snapshot at an orderly stop. The node then crashes with entries after it, and leads with what it has recovered.
-    (RESTART, &[
-        wait("writes=20ops"), brief("kill:gentle@n2"), THEN, wait("recovery"), wait("writes=20ops"), brief("kill|power-loss@n2"),
-        THEN, wait("recovery"), brief("transfer|none@n2"), THEN, wait("writes=10ops"), wait("burst"),
+    // The node takes a snapshot, perhaps at its orderly stop. It then crashes with entries after it, and leads with what it has recovered.
+    (FROM_SNAPSHOT, &[
+        wait("writes=60ops"), brief("snapshot|else@n2"), THEN, brief("kill:gentle@n2"), THEN, wait("recovery"), wait("writes=10ops"),
+        brief("kill|power-loss@n2"), THEN, wait("recovery"), brief("transfer|else@n2"), THEN, wait("writes=10ops"), wait("burst"),
+    ]),
+    // Each node has led, and has taken a snapshot. Then all lose what only the dropped entries could have brought back.
+    (FROM_SNAPSHOT, &[
+        wait("writes=60ops"), brief("transfer|else@n2"), THEN, wait("writes=3ops"), brief("transfer|else@n3"), THEN, wait("writes=3ops"),
+        brief("snapshot|else@all"), THEN, brief("power-loss|power-loss|power-loss|kill@all"), THEN, wait("writes"), wait("burst"),
     ]),
     // n3 lacks commits, and is the first to campaign. The voter may have restarted, or have only a snapshot.
     (SHORT_LOG, &[
         start("partition:isolate@n3"), wait("writes=10ops"), start("away@n1"), brief("snapshot|none@n2"),
-        THEN, brief("kill|kill:gentle|kill:gentle|none@n2"), THEN, THEN, heal("n3"), wait("new-leader"), wait("writes"), THEN, HEAL_ALL,
+        THEN, brief("kill|kill:gentle|kill:gentle|none@n2"), THEN, THEN, heal("n3"), wait("new-leader"), wait("burst"), wait("writes"),
+        THEN, HEAL_ALL,
     ]),
     // n3 has missed a whole term.
     (SHORT_LOG, &[
@@ -184,17 +203,17 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
     ]),
     // n1 and its successor each have entries that nobody else has. The third leader copies those of n1, and fails. Then the second returns.
     (FIGURE_8, &[
-        start("delay=35ms|none@all"), start("partition:isolate@n1"), wait("burst"),
-        at_ms(100), wait("new-leader"), start("partition:isolate|partition:isolate|kill@leader"), wait("burst"),
+        start("delay=35ms|none@all"), start("partition:isolate@n1"), wait("write-burst=15ops"),
+        at_ms(100), wait("new-leader"), start("partition:isolate|partition:isolate|kill@leader"), wait("write-burst=15ops"),
         THEN, heal("n1"), wait("new-leader"), at_ms(180), start("away@leader"), THEN, heal("partition"),
-        THEN, heal("delay"), wait("new-leader"), wait("writes"), THEN, HEAL_ALL,
+        THEN, heal("delay"), wait("new-leader"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
     ]),
     // The same with entries that a majority has stored, although their leader never heard of that.
     (FIGURE_8, &[
-        start("partition@n2-n1"), start("partition:isolate@n3"), wait("burst"), at_ms(100), start("away@n1"),
+        start("partition@n2-n1"), start("partition:isolate@n3"), wait("write-burst=15ops"), at_ms(100), start("away@n1"),
         THEN, heal("n2-n1"), heal("n3"), wait("new-leader"), start("partition:isolate@leader"),
-        THEN, heal("n1"), wait("new-leader"), start("partition:isolate@leader"), THEN, heal("leader"), wait("new-leader"), wait("writes"),
-        THEN, HEAL_ALL,
+        THEN, heal("n1"), wait("new-leader"), start("partition:isolate@leader"), THEN, heal("leader"), wait("new-leader"), wait("burst"),
+        wait("writes"), THEN, HEAL_ALL,
     ]),
     // The change is in the log or in a snapshot, and is newer than the members with which the nodes were started.
     (MEMBERS_RESTART, &[
@@ -203,22 +222,35 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
         THEN, heal("n3"), wait("recovery"), brief("kill|power-loss@all"), THEN, wait("recovery"), brief("away@n1"), wait("writes=10ops"),
         THEN,
     ]),
-    // Each crash takes the next crash point, so the follower needs many starts to get through.
+    // The follower crashes between two operations on its disk, again and again, while it saves and applies the snapshot.
     (BROKEN_CATCH_UP, &[
-        start("kill@n3"), wait(MANY_WRITES), brief("snapshot|none@all"), THEN, brief("kill|none@n2"), brief("kill|none@n1"),
-        THEN, wait("writes"), THEN, heal("n3"), brief("crash-point|crash-point:kill@n3"), wait("writes=200ops"), THEN,
+        start("partition:isolate|partition:isolate|kill@n3"), MANY_WRITES, COMPACT_WITHOUT_N3,
+        start("crash-point|crash-point:kill@n3"), THEN, heal("n3"), at_ms(700), HEAL_ALL,
+    ]),
+    // Its disk is slow, so it gets requests while it installs the snapshot. It crashes sooner or later in that time.
+    (BROKEN_CATCH_UP, &[
+        start("partition:isolate|partition:isolate|kill@n3"), MANY_WRITES, COMPACT_WITHOUT_N3,
+        heal("n3"), start("slow-disk=30ms|slow-disk=80ms@n3"), wait("snapshot"), wait("burst=60ops"), wait("writes|writes=10ops|writes=18ops"),
+        brief("kill|kill|power-loss|torn-write@n3"), THEN, HEAL_ALL,
+    ]),
+    // The leader or the membership changes in that time.
+    (BROKEN_CATCH_UP, &[
+        start("kill|partition:isolate@n3"), MANY_WRITES, COMPACT_WITHOUT_N3,
+        heal("n3"), start("slow-disk=80ms|else@n3"), wait("snapshot"), start("kill|partition:isolate|membership@leader"),
+        at_ms(150), heal("slow-disk"), wait("writes"), THEN, HEAL_ALL,
     ]),
     // The transfer is slow, and breaks off. The leader must begin it again.
     (BROKEN_CATCH_UP, &[
-        start("kill|kill|kill|partition:isolate@n3"), wait(MANY_WRITES), brief("snapshot|none@all"), THEN,
-        THEN, heal("n3"), start("slow-disk=80ms|delay:to=50ms@n3"), at_ms(120), start("power-loss|kill|reset|partition:isolate@n3"),
+        start("kill|kill|kill|partition:isolate@n3"), MANY_WRITES, COMPACT_WITHOUT_N3,
+        heal("n3"), start("slow-disk=80ms|delay:to=50ms@n3"), at_ms(120), start("power-loss|kill|reset|partition:isolate@n3"),
         at_ms(200), heal("slow-disk"), at_ms(300), HEAL_ALL,
     ]),
     // The follower is the leader's only help while it catches up. What it has not stored must not count. Then the leader fails.
     (BROKEN_CATCH_UP, &[
-        start("kill|kill|partition:isolate@n3"), wait(MANY_WRITES), brief("reset|reset|reset|none@n3"), brief("snapshot|none@all"),
-        THEN, start("partition:isolate@n2"), THEN, heal("n3"), start("slow-disk=40ms|none@n3"), at_ms(100), start("away@n1"),
-        THEN, THEN, heal("n2"), heal("n3"), wait("new-leader"), wait("writes"), THEN, HEAL_ALL,
+        start("kill|kill|partition:isolate@n3"), MANY_WRITES, COMPACT_WITHOUT_N3, brief("transfer|else@n1"),
+        THEN, wait("writes"), start("partition:isolate@n2"),
+        THEN, heal("n3"), start("slow-disk=40ms|none@n3"), at_ms(100), start("away@n1"),
+        THEN, THEN, heal("n2"), heal("n3"), wait("new-leader"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
     ]),
     // n1 leads again after its log was replaced, and is cut off at once. What it knew of its followers in the first term is wrong.
     (SECOND_TERM, &[
@@ -248,15 +280,15 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
     ]),
     // n5 misses that n4 is replaced. Afterwards the majority needs both of them.
     (MEMBERS_MISSED, &[
-        start("kill@n5"), brief("membership@n4"), wait("writes"), THEN, wait("recovery"), wait(MANY_WRITES), brief("snapshot|none@n1"),
-        THEN, wait("writes"), THEN, heal("n5"), wait("recovery"), brief("kill|power-loss|none|none@n5"), brief("kill|kill|none@n4"),
-        THEN, wait("recovery"), brief("transfer|none@n5"),
+        start("kill@n5"), brief("membership@n4"), wait("writes"), THEN, wait("recovery"), MANY_WRITES, COMPACT_WITHOUT_N5,
+        heal("n5"), wait("recovery"), brief("kill|power-loss|none|none@n5"), brief("kill|kill|none@n4"),
+        THEN, wait("recovery"), brief("transfer|else@n5"),
         THEN, wait("writes"), brief("partition:isolate@n1"), brief("partition:isolate@n2"), wait("recovery"), THEN,
     ]),
     // n5 misses that n4 is removed. While nobody writes, the observer can compare the members.
     (MEMBERS_MISSED, &[
-        start("kill@n5"), start("membership@n4"), wait(MANY_WRITES), THEN, brief("snapshot|none@n1"), THEN, wait("writes"),
-        THEN, heal("n5"), wait("recovery"), brief("transfer|none@n5"), THEN, wait("writes"), start("partition:clients|none@all"),
+        start("kill@n5"), start("membership@n4"), MANY_WRITES, COMPACT_WITHOUT_N5,
+        heal("n5"), wait("recovery"), brief("transfer|else@n5"), THEN, wait("writes"), start("partition:clients|else@all"),
         at_ms(1000), HEAL_ALL,
     ]),
     // Answers to the leader are under way while it is replaced. They must confirm no later read, and commit no later entry.
@@ -308,12 +340,27 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
     ]),
     // A node crashes between two operations on its disk, and later leads with what it has recovered.
     (DISK_FAILS, &[
-        brief("crash-point|crash-point:kill@n2"), wait("writes=100ops"), THEN, wait("recovery"), brief("transfer|none@n2"),
+        start("crash-point|crash-point:kill@n2"), wait("writes=100ops"), at_ms(400), HEAL_ALL, wait("recovery"), brief("transfer|else@n2"),
         THEN, wait("writes=10ops"),
+    ]),
+    // The same in its start, again and again.
+    (DISK_FAILS, &[
+        wait("writes=20ops"), start("crash-point:start@n2"), at_ms(700), HEAL_ALL, wait("recovery"), brief("transfer|else@n2"),
+        THEN, wait("writes=10ops"),
+    ]),
+    // The new file has only a few entries when all nodes crash. They must read both files.
+    (NEW_LOG_FILE, &[
+        wait("log-file"), wait("writes"), brief("power-loss|power-loss|torn-write|kill@all"), THEN, wait("writes=3ops"),
+        brief("power-loss|kill@all"), THEN, wait("writes"), wait("burst"),
+    ]),
+    // A node crashes while it changes to the new file.
+    (NEW_LOG_FILE, &[
+        start("crash-point|crash-point:kill@n2"), wait("log-file"), at_ms(300), HEAL_ALL, wait("recovery"), brief("power-loss|kill@all"),
+        THEN, wait("writes"), wait("burst"),
     ]),
     // Two of five nodes have the latest entries. The other three go on without them, so nobody may have committed those.
     (MINORITY, &[
-        start("partition:isolate@n3"), start("partition:isolate@n4"), start("partition:isolate@n5"), wait("burst"),
+        start("partition:isolate@n3"), start("partition:isolate@n4"), start("partition:isolate@n5"), wait("write-burst=15ops"),
         at_ms(50), start("partition:isolate@n1"), start("partition:isolate@n2"),
         THEN, heal("n3"), heal("n4"), heal("n5"), wait("new-leader"), wait("writes=10ops"), THEN, HEAL_ALL,
     ]),

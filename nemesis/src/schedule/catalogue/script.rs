@@ -3,6 +3,7 @@
 //! A script is a list of phases, which [`THEN`] or [`at_ms`] separate. The time stands still during a wait. So the faults of a phase last
 //! through all of its waits.
 
+use super::Compaction::{ByItself, Restart, Transfer};
 use super::{Step, Wait};
 
 /// A schedule has only times, so each phase gets the shortest one.
@@ -15,8 +16,18 @@ pub(super) enum Line {
     Heal(&'static str),
     HealAll,
     Wait(&'static str),
+    MissedWrites(&'static str),
+    Compact(&'static Compact),
     Then,
     At(u64),
+}
+
+/// The faults after which a node that is away needs a snapshot.
+pub(super) struct Compact {
+    /// Otherwise TCP delivers all that the node has missed. A restart of its peers does the same.
+    pub(super) reset: &'static str,
+    /// Of each node that may lead afterwards.
+    pub(super) restarts: &'static [&'static str],
 }
 
 /// Begins the next phase.
@@ -49,6 +60,16 @@ pub(super) const fn wait(fact: &'static str) -> Line {
     Line::Wait(fact)
 }
 
+/// Waits for the writes that a node misses while it is away.
+pub(super) const fn miss(writes: &'static str) -> Line {
+    Line::MissedWrites(writes)
+}
+
+/// Makes the other nodes drop the entries that it lacks, and waits until they have recovered. Then the next phase begins.
+pub(super) const fn compact(faults: &'static Compact) -> Line {
+    Line::Compact(faults)
+}
+
 /// # Panics
 /// If a line heals nothing, or a fault is never healed.
 pub(super) fn steps(script: &[Line]) -> Vec<Step> {
@@ -67,6 +88,19 @@ pub(super) fn steps(script: &[Line]) -> Vec<Step> {
             }
             Line::HealAll => active.drain(..).for_each(|place| steps[place].1 = now_ms),
             Line::Wait(fact) => steps.push(Step(now_ms, now_ms, fact, Wait::Fact)),
+            Line::MissedWrites(fact) => steps.push(Step(now_ms, now_ms, fact, Wait::MissedWrites)),
+            Line::Compact(Compact { reset, restarts }) => {
+                let brief = |phase, fault, wait| {
+                    Step(now_ms + phase * PHASE_MS, now_ms + (phase + 1) * PHASE_MS, fault, wait)
+                };
+                steps.push(brief(0, reset, Wait::Only(&[ByItself, Transfer])));
+                steps.push(brief(0, "snapshot|else@all", Wait::No));
+                steps.push(brief(1, "transfer|else@n2", Wait::Only(&[Transfer])));
+                steps.extend(restarts.iter().map(|restart| brief(1, restart, Wait::Only(&[Restart]))));
+                now_ms += 2 * PHASE_MS;
+                steps.push(Step(now_ms, now_ms, "recovery", Wait::Fact));
+                now_ms += PHASE_MS;
+            }
             Line::Then => now_ms += PHASE_MS,
             Line::At(ms) => now_ms = ms,
         }

@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rafture_nemesis::fault::steering::Situation;
-use rafture_reports::campaign::coverage::Coverage;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::itinerary::Itinerary;
 use super::measure::Measured;
 use super::settings::Settings;
 use super::tally::Key;
-use super::weights::{MISSED_VISIT, TOUR_SHARE, TOUR_USUAL_SHARE};
+use super::weights::TOUR_SHARE;
 use super::{Explorer, State, aim, draw, random_faults, tour};
 use crate::batch::gate::Gate;
 use crate::error::Error;
@@ -46,10 +45,7 @@ pub(super) struct Agenda {
     pub(super) unshrunk: BTreeMap<Key, (u64, usize)>,
     pub(super) shrinking: usize,
     pub(super) needs_canary: bool,
-    /// Those that are possible.
-    pub(super) situations: Vec<Situation>,
-    /// How often this night has reached each of them. An attempt counts in part from its start on.
-    visits: BTreeMap<String, f64>,
+    pub(super) itinerary: Itinerary,
     /// The time that second tries have taken, and how many of them had each kind of fault.
     pub(super) alone_s: f64,
     retried: BTreeMap<String, usize>,
@@ -78,25 +74,6 @@ pub(super) enum Task {
 }
 
 impl Agenda {
-    pub(super) fn note_visits(&mut self, run: &Coverage) {
-        for (name, visits) in &run.situations {
-            *self.visits.entry(name.clone()).or_default() += (1.0 - MISSED_VISIT) * visits.reached as f64;
-        }
-    }
-
-    /// The situations that were reached least come first.
-    fn wanted(&self) -> Vec<Situation> {
-        let (mut all, visits) =
-            (self.situations.clone(), |one: &Situation| self.visits.get(one.name).copied().unwrap_or(0.0));
-        all.sort_by(|one, other| visits(one).total_cmp(&visits(other)));
-        all
-    }
-
-    /// A night begins with each situation once, because its budget may be short.
-    fn has_unvisited(&self) -> bool {
-        self.situations.iter().any(|one| !self.visits.contains_key(one.name))
-    }
-
     /// One frequent failure may fill the queue, so the run with the least tried faults comes first.
     fn next_retry(&mut self) -> Option<Retry> {
         let kinds = |run: &Retry| {
@@ -157,7 +134,7 @@ impl Explorer<'_> {
             }
         }
         if agenda.shrinking <= crate::workers::processors() / 4
-            && (!agenda.has_unvisited() || share > FIRST_VISITS_SHARE)
+            && (!agenda.itinerary.has_unvisited() || share > FIRST_VISITS_SHARE)
             && agenda.trial_s <= TRIAL_SHARE * agenda.all_s
             && let Some(key) = agenda.unshrunk.keys().min_by_key(|key| agenda.unshrunk[*key]).cloned()
             && let Some(((signature, _), (_, cell))) = agenda.unshrunk.remove_entry(&key)
@@ -165,7 +142,7 @@ impl Explorer<'_> {
             agenda.shrinking += 1;
             return Ok(Task::Shrink(signature, cell));
         }
-        if !agenda.has_unvisited()
+        if !agenda.itinerary.has_unvisited()
             && random.random_bool(CRASH_POINT_SHARE)
             && let Some((file, example)) = tally.next_file()
         {
@@ -185,27 +162,23 @@ impl Explorer<'_> {
         random: &mut ChaCha8Rng,
     ) -> Result<Settings, Error> {
         let State { agenda, tally, measured, .. } = state;
-        let wanted = if agenda.has_unvisited() || random.random_bool(TOUR_SHARE) {
-            agenda.wanted()
-        } else {
-            Vec::new()
-        };
+        let itinerary = &mut agenda.itinerary;
+        let is_tour = itinerary.has_unvisited() || random.random_bool(TOUR_SHARE);
         let (mut candidates, mut refusal) = (Vec::new(), String::from("no cluster starts"));
         for number in 0..DRAWS_MAX {
             let seed = self.seed(random.random_range(1..=999_999_999));
-            let tour =
-                (number < TOUR_DRAWS_MAX).then(|| tour::run(&self.space, measured, seed, &wanted)).flatten();
-            let share = if tour.is_some() { TOUR_USUAL_SHARE } else { 1.0 };
-            let run = tour.unwrap_or_else(|| (random_faults::run(&self.space, measured, seed), Vec::new()));
-            match self
-                .space
-                .plan(&run.0)
-                .map(|(plan, _)| (features::of_plan(&plan), plan.time_limit().mul_f64(share)))
-            {
+            let tour = (is_tour && number < TOUR_DRAWS_MAX)
+                .then(|| tour::run(&self.space, measured, seed, itinerary));
+            let (settings, stops, usual) = match tour.flatten() {
+                Some(tour) => (tour.settings, tour.stops, Some(tour.usual_length)),
+                None => (random_faults::run(&self.space, measured, seed), Vec::new(), None),
+            };
+            let planned = self.space.plan(&settings);
+            match planned.map(|(plan, _)| (features::of_plan(&plan), usual.unwrap_or(plan.time_limit()))) {
                 Ok((features, _)) if features.iter().any(|one| measured.refused.contains_key(one)) => {}
                 // At the end of the budget, a long run would only delay the verdict.
                 Ok((_, length)) if length > left + OVERTIME && number < 2 * TOUR_DRAWS_MAX => {}
-                Ok((features, _)) => candidates.push((run, tally.worth(&features))),
+                Ok((features, _)) => candidates.push(((settings, stops), tally.worth(&features))),
                 Err(error) => refusal = error.to_string(),
             }
             if candidates.len() == CANDIDATES {
@@ -213,12 +186,9 @@ impl Explorer<'_> {
             }
         }
         let chosen = candidates.choose_weighted(random, |(_, worth)| *worth);
-        let ((settings, situations), _) =
+        let ((settings, stops), _) =
             chosen.map_err(|_| Error::Argument(format!("the campaign leaves no run to draw: {refusal}")))?;
-        // The first one counts also if no run with it was possible, or it would stay the first.
-        for one in situations.iter().chain(wanted.first().filter(|first| !situations.contains(first))) {
-            *agenda.visits.entry(one.name.into()).or_default() += MISSED_VISIT;
-        }
+        itinerary.plan(stops);
         Ok(settings.clone())
     }
 
@@ -232,25 +202,5 @@ impl Explorer<'_> {
         let mut random = ChaCha8Rng::seed_from_u64(self.night.folder.seed(self.night.campaign));
         random.set_stream(self.shard.index(self.state().started) as u64);
         random
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use rafture_nemesis::fault::steering::SITUATIONS;
-    use rafture_reports::campaign::coverage::Visits;
-
-    use super::*;
-
-    #[test]
-    fn the_situation_that_was_reached_least_comes_first() {
-        let (mut agenda, mut run) =
-            (Agenda { situations: SITUATIONS[..3].to_vec(), ..Agenda::default() }, Coverage::default());
-        for (one, reached) in SITUATIONS.iter().zip([2, 1]) {
-            run.situations.entry(one.name.into()).or_insert(Visits::none("")).reached = reached;
-        }
-        agenda.note_visits(&run);
-        assert!(agenda.has_unvisited());
-        assert_eq!(agenda.wanted(), [2, 1, 0].map(|place| SITUATIONS[place]));
     }
 }

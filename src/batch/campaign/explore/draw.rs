@@ -105,19 +105,36 @@ impl<'a> Draw<'a> {
 
     fn options(&mut self) {
         let share = self.pick(self.profile.option_share);
-        for (name, values) in &self.space.options {
-            let others = values[1..].iter().map(|value| format!("{name}={value}"));
-            let others = Vec::from_iter(others.filter(|option| !self.measured.refused.contains_key(option)));
-            if let Some(option) = others.choose(&mut self.random)
-                && self.chance(share)
-                && (!self.space.gives_up_durability(option) || self.chance(self.profile.without_durability))
-            {
-                self.settings.set("option", option);
+        for name in self.space.options.keys() {
+            if self.chance(share) {
+                self.change_option(name);
             }
         }
         if let Some(low) = self.measured.election_ms.filter(|_| self.chance(weights::SHORT_ELECTIONS)) {
             self.settings.set("election-timeout", format!("{low}ms..{}ms", 2 * low));
             self.settings.set("heartbeat", format!("{}ms", low / weights::HEARTBEATS_PER_TIMEOUT));
+        }
+    }
+
+    /// Gives an option any value but its plain one.
+    fn change_option(&mut self, name: &str) {
+        let others = self.space.options[name][1..].iter().map(|value| format!("{name}={value}"));
+        let others = Vec::from_iter(others.filter(|option| !self.measured.refused.contains_key(option)));
+        if let Some(option) = others.choose(&mut self.random)
+            && (!self.space.gives_up_durability(option) || self.chance(self.profile.without_durability))
+        {
+            self.settings.set("option", option);
+        }
+    }
+
+    /// Changes each option whose name or summary speaks of snapshots.
+    pub(super) fn change_snapshot_options(&mut self) {
+        for option in
+            self.space.system.options().iter().filter(|one| self.space.options.contains_key(one.name))
+        {
+            if [option.name, option.summary].iter().any(|text| text.to_lowercase().contains("snap")) {
+                self.change_option(option.name);
+            }
         }
     }
 

@@ -29,7 +29,7 @@ const WARM_UP: &str = "15s";
 /// The capacity is sought up to this multiple of the described rate.
 const RATE_FACTOR: f64 = 8.0;
 /// Nodes compete if one of them waits for a CPU for this share of a run. Restarts give about 0.9 on a JVM, and under 0.5 in Go.
-const BUSY_WAIT_SHARE: f64 = 0.7;
+pub(super) const BUSY_WAIT_SHARE: f64 = 0.7;
 
 /// `measured.json` in the folder of a night. A night that continues does not measure again.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -13,6 +13,7 @@
 //! | `refusals` | settings and faults that the program lacks |
 //! | `tally` | what the runs so far have shown |
 //! | `agenda` | what comes next |
+//! | `itinerary` | which situations come next, and what they cost on this system |
 //! | `retry` | the second try of a starved run |
 //! | `shrink` | what a failure needs |
 
@@ -21,6 +22,7 @@ mod aim;
 mod canary;
 mod draw;
 mod ending;
+mod itinerary;
 mod measure;
 mod random_faults;
 mod refusals;
@@ -57,6 +59,7 @@ use crate::workers::{self, NO_PANIC};
 use agenda::{Agenda, Retry, Task};
 use canary::NoAnswer;
 pub(super) use canary::own_canary;
+use itinerary::Itinerary;
 use measure::Measured;
 pub(super) use refusals::started_before;
 use settings::Settings;
@@ -145,12 +148,21 @@ pub(super) fn explore(
     workers::share_malloc_arenas();
     let explorer =
         Explorer { night, shard, space: Space::new(night.campaign)?, journal, state: Mutex::default() };
+    explorer.state().agenda.itinerary = Itinerary::new(explorer.space.situations());
     explorer.recall()?;
     until_interrupt(explorer.search(has_fixed_jobs))?;
     Ok(explorer.setup())
 }
 
 impl Made {
+    /// Steps also fail on an idle machine. So most attempts must have failed, and the nodes must have waited for most of the time.
+    fn has_missed_for_want_of_cpu(&self) -> bool {
+        let visits = self.stored.facts.reached.situations.values();
+        let (tried, worked) = visits.fold((0, 0), |sums, one| (sums.0 + one.tried, sums.1 + one.reached));
+        let waited = self.results.as_ref().and_then(|results| results.details_of("machine")?.node_cpu_wait());
+        2 * worked < tried && self.stored.facts.symptoms.is_empty() && waited > Some(measure::BUSY_WAIT_SHARE)
+    }
+
     fn has_not_started(&self) -> bool {
         self.results
             .as_ref()
@@ -176,7 +188,6 @@ impl Explorer<'_> {
 
         let had_canary = !self.needs_own_canary();
         self.state().agenda.needs_canary = !had_canary;
-        self.state().agenda.situations = self.space.situations();
         let mut random = self.random();
         let tasks = std::iter::from_fn(|| {
             let task = (!self.is_over()).then(|| self.next_task(&mut random))?;
@@ -214,7 +225,7 @@ impl Explorer<'_> {
 
     /// What the summary must know beside the runs.
     fn setup(&self) -> Setup {
-        let State { measured, mut gaps, canary_obstacle, unstarted, tally, fewest_clusters, .. } =
+        let State { measured, mut gaps, canary_obstacle, unstarted, tally, fewest_clusters, agenda, .. } =
             std::mem::take(&mut *self.state());
         let (Measured { mut notes, refused, .. }, mut setup) =
             (measured, self.night.folder.record.setup.clone());
@@ -251,6 +262,7 @@ impl Explorer<'_> {
             );
             add("settings", Verdict::Valid, sentence, "");
         }
+        notes.extend(agenda.itinerary.notes());
         notes.extend(fewest_clusters.map(|count| {
             format!(
                 "The machine was too busy for some runs, so at times the night ran only {} at once.",
@@ -341,12 +353,13 @@ impl Explorer<'_> {
         state.tally.add(run, run.verdict(self.accepted()), &keys);
         let leading = self.leading_keys(run);
         state.led.extend(leading.clone());
-        state.agenda.note_visits(&run.facts.reached);
         self.obstacle(run)
             .into_iter()
             .for_each(|obstacle| *state.obstacles.entry(obstacle).or_default() += 1);
         state.agenda.longest_s = state.agenda.longest_s.max(run.entry.seconds);
         let (doubts, settings) = (self.doubts(run), self.space.settings_of(&run.facts.example));
+        let listed = Vec::from_iter(settings.faults().iter().map(|fault| fault.spec));
+        state.agenda.itinerary.note(&listed, &run.facts.reached.situations);
         state.doubted.extend(doubts.clone());
         if !doubts.is_empty() && !run.facts.was_alone && self.space.plan(&settings).is_ok() {
             state.agenda.alone.push_back(Retry {
@@ -399,9 +412,8 @@ impl Explorer<'_> {
         };
         self.state().has_drawn = true;
         let made = self.make(&settings, Purpose::Drawn)?;
-        if let Some(fewer) =
-            gate.note(made.stored.entry.is_overloaded && !made.stored.is_conclusive(self.accepted()))
-        {
+        let is_wasted = !made.stored.is_conclusive(self.accepted()) || made.has_missed_for_want_of_cpu();
+        if let Some(fewer) = gate.note(made.stored.entry.is_overloaded && is_wasted) {
             let fewest = &mut self.state().fewest_clusters;
             *fewest = Some(fewest.map_or(fewer, |fewest| fewest.min(fewer)));
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rafture_checker::consistency::Consistency;
 use rafture_nemesis::fault::FaultSpec;
-use rafture_nemesis::fault::steering::{SITUATIONS, Situation};
+use rafture_nemesis::fault::steering::{Proof, SITUATIONS, Situation};
 use rafture_nemesis::schedule::steered::Tour;
 use rafture_reports::campaign::coverage::{Coverage, Visits};
 use rafture_reports::campaign::failures::{Example, POWER_LOSS};
@@ -169,7 +169,9 @@ impl Space {
             Tour::new(&[&[one.spec()], &allowed[..]].concat(), nodes, self.usual.interval.0, 0)
                 .is_ok_and(|tour| tour.needs().is_ok())
         };
-        SITUATIONS.iter().copied().filter(|one| !self.is_given("faults") && is_possible(one)).collect()
+        let may_fill_log = self.plan(&self.plain()).is_ok_and(|(plan, _)| plan.may_fill_log(&*self.system));
+        let all = SITUATIONS.iter().filter(|one| may_fill_log || one.proof() != Some(Proof::NewLogFile));
+        all.copied().filter(|one| !self.is_given("faults") && is_possible(one)).collect()
     }
 
     /// Whether the night may use this kind of fault with any shape, strength and target.

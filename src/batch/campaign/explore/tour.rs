@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use rafture_nemesis::fault::steering::Situation;
-use rafture_nemesis::schedule::steered::Tour;
+use rafture_nemesis::fault::FaultSpec;
+use rafture_nemesis::fault::steering::{Proof, Situation};
+use rafture_nemesis::schedule::steered::{SequenceId, Tour};
 
 use super::draw::{Draw, time};
+use super::itinerary::Itinerary;
 use super::measure::Measured;
 use super::settings::Settings;
 use super::space::Space;
@@ -14,13 +16,15 @@ use super::weights::{OPERATIONS_PER_FAILOVER, TOUR, TOUR_LOAD_MAX, TOUR_RATE_MIN
 /// A wait has time for several failovers. With this share of a restart as the time of a failover, it also has time for a restart.
 const RESTART_SHARE: f64 = 0.4;
 
-/// A tour of the first of the `wanted` situations, and of as many further ones as fit. Returns those too.
-pub(super) fn run(
-    space: &Space,
-    measured: &Measured,
-    seed: u64,
-    wanted: &[Situation],
-) -> Option<(Settings, Vec<Situation>)> {
+pub(super) struct DrawnTour {
+    pub(super) settings: Settings,
+    pub(super) stops: Vec<(Situation, SequenceId)>,
+    /// Its waits end early, so it is much shorter than its time limit.
+    pub(super) usual_length: Duration,
+}
+
+/// A tour of the most urgent situation, and of as many further ones as fit.
+pub(super) fn run(space: &Space, measured: &Measured, seed: u64, itinerary: &Itinerary) -> Option<DrawnTour> {
     let mut allowed = space.faults_for_situations();
     allowed.retain(|spec| !measured.refused.contains_key(spec.kind.name));
     let failover = match space.is_given("interval") {
@@ -36,34 +40,53 @@ pub(super) fn run(
         } else {
             0
         });
-    let needs = |situations: &[Situation], nodes| {
-        let list = Vec::from_iter(situations.iter().map(|one| one.spec()).chain(allowed.clone()));
-        Tour::new(&list, nodes, failover, seed).ok()?.needs().ok()
-    };
-    let sizes = wanted.iter().map(|&first| {
-        Vec::from_iter(space.sizes.iter().copied().filter(|&nodes| needs(&[first], nodes).is_some()))
-    });
-    let mut draw =
-        Draw::new(space, measured, seed, &TOUR, &sizes.into_iter().find(|sizes| !sizes.is_empty())?);
+    let tour =
+        |entries: &[FaultSpec], nodes| Tour::new(&[entries, &allowed].concat(), nodes, failover, seed).ok();
+    let sequence = |situation, nodes| tour(&[], nodes)?.without_retries().sequence(situation);
+    let largest = space.sizes.iter().copied().max()?;
+    let mut wanted = itinerary.wanted(|situation| sequence(situation, largest));
+    let first = *wanted.first()?;
+    let sizes = Vec::from_iter(space.sizes.iter().copied().filter(|&nodes| sequence(first, nodes).is_some()));
+    let mut draw = Draw::new(space, measured, seed, &TOUR, &sizes);
+    // A full log makes all later snapshots slow, so it gets a run of its own. Only some workloads allow its writes.
+    let fills_log = |one: &Situation| one.proof() == Some(Proof::NewLogFile);
+    wanted.retain(|one| fills_log(one) == fills_log(&first));
+    if fills_log(&first) {
+        draw.settings.set("workload", &space.workloads[0].0);
+    }
+
     let longest = Duration::from_secs_f64(TOUR_S.max(3.0 * measured.overhead_s) / TOUR_USUAL_SHARE);
     let longest =
         space.usual.time_limit.filter(|_| space.is_given("time-limit")).map_or(longest, |limit| limit.0);
-    let mut chosen = Vec::new();
-    for &situation in wanted.iter().filter(|&&one| needs(&[one], draw.nodes).is_some()) {
-        chosen.push(situation);
-        if chosen.len() > 1 && needs(&chosen, draw.nodes)?.0 > longest {
-            chosen.pop();
+    let (mut stops, mut entries, mut without_retries) = (Vec::new(), Vec::new(), Duration::ZERO);
+    for (situation, sequence) in wanted.into_iter().filter_map(|one| Some((one, sequence(one, draw.nodes)?)))
+    {
+        entries.push(itinerary.entry(situation, &mut draw.random));
+        let length = tour(&entries, draw.nodes)?.without_retries().needs().ok()?.0;
+        if !stops.is_empty() && length > longest {
+            entries.pop();
             break;
         }
+        stops.push((situation, sequence));
+        without_retries = length;
     }
-    let (length, used) = needs(&chosen, draw.nodes).filter(|_| !chosen.is_empty())?;
-    let list = chosen.iter().map(|one| one.spec()).chain(used);
+    let (length, used) = tour(&entries, draw.nodes).filter(|_| !stops.is_empty())?.needs().ok()?;
+    let is_about_snapshots =
+        |one: &Situation| matches!(one.proof(), Some(Proof::InstalledSnapshot | Proof::StartedFromSnapshot));
+    if stops.iter().any(|(one, _)| is_about_snapshots(one)) && itinerary.trusts_snapshot_options() {
+        draw.change_snapshot_options();
+    }
     let rate = (draw.pick(OPERATIONS_PER_FAILOVER) / measured.failover_s).max(TOUR_RATE_MIN);
     draw.clients(Some(rate.min(draw.share_of_capacity(TOUR_LOAD_MAX)).ceil()));
-    draw.settings.faults = Some(list.collect());
+    draw.settings.faults = Some(entries.into_iter().chain(used).collect());
     draw.settings.set("interval", time(failover.as_secs_f64()));
-    draw.settings.set("time-limit", time(length.max(longest).as_secs_f64().ceil()));
-    Some((draw.finish(), chosen))
+    // With more time, the run would repeat its situations, and the night could not choose others.
+    draw.settings.set("time-limit", time(length.as_secs_f64().ceil()));
+    Some(DrawnTour {
+        settings: draw.finish(),
+        stops,
+        usual_length: without_retries.mul_f64(TOUR_USUAL_SHARE),
+    })
 }
 
 #[cfg(test)]
@@ -81,15 +104,16 @@ mod tests {
         let space = Space::new(&campaign_file::parse(&file).expect("a campaign")).expect("a space");
         for failover_s in [0.3, 3.0, 6.0] {
             let measured = Measured { capacity: 1000.0, failover_s, restart_s: 1.0, ..Measured::default() };
-            let (mut seen, mut wanted) = (Features::new(), space.situations());
-            assert!((10..SITUATIONS.len()).contains(&wanted.len()));
+            let (mut seen, mut itinerary) = (Features::new(), Itinerary::new(space.situations()));
+            assert!((10..SITUATIONS.len()).contains(&space.situations().len()));
             for seed in 1..50 {
-                let (settings, chosen) = run(&space, &measured, seed, &wanted).expect("a tour");
+                let DrawnTour { settings, stops, .. } =
+                    run(&space, &measured, seed, &itinerary).expect("a tour");
                 let (plan, _) = space.plan(&settings).unwrap_or_else(|error| panic!("{error}: {settings:?}"));
                 seen.extend(plan.schedule.injected().map(|fault| fault.kind.to_string()));
-                assert_eq!(chosen[0], wanted[0]);
-                wanted.rotate_left(1);
+                itinerary.plan(&stops);
             }
+            assert!(!itinerary.has_unvisited());
             assert_eq!(seen, kinds.split(',').map(str::to_owned).collect());
         }
     }

@@ -1,6 +1,6 @@
 //! The random choices of a night, each with its reason. In a table, each value has its weight.
 //!
-//! Measure a change with `rafture record regressions --nights`, and do not look at the regressions that are held out.
+//! Measure a change with `rafture record regressions --marks --nights`, and confirm it without `--marks`.
 
 use rafture_nemesis::fault::Target;
 
@@ -8,8 +8,6 @@ pub(super) type Table<T> = &'static [(T, u32)];
 
 /// The share of the drawn runs that visit situations. The others have random faults, which find what nobody has thought of.
 pub(super) const TOUR_SHARE: f64 = 0.7;
-/// An attempt that does not reach its situation counts for this much. Otherwise a situation that cannot be reached would get all the time.
-pub(super) const MISSED_VISIT: f64 = 0.5;
 
 /// What differs between runs that visit situations and runs with random faults.
 pub(super) struct Profile {
@@ -36,8 +34,8 @@ pub(super) const TOUR: Profile = Profile {
     workloads: &[(2, 4), (4, 1)],
     // Bursts add to it.
     workload_rate: WORKLOAD_RATE_MIN / 2.0,
-    // A situation is short, so it needs the thresholds that make snapshots and compactions frequent.
-    option_share: &[(0.9, 4), (0.3, 1)],
+    // Small thresholds cost CPU time, and an early commit can repair what a situation has left. Those for snapshots are set apart from this.
+    option_share: &[(0.3, 3), (0.9, 1)],
     // Without syncs, a power loss is unfair, and a slow disk delays nothing.
     without_durability: 0.0,
 };

@@ -28,6 +28,7 @@ use crate::operation::{Access, Completion, Operation, Step, Unexpected};
 use crate::systems::Layout;
 use crate::systems::client::{Attempt, Protocol, Refusal};
 use crate::systems::outcome::NoEffect;
+use crate::systems::value_sizes::ValueSizes;
 
 /// Errors of a node that has not proposed anything. `request timed out`, `server stopped` and `leader changed` are not
 /// among them: the proposal may be on its way. `database space exceeded` can come after the write was applied (`quotaApplierV3` in
@@ -170,7 +171,7 @@ impl GrpcProtocol {
                 Ok(operation.succeed(vec![value.unwrap_or_default()]))
             }
             [Step { key, access: Access::Write(value) }] => {
-                let response = call_with_leader(channel, put(key, value)).await;
+                let response = call_with_leader(channel, put(key, &ValueSizes::default().padded(*value, operation))).await;
                 self.note_term(response.map_err(Interrupted::Commit)?.header.as_ref());
                 Ok(operation.done())
             }

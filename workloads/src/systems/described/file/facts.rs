@@ -14,6 +14,7 @@ use super::expression::Pattern;
 )]
 pub struct LogFacts {
     installed_snapshot: Option<Pattern>,
+    started_from_snapshot: Option<Pattern>,
     truncated_log: Option<Pattern>,
     candidate: Option<WithTerm>,
 }
@@ -23,6 +24,8 @@ pub struct LogFacts {
 pub enum NodeFact {
     /// It has got a snapshot from another node.
     InstalledSnapshot,
+    /// It has started from a snapshot on its own disk.
+    StartedFromSnapshot,
     /// It has removed entries that conflict with those of its leader.
     TruncatedLog,
     /// It asks for votes in this term.
@@ -51,6 +54,7 @@ impl LogFacts {
         let table = match system {
             "etcd" => {
                 r"installed-snapshot = '\] restored snapshot \[index'
+                started-from-snapshot = 'recovered (v2 )?store from snapshot|snapshot from WAL record.*snapshot-index.:[1-9]'
                 truncated-log = 'found conflict at index'
                 candidate = 'became candidate at term (?<term>\d+)'"
             }
@@ -65,7 +69,15 @@ impl LogFacts {
     pub fn kinds(&self) -> impl Iterator<Item = NodeFact> {
         let snapshot = self.installed_snapshot.as_ref().map(|_| NodeFact::InstalledSnapshot);
         let truncation = self.truncated_log.as_ref().map(|_| NodeFact::TruncatedLog);
-        [snapshot, truncation, self.candidate.as_ref().map(|_| NodeFact::Candidate(0))].into_iter().flatten()
+        let start = self.started_from_snapshot.as_ref().map(|_| NodeFact::StartedFromSnapshot);
+        [snapshot, start, truncation, self.candidate.as_ref().map(|_| NodeFact::Candidate(0))]
+            .into_iter()
+            .flatten()
+    }
+
+    /// The regular expression for an installed snapshot.
+    pub fn snapshot_line(&self) -> Option<&str> {
+        self.installed_snapshot.as_ref().map(|pattern| pattern.0.as_str())
     }
 
     /// What this line reports. Most lines report nothing.
@@ -73,6 +85,8 @@ impl LogFacts {
         let matches = |pattern: &Option<Pattern>| pattern.as_ref().is_some_and(|one| one.0.is_match(line));
         if matches(&self.installed_snapshot) {
             Some(NodeFact::InstalledSnapshot)
+        } else if matches(&self.started_from_snapshot) {
+            Some(NodeFact::StartedFromSnapshot)
         } else if matches(&self.truncated_log) {
             Some(NodeFact::TruncatedLog)
         } else {
@@ -100,6 +114,12 @@ mod tests {
                 "found conflict at index 9 [existing term: 2, conflicting term: 3]",
                 Some(NodeFact::TruncatedLog),
             ),
+            (
+                "etcd",
+                r#"snapshot from WAL record","snapshot-index":51,"#,
+                Some(NodeFact::StartedFromSnapshot),
+            ),
+            ("etcd", r#"snapshot from WAL record","snapshot-index":0,"#, None),
             ("etcd", "7a became candidate at term 12", Some(NodeFact::Candidate(12))),
             ("etcd", "7a became pre-candidate at term 12", None),
             (
