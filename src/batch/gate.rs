@@ -1,4 +1,4 @@
-//! Decides how many clusters run at once: a few in any case, and more while CPUs and memory are free.
+//! Decides how many clusters run at once: as many as the [`Capacity`] of the machine allows, and a few even if other programs keep it busy.
 //!
 //! A system with slow elections mostly waits, so it gets many clusters. Their number cannot follow finished runs, because few runs end.
 //! But a starved run shows that there were too many, so the night starts fewer after it.
@@ -6,17 +6,11 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex};
-use std::time::{Duration, Instant};
 
-use procfs::{Current, CurrentSI, KernelStats, Meminfo};
-
+use super::capacity::Capacity;
 use crate::run::quiet;
-use crate::workers::{self, NO_PANIC};
+use crate::workers::NO_PANIC;
 
-/// A further cluster starts only if the CPUs are busy for less than this share of the time. The rest is for bursts, such as restarts.
-const BUSY_MAX: f64 = 0.75;
-/// On one core, the time in which the load of the latest cluster shows. On more cores, one cluster matters less.
-const OBSERVATION: Duration = Duration::from_secs(4);
 /// After this many runs in a row that were not starved, one more cluster may run.
 const CALM_RUNS: usize = 8;
 
@@ -24,7 +18,7 @@ const CALM_RUNS: usize = 8;
 pub(super) struct Gate {
     /// The loads of the current runs.
     loads: Mutex<Vec<f64>>,
-    /// So much may always run. In a container, the busy CPUs may be those of others.
+    /// So much may run unless it would need all CPUs by itself. In a container, the busy CPUs may be those of others.
     limit: f64,
     /// The user has said how many runs go at once, so only a run that must be alone waits.
     is_open: bool,
@@ -32,7 +26,7 @@ pub(super) struct Gate {
     credit: AtomicUsize,
     freed: Condvar,
     /// Nothing passes a run that waits.
-    turn: Mutex<()>,
+    turn: Mutex<Capacity>,
     /// No run starts while another one holds this lock; see [`quiet`].
     pub(super) quiet: Option<PathBuf>,
 }
@@ -71,37 +65,25 @@ impl Gate {
 
     /// Waits until there is room. A run may go beyond the limit, or the machine would stand idle before each large one.
     pub(super) fn enter(&self, load: f64) -> Permit<'_> {
-        let (_turn, load) =
-            (self.turn.lock().expect(NO_PANIC), if self.is_open && load.is_finite() { 0.0 } else { load });
-        let total = |loads: &[f64]| loads.iter().sum::<f64>() + load / 2.0;
-        let is_shut = |loads: &[f64]| {
-            loads.len() >= self.most() || self.quiet.as_deref().is_some_and(quiet::is_requested)
-        };
-        let is_full = |loads: &mut Vec<f64>| is_shut(loads) || !loads.is_empty() && total(loads) > self.limit;
-        let (mut loads, cores) = (self.loads.lock().expect(NO_PANIC), workers::processors());
-        while is_full(&mut loads) {
-            let (began, before_s) = (Instant::now(), busy_s());
-            loads =
-                self.freed.wait_timeout_while(loads, OBSERVATION / cores as u32, is_full).expect(NO_PANIC).0;
-            let most_s = BUSY_MAX * cores as f64 * began.elapsed().as_secs_f64();
-            let has_cpu = busy_s().zip(before_s).is_some_and(|(now_s, before_s)| now_s - before_s < most_s);
-            let has_memory =
-                Meminfo::current().is_ok_and(|memory| memory.mem_available > Some(memory.mem_total / 2));
-            if has_cpu && has_memory && total(&loads).is_finite() && !is_shut(&loads) {
+        let mut capacity = self.turn.lock().expect(NO_PANIC);
+        let load = if self.is_open && load.is_finite() { 0.0 } else { load };
+        let mut loads = self.loads.lock().expect(NO_PANIC);
+        loop {
+            let next_look = capacity.observe(loads.len());
+            let total = loads.iter().sum::<f64>() + load / 2.0;
+            let is_shut =
+                loads.len() >= self.most() || self.quiet.as_deref().is_some_and(quiet::is_requested);
+            let is_within_limit =
+                total <= self.limit && (self.is_open || loads.len() < capacity.of_all_cpus());
+            let has_room = is_within_limit || total.is_finite() && loads.len() < capacity.of_free_cpus();
+            if !is_shut && (loads.is_empty() || has_room) {
                 break;
             }
+            loads = self.freed.wait_timeout(loads, next_look).expect(NO_PANIC).0;
         }
         loads.push(load);
         Permit(self, load)
     }
-}
-
-/// The time that the CPUs of this machine have worked or waited for a disk.
-/// Programs of low priority count too, because they give way only within their own scheduling group.
-fn busy_s() -> Option<f64> {
-    let time = KernelStats::current().ok()?.total;
-    let others: u64 = [time.iowait, time.irq, time.softirq, time.steal].into_iter().flatten().sum();
-    Some((time.user + time.system + time.nice + others) as f64 / procfs::ticks_per_second() as f64)
 }
 
 impl Drop for Permit<'_> {

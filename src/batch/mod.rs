@@ -12,6 +12,7 @@
 //! | `defects` | searches for planted bugs |
 
 pub mod campaign;
+mod capacity;
 pub(crate) mod compare;
 pub(crate) mod defects;
 mod gate;

@@ -11,13 +11,14 @@ use std::time::{Duration, Instant};
 use futures_util::future::OptionFuture;
 use rafture_nemesis::admin::{AdminCommand, Boxed, COMMAND_TIMEOUT, ClusterAdmin, OwnFault, OwnStep};
 use rafture_nemesis::cluster::Starts;
+use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::grudge::Roles;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::trigger::{RaftEvent, TriggerEvent};
 use rafture_workloads::load::fill_log;
 use rafture_workloads::observer::Observer;
 use rafture_workloads::recorder::Recorder;
-use rafture_workloads::systems::described::operator::{self, Affects, FaultStep, Operator};
+use rafture_workloads::systems::described::operator::{self, Affects, FaultStep, NodeFact, Operator};
 use rafture_workloads::systems::{self, Layout, Leadership, Status, System};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::sleep;
@@ -227,11 +228,15 @@ impl ClusterAdmin for SystemAdmin {
         Box::pin(OptionFuture::from(self.may_fill_log.then(|| fill_log(&*self.system, &self.layout))))
     }
 
-    fn snapshot_report(&self) -> Option<TriggerEvent> {
+    fn report_of(&self, proof: Proof) -> Option<TriggerEvent> {
+        let line = |fact| Some(TriggerEvent::Log(operator::log_facts(&*self.system).line_of(fact)?.into()));
         let has_events = self.has_traces || self.observer.as_ref().is_some_and(Observer::sees_snapshots);
-        let line =
-            operator::log_facts(&*self.system).snapshot_line().map(|line| TriggerEvent::Log(line.into()));
-        line.or(has_events.then_some(TriggerEvent::Event(RaftEvent::SnapshotInstalled)))
+        match proof {
+            Proof::InstalledSnapshot => line(NodeFact::InstalledSnapshot)
+                .or(has_events.then_some(TriggerEvent::Event(RaftEvent::SnapshotInstalled))),
+            Proof::TruncatedLog => line(NodeFact::TruncatedLog),
+            _ => None,
+        }
     }
 
     fn progress(&self) -> Boxed<'_, Option<u64>> {

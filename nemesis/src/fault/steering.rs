@@ -15,6 +15,7 @@ const WRITES: Shape = Shape("writes");
 const BURST: Shape = Shape("burst");
 const WRITE_BURST: Shape = Shape("write-burst");
 const SNAPSHOT: Shape = Shape("snapshot");
+const TRUNCATION: Shape = Shape("truncation");
 const LOG_FILE: Shape = Shape("log-file");
 const RECOVERY: Shape = Shape("recovery");
 /// The operations of a burst without a number. With them, each of five nodes gets a few reads and writes.
@@ -66,8 +67,8 @@ pub(crate) enum Fact {
     Burst(u64),
     /// The same with writes only.
     WriteBurst(u64),
-    /// A node has got a snapshot in this situation, or all have caught up without one.
-    Snapshot,
+    /// A node has reported this while it catches up, or all have caught up without such a report.
+    Report(Proof),
     /// Large writes have filled a file of the log.
     LogFile,
     /// All nodes that no fault affects follow one leader, and have a new entry of it.
@@ -119,7 +120,7 @@ pub(super) fn kinds() -> [(FaultKind, Vec<Shape>); 3] {
     [
         (SITUATION, SITUATIONS.iter().map(shape).collect()),
         (RETRY, SITUATIONS.iter().filter(|one| one.needs_snapshot()).map(shape).collect()),
-        (WAIT, vec![NEW_LEADER, WRITES, BURST, WRITE_BURST, RECOVERY, SNAPSHOT, LOG_FILE]),
+        (WAIT, vec![NEW_LEADER, WRITES, BURST, WRITE_BURST, RECOVERY, SNAPSHOT, TRUNCATION, LOG_FILE]),
     ]
 }
 
@@ -173,7 +174,8 @@ impl FaultSpec {
             (RETRY, Shape(name)) => Steering::Retry(named(name)?),
             (WAIT, NEW_LEADER) => Steering::Wait(Fact::NewLeader),
             (WAIT, RECOVERY) => Steering::Wait(Fact::Recovery),
-            (WAIT, SNAPSHOT) => Steering::Wait(Fact::Snapshot),
+            (WAIT, SNAPSHOT) => Steering::Wait(Fact::Report(Proof::InstalledSnapshot)),
+            (WAIT, TRUNCATION) => Steering::Wait(Fact::Report(Proof::TruncatedLog)),
             (WAIT, LOG_FILE) => Steering::Wait(Fact::LogFile),
             (WAIT, WRITES) => Steering::Wait(Fact::Writes(count.unwrap_or(1))),
             (WAIT, BURST) => Steering::Wait(Fact::Burst(count.unwrap_or(USUAL_BURST))),

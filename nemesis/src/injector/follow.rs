@@ -51,7 +51,7 @@ impl Injector<'_> {
             if !is_too_late && let Some(due) = agenda.due(self.now_ms()) {
                 if let Due::Inject(retry) = due
                     && matches!(retry.fault.steering(), Some(Steering::Retry(_)))
-                    && !self.stage.lacks_snapshot()
+                    && self.stage.has_report() != Some(false)
                 {
                     self.leave_out(retry, &mut agenda);
                     continue;
@@ -140,7 +140,7 @@ impl Injector<'_> {
         self.context.restart_late().map_err(|error| InjectorError::Heal(error.to_string()))?;
         self.context.cluster.settle_clocks();
         // One look reads only a part of a long trace.
-        self.stage.lacks_snapshot();
+        self.stage.has_report();
         self.take_steps().await
     }
 

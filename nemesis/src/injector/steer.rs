@@ -19,8 +19,10 @@ use crate::trigger::{Trigger, TriggerWatch};
 
 /// How often a wait looks for its fact. The next fault must often come within one round trip.
 const FACT_INTERVAL: Duration = Duration::from_millis(5);
-/// The most extra operations in one such interval.
-const BURST_STEP: u64 = 5;
+/// The most extra operations in one such interval. More would each need a client and a connection of their own.
+const BURST_STEP: u64 = 2;
+/// The same for a burst of writes. A leader that is cut off takes them only until it steps down.
+const WRITE_BURST_STEP: u64 = 5;
 /// From this number of writes on, a wait only needs entries. A wait for fewer is also there to bring reads.
 const MANY_WRITES: u64 = 20;
 /// In such a wait, each acknowledged write brings this many extra writes.
@@ -62,8 +64,8 @@ pub(super) struct Stage {
     /// Whether a wait has just seen it win, so that the next fault need not ask for the leader.
     is_just_elected: bool,
     visits: Vec<Visit>,
-    /// It waits for the snapshot of the latest attempt. `None` when that has come, or if the nodes do not report it.
-    snapshot: Option<TriggerWatch>,
+    /// The watch for the fact of the latest attempt, and whether that has come. `None` if the nodes do not report it.
+    report: Option<(TriggerWatch, bool)>,
 }
 
 impl Stage {
@@ -71,10 +73,11 @@ impl Stage {
         !self.parts.is_empty()
     }
 
-    /// Whether the latest attempt needs a snapshot, and the nodes could report one and have not.
-    pub(super) fn lacks_snapshot(&mut self) -> bool {
-        self.snapshot.take_if(|watch| watch.poll().is_some());
-        self.snapshot.is_some()
+    /// Whether a node has reported the fact of the latest attempt. `None` if no node can.
+    pub(super) fn has_report(&mut self) -> Option<bool> {
+        let (watch, has_come) = self.report.as_mut()?;
+        *has_come = *has_come || watch.poll().is_some();
+        Some(*has_come)
     }
 
     /// A crash point gets less choosy towards the end of its fault. In a situation, that end comes early.
@@ -144,10 +147,7 @@ impl Injector<'_> {
             proof: situation.proof(),
             proved: None,
         });
-        stage.snapshot = None;
-        if situation.needs_snapshot() {
-            self.watch_for_snapshot();
-        }
+        self.watch_for(situation.proof());
     }
 
     /// Waits for the fact of `planned`, but no longer than that lasts.
@@ -159,7 +159,7 @@ impl Injector<'_> {
     ) -> Result<(), InjectorError> {
         let (admin, limit) = (self.context.admin, Duration::from_millis(planned.lasts_ms));
         match fact {
-            Fact::Snapshot => return self.await_snapshot(limit, stop).await,
+            Fact::Report(proof) => return self.await_report(proof, limit, stop).await,
             Fact::LogFile => return self.await_log_file(limit, stop).await,
             _ => {}
         }
@@ -171,8 +171,9 @@ impl Injector<'_> {
         let (began, mut watched, mut writes) = (Instant::now(), Instant::now(), admin.acknowledged_writes());
         let (mut is_met, mut added) = (false, 0);
         let only_writes = matches!(fact, Fact::WriteBurst(_) | Fact::Writes(MANY_WRITES..));
+        let step = if matches!(fact, Fact::WriteBurst(_)) { WRITE_BURST_STEP } else { BURST_STEP };
         let add_up_to = |total: u64, added: &mut u64| {
-            let count = total.saturating_sub(*added).min(BURST_STEP);
+            let count = total.saturating_sub(*added).min(step);
             if only_writes {
                 admin.add_writes(count)
             } else {
@@ -212,7 +213,7 @@ impl Injector<'_> {
                     }
                     done >= count
                 }
-                Fact::Snapshot | Fact::LogFile => unreachable!("they have their own waits"),
+                Fact::Report(_) | Fact::LogFile => unreachable!("they have their own waits"),
                 Fact::Recovery => {
                     let until =
                         Duration::from_nanos(self.clock.now()) + limit.saturating_sub(began.elapsed());
@@ -234,18 +235,22 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// A missing snapshot is no obstacle here. It shows in the proof of the attempt.
-    async fn await_snapshot(
+    /// A missing report is no obstacle here. It shows in the proof of the attempt.
+    async fn await_report(
         &mut self,
+        proof: Proof,
         limit: Duration,
         stop: &watch::Receiver<bool>,
     ) -> Result<(), InjectorError> {
-        let admin = self.context.admin;
-        if !self.stage.is_in_situation() {
-            self.watch_for_snapshot();
+        // The report of an attempt may have come before its wait.
+        if !self.stage.is_in_situation()
+            || self.stage.visits.last().is_none_or(|visit| visit.proof != Some(proof))
+        {
+            self.watch_for(Some(proof));
         }
+        let admin = self.context.admin;
         let (began, mut watched, goal) = (Instant::now(), Instant::now(), admin.progress().await);
-        while self.stage.lacks_snapshot() && began.elapsed() < limit && !*stop.borrow() {
+        while self.stage.has_report() != Some(true) && began.elapsed() < limit && !*stop.borrow() {
             sleep(FACT_INTERVAL).await;
             if watched.elapsed() >= POLL_INTERVAL {
                 self.watch_nodes().await?;
@@ -253,7 +258,7 @@ impl Injector<'_> {
                 let cluster = &self.context.cluster;
                 let up =
                     Vec::from_iter((0..cluster.len()).filter(|&node| cluster.state(node) == NodeState::Up));
-                if goal.is_some() && admin.common_progress(&up).await >= goal {
+                if admin.common_progress(&up).await >= goal {
                     break;
                 }
             }
@@ -261,11 +266,12 @@ impl Injector<'_> {
         Ok(())
     }
 
-    fn watch_for_snapshot(&mut self) {
-        let trigger =
-            self.context.admin.snapshot_report().map(|event| Trigger { event, node: None, within_ms: 0 });
-        self.stage.snapshot =
+    fn watch_for(&mut self, proof: Option<Proof>) {
+        let event = proof.and_then(|proof| self.context.admin.report_of(proof));
+        let trigger = event.map(|event| Trigger { event, node: None, within_ms: 0 });
+        let watch =
             trigger.and_then(|trigger| TriggerWatch::begin(&trigger, &self.context.cluster.folders()).ok());
+        self.stage.report = watch.map(|watch| (watch, false));
     }
 
     async fn await_log_file(
@@ -278,7 +284,10 @@ impl Injector<'_> {
             match timeout(POLL_INTERVAL, &mut filling).await {
                 Ok(has_come) => break has_come,
                 Err(_) if *stop.borrow() => return Ok(()),
-                Err(_) if began.elapsed() >= limit => break Some(false),
+                Err(_) if began.elapsed() >= limit => {
+                    self.stage.miss("`wait:log-file` reached its time limit".into());
+                    break Some(false);
+                }
                 Err(_) => self.watch_nodes().await?,
             }
         };

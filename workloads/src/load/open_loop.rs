@@ -20,6 +20,9 @@ const FEW_WAITING_MAX: Duration = Duration::from_millis(250);
 const URGENT_PAUSES: u32 = 3;
 /// Only so many clients take turns. An outage can leave a thousand, and each of them would know only values that are long overwritten.
 const REGULARS: usize = 64;
+/// Each of them gets about so many operations a second. A client that is idle from one fault to the next must connect anew for each
+/// operation, and that costs the node and us more than the operation.
+const REGULAR_RATE: f64 = 4.0;
 
 /// When operations start, and how many clients there are for them.
 pub(super) struct Schedule {
@@ -45,7 +48,11 @@ pub(super) async fn run(
     let mut idle = Idle {
         holders: VecDeque::new(),
         others: (0..clients_min).map(&new_worker).collect(),
-        regulars: if are_few { clients_max } else { clients_min.max(REGULARS) },
+        regulars: if are_few {
+            clients_max
+        } else {
+            clients_min.max(REGULARS.min((rate / REGULAR_RATE) as usize))
+        },
         spares: Vec::new(),
     };
     let waiting_max = if are_few { FEW_WAITING_MAX } else { WAITING_MAX };

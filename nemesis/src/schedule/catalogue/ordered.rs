@@ -147,6 +147,12 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
         THEN, wait("recovery"), brief("kill|power-loss|none@n1"), THEN, wait("recovery"), brief("transfer|else@n1"),
         THEN, wait("writes=10ops"),
     ]),
+    // It crashes as soon as the first new entries are committed, before its state machine has saved them.
+    (CONFLICT, &[
+        brief("partition:isolate@n1"), wait("write-burst=60ops"), wait("new-leader"), wait("writes"),
+        THEN, wait("truncation"), wait("writes|writes=3ops"), brief("kill|power-loss@n1"),
+        THEN, wait("recovery"), brief("transfer|else@n1"), THEN, wait("writes=10ops"),
+    ]),
     // The old leader restarts with its uncommitted entries.
     (CONFLICT, &[
         start("partition:isolate@n1"), wait("write-burst|write-burst=80ops"), at_ms(100), brief("kill|kill|kill:gentle@n1"),
@@ -225,7 +231,7 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
     // The follower crashes between two operations on its disk, again and again, while it saves and applies the snapshot.
     (BROKEN_CATCH_UP, &[
         start("partition:isolate|partition:isolate|kill@n3"), MANY_WRITES, COMPACT_WITHOUT_N3,
-        start("crash-point|crash-point:kill@n3"), THEN, heal("n3"), at_ms(700), HEAL_ALL,
+        start("crash-point|crash-point:kill@n3"), THEN, heal("n3"), wait("snapshot"), at_ms(300), HEAL_ALL,
     ]),
     // Its disk is slow, so it gets requests while it installs the snapshot. It crashes sooner or later in that time.
     (BROKEN_CATCH_UP, &[

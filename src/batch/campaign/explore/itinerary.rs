@@ -15,7 +15,7 @@ const FUTILE_ATTEMPTS: u64 = 4;
 const FUTILE_LOG_FILES: u64 = 1;
 /// A first attempt lets a follower miss at most so many writes. Its second attempt then has 10,240.
 const WRITES_MAX: u64 = 2560;
-/// A visit of a sequence with fixed times counts for this many. So does one that fills a log.
+/// A visit that [is costly](is_costly) counts for this many.
 const COSTLY_VISIT: u32 = 3;
 
 #[derive(Default)]
@@ -67,6 +67,11 @@ impl SnapshotCost {
     }
 }
 
+/// A sequence with fixed times often misses its situation, and a full log takes many seconds of CPU time.
+fn is_costly(situation: Situation, sequence: SequenceId) -> bool {
+    !sequence.is_steered() || situation.proof() == Some(Proof::NewLogFile)
+}
+
 impl Itinerary {
     pub(super) fn new(possible: Vec<Situation>) -> Itinerary {
         Itinerary { possible, ..Itinerary::default() }
@@ -81,8 +86,8 @@ impl Itinerary {
         }
         for &(situation, sequence) in stops {
             self.situations.entry(situation.name).or_default().0 += 1;
-            let is_costly = !sequence.is_steered() || situation.proof() == Some(Proof::NewLogFile);
-            *self.sequences.entry(sequence).or_default() += if is_costly { COSTLY_VISIT } else { 1 };
+            *self.sequences.entry(sequence).or_default() +=
+                if is_costly(situation, sequence) { COSTLY_VISIT } else { 1 };
         }
     }
 
@@ -114,7 +119,8 @@ impl Itinerary {
         all.sort_by_cached_key(|(one, sequence)| {
             let (runs, visits) = self.situations.get(one.name).cloned().unwrap_or_default();
             let is_missed = visits.tried > 0 && !visits.is_reached() && runs <= URGENT_RUNS;
-            let turns = self.sequences.get(sequence).copied().unwrap_or(u32::from(!sequence.is_steered()));
+            let turns =
+                self.sequences.get(sequence).copied().unwrap_or(u32::from(is_costly(*one, *sequence)));
             (runs > 0, !is_missed, turns, runs)
         });
         all.into_iter().map(|(one, _)| one).collect()

@@ -46,11 +46,15 @@ pub(super) fn run(space: &Space, measured: &Measured, seed: u64, itinerary: &Iti
     let largest = space.sizes.iter().copied().max()?;
     let mut wanted = itinerary.wanted(|situation| sequence(situation, largest));
     let first = *wanted.first()?;
-    let sizes = Vec::from_iter(space.sizes.iter().copied().filter(|&nodes| sequence(first, nodes).is_some()));
-    let mut draw = Draw::new(space, measured, seed, &TOUR, &sizes);
-    // A full log makes all later snapshots slow, so it gets a run of its own. Only some workloads allow its writes.
+    // A full log makes all later snapshots slow, so it gets a small run of its own. Only some workloads allow its writes.
     let fills_log = |one: &Situation| one.proof() == Some(Proof::NewLogFile);
     wanted.retain(|one| fills_log(one) == fills_log(&first));
+    let is_possible = |&nodes: &usize| sequence(first, nodes) == sequence(first, largest);
+    let mut sizes = Vec::from_iter(space.sizes.iter().copied().filter(is_possible));
+    if fills_log(&first) {
+        sizes = Vec::from_iter(sizes.into_iter().min());
+    }
+    let mut draw = Draw::new(space, measured, seed, &TOUR, &sizes);
     if fills_log(&first) {
         draw.settings.set("workload", &space.workloads[0].0);
     }

@@ -75,9 +75,15 @@ impl LogFacts {
             .flatten()
     }
 
-    /// The regular expression for an installed snapshot.
-    pub fn snapshot_line(&self) -> Option<&str> {
-        self.installed_snapshot.as_ref().map(|pattern| pattern.0.as_str())
+    /// The regular expression for a kind of fact.
+    pub fn line_of(&self, fact: NodeFact) -> Option<&str> {
+        let pattern = match fact {
+            NodeFact::InstalledSnapshot => self.installed_snapshot.as_ref(),
+            NodeFact::StartedFromSnapshot => self.started_from_snapshot.as_ref(),
+            NodeFact::TruncatedLog => self.truncated_log.as_ref(),
+            NodeFact::Candidate(_) => self.candidate.as_ref().map(|WithTerm(pattern)| pattern),
+        };
+        pattern.map(|pattern| pattern.0.as_str())
     }
 
     /// What this line reports. Most lines report nothing.
