@@ -21,7 +21,10 @@ pub struct CpuTime {
 
 /// Reads the CPU times of the nodes of one cluster. All clones share one state.
 #[derive(Debug, Clone)]
-pub struct CpuTimes(Arc<Mutex<Vec<Option<Family>>>>);
+pub struct CpuTimes(Arc<Mutex<Vec<Option<Shared>>>>);
+
+/// A family remembers the processes that are not its own. Without that, each reading would examine all other clusters of a night.
+type Shared = Arc<Mutex<Family>>;
 
 impl CpuTimes {
     pub(super) fn new(nodes: usize) -> CpuTimes {
@@ -30,7 +33,7 @@ impl CpuTimes {
 
     /// A node has a new process.
     pub(super) fn follow(&self, node: usize, family: Family) {
-        self.families()[node] = Some(family);
+        self.families()[node] = Some(Arc::new(Mutex::new(family)));
     }
 
     /// For each node, the times of its living threads since their start, by thread id. A kernel without scheduler statistics shows no
@@ -38,8 +41,9 @@ impl CpuTimes {
     pub fn of_nodes(&self) -> Vec<BTreeMap<u32, CpuTime>> {
         // A start must not wait for the lock while `/proc` is read.
         let families = self.families().clone();
-        let threads = |family: Option<Family>| {
-            let members = family.into_iter().flat_map(|mut family| {
+        let threads = |family: Option<Shared>| {
+            let members = family.into_iter().flat_map(|family| {
+                let mut family = family.lock().expect("no thread panics while it holds the lock");
                 family.refresh();
                 family.members()
             });
@@ -62,7 +66,7 @@ impl CpuTimes {
         fs::read_dir(format!("/proc/{id}/task")).into_iter().flatten().flatten().filter_map(thread).collect()
     }
 
-    fn families(&self) -> MutexGuard<'_, Vec<Option<Family>>> {
+    fn families(&self) -> MutexGuard<'_, Vec<Option<Shared>>> {
         self.0.lock().expect("no thread panics while it holds the lock")
     }
 }

@@ -17,6 +17,7 @@ use crate::node_spec::NodeSpec;
 const MARK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the folder of a node is searched for new log files, apart from each fault.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
+const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// A runtime has written all of a report this long after its first line.
 const REPORT_TIME: Duration = Duration::from_millis(300);
 
@@ -113,7 +114,10 @@ impl Lives {
     pub(super) fn mark_if_due(&mut self, folder: &Path, is_excused: bool) {
         let is_older = |time: Option<Instant>, age| time.is_none_or(|time| time.elapsed() >= age);
         if is_older(self.looked, MARK_INTERVAL) {
-            self.look(folder, is_excused, is_older(self.searched, SEARCH_INTERVAL));
+            // Most log files are made at a start, and a search lists the whole data folder.
+            let age = self.all.last().map_or(Duration::ZERO, |life| life.marks[0].at.elapsed());
+            let interval = (age / 2).clamp(SEARCH_INTERVAL, SEARCH_INTERVAL_MAX);
+            self.look(folder, is_excused, is_older(self.searched, interval));
         }
     }
 

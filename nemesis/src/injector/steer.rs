@@ -19,7 +19,10 @@ use crate::trigger::{Trigger, TriggerWatch};
 
 /// How often a wait looks for its fact. The next fault must often come within one round trip.
 const FACT_INTERVAL: Duration = Duration::from_millis(5);
-/// The most extra operations in one such interval. More would each need a client and a connection of their own.
+/// The same for the election of a slow system, as a part of the time limit. The observer hurries only while it is asked every 20 ms.
+const ELECTION_LOOKS: u32 = 1000;
+const ELECTION_INTERVAL_MAX: Duration = Duration::from_millis(15);
+/// The most extra operations in one short interval. More would each need a client and a connection of their own.
 const BURST_STEP: u64 = 2;
 /// The same for a burst of writes. A leader that is cut off takes them only until it steps down.
 const WRITE_BURST_STEP: u64 = 5;
@@ -181,8 +184,12 @@ impl Injector<'_> {
             }
             *added += count;
         };
+        let interval = match fact {
+            Fact::NewLeader => (limit / ELECTION_LOOKS).clamp(FACT_INTERVAL, ELECTION_INTERVAL_MAX),
+            _ => FACT_INTERVAL,
+        };
         while !is_met && began.elapsed() < limit && !*stop.borrow() {
-            sleep(FACT_INTERVAL).await;
+            sleep(interval).await;
             if watched.elapsed() >= POLL_INTERVAL {
                 self.watch_nodes().await?;
                 watched = Instant::now();

@@ -11,17 +11,17 @@ use super::itinerary::Itinerary;
 use super::measure::Measured;
 use super::settings::Settings;
 use super::tally::Key;
-use super::weights::TOUR_SHARE;
 use super::{Explorer, State, aim, draw, random_faults, tour};
 use crate::batch::gate::Gate;
 use crate::error::Error;
 use crate::run::features;
 
-/// The shares of the night for earlier failures, for second tries, for shrinking, and for crash points that were never hit.
+/// The shares of the night for earlier failures, for second tries, and for shrinking.
 const EARLIER_SHARE: f64 = 0.3;
 const ALONE_SHARE: f64 = 0.25;
 const TRIAL_SHARE: f64 = 0.2;
-const CRASH_POINT_SHARE: f64 = 0.12;
+/// The chance of a run for crash points that were never hit, as a multiple of that for random faults.
+const CRASH_POINT_SHARE: f64 = 0.4;
 /// Shrinking waits until each situation has had a visit, but not for more than this share of the night.
 const FIRST_VISITS_SHARE: f64 = 0.4;
 /// A run is chosen by its worth among so many.
@@ -142,8 +142,7 @@ impl Explorer<'_> {
             agenda.shrinking += 1;
             return Ok(Task::Shrink(signature, cell));
         }
-        if !agenda.itinerary.has_unvisited()
-            && random.random_bool(CRASH_POINT_SHARE)
+        if random.random_bool(CRASH_POINT_SHARE * (1.0 - agenda.itinerary.tour_share()))
             && let Some((file, example)) = tally.next_file()
         {
             let settings = aim::at_file(&self.space, measured, &self.space.settings_of(&example), &file);
@@ -163,7 +162,7 @@ impl Explorer<'_> {
     ) -> Result<Settings, Error> {
         let State { agenda, tally, measured, .. } = state;
         let itinerary = &mut agenda.itinerary;
-        let is_tour = itinerary.has_unvisited() || random.random_bool(TOUR_SHARE);
+        let is_tour = random.random_bool(itinerary.tour_share());
         let (mut candidates, mut refusal) = (Vec::new(), String::from("no cluster starts"));
         for number in 0..DRAWS_MAX {
             let seed = self.seed(random.random_range(1..=999_999_999));

@@ -8,6 +8,8 @@ use rafture_nemesis::schedule::steered::{RETRY_FACTOR, SequenceId, USUAL_WRITES}
 use rafture_reports::campaign::coverage::Visits;
 use rand::{Rng, RngExt};
 
+use super::weights::{FIRST_TOUR_SHARE, TOUR_SHARE};
+
 /// A situation that was never reached comes before the others for so many runs.
 const URGENT_RUNS: u32 = 2;
 /// If a fact has never come in so many attempts that worked, the system cannot have it. A full log costs much, and is no matter of luck.
@@ -26,6 +28,8 @@ pub(super) struct Itinerary {
     situations: BTreeMap<&'static str, (u32, Visits)>,
     /// The runs that were drawn for each. A situation with many sequences gets many runs.
     sequences: BTreeMap<SequenceId, u32>,
+    /// Whether the latest tour has found no sequence that was still untried.
+    has_repeated: bool,
     snapshot: SnapshotCost,
 }
 
@@ -84,6 +88,9 @@ impl Itinerary {
             let open = self.possible.iter().find(|one| !self.situations.contains_key(one.name));
             self.situations.extend(open.map(|one| (one.name, (1, Visits::default()))));
         }
+        if let Some((_, sequence)) = stops.first() {
+            self.has_repeated = self.sequences.contains_key(sequence);
+        }
         for &(situation, sequence) in stops {
             self.situations.entry(situation.name).or_default().0 += 1;
             *self.sequences.entry(sequence).or_default() +=
@@ -104,6 +111,15 @@ impl Itinerary {
                     listed.iter().find(|spec| FaultSpec { strength: None, ..**spec } == situation.spec());
                 self.snapshot.note(own.and_then(FaultSpec::count), visits);
             }
+        }
+    }
+
+    /// The chance that the next run is a tour.
+    pub(super) fn tour_share(&self) -> f64 {
+        match self.has_repeated {
+            _ if self.has_unvisited() => 1.0,
+            false => FIRST_TOUR_SHARE,
+            true => TOUR_SHARE,
         }
     }
 

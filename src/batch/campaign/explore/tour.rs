@@ -11,7 +11,9 @@ use super::itinerary::Itinerary;
 use super::measure::Measured;
 use super::settings::Settings;
 use super::space::Space;
-use super::weights::{OPERATIONS_PER_FAILOVER, TOUR, TOUR_LOAD_MAX, TOUR_RATE_MIN, TOUR_S, TOUR_USUAL_SHARE};
+use super::weights::{
+    OPERATIONS_PER_FAILOVER, SLOW_FAILOVER_S, TOUR, TOUR_LOAD_MAX, TOUR_RATE_MIN, TOUR_S, TOUR_USUAL_SHARE,
+};
 
 /// A wait has time for several failovers. With this share of a restart as the time of a failover, it also has time for a restart.
 const RESTART_SHARE: f64 = 0.4;
@@ -80,7 +82,8 @@ pub(super) fn run(space: &Space, measured: &Measured, seed: u64, itinerary: &Iti
     if stops.iter().any(|(one, _)| is_about_snapshots(one)) && itinerary.trusts_snapshot_options() {
         draw.change_snapshot_options();
     }
-    let rate = (draw.pick(OPERATIONS_PER_FAILOVER) / measured.failover_s).max(TOUR_RATE_MIN);
+    let rate_min = if measured.failover_s < SLOW_FAILOVER_S { TOUR_RATE_MIN } else { TOUR_RATE_MIN / 2.0 };
+    let rate = (draw.pick(OPERATIONS_PER_FAILOVER) / measured.failover_s).max(rate_min);
     draw.clients(Some(rate.min(draw.share_of_capacity(TOUR_LOAD_MAX)).ceil()));
     draw.settings.faults = Some(entries.into_iter().chain(used).collect());
     draw.settings.set("interval", time(failover.as_secs_f64()));

@@ -8,6 +8,8 @@ pub(super) type Table<T> = &'static [(T, u32)];
 
 /// The share of the drawn runs that visit situations. The others have random faults, which find what nobody has thought of.
 pub(super) const TOUR_SHARE: f64 = 0.7;
+/// The same until each sequence has had a visit. A system with slow elections needs several minutes for that.
+pub(super) const FIRST_TOUR_SHARE: f64 = 0.9;
 
 /// What differs between runs that visit situations and runs with random faults.
 pub(super) struct Profile {
@@ -65,8 +67,10 @@ pub(super) const CLIENTS_PER_NODE: Table<usize> = &[(1, 1), (4, 1), (12, 1)];
 
 /// The operations of a tour in the time of one failover. Bursts meet the short states, so more only take CPU time from other clusters.
 pub(super) const OPERATIONS_PER_FAILOVER: Table<f64> = &[(7.0, 3), (14.0, 3), (40.0, 1)];
-/// With slow elections, a tour still needs this rate, so that each node gets reads and writes in each step.
+/// A tour needs this rate, so that each node gets reads and writes in each step.
 pub(super) const TOUR_RATE_MIN: f64 = 20.0;
+/// With slow elections, half of it is enough. The steps are long, and each operation in an outage costs a connection.
+pub(super) const SLOW_FAILOVER_S: f64 = 2.0;
 /// A saturated system works in batches, so this share of its capacity can already take most of its CPU time.
 pub(super) const TOUR_LOAD_MAX: f64 = 0.3;
 /// A tour takes about this long, so that its start and its checks are a small part. Much longer ones are slow to shrink.
