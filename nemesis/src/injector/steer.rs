@@ -66,6 +66,8 @@ pub(super) struct Stage {
     leader: Option<(usize, u64)>,
     /// Whether a wait has just seen it win, so that the next fault need not ask for the leader.
     is_just_elected: bool,
+    /// Whether the latest wait of this attempt has reached its time limit.
+    has_waited_in_vain: bool,
     visits: Vec<Visit>,
     /// The watch for the fact of the latest attempt, and whether that has come. `None` if the nodes do not report it.
     report: Option<(TriggerWatch, bool)>,
@@ -124,7 +126,7 @@ impl Stage {
             self.miss("the run ended".into());
         }
         self.visits.last_mut().into_iter().for_each(|visit| visit.reached = visit.obstacle.is_none());
-        (self.parts, self.is_just_elected) = (Vec::new(), false);
+        (self.parts, self.is_just_elected, self.has_waited_in_vain) = (Vec::new(), false, false);
     }
 }
 
@@ -170,7 +172,9 @@ impl Injector<'_> {
             self.stage.leader = admin.latest_leader().await;
         }
         let is_blind = fact == Fact::NewLeader && self.stage.leader.is_none() && !admin.reports_leader();
-        let limit = if is_blind { limit.mul_f64(USUAL_SHARE) } else { limit };
+        // A cluster that is stuck would use up each further limit, before the checkers can begin to judge it.
+        let limit =
+            if is_blind || self.stage.has_waited_in_vain { limit.mul_f64(USUAL_SHARE) } else { limit };
         let (began, mut watched, mut writes) = (Instant::now(), Instant::now(), admin.acknowledged_writes());
         let (mut is_met, mut added) = (false, 0);
         let only_writes = matches!(fact, Fact::WriteBurst(_) | Fact::Writes(MANY_WRITES..));
@@ -231,6 +235,7 @@ impl Injector<'_> {
         if let Fact::Burst(_) | Fact::WriteBurst(_) = fact {
             return Ok(());
         }
+        self.stage.has_waited_in_vain = !is_met && !is_blind && self.stage.is_in_situation();
         self.stage.is_just_elected = is_met && fact == Fact::NewLeader;
         if fact != Fact::NewLeader {
             // An election meanwhile must not pass for the one that a later wait expects.

@@ -79,8 +79,9 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
     ]),
     // The follower restarts from what it got, and leads with it.
     (FAR_BEHIND, &[
-        start("away@n3"), MANY_WRITES, COMPACT_WITHOUT_N3, heal("n3"), wait("recovery"), brief("kill|power-loss|none@n3"),
-        THEN, wait("recovery"), brief("transfer|else@n3"), THEN, wait("writes=10ops"),
+        start("away@n3"), MANY_WRITES, start("partition:clients|none@all"), THEN, COMPACT_WITHOUT_N3,
+        heal("n3"), wait("recovery"), brief("kill|power-loss|none@n3"),
+        THEN, wait("recovery"), brief("transfer|else@n3"), THEN, HEAL_ALL, wait("writes=10ops"),
     ]),
     // The follower keeps its clients. It falls behind twice, because the first catch-up may leave wrong state at the leader.
     (FAR_BEHIND, &[
@@ -96,9 +97,9 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
     ]),
     // The snapshot goes to an old leader. Its log may be longer than the snapshot, and none of its latest entries is committed.
     (FAR_BEHIND, &[
-        start("partition:isolate@n1"), wait("write-burst=200ops"), wait("new-leader"), miss("writes=20ops|writes=40ops"), COMPACT_WITHOUT_N1,
-        heal("n1"), wait("recovery"), brief("kill|power-loss|none|none@n1"),
-        THEN, wait("recovery"), brief("transfer|else@n1"), THEN, wait("writes=10ops"),
+        start("partition:isolate@n1"), wait("write-burst=60ops"), wait("new-leader"), miss("writes=3ops|writes=10ops"),
+        start("partition:clients|else@all"), THEN, COMPACT_WITHOUT_N1, heal("n1"), wait("recovery"), brief("kill|power-loss|none|none@n1"),
+        THEN, wait("recovery"), brief("transfer|else@n1"), THEN, HEAL_ALL, wait("writes=10ops"),
     ]),
     // n3 is behind, so it elects n2. It crashes before it has an entry of n2. Then n1 asks for its vote in the same term.
     (FRESH_VOTE, &[
@@ -135,11 +136,11 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
         start("delay=35ms|slow-disk=35ms@all"), wait("writes"), brief("kill|power-loss@all"),
         THEN, wait("new-leader"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
     ]),
-    // The only follower of the new leader must catch up first.
+    // The only follower of the new leader must catch up first. Its answers confirm the leader long before they commit an entry.
     (NEW_LEADER_WAITS, &[
-        start("partition:isolate|pause@n3"), wait("writes=20ops"), start("slow-disk=40ms|none@n3"), start("delay=25ms|none@all"),
-        wait("writes"), THEN, start("kill|partition:isolate@n1"),
-        THEN, heal("partition"), wait("new-leader"), wait("burst"), wait("writes"), THEN, HEAL_ALL,
+        start("partition:isolate|kill@n3"), wait("writes=20ops"), brief("reset|else@n3"), start("slow-disk=40ms|none@n3"),
+        start("delay=35ms|else@all"), THEN, wait("write-burst=15ops"), wait("writes=3ops"), start("partition:isolate|partition:isolate|kill@n1"),
+        THEN, heal("n3"), wait("new-leader"), wait("burst=60ops"), wait("writes"), THEN, HEAL_ALL,
     ]),
     // The replaced entries must not be applied, and must not return at a restart or when the node leads again.
     (CONFLICT, &[

@@ -12,7 +12,8 @@ use super::measure::Measured;
 use super::settings::Settings;
 use super::space::Space;
 use super::weights::{
-    OPERATIONS_PER_FAILOVER, SLOW_FAILOVER_S, TOUR, TOUR_LOAD_MAX, TOUR_RATE_MIN, TOUR_S, TOUR_USUAL_SHARE,
+    FREQUENT_SNAPSHOTS, OPERATIONS_PER_FAILOVER, SLOW_FAILOVER_S, TOUR, TOUR_LOAD_MAX, TOUR_RATE_MIN, TOUR_S,
+    TOUR_USUAL_SHARE,
 };
 
 /// A wait has time for several failovers. With this share of a restart as the time of a failover, it also has time for a restart.
@@ -79,7 +80,9 @@ pub(super) fn run(space: &Space, measured: &Measured, seed: u64, itinerary: &Iti
     let (length, used) = tour(&entries, draw.nodes).filter(|_| !stops.is_empty())?.needs().ok()?;
     let is_about_snapshots =
         |one: &Situation| matches!(one.proof(), Some(Proof::InstalledSnapshot | Proof::StartedFromSnapshot));
-    if stops.iter().any(|(one, _)| is_about_snapshots(one)) && itinerary.trusts_snapshot_options() {
+    let wants_snapshots =
+        stops.iter().any(|(one, _)| is_about_snapshots(one)) || draw.chance(FREQUENT_SNAPSHOTS);
+    if wants_snapshots && itinerary.trusts_snapshot_options() {
         draw.change_snapshot_options();
     }
     let rate_min = if measured.failover_s < SLOW_FAILOVER_S { TOUR_RATE_MIN } else { TOUR_RATE_MIN / 2.0 };

@@ -56,6 +56,9 @@ pub(super) const RANDOM: Profile = Profile {
     without_durability: 0.25,
 };
 
+/// The chance that a tour changes the options for snapshots although none of its situations needs one. Any crash may then meet a snapshot.
+pub(super) const FREQUENT_SNAPSHOTS: f64 = 0.5;
+
 /// The chance of the shortest safe election timeout. It gives more elections, but users run the usual one.
 pub(super) const SHORT_ELECTIONS: f64 = 0.7;
 /// Servers demand a heartbeat of at most this fraction of the election timeout.
