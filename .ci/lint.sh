@@ -39,7 +39,7 @@ check_go() (
     rm -rf target/go-template target/go-kit
     target/debug/rafture init --client go target/go-kit
     target/debug/rafture init --adaptor go target/go-template
-    for module in adaptors/*/go.mod reproducers/*/go.mod tests/*/go.mod target/go-{template,kit}/go.mod; do
+    for module in adaptors/*/go.mod reproducers/*/go.mod tests/*/go.mod workloads/src/systems/package/marks/go.mod target/go-{template,kit}/go.mod; do
         (cd "$(dirname "$module")" && ! gofmt -l . | grep . && go vet ./... && "$GOBIN/staticcheck" ./...)
     done
 )

@@ -175,6 +175,25 @@ mod tests {
     }
 
     #[test]
+    fn a_status_shows_a_restart_from_a_snapshot_only_if_the_node_had_one_before() {
+        let shown = |snapshots: [u64; 2], lives: [u64; 2]| {
+            let answer = |number: usize| {
+                let mut answer = Answer::default();
+                (answer.life, answer.sample.snapshot) = (lives[number], Some(snapshots[number]));
+                answer.sample.last = Some(snapshots[number] + 3);
+                answer
+            };
+            let mut reports = Reports::default();
+            reports.read_status((0..2).map(answer));
+            [Proof::StartedFromSnapshot, Proof::InstalledSnapshot].map(|proof| reports.show(proof, 0..1))
+        };
+        assert_eq!(shown([50, 50], [1, 2]), [Some(true), Some(false)]);
+        assert_eq!(shown([50, 50], [1, 1]), [Some(false), Some(false)]);
+        assert_eq!(shown([0, 500], [1, 2]), [Some(false), Some(true)]);
+        assert_eq!(shown([0, 4], [1, 1]), [Some(false), Some(false)], "it has taken this one itself");
+    }
+
+    #[test]
     fn entries_that_a_crash_has_lost_are_no_truncation() {
         let trace = br#"{"time":1,"event":"append","first":1,"entries":[[1,0],[1,0]]}
 {"time":2,"event":"start","term":1,"vote":null,"last_index":1,"last_term":1,"last_chain":0}

@@ -134,7 +134,8 @@ fn a_night_finds_a_regression_only_by_a_failure_that_the_unchanged_server_lacks(
         system,
         &regression("harmless", "hello"),
         &regression("harmful", r#"Exception in thread "b" NewError"#),
-        "held-out = true",
+        "held-out = true\n",
+        "mark = [{ file = 'example.org/store/main.go', old = 'syscall.Exec', new = 'if noted(`starts`) > 0 { {mark} }; note(`starts`, 1); {old}' }]",
     ]
     .concat();
     let record = |text: &str, flags: &str| {
@@ -148,6 +149,10 @@ fn a_night_finds_a_regression_only_by_a_failure_that_the_unchanged_server_lacks(
             .envs([("GONOSUMDB", "example.org"), ("GOFLAGS", "-modcacherw")]))
     };
     record(&text, "harmful").assert_says(0, "| a \\| b | shows it | – |");
+    // Only a restart reaches this mark, and the aimed run has none.
+    record(&text, "--marks").assert_says(2, "| `harmful` | not reached | not reached | – |");
+    let restarts = text.replace("--faults none", "--faults kill@n1+200ms..300ms --interval 500ms");
+    record(&restarts, "--marks").assert_says(0, "| `harmful` | reached | not reached | – |");
     let nights = record(&text, "--nights");
     nights.assert_says(2, "find **1 of 2**, and **1 of 1** of those that are held out");
     assert!(

@@ -47,6 +47,34 @@ fn the_same_situation_is_proved_only_by_steps_that_truncate_a_log() {
 }
 
 #[test]
+fn a_second_attempt_comes_only_if_the_first_has_had_no_snapshot() {
+    let attempts = |first: &str| {
+        let second = "retry:far-behind+122s..123s,pause@n2+122s..122100ms";
+        let faults = format!(
+            "--faults situation:far-behind+0s..121s,{first},{second} --interval 1s --time-limit 125s"
+        );
+        let run = Run::plain(&format!("--nodes 3 --rate 100 --seed 1 {faults}"));
+        let proved =
+            Vec::from_iter(visits(run.assert_ends(0, "")).iter().map(|visit| visit["proved"] == true));
+        (proved, run.file("faults.jsonl").contains("pause"))
+    };
+    let behind = "kill@n3+0s..61s,wait:writes=3000ops+0s..50s,snapshot@all+50s..50001ms,wait:recovery+50001ms..61s,wait:snapshot+61s..121s";
+    assert_eq!(attempts(behind), (vec![true], false));
+    assert_eq!(attempts("wait:writes+0s..121s"), (vec![false, false], true));
+}
+
+#[test]
+#[ignore = "second tier: several runs"]
+fn the_situations_with_snapshots_and_log_files_are_proved_on_the_built_in_node() {
+    for name in ["far-behind", "from-snapshot", "new-log-file"] {
+        let faults = format!("--faults situation:{name},kill,partition,snapshot --time-limit 2m");
+        let run = Run::plain(&format!("--nodes 3 --rate 100 --seed 1 {faults}"));
+        let results = run.assert_ends(0, "");
+        assert!(visits(results).iter().any(|visit| visit["proved"] == true), "{name}: {:?}", visits(results));
+    }
+}
+
+#[test]
 #[ignore = "second tier: several runs"]
 fn a_situation_shows_a_planted_bug_and_its_recorded_schedule_passes_without_the_bug() {
     let faults = "--faults situation:old-leader,pause,partition --time-limit 2m";

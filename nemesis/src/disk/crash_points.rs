@@ -253,3 +253,29 @@ fn kill_with_thread((family, counters): &mut Victim, thread: u32) -> bool {
 fn is_of_program(thread: u32) -> bool {
     thread != 0 && !Path::new(&format!("/proc/self/task/{thread}")).exists()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn in_a_situation_each_operation_soon_after_a_rare_one_gets_its_turn() {
+        let point =
+            |verb| Point { operation: Operation { file: "log".into(), verb, to: None }, follows: None };
+        let (write, rename, mut catalog) = (point(Verb::Write), point(Verb::Rename), Catalog::default());
+        (0..1000).for_each(|_| catalog.note_seen(&write));
+        catalog.note_seen(&rename);
+        let taken = |is_spread| {
+            BTreeSet::from_iter((0..300).map(|seed| {
+                let mut trap = Trap::new(None, Duration::from_secs(3600), is_spread, seed);
+                (0..100).find(|&number| {
+                    trap.choose(&catalog, if number == 5 { &rename } else { &write }).is_some()
+                })
+            }))
+        };
+        assert_eq!(taken(false), [Some(5)].into());
+        assert_eq!(taken(true), (5..5 + SPREAD).map(Some).collect());
+    }
+}

@@ -403,6 +403,24 @@ mod tests {
     }
 
     #[test]
+    fn a_second_attempt_has_restarts_and_more_writes_if_the_time_limit_has_room() {
+        for seed in 0..20 {
+            let tour = tour(&format!("situation:far-behind=200ops,{FAULTS}"), 3, seed).expect("a list");
+            let entries = |tour_for_limit: Tour, share| {
+                let limit = tour_for_limit.needs().expect("it is possible").0.mul_f64(share);
+                let faults = tour.schedule(limit).expect("it fits").faults;
+                let texts = Vec::from_iter(faults.iter().map(PlannedFault::text));
+                ["retry:far-behind", "wait:writes=200ops", "wait:writes=800ops", "kill:gentle"]
+                    .map(|start| texts.iter().any(|text| text.starts_with(start)))
+            };
+            assert_eq!(entries(tour.clone(), 1.0), [true; 4], "seed {seed}");
+            for share in [1.0, 0.6] {
+                assert_eq!(entries(tour.clone().without_retries(), share), [false, true, false, true]);
+            }
+        }
+    }
+
+    #[test]
     fn a_wrong_list_is_refused_with_a_hint() {
         for (list, nodes, message) in [
             ("situation:old-lgo", 3, "hint: one of old-log, "),
@@ -411,6 +429,8 @@ mod tests {
             ("situation:old-log,kill@n1", 3, "(hint: `kill`)"),
             ("situation:old-log@n1", 3, "unknown target"),
             ("wait:recovery=3s", 3, "unknown strength"),
+            ("situation:old-log=5ops", 3, "unknown strength"),
+            ("retry:far-behind", 3, "(hint: `situation:far-behind`)"),
             ("wait:recovery", 3, "needs a sequence with times"),
             ("situation:old-log,partition", 3, "(hint: --time-limit "),
         ] {

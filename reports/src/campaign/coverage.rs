@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 pub use super::situations::Visits;
+use super::verdict::Gap;
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
 use crate::results::Results;
@@ -190,6 +192,16 @@ impl Coverage {
         }
     }
 
+    /// Names the kinds of faults that were possible, and have never taken effect.
+    pub(super) fn gap_in_faults(&self) -> Option<Gap> {
+        let unused = self.faults.iter().filter(|(_, met)| met.values().all(|count| *count == 0));
+        let names =
+            unused.map(|(kind, _)| format!("`{kind}`")).reduce(|all, next| format!("{all}, {next}"))?;
+        let sentence = format!("No night has tested these kinds of faults: {names}.");
+        let advice = "For the faults that were not tested, run a further night. It has other seeds.";
+        Some(Gap::new("each kind of fault was used", Verdict::Valid, sentence, advice))
+    }
+
     /// How often each kind of fault has met each role and activity. The first row is the heading.
     pub(super) fn table(&self) -> Vec<Row> {
         // A system without roles or snapshots could never fill their columns.
@@ -249,6 +261,12 @@ mod tests {
             Coverage::of(folder.path(), &results, &[fault("kill", "n2"), fault("pause", "n1")], &leaders);
         let rows = Vec::from_iter(reached.table()[1..].iter().map(|row| row.join(" ")));
         assert_eq!(rows, ["kill 1 never 1 1", "pause 1 1 never never"]);
+        assert_eq!(reached.gap_in_faults(), None);
+        let mut possible = Coverage::default();
+        possible.faults.extend(["kill", "loss", "wipe"].map(|kind| (kind.into(), BTreeMap::new())));
+        possible.add(&reached);
+        let gap = possible.gap_in_faults().expect("two kinds are open");
+        assert_eq!(gap.sentence, "No night has tested these kinds of faults: `loss`, `wipe`.");
         assert_eq!(reached.lists()[0].1, ["saving snapshot 17"]);
     }
 

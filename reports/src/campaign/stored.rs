@@ -209,6 +209,7 @@ impl StoredNight {
         before.iter().for_each(|before| coverage.add(&before.coverage));
         entries.iter().for_each(|run| coverage.add(&run.facts.reached));
         gaps.extend(situations::gap(&coverage.situations, entries));
+        gaps.extend(coverage.gap_in_faults());
         let drawn_cells = entries.iter().filter(|run| run.facts.is_drawn).map(|run| run.entry.cell).collect();
         let before = before.map(|before| before.recovery_times.by_system.clone()).unwrap_or_default();
         let recovery_times = NightTimes { by_system, before, by_cell };

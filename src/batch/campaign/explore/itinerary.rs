@@ -17,7 +17,7 @@ const FUTILE_ATTEMPTS: u64 = 4;
 const FUTILE_LOG_FILES: u64 = 1;
 /// A first attempt lets a follower miss at most so many writes. Its second attempt then has 10,240.
 const WRITES_MAX: u64 = 2560;
-/// A visit that [is costly](is_costly) counts for this many.
+/// A visit that [is costly](is_costly) counts for this many. Its first one waits until the other sequences have had two.
 const COSTLY_VISIT: u32 = 3;
 
 #[derive(Default)]
@@ -89,7 +89,7 @@ impl Itinerary {
             self.situations.extend(open.map(|one| (one.name, (1, Visits::default()))));
         }
         if let Some((_, sequence)) = stops.first() {
-            self.has_repeated = self.sequences.contains_key(sequence);
+            self.has_repeated = self.sequences.contains_key(sequence) || !sequence.is_steered();
         }
         for &(situation, sequence) in stops {
             self.situations.entry(situation.name).or_default().0 += 1;
@@ -135,8 +135,11 @@ impl Itinerary {
         all.sort_by_cached_key(|(one, sequence)| {
             let (runs, visits) = self.situations.get(one.name).cloned().unwrap_or_default();
             let is_missed = visits.tried > 0 && !visits.is_reached() && runs <= URGENT_RUNS;
-            let turns =
-                self.sequences.get(sequence).copied().unwrap_or(u32::from(is_costly(*one, *sequence)));
+            let turns = self.sequences.get(sequence).copied().unwrap_or(if is_costly(*one, *sequence) {
+                COSTLY_VISIT - 1
+            } else {
+                0
+            });
             (runs > 0, !is_missed, turns, runs)
         });
         all.into_iter().map(|(one, _)| one).collect()
@@ -177,5 +180,106 @@ impl Itinerary {
             format!("The night lets a follower miss {count} writes, so that it needs a snapshot.")
         });
         stopped.into_iter().chain(cost)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::time::Duration;
+
+    use rafture_nemesis::fault::parse;
+    use rafture_nemesis::fault::steering::SITUATIONS;
+    use rafture_nemesis::schedule::steered::Tour;
+    use rand::SeedableRng;
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    fn named(name: &str) -> Situation {
+        *SITUATIONS.iter().find(|one| one.name == name).expect(name)
+    }
+
+    fn tour(seed: u64) -> Tour {
+        let faults =
+            parse("kill,pause,partition,partition:clients,power-loss,delay,transfer").expect("a list");
+        Tour::new(&faults, 3, Duration::from_millis(300), seed).expect("a tour")
+    }
+
+    impl Itinerary {
+        fn of(names: &[&str]) -> Itinerary {
+            Itinerary::new(names.iter().map(|name| named(name)).collect())
+        }
+
+        /// Notes a run with this entry, whose attempts have all worked.
+        fn ended(&mut self, entry: &str, attempts: u64, proved: u64) {
+            let (spec, mut visits) = (FaultSpec::recorded(&format!("situation:{entry}")), Visits::default());
+            (visits.tried, visits.reached, visits.provable, visits.proved) =
+                (attempts, attempts, attempts, proved);
+            self.note(&[spec], &[(spec.shape.expect("a name").0.to_owned(), visits)].into());
+        }
+
+        fn names(&self) -> Vec<&str> {
+            self.wanted(|one| tour(1).sequence(one)).iter().map(|one| one.name).collect()
+        }
+
+        fn far_behind(&self) -> BTreeSet<Option<u64>> {
+            let mut random = ChaCha8Rng::seed_from_u64(1);
+            (0..50).map(|_| self.entry(named("far-behind"), &mut random).count()).collect()
+        }
+    }
+
+    #[test]
+    fn each_situation_comes_once_and_then_each_sequence() {
+        let (mut itinerary, mut stops) = (Itinerary::of(&["conflict", "partial-network"]), Vec::new());
+        for tour in (0..12).map(tour) {
+            let first = itinerary.wanted(|one| tour.sequence(one))[0];
+            stops.push((first, tour.sequence(first).expect("it is possible")));
+            itinerary.plan(&stops[stops.len() - 1..]);
+        }
+        assert_eq!([stops[0].0.name, stops[1].0.name], ["conflict", "partial-network"]);
+        let conflicts = stops.iter().filter(|(one, _)| one.name == "conflict").count();
+        assert!(conflicts >= 8, "it has many more sequences: {stops:?}");
+    }
+
+    #[test]
+    fn a_situation_is_given_up_only_if_its_fact_has_never_come() {
+        let mut itinerary = Itinerary::of(&["split-vote", "rivals"]);
+        itinerary.ended("rivals", 3, 0);
+        assert_eq!(itinerary.names().len(), 2);
+        itinerary.ended("rivals", 1, 0);
+        assert_eq!(itinerary.names(), ["split-vote"]);
+        assert!(itinerary.notes().any(|note| note.contains("stopped trying `rivals`")));
+        itinerary.ended("split-vote", 1, 1);
+        assert_eq!((itinerary.names().len(), itinerary.notes().count()), (2, 0));
+    }
+
+    #[test]
+    fn the_writes_grow_until_a_snapshot_comes_and_then_stay() {
+        let mut itinerary = Itinerary::of(&["far-behind"]);
+        assert_eq!(itinerary.far_behind(), [None].into());
+        itinerary.ended("far-behind", 2, 0);
+        assert_eq!(itinerary.far_behind(), [Some(2560)].into());
+        itinerary.ended("far-behind=2560ops", 2, 1);
+        itinerary.ended("far-behind=2560ops", 2, 0);
+        assert_eq!((itinerary.far_behind(), itinerary.names()), ([Some(2560)].into(), vec!["far-behind"]));
+    }
+
+    #[test]
+    fn a_system_without_snapshots_gets_no_further_visit() {
+        let mut itinerary = Itinerary::of(&["far-behind"]);
+        itinerary.ended("far-behind", 2, 0);
+        itinerary.ended("far-behind=2560ops", 2, 0);
+        assert!(itinerary.names().is_empty());
+    }
+
+    #[test]
+    fn restarts_become_more_frequent_where_they_were_needed_and_one_miss_costs_nothing() {
+        let mut itinerary = Itinerary::of(&["far-behind"]);
+        itinerary.ended("far-behind", 1, 1);
+        itinerary.ended("far-behind", 2, 0);
+        assert_eq!(itinerary.far_behind(), [None].into());
+        itinerary.ended("far-behind", 2, 1);
+        assert_eq!(itinerary.far_behind(), [None, Some(160)].into());
     }
 }

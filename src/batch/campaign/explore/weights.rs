@@ -28,8 +28,8 @@ pub(super) struct Profile {
 }
 
 pub(super) const TOUR: Profile = Profile {
-    // Three nodes are cheapest. Only five have a minority of two, and a majority while one node is away and another is replaced.
-    nodes: &[(3, 70), (5, 24), (1, 4)],
+    // Three nodes are cheapest. The situations that need five bring further tours of that size.
+    nodes: &[(3, 330), (5, 50), (1, 12)],
     // A situation tests Raft more than the kinds of requests.
     variety_power: 1,
     // A stale read needs a write and a read of the same key within a moment, so the rate must not be spread too thin.
@@ -69,7 +69,7 @@ pub(super) const PATIENCE: Table<Option<f64>> = &[(None, 3), (Some(2.0), 1), (So
 pub(super) const CLIENTS_PER_NODE: Table<usize> = &[(1, 1), (4, 1), (12, 1)];
 
 /// The operations of a tour in the time of one failover. Bursts meet the short states, so more only take CPU time from other clusters.
-pub(super) const OPERATIONS_PER_FAILOVER: Table<f64> = &[(7.0, 3), (14.0, 3), (40.0, 1)];
+pub(super) const OPERATIONS_PER_FAILOVER: Table<f64> = &[(7.0, 6), (14.0, 3), (40.0, 1)];
 /// A tour needs this rate, so that each node gets reads and writes in each step.
 pub(super) const TOUR_RATE_MIN: f64 = 20.0;
 /// With slow elections, half of it is enough. The steps are long, and each operation in an outage costs a connection.
@@ -77,7 +77,7 @@ pub(super) const SLOW_FAILOVER_S: f64 = 2.0;
 /// A saturated system works in batches, so this share of its capacity can already take most of its CPU time.
 pub(super) const TOUR_LOAD_MAX: f64 = 0.3;
 /// A tour takes about this long, so that its start and its checks are a small part. Much longer ones are slow to shrink.
-pub(super) const TOUR_S: f64 = 16.0;
+pub(super) const TOUR_S: f64 = 20.0;
 /// A tour usually takes this share of its time limit, because its waits end early.
 pub(super) const TOUR_USUAL_SHARE: f64 = 0.25;
 

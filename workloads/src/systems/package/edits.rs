@@ -14,8 +14,12 @@ use super::recipe::{Tool, check_word, fingerprint};
 
 /// Each edited Go package gets this file.
 const SWITCH_FILE: &str = "rafture_switch.go";
-/// It is a Go file of the package `switches`.
-const SWITCH_CODE: &str = include_str!("switches/switches.go");
+const SWITCH_CODE: &str =
+    "import (\"os\"; \"path/filepath\")\n\nvar regression = filepath.Base(filepath.Dir(os.Args[0]))\n";
+/// It gets this one only if an edit has a mark, because the package may use the same names.
+const MARKS_FILE: &str = "rafture_marks.go";
+const MARKS_CODE: &str = include_str!("marks/marks.go");
+const MARK: &str = "{mark}";
 /// The variable that names the file to which the marks of a program are appended.
 #[doc(hidden)]
 pub const MARKS_VARIABLE: &str = "RAFTURE_MARKS";
@@ -45,7 +49,7 @@ impl Edit {
             .split_once(&self.old)
             .ok_or_else(|| format!("{:?} does not follow {anchor:?}", self.old))?;
         let new = self.new.replace("{on}", &format!("(regression == {switch:?})"));
-        let new = new.replace("{mark}", &format!("mark({switch:?})"));
+        let new = new.replace(MARK, &format!("mark({switch:?})"));
         Ok([&source[..place], before, &new.replace("{old}", &self.old), after].concat())
     }
 }
@@ -65,7 +69,7 @@ impl Package {
         }
         self.folder
             .as_mut_os_string()
-            .push(format!("-edited-{:08x}", fingerprint(&format!("{edits:?}{SWITCH_CODE}"))));
+            .push(format!("-edited-{:08x}", fingerprint(&format!("{edits:?}{MARKS_CODE}"))));
         Ok(Package { edits, ..self })
     }
 
@@ -84,10 +88,10 @@ impl Package {
                 io::Error::other(format!("the edit of `{switch}` does not fit `{}`: {why}", edit.file))
             })?;
             let package = source.lines().find(|line| line.starts_with("package ")).unwrap_or_default();
-            fs::write(
-                file.with_file_name(SWITCH_FILE),
-                SWITCH_CODE.replacen("package switches", package, 1),
-            )?;
+            fs::write(file.with_file_name(SWITCH_FILE), format!("{package}\n\n{SWITCH_CODE}"))?;
+            if self.edits.iter().any(|(_, edit)| edit.new.contains(MARK)) {
+                fs::write(file.with_file_name(MARKS_FILE), MARKS_CODE.replacen("package marks", package, 1))?;
+            }
             fs::write(file, source)?;
         }
         Ok(())

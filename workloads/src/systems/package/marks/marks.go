@@ -1,15 +1,14 @@
-package switches
+// Package marks counts the marks of regressions. Each edited package of a server gets a copy of this file.
+package marks
 
 import (
 	"encoding/binary"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 )
 
-// The regression that is on. Each has a link to the program in a folder with its name.
-var regression = filepath.Base(filepath.Dir(os.Args[0]))
+//lint:file-ignore U1000 Only the edits call these functions.
 
 // Without this file, marks and notes do nothing.
 var marksFile = os.Getenv("RAFTURE_MARKS")
