@@ -6,7 +6,6 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use crate::fault::steering::Proof;
 use crate::trigger::TriggerEvent;
 
 /// How long a quick cluster under faults may take to execute a command.
@@ -129,9 +128,15 @@ pub trait ClusterAdmin {
         Box::pin(std::future::ready(None))
     }
 
-    /// How a node reports this fact while the run lasts. `None` if it does not.
+    /// How a node reports that it has got a snapshot from another one. `None` if it does not.
     #[doc(hidden)]
-    fn report_of(&self, _proof: Proof) -> Option<TriggerEvent> {
+    fn snapshot_report(&self) -> Option<TriggerEvent> {
+        None
+    }
+
+    /// The same for entries that it has removed, because they conflict with those of its leader.
+    #[doc(hidden)]
+    fn truncation_report(&self) -> Option<TriggerEvent> {
         None
     }
 

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use futures_util::future::OptionFuture;
 use rafture_nemesis::admin::{AdminCommand, Boxed, COMMAND_TIMEOUT, ClusterAdmin, OwnFault, OwnStep};
 use rafture_nemesis::cluster::Starts;
-use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::grudge::Roles;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::trigger::{RaftEvent, TriggerEvent};
@@ -121,6 +120,10 @@ impl SystemAdmin {
         self.observer.as_ref().filter(|observer| observer.progress().is_some())
     }
 
+    fn line_of(&self, fact: NodeFact) -> Option<TriggerEvent> {
+        Some(TriggerEvent::Log(operator::log_facts(&*self.system).line_of(fact)?.into()))
+    }
+
     async fn statuses(&self) -> Vec<Option<Status>> {
         let (system, layout) = (Arc::clone(&self.system), Arc::clone(&self.layout));
         let statuses = async move { systems::statuses(&*system, &layout, STATUS_TIMEOUT).await };
@@ -228,15 +231,14 @@ impl ClusterAdmin for SystemAdmin {
         Box::pin(OptionFuture::from(self.may_fill_log.then(|| fill_log(&*self.system, &self.layout))))
     }
 
-    fn report_of(&self, proof: Proof) -> Option<TriggerEvent> {
-        let line = |fact| Some(TriggerEvent::Log(operator::log_facts(&*self.system).line_of(fact)?.into()));
+    fn snapshot_report(&self) -> Option<TriggerEvent> {
         let has_events = self.has_traces || self.observer.as_ref().is_some_and(Observer::sees_snapshots);
-        match proof {
-            Proof::InstalledSnapshot => line(NodeFact::InstalledSnapshot)
-                .or(has_events.then_some(TriggerEvent::Event(RaftEvent::SnapshotInstalled))),
-            Proof::TruncatedLog => line(NodeFact::TruncatedLog),
-            _ => None,
-        }
+        let event = has_events.then_some(TriggerEvent::Event(RaftEvent::SnapshotInstalled));
+        self.line_of(NodeFact::InstalledSnapshot).or(event)
+    }
+
+    fn truncation_report(&self) -> Option<TriggerEvent> {
+        self.line_of(NodeFact::TruncatedLog)
     }
 
     fn progress(&self) -> Boxed<'_, Option<u64>> {

@@ -182,9 +182,9 @@ impl Injector<'_> {
         let add_up_to = |total: u64, added: &mut u64| {
             let count = total.saturating_sub(*added).min(step);
             if only_writes {
-                admin.add_writes(count)
+                admin.add_writes(count);
             } else {
-                admin.add_operations(count)
+                admin.add_operations(count);
             }
             *added += count;
         };
@@ -279,7 +279,11 @@ impl Injector<'_> {
     }
 
     fn watch_for(&mut self, proof: Option<Proof>) {
-        let event = proof.and_then(|proof| self.context.admin.report_of(proof));
+        let event = match proof {
+            Some(Proof::InstalledSnapshot) => self.context.admin.snapshot_report(),
+            Some(Proof::TruncatedLog) => self.context.admin.truncation_report(),
+            _ => None,
+        };
         let trigger = event.map(|event| Trigger { event, node: None, within_ms: 0 });
         let watch =
             trigger.and_then(|trigger| TriggerWatch::begin(&trigger, &self.context.cluster.folders()).ok());

@@ -151,7 +151,7 @@ mod tests {
     fn steps_are_in_order_and_each_fault_has_a_length() {
         for Sequence(situation, steps) in &*SEQUENCES {
             assert!(steps.is_sorted_by_key(|step| step.0), "{}", situation.name);
-            assert!(steps.iter().all(|step| (step.0 < step.1) == !step.is_wait()), "{}", situation.name);
+            assert!(steps.iter().all(|step| (step.0 < step.1) != step.is_wait()), "{}", situation.name);
         }
     }
 }

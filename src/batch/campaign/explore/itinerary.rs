@@ -216,7 +216,7 @@ mod tests {
             let (spec, mut visits) = (FaultSpec::recorded(&format!("situation:{entry}")), Visits::default());
             (visits.tried, visits.reached, visits.provable, visits.proved) =
                 (attempts, attempts, attempts, proved);
-            self.note(&[spec], &[(spec.shape.expect("a name").0.to_owned(), visits)].into());
+            self.note(&[spec], &[(crate::run::features::name(entry).to_owned(), visits)].into());
         }
 
         fn names(&self) -> Vec<&str> {
