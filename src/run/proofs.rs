@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
 
-use rafture_checker::samples::{self, Answer};
+use rafture_checker::samples::Answer;
 use rafture_checker::trace::{Role, Trace, TraceBody};
 use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::injector::Visit;
@@ -74,26 +74,21 @@ impl Reports {
         self.facts.push((time_ns, node.into(), fact));
     }
 
-    /// A status does not say who made a snapshot. So it proves an installed one only where no line and no trace can.
+    /// A status does not say who made a snapshot, so it cannot prove an installed one.
     fn read_status(&mut self, answers: impl Iterator<Item = Answer>) {
-        let (may_guess, mut latest) =
-            (!self.visible.contains(&Proof::InstalledSnapshot), BTreeMap::<_, Answer>::new());
+        let mut latest = BTreeMap::<_, Answer>::new();
         for now in answers {
             if let Some(term) = now.sample.term.filter(|_| now.sample.role == Some(Role::Candidate)) {
                 self.add(now.time, &now.node, NodeFact::Candidate(term));
             }
             let before = latest.get(&now.node).filter(|before| before.disk == now.disk);
             if let Some(before) = before.filter(|_| now.sample.snapshot.is_some()) {
-                self.visible.extend([Proof::InstalledSnapshot, Proof::StartedFromSnapshot]);
+                self.visible.insert(Proof::StartedFromSnapshot);
                 if before.life != now.life
                     && before.sample.snapshot > Some(0)
                     && now.sample.snapshot > Some(0)
                 {
                     self.add(now.time, &now.node, NodeFact::StartedFromSnapshot);
-                }
-                let events = samples::events(Some(&before.sample), &now.sample);
-                if may_guess && events.iter().any(|event| matches!(event, TraceBody::Install { .. })) {
-                    self.add(now.time, &now.node, NodeFact::InstalledSnapshot);
                 }
             }
             latest.insert(now.node.clone(), now);
@@ -180,17 +175,15 @@ mod tests {
             let answer = |number: usize| {
                 let mut answer = Answer::default();
                 (answer.life, answer.sample.snapshot) = (lives[number], Some(snapshots[number]));
-                answer.sample.last = Some(snapshots[number] + 3);
                 answer
             };
             let mut reports = Reports::default();
             reports.read_status((0..2).map(answer));
             [Proof::StartedFromSnapshot, Proof::InstalledSnapshot].map(|proof| reports.show(proof, 0..1))
         };
-        assert_eq!(shown([50, 50], [1, 2]), [Some(true), Some(false)]);
-        assert_eq!(shown([50, 50], [1, 1]), [Some(false), Some(false)]);
-        assert_eq!(shown([0, 500], [1, 2]), [Some(false), Some(true)]);
-        assert_eq!(shown([0, 4], [1, 1]), [Some(false), Some(false)], "it has taken this one itself");
+        assert_eq!(shown([50, 50], [1, 2]), [Some(true), None]);
+        assert_eq!(shown([50, 50], [1, 1]), [Some(false), None]);
+        assert_eq!(shown([0, 500], [1, 2]), [Some(false), None], "it may have taken this one itself");
     }
 
     #[test]

@@ -156,7 +156,7 @@ pub(super) fn explore(
 
 impl Made {
     /// Steps also fail on an idle machine. So most attempts must have failed, and the nodes must have waited for most of the time.
-    fn has_missed_for_want_of_cpu(&self) -> bool {
+    fn lacked_cpu_for_situations(&self) -> bool {
         let visits = self.stored.facts.reached.situations.values();
         let (tried, worked) = visits.fold((0, 0), |sums, one| (sums.0 + one.tried, sums.1 + one.reached));
         let waited = self.results.as_ref().and_then(|results| results.details_of("machine")?.node_cpu_wait());
@@ -412,7 +412,7 @@ impl Explorer<'_> {
         };
         self.state().has_drawn = true;
         let made = self.make(&settings, Purpose::Drawn)?;
-        let is_wasted = !made.stored.is_conclusive(self.accepted()) || made.has_missed_for_want_of_cpu();
+        let is_wasted = !made.stored.is_conclusive(self.accepted()) || made.lacked_cpu_for_situations();
         if let Some(fewer) = gate.note(made.stored.entry.is_overloaded && is_wasted) {
             let fewest = &mut self.state().fewest_clusters;
             *fewest = Some(fewest.map_or(fewer, |fewest| fewest.min(fewer)));
