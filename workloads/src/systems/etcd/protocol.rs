@@ -171,7 +171,9 @@ impl GrpcProtocol {
                 Ok(operation.succeed(vec![value.unwrap_or_default()]))
             }
             [Step { key, access: Access::Write(value) }] => {
-                let response = call_with_leader(channel, put(key, &ValueSizes::default().padded(*value, operation))).await;
+                let response =
+                    call_with_leader(channel, put(key, &ValueSizes::default().padded(*value, operation)))
+                        .await;
                 self.note_term(response.map_err(Interrupted::Commit)?.header.as_ref());
                 Ok(operation.done())
             }
