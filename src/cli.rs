@@ -97,7 +97,7 @@ pub fn main() -> ExitCode {
             return ExitCode::from(code);
         }
     };
-    show_messages();
+    show_messages(matches!(command, Command::Node(_)));
     warn(warnings);
     let is_bisecting = matches!(&command, Command::Compare(compare) if compare.bisect);
     let code = match std::panic::catch_unwind(|| execute(command, &typed)) {
@@ -144,17 +144,16 @@ fn parse(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<
     Ok(Parsed { command, typed, warnings })
 }
 
-/// Prints what the libraries report through `tracing` to standard error, the message alone.
-fn show_messages() {
+/// Prints what the libraries report through `tracing` to standard error. In the log of a server, each message has its time.
+fn show_messages(is_server: bool) {
     let messages = tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
-        .without_time()
         .with_level(false)
         .with_target(false)
         .with_ansi(false)
         // It would report a failed write with another one, and panic.
         .log_internal_errors(false);
-    messages.init();
+    if is_server { messages.init() } else { messages.without_time().init() }
 }
 
 fn execute(command: Command, typed: &[Flag]) -> Result<Verdict, Error> {

@@ -173,6 +173,7 @@ async fn serve(options: Options, has_self_checks: bool) -> Result<(), NodeError>
     );
     let clients = listen(options.client).await?;
     let members = listen(options.peer).await?;
+    tracing::info!("{id}: listens for clients at {}", options.client);
 
     let (event_sender, events) = mpsc::channel(EVENTS_MAX);
     let (done_sender, done) = mpsc::unbounded_channel();

@@ -172,6 +172,9 @@ impl Node {
         match event {
             DiskEvent::Written(writes, restored, took) => {
                 self.disk_metrics.record_sync(took);
+                if restored.is_some() {
+                    tracing::info!("{}: installed a snapshot from the leader", self.membership.id);
+                }
                 self.replica.written(&writes, restored, clock());
             }
             DiskEvent::Full(error) => {

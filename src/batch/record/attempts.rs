@@ -72,6 +72,9 @@ pub(super) struct Attempt {
     pub(super) verdicts: u64,
     /// It ends when it has this.
     pub(super) find: Option<Find>,
+    /// The run with its find ended after the budget of its night.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_late: bool,
     /// Of all failures of a night.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) signatures: BTreeSet<String>,

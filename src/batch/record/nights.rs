@@ -81,6 +81,7 @@ fn attempts(group: &[Task<'_>], store: &Path, budget: f64) -> Result<Vec<Attempt
         let found = failures().find(|(run, symptom)| shows(task, run, symptom));
         Attempt {
             seconds: found.map_or(budget, |(run, _)| run.facts.after_s),
+            is_late: found.is_some_and(|(run, _)| run.facts.after_s > budget),
             runs: runs.len() as u64,
             verdicts: runs.iter().filter(|run| run.is_conclusive(&[])).count() as u64,
             signatures: failures().map(|(_, symptom)| symptom.signature.clone()).collect(),
