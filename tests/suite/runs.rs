@@ -250,7 +250,8 @@ fn etcd_is_valid_under_all_faults() {
 #[test]
 #[ignore = "second tier: another system"]
 fn serializable_reads_of_etcd_are_not_linearizable() {
-    let arguments = "--system etcd --nodes 5 --time-limit 6s --interval 1s --faults partition@leader,partition:halves --option read=serializable --seed 7";
+    // A read is stale only after a write. So the leader keeps its majority: elections could take all the time of the run.
+    let arguments = "--system etcd --nodes 5 --time-limit 6s --interval 1s --faults partition:isolate@follower+0s..4s --option read=serializable --seed 7";
     let Some(run) = Run::of(arguments) else { return };
     let results = run.assert_ends(1, "");
     let linearizability = &results["checkers"]["linearizability"];
