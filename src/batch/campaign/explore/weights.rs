@@ -7,7 +7,7 @@ use rafture_nemesis::fault::Target;
 pub(super) type Table<T> = &'static [(T, u32)];
 
 /// The share of the drawn runs that visit situations. The others have random faults, which find what nobody has thought of.
-/// Those are shorter and often have a single node, so tours still take most of the CPU time.
+/// Those are shorter and often have a single node, so each of them costs less than a tour.
 pub(super) const TOUR_SHARE: f64 = 0.45;
 /// The same until each sequence has had a visit. A system with slow elections needs several minutes for that.
 pub(super) const FIRST_TOUR_SHARE: f64 = 0.9;
