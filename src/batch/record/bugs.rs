@@ -112,9 +112,23 @@ pub(super) struct Bug {
 pub(super) struct InNight {
     /// It replaces the signature of the bug.
     pub(super) signature: Option<Pattern>,
-    /// Features that the run must have, such as `kill` or `nodes=1`, and features that it must not have.
-    pub(super) needs: BTreeSet<String>,
-    pub(super) lacks: BTreeSet<String>,
+    /// Features that the run must have, such as `kill` or `nodes=1`.
+    needs: BTreeSet<String>,
+    /// Features that it must not have, and the signatures of other bugs that cause the same symptom.
+    lacks: BTreeSet<String>,
+}
+
+impl InNight {
+    /// Whether a run with these features, and with failures of these signatures, can count for the bug.
+    pub(super) fn fits<'s>(
+        &self,
+        features: &BTreeSet<String>,
+        mut signatures: impl Iterator<Item = &'s str>,
+    ) -> bool {
+        features.is_superset(&self.needs)
+            && features.is_disjoint(&self.lacks)
+            && !signatures.any(|signature| self.lacks.contains(signature))
+    }
 }
 
 /// Flags, written as in a shell.
@@ -323,6 +337,19 @@ mod tests {
                 crate::run::flags::all().no_binary_name(true).try_get_matches_from(&flags.0).expect(&bug.id);
             }
         }
+    }
+
+    #[test]
+    fn a_run_that_shows_another_bug_with_the_same_symptom_does_not_count() {
+        let night: InNight =
+            toml::from_str("needs = ['kill']\nlacks = ['pause', 'history/other']").expect("right");
+        let fits = |features: &[&str], signatures: &[&str]| {
+            night.fits(&features.iter().map(|&name| name.to_owned()).collect(), signatures.iter().copied())
+        };
+        assert!(fits(&["kill"], &["history/own"]));
+        assert!(!fits(&["kill"], &["history/own", "history/other"]));
+        assert!(!fits(&["kill", "pause"], &["history/own"]));
+        assert!(!fits(&[], &["history/own"]));
     }
 
     #[test]

@@ -107,8 +107,7 @@ fn shows(task: &Task<'_>, run: &StoredEntry, symptom: &Symptom) -> bool {
     let pattern = bug.night.signature.as_ref().map_or(task.signature, |pattern| &pattern.0);
     // The sentence of a night begins with a capital letter, and the reason of a run does not.
     let (first, rest) = symptom.sentence.split_at_checked(1).unwrap_or(("", &symptom.sentence));
-    let features = &run.facts.example.features;
+    let signatures = run.facts.failures(&[]).map(|(symptom, _)| symptom.signature.as_str());
     (pattern.is_match(&symptom.sentence) || pattern.is_match(&(first.to_lowercase() + rest)))
-        && features.is_superset(&bug.night.needs)
-        && features.is_disjoint(&bug.night.lacks)
+        && bug.night.fits(&run.facts.example.features, signatures)
 }
