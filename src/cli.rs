@@ -59,7 +59,7 @@ enum Command {
     Doctor(machine::DoctorArguments),
     /// Remove what a killed run left behind, as every run does at its start
     Clean(machine::StoreArguments),
-    Tune(tune::TuneArguments),
+    Tune(Box<tune::TuneArguments>),
     Sim(Box<sim::SimArguments>),
     Bench(bench::BenchArguments),
     Init(init::InitArguments),

@@ -93,6 +93,7 @@ pub fn measure(
         short_logs: plan.short_logs,
         options: BTreeMap::new(),
         network: NetworkChoice::Auto,
+        group: None,
     };
     let released =
         |rafture_tune::Measured { trials, steady, warnings }| Measured { trials, steady, warnings };

@@ -13,6 +13,8 @@ use std::iter::once;
 use std::ops::Range;
 use std::time::Duration;
 
+/// Why a cluster of one group must serve.
+pub(crate) const MAJORITY: &str = "a majority was healthy";
 const SECOND_NS: u64 = 1_000_000_000;
 /// A cluster is too slow if it carries out less than this share of the operations of a healthy one.
 const SLOW_SHARE: f64 = 0.1;
@@ -43,6 +45,10 @@ pub struct Stall {
     pub healthy: Vec<String>,
 }
 
+/// A time span in which a cluster must serve, and the nodes that were healthy in all of it.
+#[doc(hidden)]
+pub type Window = (Range<u64>, Vec<String>);
+
 /// Returns every stall that is longer than `limit`, up to `end_ns`. `successes` are the times at which operations succeeded,
 /// ascending. `nodes` are the names of all nodes.
 pub fn stalls(
@@ -52,9 +58,13 @@ pub fn stalls(
     limit: Duration,
     end_ns: u64,
 ) -> Vec<Stall> {
+    stalls_in(successes, majority_windows(faults, nodes, None, end_ns), limit)
+}
+
+pub(crate) fn stalls_in(successes: &[u64], windows: Vec<Window>, limit: Duration) -> Vec<Stall> {
     let limit_ns = limit.as_nanos() as u64;
     let mut stalls = Vec::new();
-    for (window, healthy) in majority_windows(faults, nodes, None, end_ns) {
+    for (window, healthy) in windows {
         let first = successes.partition_point(|&time| time < window.start);
         let last = successes.partition_point(|&time| time < window.end);
         let times = successes[first..last].iter().copied();
@@ -148,22 +158,36 @@ pub fn false_elections(elections: &[u64], fault_ns: u64, healed_ns: u64) -> Opti
     (was_stable && count >= ELECTIONS_MIN && calm_ns / count as u64 <= fault_ns).then_some(count)
 }
 
-/// The time spans in which the same majority was healthy, each with its nodes. The time is split at every start and end of a fault, and
-/// neighbours that have a healthy majority in common are joined. If a node is given, it belongs to the majority.
-fn majority_windows(
+/// The time spans in which the same majority was healthy. If a node is given, it belongs to the majority.
+pub(crate) fn majority_windows(
     faults: &[AffectedSpan],
     nodes: &[String],
     node: Option<&str>,
     end_ns: u64,
-) -> Vec<(Range<u64>, Vec<String>)> {
-    let changes = faults.iter().flat_map(|fault| [fault.from_ns, fault.to_ns]).chain([0, end_ns]);
-    let changes: BTreeSet<u64> = inserted(changes.filter(|&time| time <= end_ns));
-    let changes: Vec<u64> = changes.into_iter().collect();
-    let is_majority = |healthy: &[String]| {
+) -> Vec<Window> {
+    let is_majority = |_, healthy: &[String]| {
         Topology::new(nodes.len()).can_serve(|number| healthy.contains(&nodes[number]))
             && node.is_none_or(|node| healthy.iter().any(|one| one == node))
     };
-    let mut windows: Vec<(Range<u64>, Vec<String>)> = Vec::new();
+    windows(faults, nodes, &[], end_ns, &is_majority)
+}
+
+/// The time spans in which the same healthy nodes were enough to serve. `are_enough` gets a time and such nodes, and its answer for the same
+/// nodes may change at each of `changes`. The time is split there and at every start and end of a fault. Neighbours that have enough healthy
+/// nodes in common are joined.
+#[doc(hidden)]
+pub fn windows(
+    faults: &[AffectedSpan],
+    nodes: &[String],
+    changes: &[u64],
+    end_ns: u64,
+    are_enough: &dyn Fn(u64, &[String]) -> bool,
+) -> Vec<Window> {
+    let steps = faults.iter().flat_map(|fault| [fault.from_ns, fault.to_ns]).chain([0, end_ns]);
+    let changes: BTreeSet<u64> =
+        inserted(steps.chain(changes.iter().copied()).filter(|&time| time <= end_ns));
+    let changes: Vec<u64> = changes.into_iter().collect();
+    let mut windows: Vec<Window> = Vec::new();
     for part in changes.windows(2) {
         let (from_ns, to_ns) = (part[0], part[1]);
         let is_affected = |node: &String| {
@@ -174,12 +198,14 @@ fn majority_windows(
         let healthy: Vec<String> = nodes.iter().filter(|node| !is_affected(node)).cloned().collect();
         if let Some((window, same)) = windows.last_mut().filter(|(window, _)| window.end == from_ns) {
             let common: Vec<String> = same.iter().filter(|node| healthy.contains(node)).cloned().collect();
-            if is_majority(&common) {
+            if are_enough(from_ns, &common)
+                && (common.len() == same.len() || are_enough(window.start, &common))
+            {
                 (window.end, *same) = (to_ns, common);
                 continue;
             }
         }
-        if is_majority(&healthy) {
+        if are_enough(from_ns, &healthy) {
             windows.push((from_ns..to_ns, healthy));
         }
     }
@@ -189,9 +215,14 @@ fn majority_windows(
 impl Stall {
     /// Describes it in a sentence. `what` did not succeed: an operation, or a kind of operation.
     pub fn describe(&self, what: &str) -> String {
+        self.describe_although(what, MAJORITY)
+    }
+
+    /// The same with another reason why the cluster had to serve.
+    pub(crate) fn describe_although(&self, what: &str, reason: &str) -> String {
         let seconds = |ns: u64| ns as f64 / 1e9;
         format!(
-            "no {what} succeeded for {:.1} s, from {:.1} s on, although a majority was healthy: {}",
+            "no {what} succeeded for {:.1} s, from {:.1} s on, although {reason}: {}",
             seconds(self.to_ns - self.from_ns),
             seconds(self.from_ns),
             self.healthy.join(" ")

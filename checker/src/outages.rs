@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::liveness::{self, AffectedSpan, Stall};
+use crate::liveness::{self, AffectedSpan, MAJORITY, Stall, Window};
 use crate::sorting::SharedSort;
 
 /// A node may need this long until it has all entries: TCP waits for some seconds before it uses a healed link.
@@ -57,9 +57,18 @@ pub struct Outage {
     pub sentence: String,
 }
 
-impl Outage {
-    fn of(stall: &Stall, what: &str) -> Outage {
-        Outage { time: stall.from_ns..stall.to_ns, sentence: stall.describe(what) }
+/// When a cluster had to serve, and why.
+#[doc(hidden)]
+pub struct Duty<'a> {
+    /// The time spans up to the given end.
+    pub windows: &'a dyn Fn(u64) -> Vec<Window>,
+    /// The part of a sentence between "although" and the names of the healthy nodes.
+    pub reason: &'a str,
+}
+
+impl Duty<'_> {
+    fn outage(&self, stall: &Stall, what: &str) -> Outage {
+        Outage { time: stall.from_ns..stall.to_ns, sentence: stall.describe_although(what, self.reason) }
     }
 }
 
@@ -72,11 +81,18 @@ impl Service<'_> {
     /// The same outages with their times.
     pub fn outages(&self, limit: Duration, end_ns: u64) -> Vec<Outage> {
         let faults = self.affected(end_ns);
-        let all = liveness::stalls(&completions(self.all_attempts()), &faults, self.nodes, limit, end_ns);
+        let windows = &|end_ns| liveness::majority_windows(&faults, self.nodes, None, end_ns);
+        self.outages_despite(&Duty { windows, reason: MAJORITY }, limit, end_ns)
+    }
+
+    /// The same for a cluster that needs something else than a majority of all nodes.
+    #[doc(hidden)]
+    pub fn outages_despite(&self, duty: &Duty<'_>, limit: Duration, end_ns: u64) -> Vec<Outage> {
+        let all = liveness::stalls_in(&completions(self.all_attempts()), (duty.windows)(end_ns), limit);
         if all.is_empty() {
-            return self.stalls_of_kinds(&faults, limit, end_ns, &self.slowed());
+            return self.stalls_of_kinds(duty, limit, end_ns, &self.slowed());
         }
-        all.iter().map(|stall| Outage::of(stall, "operation")).collect()
+        all.iter().map(|stall| duty.outage(stall, "operation")).collect()
     }
 
     /// How long the cluster may need to recover from stopped nodes, compared with its speed before the faults. `None` if that is not known.
@@ -92,7 +108,9 @@ impl Service<'_> {
 
     /// The same outages with their times.
     pub fn failovers(&self, limit: Duration) -> Vec<Outage> {
-        self.stalls_of_kinds(&self.slowed(), limit, self.end_ns, &[])
+        let faults = self.slowed();
+        let windows = &|end_ns| liveness::majority_windows(&faults, self.nodes, None, end_ns);
+        self.stalls_of_kinds(&Duty { windows, reason: MAJORITY }, limit, self.end_ns, &[])
     }
 
     /// For how long a majority was healthy before `end_ns`. Only then an outage can be a violation.
@@ -158,18 +176,18 @@ impl Service<'_> {
     /// With many faults, no kind usually succeeds. So it is enough if a kind has usually succeeded outside of the `excused` times.
     fn stalls_of_kinds(
         &self,
-        faults: &[AffectedSpan],
+        duty: &Duty<'_>,
         limit: Duration,
         end_ns: u64,
         excused: &[AffectedSpan],
     ) -> Vec<Outage> {
         let unusual = |what: &str, attempts: &[Attempt]| {
             let end_ns = attempts.last().map_or(0, |&(invoked_ns, _)| invoked_ns).min(end_ns);
-            let stalls = liveness::stalls(&completions(attempts.iter()), faults, self.nodes, limit, end_ns);
+            let stalls = liveness::stalls_in(&completions(attempts.iter()), (duty.windows)(end_ns), limit);
             let unusual = stalls
                 .iter()
                 .filter(|stall| is_unusual(stall, attempts, &[]) || is_unusual(stall, attempts, excused));
-            unusual.map(|stall| Outage::of(stall, what)).collect::<Vec<Outage>>()
+            unusual.map(|stall| duty.outage(stall, what)).collect::<Vec<Outage>>()
         };
         let outages: Vec<Outage> =
             self.attempts.iter().flat_map(|(f, attempts)| unusual(&format!("`{f}`"), attempts)).collect();
@@ -182,7 +200,8 @@ impl Service<'_> {
     }
 
     /// The faults and their nodes. Those that were not undone last until `end_ns`.
-    fn affected(&self, end_ns: u64) -> Vec<AffectedSpan> {
+    #[doc(hidden)]
+    pub fn affected(&self, end_ns: u64) -> Vec<AffectedSpan> {
         let span = |fault: &Disruption<'_>| AffectedSpan {
             from_ns: fault.from_ns,
             to_ns: fault.undone_ns.unwrap_or(end_ns),

@@ -67,6 +67,45 @@ pub enum OwnStep {
     Undo,
 }
 
+/// What a fault or a situation needs of its scope.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Wish<'a> {
+    /// A kind, a table of groups or one group, if the fault names one.
+    pub scope: Option<&'a str>,
+    /// A kind of node without a group is of no use.
+    pub needs_group: bool,
+    /// It should have the data. The commands of a description are written for those nodes.
+    pub needs_data: bool,
+    /// A node that should be a member.
+    pub node: Option<usize>,
+    /// The fewest members that it should have.
+    pub size: usize,
+    /// A group that it must not be. It should have another leader, too.
+    pub other_than: Option<&'a str>,
+    /// It decides among the scopes that fit.
+    pub seed: u64,
+}
+
+/// The kinds of nodes and the groups of a cluster that has them. Each has a name, which is its scope.
+#[doc(hidden)]
+pub trait Parts {
+    /// A scope that fits, and its nodes. `None` if there is none at the moment.
+    fn choose(&self, wish: Wish<'_>) -> Option<(String, Vec<usize>)>;
+
+    /// The name of the kind of a node.
+    fn kind_of(&self, node: usize) -> &str;
+
+    /// From now on, the load and the questions of [`ClusterAdmin`] are about this group, or about all again.
+    fn focus(&self, group: Option<&str>);
+
+    /// Whether these healthy nodes are enough for that group, or for all.
+    fn can_serve(&self, healthy: &[usize]) -> bool;
+
+    /// The scope that has the nodes with the program under test, if other nodes run another one.
+    fn under_test(&self) -> Option<String>;
+}
+
 /// Sends questions and commands to a cluster. Nodes have their numbers from 0.
 pub trait ClusterAdmin {
     /// Which node leads, which one led before, and which one is behind. A role that cannot be found out soon is `None`.
@@ -101,6 +140,29 @@ pub trait ClusterAdmin {
 
     /// Has the cluster execute a command; returns what it did, or why it refused.
     fn execute(&self, command: AdminCommand, node: usize) -> Boxed<'_, Result<String, String>>;
+
+    /// `None` if the cluster is one group of equal nodes.
+    #[doc(hidden)]
+    fn parts(&self) -> Option<&dyn Parts> {
+        None
+    }
+
+    /// [`roles`](ClusterAdmin::roles) within the scope of a fault.
+    #[doc(hidden)]
+    fn roles_in(&self, _scope: Option<&'static str>) -> Boxed<'_, Roles> {
+        self.roles()
+    }
+
+    /// [`execute`](ClusterAdmin::execute) within the scope of a fault.
+    #[doc(hidden)]
+    fn execute_in(
+        &self,
+        _scope: Option<&str>,
+        command: AdminCommand,
+        node: usize,
+    ) -> Boxed<'_, Result<String, String>> {
+        self.execute(command, node)
+    }
 
     /// The latest leader, and its term or 0. It is asked often while a schedule waits for an election.
     #[doc(hidden)]
@@ -148,7 +210,13 @@ pub trait ClusterAdmin {
 
     /// Takes a step of such a fault for a node, once and with a time limit.
     #[doc(hidden)]
-    fn execute_own(&self, name: &str, _: OwnStep, _node: usize) -> Boxed<'_, Result<String, String>> {
+    fn execute_own(
+        &self,
+        name: &str,
+        _scope: Option<&str>,
+        _: OwnStep,
+        _node: usize,
+    ) -> Boxed<'_, Result<String, String>> {
         Box::pin(std::future::ready(Err(format!("the system has no fault `{name}`"))))
     }
 }

@@ -14,6 +14,8 @@ pub mod comparison;
 mod event_order;
 pub mod fault;
 mod figures;
+#[doc(hidden)]
+pub mod groups;
 mod index;
 mod junit;
 #[doc(hidden)]

@@ -13,6 +13,7 @@ use rafture_nemesis::fault::Requirement;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::process::NodeSpec;
 use rafture_nemesis::short_path::ShortPath;
+use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{self, Layout, Settings, Status, System};
 use tokio::runtime::Handle;
@@ -68,7 +69,9 @@ impl TestCluster {
             // On other machines, it may be elsewhere than here.
             let program = if hosts.is_remote() { program.clone() } else { systems::absolute(program)? };
             let has_package = plan.arguments.system.without_version() != &*plan.arguments.system;
-            specs.iter_mut().for_each(|spec| program::replace(spec, &program, has_package));
+            for node in Outline::of(&*system, specs.len()).tested {
+                program::replace(&mut specs[node], &program, has_package);
+            }
         }
         for (number, (spec, folder)) in specs.iter_mut().zip(folders).enumerate() {
             // The logs are here in any case.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::OptionFuture;
-use rafture_nemesis::admin::{AdminCommand, Boxed, COMMAND_TIMEOUT, ClusterAdmin, OwnFault, OwnStep};
+use rafture_nemesis::admin::{AdminCommand, Boxed, COMMAND_TIMEOUT, ClusterAdmin, OwnFault, OwnStep, Parts};
 use rafture_nemesis::cluster::Starts;
 use rafture_nemesis::grudge::Roles;
 use rafture_nemesis::hosts::Hosts;
@@ -17,12 +17,14 @@ use rafture_nemesis::trigger::{RaftEvent, TriggerEvent};
 use rafture_workloads::load::fill_log;
 use rafture_workloads::observer::Observer;
 use rafture_workloads::recorder::Recorder;
+use rafture_workloads::systems::described::groups::{Groups, Outline, Subject};
 use rafture_workloads::systems::described::operator::{self, Affects, FaultStep, NodeFact, Operator};
 use rafture_workloads::systems::{self, Layout, Leadership, Status, System};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::sleep;
 
 use super::cluster::TestCluster;
+use super::parts::ClusterParts;
 use super::{Arguments, RunPlan, STATUS_TIMEOUT};
 
 /// A node counts as up to date if it is missing at most so many log entries: about one second of load.
@@ -43,6 +45,7 @@ pub(super) struct SystemAdmin {
     control: Handle,
     operator: Option<Arc<Operator>>,
     observer: Option<Observer>,
+    parts: Option<ClusterParts>,
     /// What the clients got done is the progress of a system that reports none.
     recorder: Recorder,
     command_time: Duration,
@@ -97,8 +100,10 @@ impl SystemAdmin {
         plan: &RunPlan,
         cluster: &TestCluster,
         observer: Option<Observer>,
+        groups: Option<Groups>,
         recorder: Recorder,
     ) -> SystemAdmin {
+        let (nodes, system) = (cluster.layout.nodes.len(), &*cluster.system);
         SystemAdmin {
             system: Arc::clone(&cluster.system),
             layout: Arc::clone(&cluster.layout),
@@ -108,11 +113,21 @@ impl SystemAdmin {
             may_fill_log: plan.may_fill_log(&*cluster.system),
             has_traces: plan.arguments.reads_traces(&*cluster.system),
             observer,
+            parts: groups.map(|groups| ClusterParts::new(groups, &Outline::of(system, nodes), nodes)),
             recorder,
             command_time: command_time(&plan.arguments, &*cluster.system),
             leaders: Cell::default(),
             agreement: Cell::default(),
         }
+    }
+
+    /// The parts of the cluster, if the statuses of its groups say who leads. Then they answer all questions about leaders and progress.
+    fn led_parts(&self) -> Option<&ClusterParts> {
+        self.parts.as_ref().filter(|parts| parts.groups.know_leaders())
+    }
+
+    fn subject(&self, scope: Option<&str>) -> Option<Subject> {
+        self.parts.as_ref()?.groups.subject(scope?)
     }
 
     /// The observer, if it knows how many entries the nodes have applied.
@@ -189,6 +204,10 @@ impl SystemAdmin {
     }
 
     pub(super) async fn leader_name(&self) -> Option<String> {
+        if let Some(parts) = self.led_parts() {
+            let leader = parts.roles(Some(&parts.groups.main()?)).leader?;
+            return Some(self.layout.nodes[leader].name.clone());
+        }
         let leader =
             match self.observer.as_ref().and_then(|observer| Some((observer, observer.leaders().pop()?))) {
                 Some((observer, (_, node, _))) => {
@@ -199,15 +218,37 @@ impl SystemAdmin {
         self.note_leader(leader);
         leader.map(|node| self.layout.nodes[node].name.clone())
     }
+
+    /// How many groups have a leader, if the data is in several.
+    pub(super) fn led_groups(&self) -> Option<String> {
+        let groups = &self.led_parts().filter(|parts| parts.groups.main().is_none())?.groups;
+        let (led, all) = groups.count_led();
+        Some(format!("in {led} of {all} groups"))
+    }
 }
 
 impl ClusterAdmin for SystemAdmin {
     fn roles(&self) -> Boxed<'_, Roles> {
-        Box::pin(self.find_roles())
+        self.roles_in(None)
+    }
+
+    fn parts(&self) -> Option<&dyn Parts> {
+        self.parts.as_ref().map(|parts| parts as _)
+    }
+
+    fn roles_in(&self, scope: Option<&'static str>) -> Boxed<'_, Roles> {
+        match self.led_parts() {
+            Some(parts) => Box::pin(std::future::ready(parts.roles(scope))),
+            None => Box::pin(self.find_roles()),
+        }
     }
 
     fn latest_leader(&self) -> Boxed<'_, Option<(usize, u64)>> {
         Box::pin(async move {
+            if let Some(parts) = self.led_parts() {
+                self.observer.iter().for_each(Observer::hurry);
+                return parts.latest_leader();
+            }
             match self.observer.as_ref().and_then(Observer::latest_leader) {
                 None => Some((self.find_roles().await.leader?, 0)),
                 observed => observed,
@@ -216,7 +257,8 @@ impl ClusterAdmin for SystemAdmin {
     }
 
     fn acknowledged_writes(&self) -> u64 {
-        self.recorder.changes()
+        let in_group = self.parts.as_ref().and_then(|parts| parts.groups.writes_in_focus());
+        in_group.unwrap_or_else(|| self.recorder.changes())
     }
 
     fn add_operations(&self, count: u64) {
@@ -243,7 +285,10 @@ impl ClusterAdmin for SystemAdmin {
 
     fn progress(&self) -> Boxed<'_, Option<u64>> {
         Box::pin(async move {
-            if let Some(observer) = self.counting_observer() {
+            // The indexes of different groups cannot be compared.
+            if self.parts.is_some() {
+                return Some(self.recorder.changes());
+            } else if let Some(observer) = self.counting_observer() {
                 return observer.progress();
             }
             let highest = self.statuses().await.iter().flatten().map(|status| status.progress).max()?;
@@ -253,6 +298,16 @@ impl ClusterAdmin for SystemAdmin {
 
     fn common_progress<'a>(&'a self, nodes: &'a [usize]) -> Boxed<'a, Option<u64>> {
         Box::pin(async move {
+            if let Some(ClusterParts { groups, .. }) = &self.parts {
+                let all_answer = groups.know_leaders()
+                    || self
+                        .statuses()
+                        .await
+                        .iter()
+                        .enumerate()
+                        .all(|(node, status)| status.is_some() || !nodes.contains(&node));
+                return (all_answer && groups.have_recovered(nodes)).then(|| self.recorder.changes());
+            }
             // This is asked fifty times a second, and each status would cost a new connection.
             if let Some(observer) = self.counting_observer()
                 && let Some(is_led) = observer.has_leader_among(nodes)
@@ -281,6 +336,9 @@ impl ClusterAdmin for SystemAdmin {
 
     fn is_up_to_date(&self, node: usize) -> Boxed<'_, bool> {
         Box::pin(async move {
+            if let Some(parts) = &self.parts {
+                return parts.groups.is_up_to_date(node) && self.is_ready(node).await;
+            }
             let statuses = self.statuses().await;
             let leader =
                 systems::likeliest_leader(&*self.system, &statuses).map(|(_, status)| status.progress);
@@ -333,23 +391,45 @@ impl ClusterAdmin for SystemAdmin {
         })
     }
 
-    fn execute_own(&self, name: &str, step: OwnStep, node: usize) -> Boxed<'_, Result<String, String>> {
-        let (operator, name) = (self.operator.clone(), name.to_owned());
+    fn execute_own(
+        &self,
+        name: &str,
+        scope: Option<&str>,
+        step: OwnStep,
+        node: usize,
+    ) -> Boxed<'_, Result<String, String>> {
+        let (operator, name, group) = (self.operator.clone(), name.to_owned(), self.subject(scope));
         let step = match step {
             OwnStep::Apply => FaultStep::Apply,
             OwnStep::Prove => FaultStep::Prove,
             OwnStep::Undo => FaultStep::Undo,
         };
-        let answer =
-            async move { operator.ok_or("the system has no such fault")?.execute(&name, step, node).await };
+        let answer = async move {
+            operator.ok_or("the system has no such fault")?.execute(&name, step, node, group.as_ref()).await
+        };
         Box::pin(
             async move { self.control.spawn(answer).await.unwrap_or_else(|error| Err(error.to_string())) },
         )
     }
 
     fn execute(&self, command: AdminCommand, node: usize) -> Boxed<'_, Result<String, String>> {
+        self.execute_in(None, command, node)
+    }
+
+    fn execute_in(
+        &self,
+        scope: Option<&str>,
+        command: AdminCommand,
+        node: usize,
+    ) -> Boxed<'_, Result<String, String>> {
         let (system, layout) = (Arc::clone(&self.system), Arc::clone(&self.layout));
-        let answer = async move { system.administer(system_command(command), node, &layout).await };
+        let (in_group, command) = (self.operator.clone().zip(self.subject(scope)), system_command(command));
+        let answer = async move {
+            match in_group {
+                Some((operator, group)) => operator.command(command, node, &group).await,
+                None => system.administer(command, node, &layout).await,
+            }
+        };
         Box::pin(
             async move { self.control.spawn(answer).await.unwrap_or_else(|error| Err(error.to_string())) },
         )

@@ -13,6 +13,7 @@ use rafture_workloads::load::{self, Clients, Durability, Replicas, ServiceProof,
 use rafture_workloads::systems::System;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use super::execution::Healing;
 use super::live::{Live, unless};
@@ -25,12 +26,16 @@ use super::{Arguments, RunPlan, observation, recovery};
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The same if a key has used up that limit already.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The sweep over the keys of all groups ends after this time, or after `--serve-within` if that is longer.
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the last steps have shown. A part is missing if the run ended before its step.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Ending {
     pub(super) service: Option<ServiceProof>,
+    /// The further keys of a cluster with groups for which the time was too short.
+    pub(super) unasked_keys: usize,
     /// The nodes that did not answer.
     pub(super) absent: Option<Vec<Absent>>,
     /// A sentence for each node that had not caught up.
@@ -91,6 +96,7 @@ impl Live<'_> {
             return;
         }
         progress.phase.set("asking for service on each key");
+        ending.unasked_keys = self.sweep(&mut clients, healed_ns).await;
         let proof = ending.service.insert(self.prove_service(&mut clients, healed_ns).await);
         let keys = clients.into_keys();
         progress.phase.set("waiting for all nodes");
@@ -104,6 +110,9 @@ impl Live<'_> {
         load::finish(system, layout, workloads, recorder, keys.clone(), self.patience(ending)).await;
         if let Some(observer) = &self.observer {
             ending.behind = observation::await_catching_up(observer, &present, plan, system, quiet).await;
+        }
+        if let Some(groups) = self.groups.as_ref().filter(|_| plan.arguments.has_observer()) {
+            observation::await_groups(groups, &present, plan, system, quiet).await;
         }
         if plan.arguments.has_observer() && system.promises().has(Promise::State) {
             let limit = 2 * plan.arguments.longest_outage();
@@ -138,6 +147,19 @@ impl Live<'_> {
         };
         record.ending.durability =
             self.looking_after(nodes, unless(halt.by_user.clone(), reading)).await.flatten();
+    }
+
+    /// Returns the number of keys that it has not asked.
+    async fn sweep(&self, clients: &mut Clients, healed_ns: u64) -> usize {
+        let is_over = AtomicBool::new(false);
+        let mut sweeping = clients.sweep(self.workloads, healed_ns, &is_over);
+        match timeout(SWEEP_TIMEOUT.max(self.plan.arguments.longest_outage()), &mut sweeping).await {
+            Ok(unasked) => unasked,
+            Err(_) => {
+                is_over.store(true, Relaxed);
+                sweeping.await
+            }
+        }
     }
 
     async fn prove_service(&self, clients: &mut Clients, healed_ns: u64) -> ServiceProof {

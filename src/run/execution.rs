@@ -38,6 +38,8 @@ use crate::error::Error;
 /// How long faults may stay active after the time limit. The cluster is stopped in any case, which ends them all. A member
 /// gets three attempts to join again, of 30 s each at most.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long the load waits for the first status of each node.
+const FIRST_STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// In a run with situations, the interval is the time of a failover. A restart and its catch-up may take this many of them.
 const RESTART_INTERVALS: u32 = 5;
 
@@ -85,8 +87,10 @@ async fn phases(
     let mut keys = ending::writes_once(&plan.arguments, run.system, workloads)
         .then(|| WriteOnce::new(run.system, run.layout, &run.recorder, load.operation_timeout));
 
+    record.groups.clone_from(&run.groups);
     let nodes = &mut cluster.cluster;
     let phases = async {
+        run.await_statuses().await;
         let (clients, healing) = run.load_under_faults(&load, keys.as_mut(), ledger, nodes, record).await;
         run.last_steps(clients, nodes, record).await;
         run.read_keys(keys.take(), &healing, nodes, record).await;
@@ -113,6 +117,18 @@ impl Live<'_> {
             operation_timeout: given_timeout.or(maelstrom::operation_timeout(arguments, self.workloads)?),
             seed: arguments.seed,
         })
+    }
+
+    /// The first keys and the first faults depend on the groups that the nodes report.
+    async fn await_statuses(&self) {
+        let Some(groups) = &self.groups else { return };
+        let hearing = async {
+            while !groups.silent_nodes().is_empty() {
+                sleep(Duration::from_millis(2)).await;
+            }
+        };
+        // The checker `observer` names a node that stays silent.
+        let _ = timeout(FIRST_STATUS_TIMEOUT, hearing).await;
     }
 
     /// The clients and the probes send operations until the faults are over and the cluster has had its time to recover.
@@ -268,7 +284,14 @@ impl Live<'_> {
         record.online = written.map_err(|source| Error::UnwritableFile(path, source))?;
         observed.map_err(|source| Error::UnwritableFile(folder.join(SAMPLES), source))?;
         if !self.system.has_planted_bugs() || plan.arguments.hosts.is_some() {
-            self.leaders.take().or_observed(self.observer.as_ref(), self.layout).write(folder)?;
+            let reigns = self
+                .groups
+                .iter()
+                .flat_map(|groups| groups.main().map(|main| groups.reigns(&main)))
+                .flatten();
+            let observed = reigns.map(|reign| (reign.time.start, reign.node, reign.term));
+            let observed = observed.chain(self.observer.iter().flat_map(Observer::leaders));
+            self.leaders.take().or_observed(observed, self.layout).write(folder)?;
         }
         // A cancelled job signals the client too.
         halt.client_failure

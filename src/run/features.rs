@@ -61,7 +61,7 @@ pub(crate) fn avoided(system: &dyn System) -> Vec<FaultSpec> {
 pub(crate) fn faults_for_situations(faults: &FaultList, system: &dyn System) -> Vec<FaultSpec> {
     let avoided = avoided(system);
     let has_any_target = |spec: &FaultSpec| {
-        avoided.iter().all(|one| one != spec && !(one.target.is_some() && one.kind == spec.kind))
+        avoided.iter().all(|one| one != spec && !(one.target.is_some() && one.kind.anywhere() == spec.kind))
     };
     let is_open = |spec: &FaultSpec| spec.target.is_none() && spec.strength.is_none() && !spec.steers();
     let faults = FaultList::sorted(faults.to_vec());

@@ -15,6 +15,7 @@ use rafture_nemesis::trigger::{RaftEvent, TriggerWatch};
 use rafture_workloads::history_writer::{HistoryWriter, OnlineChecks};
 use rafture_workloads::observer::Observer;
 use rafture_workloads::recorder::Recorder;
+use rafture_workloads::systems::described::groups::Groups;
 use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{Layout, System};
 use rafture_workloads::workload::Workload;
@@ -51,6 +52,8 @@ pub(super) struct Live<'a> {
     pub(super) clock: RunClock,
     pub(super) recorder: Recorder,
     pub(super) observer: Option<Observer>,
+    /// `None` if the cluster is one group of equal nodes.
+    pub(super) groups: Option<Groups>,
     pub(super) admin: SystemAdmin,
     pub(super) checks: OwnChecks,
     pub(super) roll_call: RollCall<'a>,
@@ -98,12 +101,13 @@ impl<'a> Live<'a> {
         let ((any, halted), (wrong_answer, has_wrong_answer)) =
             (watch::channel(false), watch::channel(false));
         let on_violation = if plan.arguments.keeps_going() { watch::Sender::new(false) } else { any.clone() };
-        let recorder = Recorder::new(Arc::new(move || clock.now()));
+        let groups = Groups::of(system, layout, Arc::new(move || clock.now()));
+        let recorder = Recorder::new(Arc::new(move || clock.now())).with_groups(groups.clone());
         let online = online_checks(plan, workloads);
         let writer =
             HistoryWriter::start(&folder.join("history.jsonl"), recorder.clone(), online, wrong_answer)?;
         let checks = OwnChecks::new(plan.arguments.checks.as_deref(), folder, layout, clock)?;
-        let observer = observation::start(plan, cluster, folder, clock, &on_violation)?;
+        let observer = observation::start(plan, cluster, groups.clone(), folder, clock, &on_violation)?;
         let (by_user_at, shortage, client_failure) = Default::default();
         let live = Live {
             plan,
@@ -112,7 +116,8 @@ impl<'a> Live<'a> {
             workloads,
             folder,
             clock,
-            admin: SystemAdmin::new(plan, cluster, observer.clone(), recorder.clone()),
+            admin: SystemAdmin::new(plan, cluster, observer.clone(), groups.clone(), recorder.clone()),
+            groups,
             recorder,
             observer,
             checks,
@@ -185,7 +190,7 @@ impl<'a> Live<'a> {
             loop {
                 let leader = admin.leader_name().await;
                 self.leaders.borrow_mut().note(self.clock.now(), leader.as_deref());
-                progress.leader.replace(leader);
+                progress.leader.replace(leader.or_else(|| admin.led_groups()));
                 sleep(STATUS_INTERVAL).await;
             }
         };

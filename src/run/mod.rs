@@ -20,6 +20,7 @@
 //! | `history` | reads the history back from its file |
 //! | `own_checks` | the programs of `--checks` |
 //! | `cluster_admin` | what faults ask the system for: its leader, a membership change |
+//! | `parts` | the same for a cluster with kinds of nodes or groups |
 //! | `progress`, `fault_activity` | the progress line, and whether faults are active |
 //! | `machine_monitor`, `starvation` | what the machine does to the run, and which slowness that explains |
 //! | `quiet` | a stuck cluster in a night waits for a quiet machine |
@@ -52,6 +53,7 @@ mod maelstrom;
 mod observation;
 mod own_checks;
 pub(crate) mod packages;
+mod parts;
 mod plan;
 pub(crate) mod process;
 pub(crate) mod program;
@@ -91,6 +93,7 @@ use rafture_reports::measure::measure;
 use rafture_reports::results::{CheckerResult, Results};
 use rafture_reports::store::{RunFolder, Store, UtcTime};
 use rafture_reports::{Index, RunView, answer_after_losses, counted, story, write_reports, write_results};
+use rafture_workloads::systems::described::groups::{Groups, Outline};
 use rafture_workloads::systems::package::Package;
 use rafture_workloads::systems::{self, Launch, Layout, System, guarantees};
 use tokio::sync::watch;
@@ -110,7 +113,7 @@ use cluster::TestCluster;
 use cluster_admin::control_runtime;
 use history::{read_checked, read_values};
 use record::Record;
-use verdict::{Evidence, Observed};
+use verdict::{Evidence, Observed, Parts};
 
 /// How long a node may take to answer whether it leads.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(50);
@@ -164,9 +167,10 @@ fn preview_layout(nodes: usize) -> Arc<Layout> {
     Arc::new(cluster::layout(nodes, Path::new("/"), |_| (nowhere, nowhere, vec![nowhere; nodes])))
 }
 
-/// How the first node of `plan` would be started.
+/// How the first node of `plan` that runs the program under test would be started.
 pub(crate) fn preview_launch(plan: &RunPlan, system: &dyn System, rafture: &Path) -> Launch {
-    system.launch(0, &preview_layout(plan.arguments.nodes), &cluster::settings(plan, rafture))
+    let first = Outline::of(system, plan.arguments.nodes).tested.first().copied().unwrap_or(0);
+    system.launch(first, &preview_layout(plan.arguments.nodes), &cluster::settings(plan, rafture))
 }
 
 fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
@@ -366,7 +370,7 @@ fn usual_failover(plan: &RunPlan, system: &dyn System, record: &Record) -> Optio
         .machine
         .longest_sync()
         .and(record.machine.lateness)
-        .filter(|_| is_quick && !plan.schedule.faults.is_empty())?;
+        .filter(|_| is_quick && record.groups.is_none() && !plan.schedule.faults.is_empty())?;
     Some(plan.arguments.election_timeout_of(system)? + longest_delay(record) + clients)
 }
 
@@ -423,9 +427,11 @@ fn conclude(
             + restart_allowance(plan, &*system, record),
         election_timeout: plan.arguments.election_timeout_of(&*system),
     };
+    let parts = Parts::of(plan, &*system, record);
     let mut checks = verdict::judge(&Evidence {
         history: &record.history,
         topology: plan.topology(),
+        parts: parts.as_ref(),
         read_values: &|workload| read_values(&history_file, workload).map_err(|error| error.to_string()),
         online: &record.online,
         workloads: &workloads,
@@ -476,13 +482,19 @@ fn conclude(
         reached::add_situations(&proofs::of_visits(record, &*system, folder.path(), timed_traces), faults);
     }
     let mut checkers = verdict::stored(checks);
-    let statuses = traces::statuses(folder.path(), timed_traces, record.clock.start_ns());
+    let statuses = traces::statuses(
+        folder.path(),
+        record.groups.as_ref().and_then(Groups::main),
+        timed_traces,
+        record.clock.start_ns(),
+    );
     if let Some(times) = record.availability.recovery_times(
         &record.machine,
         &statuses,
         &record.streaks,
         &record.history,
         &faults,
+        parts.as_ref(),
     ) {
         times.add_to(&mut checkers);
     }
@@ -537,8 +549,13 @@ fn conclude(
         operations: figures.operations,
     };
     let checked = read_checked(&history_file, &results);
-    let samples =
-        || Box::new(observation::answers(folder.path()).into_iter().flatten()) as Box<dyn Iterator<Item = _>>;
+    let samples = || {
+        Box::new(
+            observation::answers_in(folder.path(), record.groups.as_ref().and_then(Groups::of_interest))
+                .into_iter()
+                .flatten(),
+        ) as Box<dyn Iterator<Item = _>>
+    };
     let sources = story::Sources {
         run: folder.path(),
         faults: &faults,

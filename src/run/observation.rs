@@ -11,6 +11,7 @@ use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::trigger::OBSERVED;
 use rafture_workloads::observer::{Observer, SAMPLES, Surroundings};
 use rafture_workloads::systems::System;
+use rafture_workloads::systems::described::groups::{Groups, Outline};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -29,23 +30,28 @@ const QUICK_MIN: Duration = Duration::from_secs(3);
 /// Whether the nodes of a run with these arguments are asked for their state.
 pub(super) fn is_observed(arguments: &Arguments, system: &dyn System) -> bool {
     // A sampler connects only when it is asked.
-    arguments.has_observer() && system.sampler(preview_layout(1), 0).is_some()
+    let has_groups = !Outline::of(system, arguments.nodes).tables.is_empty();
+    arguments.has_observer() && (has_groups || system.sampler(preview_layout(1), 0).is_some())
 }
 
 /// Whether the data of the nodes can be compared at the end. `--observer off` turns that off, too.
-pub(super) fn can_compare_replicas(system: &dyn System) -> bool {
-    system.promises().has(Promise::State) && system.local_reader(preview_layout(1), 0).is_some()
+pub(super) fn can_compare_replicas(system: &dyn System, nodes: usize) -> bool {
+    let layout = preview_layout(nodes);
+    system.promises().has(Promise::State)
+        && (0..nodes).any(|node| system.local_reader(Arc::clone(&layout), node).is_some())
 }
 
 /// Starts the observer on the host of the controller, if the run has one. It sets `halt` at the first violation.
 pub(super) fn start(
     plan: &RunPlan,
     cluster: &TestCluster,
+    groups: Option<Groups>,
     folder: &Path,
     clock: RunClock,
     halt: &watch::Sender<bool>,
 ) -> Result<Option<Observer>, Error> {
-    if !plan.arguments.has_observer() {
+    // Without their statuses, the run would not know who must serve. `--observer off` turns only their checks off.
+    if !plan.arguments.has_observer() && groups.is_none() {
         return Ok(None);
     }
     let (starts, folders) = (cluster.cluster.starts().clone(), cluster.cluster.folders());
@@ -57,9 +63,9 @@ pub(super) fn start(
         lives: Arc::new(move |node| starts.life(node)),
         event_files: folders.iter().filter(|_| !is_traced).map(|folder| folder.join(OBSERVED)).collect(),
         slowness: if plan.arguments.exact { EMULATED_SLOWNESS } else { 1 },
-        halt: halt.clone(),
+        halt: if plan.arguments.has_observer() { halt.clone() } else { watch::Sender::new(false) },
     };
-    let made = Observer::new(&*cluster.system, &cluster.layout, folder, surroundings);
+    let made = Observer::with_groups(&*cluster.system, &cluster.layout, groups, folder, surroundings);
     let made = made.map_err(|source| Error::UnwritableFile(folder.join(SAMPLES), source))?;
     Ok(made.map(|(observer, asking)| {
         // It ends with the runtime.
@@ -105,6 +111,30 @@ pub(super) async fn await_catching_up(
         Some(format!("n{} was still at entry {own} of {goal} when the run ended", node + 1))
     };
     nodes.iter().filter_map(behind).collect()
+}
+
+/// The same for all groups.
+pub(super) async fn await_groups(
+    groups: &Groups,
+    nodes: &[usize],
+    plan: &RunPlan,
+    system: &dyn System,
+    quiet: &Quiet<'_>,
+) {
+    if !groups.for_checks().iter().any(|group| group.promises.has(Promise::CatchUp)) {
+        return;
+    }
+    let waiting = async {
+        while !groups.have_recovered(nodes) {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    quiet.wait(Promise::CatchUp.name(), catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
+}
+
+/// The answers about one group, or those of a cluster without groups.
+pub(super) fn answers_in(run: &Path, group: Option<String>) -> Option<impl Iterator<Item = Answer> + use<>> {
+    Some(answers(run)?.filter(move |answer| answer.group == group))
 }
 
 /// The answers in the folder of a run, until the first line that cannot be read. `None` if the run had no observer.

@@ -13,7 +13,7 @@ use crate::error::{Error, require};
 /// Call it before the process enters namespaces, where the tools have no network and take the user for root. Call it before the system is
 /// made, too: a description looks which programs its package has.
 pub(crate) fn install_system(name: &str) -> Result<(), Error> {
-    Package::named(name).map_err(Error::Argument)?.iter().try_for_each(install)
+    Package::all_named(name).map_err(Error::Argument)?.iter().try_for_each(install)
 }
 
 pub(crate) fn install(package: &Package) -> Result<(), Error> {
@@ -28,9 +28,9 @@ impl Arguments {
 
     /// The packages of the run, if they fit its other flags.
     pub(crate) fn packages(&self) -> Result<Vec<Package>, Error> {
-        let first = Package::named(&self.system).map_err(Error::Argument)?;
+        let first = Package::all_named(&self.system).map_err(Error::Argument)?;
         require(
-            first.is_none() || self.program.as_deref().is_none_or(super::program::is_library),
+            first.is_empty() || self.program.as_deref().is_none_or(super::program::is_library),
             "`--program` and a version in `--system` exclude each other (hint: leave one of them out)",
         )?;
         let packages: Vec<Package> = first.into_iter().chain(self.upgrade_package()?).collect();

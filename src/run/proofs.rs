@@ -8,7 +8,9 @@ use rafture_checker::samples::Answer;
 use rafture_checker::trace::{Role, Trace, TraceBody};
 use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::injector::Visit;
+use rafture_topology::Connectivity;
 use rafture_workloads::systems::System;
+use rafture_workloads::systems::described::groups::Groups;
 use rafture_workloads::systems::described::operator::{LogFacts, NodeFact, log_facts};
 
 use super::observation;
@@ -20,6 +22,8 @@ use super::traces::{Traces, node_of};
 struct Reports {
     /// Each with its time since the start of the run, and its node.
     facts: Vec<(u64, String, NodeFact)>,
+    /// The same from the statuses of groups, by group.
+    in_groups: BTreeMap<String, Vec<(u64, String, NodeFact)>>,
     /// The proofs that this run would show. Only for these, a missing fact means that it has not happened.
     visible: BTreeSet<Proof>,
 }
@@ -53,10 +57,45 @@ pub(super) fn of_visits(
     for (visit, end_ns) in visits.iter_mut().zip(ends) {
         // The run itself has looked for a new file.
         if let Some(proof) = visit.proof.filter(|&proof| proof != Proof::NewLogFile) {
-            visit.proved = reports.show(proof, visit.time_ns..end_ns);
+            let (times, group) = (visit.time_ns..end_ns, visit.group.as_deref());
+            let in_group = record
+                .groups
+                .as_ref()
+                .zip(group)
+                .and_then(|(all, group)| in_group(all, group, proof, &times, record));
+            visit.proved = in_group.or_else(|| reports.show(proof, group, times));
         }
     }
     visits
+}
+
+/// Whether the members and the leaders of a group show a proof. `None` if it is none of theirs.
+fn in_group(groups: &Groups, group: &str, proof: Proof, times: &Range<u64>, record: &Record) -> Option<bool> {
+    let with_new_leader = Some(groups.with_new_leader(times)).filter(|_| !groups.reigns(group).is_empty())?;
+    let has_new_leader = with_new_leader.iter().any(|one| one == group);
+    let members = groups.members_during(group, times);
+    Some(match proof {
+        Proof::NewLeader => has_new_leader,
+        Proof::TwoNewLeaders => has_new_leader && with_new_leader.len() > 1,
+        Proof::ChangedMembers => members.len() > 1,
+        Proof::LastReplicaFailed => {
+            let running = |now: &Connectivity| {
+                Vec::from_iter(members[0].iter().copied().filter(|node| !now.stopped.contains(node)))
+            };
+            record.availability.quorum_loss.changes.windows(2).any(|two| {
+                let [(alone_ns, before), (failed_ns, after)] = two else { return false };
+                let has_led = |node| {
+                    groups.reigns(group).iter().any(|one| {
+                        one.node == node && one.time.start < *failed_ns && *alone_ns < one.time.end
+                    })
+                };
+                times.contains(failed_ns)
+                    && running(after).is_empty()
+                    && matches!(running(before)[..], [last] if has_led(last))
+            })
+        }
+        _ => return None,
+    })
 }
 
 fn proof_from(fact: NodeFact) -> Proof {
@@ -74,24 +113,32 @@ impl Reports {
         self.facts.push((time_ns, node.into(), fact));
     }
 
+    fn add_status(&mut self, answer: &Answer, fact: NodeFact) {
+        self.visible.insert(proof_from(fact));
+        let facts =
+            answer.group.clone().map_or(&mut self.facts, |group| self.in_groups.entry(group).or_default());
+        facts.push((answer.time, answer.node.clone(), fact));
+    }
+
     /// A status does not say who made a snapshot, so it cannot prove an installed one.
     fn read_status(&mut self, answers: impl Iterator<Item = Answer>) {
         let mut latest = BTreeMap::<_, Answer>::new();
         for now in answers {
             if let Some(term) = now.sample.term.filter(|_| now.sample.role == Some(Role::Candidate)) {
-                self.add(now.time, &now.node, NodeFact::Candidate(term));
+                self.add_status(&now, NodeFact::Candidate(term));
             }
-            let before = latest.get(&now.node).filter(|before| before.disk == now.disk);
+            let replica = (now.group.clone(), now.node.clone());
+            let before = latest.get(&replica).filter(|before| before.disk == now.disk);
             if let Some(before) = before.filter(|_| now.sample.snapshot.is_some()) {
                 self.visible.insert(Proof::StartedFromSnapshot);
                 if before.life != now.life
                     && before.sample.snapshot > Some(0)
                     && now.sample.snapshot > Some(0)
                 {
-                    self.add(now.time, &now.node, NodeFact::StartedFromSnapshot);
+                    self.add_status(&now, NodeFact::StartedFromSnapshot);
                 }
             }
-            latest.insert(now.node.clone(), now);
+            latest.insert(replica, now);
         }
     }
 
@@ -138,10 +185,12 @@ impl Reports {
     }
 
     /// Whether the proof has come within these times. `None` if the run could not show it.
-    fn show(&self, proof: Proof, times: Range<u64>) -> Option<bool> {
+    fn show(&self, proof: Proof, group: Option<&str>, times: Range<u64>) -> Option<bool> {
         let mut first_candidates = BTreeMap::new();
-        let mut facts =
-            self.facts.iter().filter(|(time, _, fact)| times.contains(time) && proof_from(*fact) == proof);
+        // A line of a log does not say in which group a node is a candidate.
+        let of_nodes = self.facts.iter().filter(|_| group.is_none() || proof != Proof::TwoCandidates);
+        let all = of_nodes.chain(group.and_then(|group| self.in_groups.get(group)).into_iter().flatten());
+        let mut facts = all.filter(|(time, _, fact)| times.contains(time) && proof_from(*fact) == proof);
         let is_proved = facts.any(|(_, node, fact)| match fact {
             NodeFact::Candidate(term) => *first_candidates.entry(term).or_insert(node) != node,
             _ => true,
@@ -163,10 +212,10 @@ mod tests {
             reports.add(time_ns, node, NodeFact::Candidate(term));
         }
         assert_eq!(
-            [0..5, 3..6, 4..6].map(|times| reports.show(Proof::TwoCandidates, times)),
+            [0..5, 3..6, 4..6].map(|times| reports.show(Proof::TwoCandidates, None, times)),
             [false, true, false].map(Some)
         );
-        assert_eq!(reports.show(Proof::InstalledSnapshot, 0..6), None);
+        assert_eq!(reports.show(Proof::InstalledSnapshot, None, 0..6), None);
     }
 
     #[test]
@@ -179,7 +228,8 @@ mod tests {
             };
             let mut reports = Reports::default();
             reports.read_status((0..2).map(answer));
-            [Proof::StartedFromSnapshot, Proof::InstalledSnapshot].map(|proof| reports.show(proof, 0..1))
+            [Proof::StartedFromSnapshot, Proof::InstalledSnapshot]
+                .map(|proof| reports.show(proof, None, 0..1))
         };
         assert_eq!(shown([50, 50], [1, 2]), [Some(true), None]);
         assert_eq!(shown([50, 50], [1, 1]), [Some(false), None]);
@@ -196,7 +246,7 @@ mod tests {
         let mut reports = Reports::default();
         reports.read_trace("n1", &parse_trace(trace).expect("a trace"), 0);
         assert_eq!(
-            [0..4, 4..5].map(|times| reports.show(Proof::TruncatedLog, times)),
+            [0..4, 4..5].map(|times| reports.show(Proof::TruncatedLog, None, times)),
             [Some(false), Some(true)]
         );
     }

@@ -10,6 +10,7 @@ use rafture_reports::measure::RunHistory;
 use rafture_workloads::history_writer::OnlineChecks;
 use rafture_workloads::load::Gaps;
 use rafture_workloads::service::Streak;
+use rafture_workloads::systems::described::groups::Groups;
 use serde::{Deserialize, Serialize};
 
 use super::deaths::Deaths;
@@ -47,6 +48,9 @@ pub(crate) struct Record {
     pub(super) crash_points: Option<Vec<CrashPoint>>,
     #[serde(default)]
     pub(super) visits: Vec<Visit>,
+    /// An emulated machine refuses such a cluster.
+    #[serde(skip)]
+    pub(super) groups: Option<Groups>,
     /// What the power losses assumed beyond ext4.
     #[serde(default)]
     pub(super) assumptions: Vec<String>,
@@ -95,6 +99,7 @@ impl Record {
             availability: Availability::default(),
             crash_points: None,
             visits: Vec::new(),
+            groups: None,
             assumptions: Vec::new(),
             losses: Vec::new(),
             clock: RunClock::start(),

@@ -14,6 +14,7 @@ use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 
 use super::starvation::Machine;
+use super::verdict::Parts;
 use super::{Arguments, RunPlan};
 
 /// Up to this rate, or with a single client, the user wants a cluster that is often idle. Probes would fill each pause, and hide the bugs that need one.
@@ -37,14 +38,20 @@ impl Availability {
         streaks: &[Streak],
         history: &RunHistory,
         faults: &[FaultSpan],
+        parts: Option<&Parts<'_>>,
     ) -> Option<RecoveryTimes> {
+        // The recovery time of a cluster with groups is that of its worst group with data.
+        let of_data = parts.iter().flat_map(|parts| &parts.summaries).filter(|group| group.has_data);
+        let mut dead_keys = super::verdict::dead_times(streaks, self.end_ns);
+        dead_keys.extend(of_data.flat_map(|group| &group.outages).map(|outage| outage.time.clone()));
+        let forced = parts.map(Parts::forced_times);
         let observations = Observations {
             history,
             faults,
             writes: &self.writes,
-            dead_keys: &super::verdict::dead_times(streaks, self.end_ns),
+            dead_keys: &dead_keys,
             end_ns: self.end_ns,
-            forced: &self.quorum_loss.times,
+            forced: forced.as_ref().unwrap_or(&self.quorum_loss.times),
             returns: &self.quorum_loss.returns,
             stalls: &machine.stalls(),
             probe_interval: self.probe_interval,

@@ -15,6 +15,7 @@ use rafture_nemesis::clock::RunClock;
 use rafture_workloads::load::ServiceProof;
 use rafture_workloads::operation::{Completion, Operation};
 use rafture_workloads::recorder::Recorder;
+use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::{Attempt, Layout, Refusal, Route, System};
 use rafture_workloads::workload::{self, Workload};
 use serde::{Deserialize, Serialize};
@@ -44,8 +45,10 @@ pub(super) struct RollCall<'a> {
     system: &'a dyn System,
     layout: &'a Arc<Layout>,
     read: Option<Operation>,
-    /// Whether a status says more than that a port is open.
-    has_status: bool,
+    /// For each node, whether its status says more than that a port is open.
+    has_status: Vec<bool>,
+    /// The nodes to which clients go. Of the others, it is enough that they are ready.
+    client_nodes: Vec<usize>,
     /// The refusals of healthy nodes, once they are known.
     usual: RefCell<Option<BTreeSet<String>>>,
 }
@@ -58,11 +61,15 @@ impl<'a> RollCall<'a> {
         workloads: &[Box<dyn Workload>],
     ) -> RollCall<'a> {
         let is_foreign = arguments.system.is_description() || arguments.system.is_maelstrom();
+        let nodes = layout.nodes.len();
         RollCall {
             system,
             layout,
             read: workloads.iter().find_map(|workload| workload::plain_read(workload.name())),
-            has_status: !is_foreign || system.sampler(Arc::clone(layout), 0).is_some(),
+            has_status: (0..nodes)
+                .map(|node| !is_foreign || system.sampler(Arc::clone(layout), node).is_some())
+                .collect(),
+            client_nodes: Outline::of(system, nodes).client_nodes,
             // The built-in clients know all redirects.
             usual: RefCell::new((!is_foreign).then(BTreeSet::new)),
         }
@@ -88,7 +95,8 @@ impl<'a> RollCall<'a> {
     /// Whether its answers would say nothing, because it has only a read, and no node serves that one.
     pub(super) fn is_blind(&self, proof: &ServiceProof) -> bool {
         let key = self.read.as_ref().map(|read| &read.steps[0].key);
-        !self.has_status && proof.unserved.iter().any(|streak| streak.is_read && Some(&streak.key) == key)
+        self.has_status.contains(&false)
+            && proof.unserved.iter().any(|streak| streak.is_read && Some(&streak.key) == key)
     }
 
     /// Asks each node until it answers, or until its time is over. Each is asked at least once.
@@ -111,7 +119,7 @@ impl<'a> RollCall<'a> {
     /// The error says what the question got, and whether a healthy node would certainly answer otherwise.
     async fn ask(&self, node: usize) -> Result<(), (String, bool)> {
         let is_up = self.system.status(&self.layout.nodes[node], ANSWER_TIMEOUT).await.is_some();
-        if is_up && self.has_status {
+        if is_up && self.has_status[node] {
             return Ok(());
         }
         match (self.read_at(node).await, &*self.usual.borrow()) {
@@ -123,9 +131,9 @@ impl<'a> RollCall<'a> {
         }
     }
 
-    /// `None` if the workloads have no read.
+    /// `None` if the workloads have no read, or the node has no clients.
     async fn read_at(&self, node: usize) -> Option<Result<(), String>> {
-        let read = self.read.as_ref()?;
+        let read = self.read.as_ref().filter(|_| self.client_nodes.contains(&node))?;
         let mut client = self.system.client(Arc::clone(self.layout), Route::Fixed(node));
         Some(match client.attempt_at(node, read, Instant::now() + ANSWER_TIMEOUT).await {
             Attempt::Completed(Completion::Ok(_)) | Attempt::Refused(Refusal { leader: Some(_), .. }) => {

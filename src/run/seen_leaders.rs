@@ -8,7 +8,6 @@ use std::path::Path;
 
 use rafture_checker::failure::Failure;
 use rafture_reports::fault::LeaderChange;
-use rafture_workloads::observer::Observer;
 use rafture_workloads::systems::Layout;
 use serde::{Deserialize, Serialize};
 
@@ -37,14 +36,18 @@ impl SeenLeaders {
         }
     }
 
-    /// Those that an observer saw, if any. It asks more often, and knows terms.
-    pub(super) fn or_observed(self, observer: Option<&Observer>, layout: &Layout) -> SeenLeaders {
+    /// Those that an observer saw, if any, each with its time, node and term. It asks more often, and knows terms.
+    pub(super) fn or_observed(
+        self,
+        observed: impl Iterator<Item = (u64, usize, u64)>,
+        layout: &Layout,
+    ) -> SeenLeaders {
         let seen = |(time, node, term): (u64, usize, u64)| Seen {
             time: time.cast_signed(),
             node: layout.nodes[node].name.clone(),
             term,
         };
-        let observed: Vec<Seen> = observer.into_iter().flat_map(Observer::leaders).map(seen).collect();
+        let observed: Vec<Seen> = observed.map(seen).collect();
         if observed.is_empty() { self } else { SeenLeaders(observed) }
     }
 

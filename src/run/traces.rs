@@ -117,8 +117,13 @@ pub(super) fn last_apply(traces: &Traces) -> Option<u64> {
 }
 
 /// Role, term and commit index of each node over time: by the samples of a run, or else by its traces.
-pub(super) fn statuses(run: &Path, traces: Option<&Traces>, start_ns: u64) -> Statuses {
-    if let Some(mut answers) = observation::answers(run) {
+pub(super) fn statuses(
+    run: &Path,
+    group: Option<String>,
+    traces: Option<&Traces>,
+    start_ns: u64,
+) -> Statuses {
+    if let Some(mut answers) = observation::answers_in(run, group) {
         return Statuses::polled(&mut answers);
     }
     let mut statuses = Statuses::default();

@@ -1,6 +1,8 @@
 //! `rafture doctor FILE.toml`: starts the cluster of a description, and tries each part of it by itself. It injects only the faults
 //! that the description defines.
 
+mod parts;
+
 use std::panic::resume_unwind;
 use std::path::Path;
 use std::sync::Arc;
@@ -10,6 +12,7 @@ use rafture_checker::trace::Trace;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clock::RunClock;
 use rafture_reports::text_drawing::plain;
+use rafture_workloads::systems::described::groups::Groups;
 use rafture_workloads::systems::described::operator::{self, Operator};
 use rafture_workloads::systems::described::trial::{Finding, HEARD_TIME, Trial};
 use rafture_workloads::systems::{self, AdminCommand, Layout, Leadership, System};
@@ -42,7 +45,8 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     let plan = plan(&*trial.system(), workload, folder.path())?;
     process::prepare_run(plan.arguments.local_network()?);
     let mut stop = interrupt::watch("the cluster is stopped")?;
-    let mut examination = Examination { trial: &trial, plan: &plan, first_failure: None, operator: None };
+    let mut examination =
+        Examination { trial: &trial, plan: &plan, first_failure: None, operator: None, groups: None };
     let examine = || {
         let hosts = check_requirements(&plan, &*trial.system())?;
         let control = control_runtime(&hosts)?;
@@ -133,6 +137,8 @@ struct Examination<'a> {
     first_failure: Option<String>,
     /// `None` until the cluster has started.
     operator: Option<Arc<Operator>>,
+    /// The same, and for a cluster that is one group of equal nodes.
+    groups: Option<Groups>,
 }
 
 impl Examination<'_> {
@@ -170,6 +176,7 @@ impl Examination<'_> {
         for node in 0..layout.nodes.len() {
             self.show(trial.status(&layout, node).await);
         }
+        self.try_parts(cluster, folder).await?;
         for workload in self.plan.arguments.workloads()? {
             trial.operations(&layout, &*workload, |finding| self.show(finding)).await;
         }
@@ -182,6 +189,7 @@ impl Examination<'_> {
             .await;
         self.try_commands(cluster).await?;
         self.try_faults(cluster).await;
+        self.try_fault_in_group(cluster).await?;
         if cluster.system.writes_traces() {
             let counts: Vec<usize> = traces::of_run(folder, layout.nodes.len())
                 .values()
@@ -253,34 +261,58 @@ impl Examination<'_> {
         for fault in operator::faults(&**system) {
             // The fault before may have caused an election.
             let deadline = Instant::now() + system.start_timeout();
+            let scope =
+                fault.target.as_ref().and_then(|target| target.split_once(':')).map(|(_, scope)| scope);
+            let group = scope.map_or_else(|| self.data_group(), |scope| self.group_in(scope));
             let leader = loop {
-                match systems::leader(&**system, layout, STATUS_TIMEOUT).await {
+                match self.leader(&**system, layout, group.as_ref()).await {
                     None if system.leadership() == Leadership::Reported && Instant::now() < deadline => {
                         sleep(START_INTERVAL).await;
                     }
-                    found => break found.map_or(0, |(node, _)| node),
+                    found => break found.unwrap_or(0),
                 }
             };
             let is_at_leader = fault.target.as_ref().is_some_and(|target| target.starts_with("leader"));
-            let node = if is_at_leader { leader } else { (leader + 1) % layout.nodes.len() };
-            Trial::fault(&operator, &fault, node, |finding| self.show(finding)).await;
+            let node = if is_at_leader { leader } else { after(leader, layout, group.as_ref()) };
+            let subject = group.and_then(|(name, _)| self.groups.as_ref()?.subject(&name));
+            Trial::fault(&operator, &fault, (node, subject.as_ref()), |finding| self.show(finding)).await;
         }
+    }
+
+    /// The leader of a group, or of a cluster without groups.
+    async fn leader(&self, system: &dyn System, layout: &Layout, group: Option<&Group>) -> Option<usize> {
+        match self.groups.as_ref().filter(|groups| groups.know_leaders()).zip(group) {
+            Some((groups, (name, _))) => groups.roles(name)[0],
+            None => systems::leader(system, layout, STATUS_TIMEOUT).await.map(|(node, _)| node),
+        }
+    }
+
+    /// A node that does not lead, in the group with data if there is one.
+    async fn follower(&self, cluster: &TestCluster) -> usize {
+        let group = self.data_group();
+        let leader = self.leader(&*cluster.system, &cluster.layout, group.as_ref()).await;
+        after(leader.unwrap_or(0), &cluster.layout, group.as_ref())
+    }
+
+    /// Sends a command, in that group.
+    async fn command(&self, layout: &Layout, command: AdminCommand, node: usize) -> Finding {
+        let subject = self.data_group().and_then(|(name, _)| self.groups.as_ref()?.subject(&name));
+        self.trial.command_in(layout, command, node, self.operator.as_deref().zip(subject.as_ref())).await
     }
 
     /// Each step is about a node that does not lead, so that it needs no election.
     async fn try_commands(&mut self, cluster: &mut TestCluster) -> Result<(), Error> {
-        let (trial, system, layout) = (self.trial, Arc::clone(&cluster.system), Arc::clone(&cluster.layout));
-        let leader = async || systems::leader(&*system, &layout, STATUS_TIMEOUT).await.map(|(node, _)| node);
-        let follower = async || (leader().await.unwrap_or(0) + 1) % layout.nodes.len();
+        let (system, layout, group) =
+            (Arc::clone(&cluster.system), Arc::clone(&cluster.layout), self.data_group());
         let has = |command| system.admin_commands().contains(&command);
         if has(AdminCommand::Snapshot) {
-            self.show(trial.command(&layout, AdminCommand::Snapshot, follower().await).await);
+            self.show(self.command(&layout, AdminCommand::Snapshot, self.follower(cluster).await).await);
         }
         if has(AdminCommand::Transfer) && layout.nodes.len() > 1 {
-            let node = follower().await;
-            let mut finding = trial.command(&layout, AdminCommand::Transfer, node).await;
+            let node = self.follower(cluster).await;
+            let mut finding = self.command(&layout, AdminCommand::Transfer, node).await;
             if finding.understood.is_ok() {
-                let leads = async || match leader().await {
+                let leads = async || match self.leader(&*system, &layout, group.as_ref()).await {
                     Some(leader) if leader == node => Ok("accepted, and the node leads".into()),
                     _ => Err("accepted, but the node does not lead".into()),
                 };
@@ -289,10 +321,11 @@ impl Examination<'_> {
             self.show(finding);
         }
         if has(AdminCommand::Remove) && layout.nodes.len() > 2 {
-            self.try_replacement(cluster, follower().await).await?;
+            let node = self.follower(cluster).await;
+            self.try_replacement(cluster, node).await?;
         }
         if !system.forgets_when_killed() {
-            let node = follower().await;
+            let node = self.follower(cluster).await;
             cluster.cluster.kill(&[node])?;
             cluster.cluster.start(node)?;
             self.try_return("restart", cluster, node).await;
@@ -304,7 +337,7 @@ impl Examination<'_> {
     async fn try_replacement(&mut self, cluster: &mut TestCluster, node: usize) -> Result<(), Error> {
         let (nodes, layout) = (&mut cluster.cluster, &cluster.layout);
         nodes.expect_end(node, true);
-        let removed = self.trial.command(layout, AdminCommand::Remove, node).await;
+        let removed = self.command(layout, AdminCommand::Remove, node).await;
         let is_removed = removed.understood.is_ok();
         self.show(removed);
         if !is_removed {
@@ -312,7 +345,7 @@ impl Examination<'_> {
         }
         self.trial.members(layout, node).await.into_iter().for_each(|finding| self.show(finding));
         // The fault repeats the command before it adds the node, because it may not have seen the first answer.
-        let mut again = self.trial.command(layout, AdminCommand::Remove, node).await;
+        let mut again = self.command(layout, AdminCommand::Remove, node).await;
         again.part += " again";
         self.show(again);
         nodes.kill(&[node])?;
@@ -322,13 +355,22 @@ impl Examination<'_> {
         if starts_first {
             nodes.start(node)?;
         }
-        self.show(self.trial.command(layout, AdminCommand::Add, node).await);
+        self.show(self.command(layout, AdminCommand::Add, node).await);
         if !starts_first {
             nodes.start(node)?;
         }
         self.try_return("join", cluster, node).await;
         Ok(())
     }
+}
+
+/// The name and the members of a group.
+type Group = (String, Vec<usize>);
+
+/// The next member of a group after this node, or the next node of a cluster without groups.
+fn after(node: usize, layout: &Layout, group: Option<&Group>) -> usize {
+    let members = group.map_or_else(|| (0..layout.nodes.len()).collect(), |(_, members)| members.clone());
+    members.iter().copied().find(|&other| other > node).unwrap_or(members[0])
 }
 
 /// Waits until a node that was just started is ready.

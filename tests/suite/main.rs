@@ -9,6 +9,7 @@ mod campaign;
 mod check;
 mod ci;
 mod client_kits;
+mod clusters;
 #[path = "../command/mod.rs"]
 mod command;
 mod compare;

@@ -97,7 +97,7 @@ impl Work<'_> {
                 remote_site::report(&simulator, &self.real_timing(timing)?, &self.plan.remote),
             );
         }
-        let rounds = self.arguments.restarts.unwrap_or(1);
+        let rounds = self.arguments.restarts.unwrap_or(self.plan.group.is_none().into());
         if rounds > 0 && !self.plan.is_simulated_only {
             let _progress = Progress::start("restarts");
             let restarts = real::measure_restarts(&self.trial_plan(&[*timing])?, rounds, &self.stop)?;

@@ -9,9 +9,11 @@ use rafture_measured::{MeasuredArguments, Measurements};
 use rafture_nemesis::duration::{Range, Span};
 use rafture_nemesis::hosts::NetworkChoice;
 use rafture_reports::tune::{Failure, Target, Timing};
+use rafture_workloads::systems::guarantees::Guarantees;
 use rafture_workloads::systems::timing::TimingConfig;
 use rafture_workloads::systems::{self, Options, System, package};
 
+use super::group::Tuned;
 use super::limits::{Floor, TIMEOUT_MS_MAX};
 use super::network::Network;
 use super::simulated::Stalls;
@@ -38,7 +40,8 @@ const MEASURED_MS_MAX: f64 = 40_000.0;
 /// Each default range begins at this many times the one before.
 const RANGE_STEP: f64 = 1.5;
 /// Flags that mean nothing for Figure 16 and for studies, which bring their own clusters.
-const FOR_RECOMMENDATIONS: [&str; 19] = [
+const FOR_RECOMMENDATIONS: [&str; 20] = [
+    "group",
     "measurements",
     "adaptor",
     "restarts",
@@ -72,6 +75,9 @@ pub struct TuneArguments {
     /// Simulate the Raft of this adaptor, and start no real clusters
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["system", "option", "real", "matrix", "hosts", "loss", "heartbeat", "pre_vote", "remote", "restarts"])]
     pub adaptor: Option<String>,
+    /// For a description with `[groups.NAME]`: the name of the groups whose leaders fail
+    #[arg(long, value_name = "NAME", requires = "system", conflicts_with_all = ["matrix", "hosts", "remote", "restarts"])]
+    group: Option<String>,
     /// Option of the system (see `rafture systems`); may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub option: Vec<String>,
@@ -179,6 +185,7 @@ pub struct Plan {
     pub system: Box<dyn System>,
     /// As `--system` has it, which may be a path.
     pub system_name: String,
+    pub(super) group: Option<Tuned>,
     /// Whether no real clusters are started.
     pub is_simulated_only: bool,
     /// If it has a stand-in, that is `system`.
@@ -269,7 +276,6 @@ impl TuneArguments {
             !has_syncs || self.sync.or(self.sync_jitter).is_none(),
             "the files have syncs (hint: omit --sync and --sync-jitter)",
         )?;
-        let network = self.network(measurements.as_ref())?;
         studies::named(&self.study)?;
         let measured_system =
             measurements.as_ref().and_then(Measurements::system).filter(|_| self.adaptor.is_none());
@@ -279,6 +285,11 @@ impl TuneArguments {
         let stand_in = vendor.and_then(|vendor| vendor.stand_in);
         let name = stand_in.unwrap_or(name);
         let system = systems::configured(name, &options).map_err(Error::Argument)?;
+        let usual_nodes = Guarantees::of(&*system).cluster_sizes.first().copied().unwrap_or(NODES);
+        let group =
+            Tuned::of(&*system, self.group.as_deref(), self.nodes.unwrap_or(usual_nodes), !self.real)?;
+        let network =
+            self.network(measurements.as_ref(), group.as_ref().map(|group| group.members).or(self.nodes))?;
         let limits = system.timing_limits();
         require(
             !self.real || stand_in.is_none() || limits.is_none(),
@@ -330,6 +341,7 @@ impl TuneArguments {
         let usual_trials = if system.timing_limits().is_some() { DESCRIBED_TRIALS } else { TRIALS };
         let plan = Plan {
             is_simulated_only,
+            group,
             vendor,
             floor,
             named,
@@ -386,7 +398,7 @@ impl TuneArguments {
         self.remote.iter().map(number).collect()
     }
 
-    fn network(&self, measurements: Option<&Measurements>) -> Result<Network, Error> {
+    fn network(&self, measurements: Option<&Measurements>, asked: Option<usize>) -> Result<Network, Error> {
         let jitter = self.jitter.map(|jitter| jitter.0);
         let measured =
             measurements.and_then(|all| Some((all.models[0].round_trips.as_ref()?, all.loss.unwrap_or(0.0))));
@@ -395,7 +407,7 @@ impl TuneArguments {
             measured.is_none() || !is_given,
             "the files have round trips (hint: omit --rtt, --jitter, --matrix and --hosts)",
         )?;
-        let nodes = self.nodes.unwrap_or(NODES);
+        let nodes = asked.unwrap_or(NODES);
         let network = if let Some((round_trips, loss)) = &measured {
             Network::like(nodes, round_trips, self.loss.max(loss.min(0.9)))
         } else if let Some(matrix) = &self.matrix {
@@ -410,7 +422,7 @@ impl TuneArguments {
         };
         let count = network.nodes();
         require(
-            self.nodes.is_none() || nodes == count,
+            asked.is_none() || nodes == count,
             &format!("--nodes {nodes} does not fit: the network has {count} nodes (hint: omit --nodes)"),
         )?;
         require(

@@ -2,7 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `arguments` | the flags, and the plan that they make |
+//! | `arguments`, `group` | the flags, and the plan that they make |
 //! | `network`, `sync` | the network and the disks, from flags; `rafture-measured` reads an operator's metrics |
 //! | `work` | carries out a plan |
 //! | `real`, `simulated`, `library` | trials with real processes, in simulation, and through an adaptor |
@@ -17,6 +17,7 @@ mod arguments;
 mod diagnosis;
 mod error;
 mod figure16;
+mod group;
 mod library;
 mod limits;
 mod lines;

@@ -159,14 +159,19 @@ impl Network {
     }
 
     /// Delays of the links between real hosts. Links without a delay are left out.
-    pub(super) fn conditions(&self) -> BTreeMap<Link, Condition> {
+    /// A cluster with groups may have more nodes than the network. Its other links are like the first one.
+    pub(super) fn conditions(&self, nodes: usize) -> BTreeMap<Link, Condition> {
+        let round_trip_ms = |link: &Link| {
+            let own = self.round_trip_ms.get(link.from).and_then(|row| row.get(link.to));
+            *own.unwrap_or(&self.round_trip_ms[0][1])
+        };
         let condition = |link: &Link| Condition {
-            delay: Duration::from_secs_f64(self.round_trip_ms[link.from][link.to] / 2e3),
+            delay: Duration::from_secs_f64(round_trip_ms(link) / 2e3),
             jitter: self.jitter,
             loss: self.loss,
             ..Condition::default()
         };
-        let links = Link::all(self.nodes()).map(|link| (link, condition(&link)));
+        let links = Link::all(nodes).map(|link| (link, condition(&link)));
         links.filter(|(_, condition)| *condition != Condition::default()).collect()
     }
 }
@@ -303,7 +308,7 @@ mod tests {
             network.links()[0][1],
             LinkSpec { delay: Delay { base_ns: 1_000_000, tail_ns: 300_000 }, loss: 0.01 }
         );
-        assert_eq!(network.conditions().len(), 6);
-        assert!(Network::uniform(3, Duration::ZERO, Duration::ZERO, 0.0).conditions().is_empty());
+        assert_eq!(network.conditions(3).len(), 6);
+        assert!(Network::uniform(3, Duration::ZERO, Duration::ZERO, 0.0).conditions(3).is_empty());
     }
 }

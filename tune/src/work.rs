@@ -124,16 +124,18 @@ impl Work<'_> {
 
     /// Trials as the arguments describe them, without time in which nothing fails.
     pub(crate) fn trial_plan(&self, timings: &[Timing]) -> Result<TrialPlan, Error> {
+        let group = self.plan.group.as_ref();
+        let nodes = group.map_or(self.plan.network.nodes(), |group| group.nodes);
         Ok(TrialPlan {
             system: self.plan.system_name.clone(),
-            nodes: self.plan.network.nodes(),
+            nodes,
             timings: timings.to_vec(),
             failures: self.plan.failures.clone(),
             trials: self.plan.trials,
             steady: Duration::ZERO,
             seed: self.arguments.seed,
             disks: self.syncs.disk_condition(),
-            links: self.plan.network.conditions(),
+            links: self.plan.network.conditions(nodes),
             jobs: self.arguments.jobs,
             folder: self.workplace.to_path_buf(),
             program: std::env::current_exe()?,
@@ -141,6 +143,7 @@ impl Work<'_> {
             short_logs: 0,
             options: self.plan.options.clone(),
             network: self.arguments.network,
+            group: group.map(|group| group.table.clone()),
         })
     }
 }

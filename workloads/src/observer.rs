@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::recorder::Clock;
+use crate::systems::described::groups::{Groups, StatusSampler};
 use crate::systems::{Boxed, Layout, Sampler, System};
 
 /// The answers of all nodes, in the folder of a run.
@@ -61,7 +62,16 @@ pub struct Observer(Arc<Shared>);
 struct Shared {
     surroundings: Surroundings,
     layout: Arc<Layout>,
+    /// If the cluster has groups, they get all answers. The state then has only the file.
+    groups: Option<Groups>,
     state: Mutex<State>,
+}
+
+/// What asks one node.
+enum Asker {
+    Plain(Box<dyn Sampler>),
+    /// For the table of groups at this place.
+    Table(usize, Box<StatusSampler>),
 }
 
 struct State {
@@ -89,10 +99,35 @@ impl Observer {
         folder: &Path,
         surroundings: Surroundings,
     ) -> io::Result<Option<(Observer, Boxed<'static, ()>)>> {
+        Observer::with_groups(system, layout, None, folder, surroundings)
+    }
+
+    /// The same for a cluster that may have groups.
+    ///
+    /// # Errors
+    /// If the file cannot be created.
+    #[doc(hidden)]
+    pub fn with_groups(
+        system: &dyn System,
+        layout: &Arc<Layout>,
+        groups: Option<Groups>,
+        folder: &Path,
+        surroundings: Surroundings,
+    ) -> io::Result<Option<(Observer, Boxed<'static, ()>)>> {
         let size = layout.nodes.len();
-        let samplers: Option<Vec<_>> =
-            (0..size).map(|node| system.sampler(Arc::clone(layout), node)).collect();
-        let Some(samplers) = samplers else { return Ok(None) };
+        let askers: Option<Vec<(usize, Asker)>> = match &groups {
+            Some(groups) => groups.are_observed().then(|| {
+                groups
+                    .samplers()
+                    .into_iter()
+                    .map(|(table, node, sampler)| (node, Asker::Table(table, sampler.into())))
+                    .collect()
+            }),
+            None => (0..size)
+                .map(|node| Some((node, Asker::Plain(system.sampler(Arc::clone(layout), node)?))))
+                .collect(),
+        };
+        let Some(askers) = askers else { return Ok(None) };
         let state = Mutex::new(State {
             file: Ok(BufWriter::new(File::create(folder.join(SAMPLES))?)),
             monitor: Monitor::new(system.promises(), size),
@@ -101,9 +136,8 @@ impl Observer {
             leaders: Vec::new(),
             hurry_until_ns: 0,
         });
-        let observer = Observer(Arc::new(Shared { surroundings, layout: Arc::clone(layout), state }));
-        let tasks =
-            samplers.into_iter().enumerate().map(|(node, sampler)| observer.clone().follow(node, sampler));
+        let observer = Observer(Arc::new(Shared { surroundings, layout: Arc::clone(layout), groups, state }));
+        let tasks = askers.into_iter().map(|(node, asker)| observer.clone().follow(node, asker));
         let tasks = join_all(tasks);
         Ok(Some((observer, Box::pin(async move { drop(tasks.await) }))))
     }
@@ -111,6 +145,7 @@ impl Observer {
     /// See [`Monitor::expect_data_loss`].
     pub fn expect_data_loss(&self) {
         self.state().monitor.expect_data_loss();
+        self.0.groups.iter().for_each(Groups::expect_data_loss);
     }
 
     /// The highest progress of any node so far. `None` if the nodes report none.
@@ -165,9 +200,14 @@ impl Observer {
     /// The node and the term of the last of [`Observer::leaders`]. While this is called again and again, the nodes are asked more often.
     #[doc(hidden)]
     pub fn latest_leader(&self) -> Option<(usize, u64)> {
-        let mut state = self.state();
-        state.hurry_until_ns = (self.0.surroundings.clock)() + HURRY_NS;
-        state.leaders.last().map(|&(_, node, term)| (node, term))
+        self.hurry();
+        self.state().leaders.last().map(|&(_, node, term)| (node, term))
+    }
+
+    /// For a moment, the nodes are asked more often.
+    #[doc(hidden)]
+    pub fn hurry(&self) {
+        self.state().hurry_until_ns = (self.0.surroundings.clock)() + HURRY_NS;
     }
 
     /// Completes the file. Later answers are not recorded.
@@ -178,38 +218,74 @@ impl Observer {
         std::mem::replace(&mut self.state().file, Err(io::Error::other("the observer has finished")))?.flush()
     }
 
-    async fn follow(self, node: usize, mut sampler: Box<dyn Sampler>) {
+    async fn follow(self, node: usize, mut asker: Asker) {
         let Shared { surroundings: Surroundings { clock, lives, slowness, .. }, layout, .. } = &*self.0;
         let (mut costs, mut count) = ([Duration::MAX; COST_QUESTIONS], 0);
         loop {
             if let Some(life) = lives(node) {
                 let mut answer = Answer::default();
                 (answer.asked, (answer.life, answer.disk)) = (clock(), life);
-                // After a restart meanwhile, it is not known which process has answered.
-                if let Ok(Ok(sample)) = timeout(ANSWER_TIMEOUT, sampler.sample()).await
-                    && lives(node) == Some(life)
-                {
-                    (answer.time, answer.sample) = (clock(), sample);
-                    answer.node.clone_from(&layout.nodes[node].name);
-                    costs[count % COST_QUESTIONS] = Duration::from_nanos(answer.time - answer.asked);
+                answer.node.clone_from(&layout.nodes[node].name);
+                let asked = answer.asked;
+                if let Ok(Some(time)) = timeout(ANSWER_TIMEOUT, self.ask(node, &mut asker, answer)).await {
+                    costs[count % COST_QUESTIONS] = Duration::from_nanos(time - asked);
                     count += 1;
-                    self.record(node, answer);
                 }
             }
             let cost = costs.into_iter().min().filter(|_| count >= COST_QUESTIONS / 4).unwrap_or_default();
             let affordable = (cost * TIME_SHARE * layout.nodes.len() as u32).min(INTERVAL_MAX);
             let hurry = if clock() < self.state().hurry_until_ns { HURRY_FACTOR } else { 1 };
-            sleep((sampler.interval() * *slowness).max(affordable) / hurry).await;
+            let interval = match &asker {
+                Asker::Plain(sampler) => sampler.interval(),
+                Asker::Table(_, sampler) => sampler.interval(),
+            };
+            sleep((interval * *slowness).max(affordable) / hurry).await;
+        }
+    }
+
+    /// Asks a node once, and records its answer. Returns when that has come.
+    async fn ask(&self, node: usize, asker: &mut Asker, mut answer: Answer) -> Option<u64> {
+        let Surroundings { clock, lives, halt, .. } = &self.0.surroundings;
+        // After a restart meanwhile, it is not known which process has answered.
+        let arrival = |answer: &Answer| (lives(node) == Some((answer.life, answer.disk))).then(&**clock);
+        match asker {
+            Asker::Plain(sampler) => {
+                answer.sample = sampler.sample().await.ok()?;
+                answer.time = arrival(&answer)?;
+                let time = answer.time;
+                self.record(node, answer);
+                Some(time)
+            }
+            Asker::Table(table, sampler) => {
+                let replicas = sampler.replicas().await.ok()?;
+                let file = &mut self.state().file;
+                answer.time = arrival(&answer).filter(|_| file.is_ok())?;
+                let is_violated = self.0.groups.as_ref()?.note(
+                    (*table, node),
+                    &answer,
+                    &replicas,
+                    |answer, before, has_data| {
+                        write(file, answer);
+                        // Otherwise each start would be an event in each of its groups.
+                        if has_data && before.is_some() {
+                            self.announce(node, before, answer);
+                        }
+                    },
+                );
+                if is_violated || file.is_err() {
+                    halt.send_replace(true);
+                }
+                Some(answer.time)
+            }
         }
     }
 
     fn record(&self, node: usize, answer: Answer) {
         let State { file, monitor, latest, highest, leaders, .. } = &mut *self.state();
-        let Ok(open) = file else { return };
-        let line = serde_json::to_vec(&answer).expect("an answer is plain data");
-        if let Err(error) = open.write_all(&line).and_then(|()| open.write_all(b"\n")) {
-            *file = Err(error);
+        if file.is_err() {
+            return;
         }
+        write(file, &answer);
         monitor.add(&answer);
         if !monitor.violations().is_empty() || file.is_err() {
             self.0.surroundings.halt.send_replace(true);
@@ -224,15 +300,15 @@ impl Observer {
         if answer.sample.role == Some(Role::Leader) && leaders.last().is_none_or(is_new) {
             leaders.push((answer.time, node, term));
         }
-        self.announce(node, before.as_ref(), &answer);
+        self.announce(node, before.as_ref().map(|before| &before.sample), &answer);
         latest[node] = Some(answer);
     }
 
     /// Appends the events between two answers to the file of the node. It is opened each time, because a fault may move it away.
-    fn announce(&self, node: usize, before: Option<&Answer>, now: &Answer) {
+    fn announce(&self, node: usize, before: Option<&Sample>, now: &Answer) {
         let Surroundings { event_files, start_ns, .. } = &self.0.surroundings;
         let Some(file) = event_files.get(node) else { return };
-        for body in samples::events(before.map(|before| &before.sample), &now.sample) {
+        for body in samples::events(before, &now.sample) {
             let event = TraceEvent { time: start_ns + now.time, body };
             let line = serde_json::to_string(&event).expect("an event is plain data") + "\n";
             // A fault that misses its event says so in the ledger.
@@ -246,6 +322,14 @@ impl Observer {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.state.lock().expect("the observer does not panic while it records")
+    }
+}
+
+fn write(file: &mut io::Result<BufWriter<File>>, answer: &Answer) {
+    let Ok(open) = file else { return };
+    let line = serde_json::to_vec(answer).expect("an answer is plain data");
+    if let Err(error) = open.write_all(&line).and_then(|()| open.write_all(b"\n")) {
+        *file = Err(error);
     }
 }
 

@@ -20,6 +20,7 @@ use crate::footprint::Footprint;
 use crate::load::Gaps;
 use crate::operation::{Completion, Operation};
 use crate::service::{Account, Streak};
+use crate::systems::described::groups::Groups;
 
 /// If more bytes than this wait to be taken, clients pause. They can record nearly 100 MB per second, so the file is less than
 /// one second behind. At the speed of real systems, a disk can stall for some seconds before clients notice.
@@ -39,6 +40,8 @@ pub struct Recorder {
     pub(crate) extra: Arc<Semaphore>,
     /// The same for operations that should write.
     pub(crate) extra_writes: Arc<Semaphore>,
+    /// They learn of each operation, and give the clients further keys.
+    pub(crate) groups: Option<Groups>,
 }
 
 #[derive(Default)]
@@ -86,7 +89,14 @@ impl Recorder {
     /// A recorder with an empty history.
     pub fn new(clock: Clock) -> Recorder {
         let [extra, extra_writes] = [0, 0].map(|permits| Arc::new(Semaphore::new(permits)));
-        Recorder { clock, workload: None, inner: Arc::default(), extra, extra_writes }
+        Recorder { clock, workload: None, inner: Arc::default(), extra, extra_writes, groups: None }
+    }
+
+    /// The same for a cluster that may have kinds or groups.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_groups(self, groups: Option<Groups>) -> Recorder {
+        Recorder { groups, ..self }
     }
 
     /// Asks an open loop to begin this many operations now, beyond its rate. A closed loop is always busy, and ignores it.
@@ -159,6 +169,9 @@ impl Recorder {
             Completion::Info(_) => inner.counts.info += 1,
         }
         inner.service.note(self.workload, operation, completion, started_ns..time_ns);
+        self.groups
+            .iter()
+            .for_each(|groups| groups.note_operation(operation, completion, started_ns..time_ns));
         inner.push(time_ns, &line);
         time_ns
     }

@@ -3,6 +3,8 @@
 //! The nemesis and the checkers must agree on this, or a fault that leaves no quorum would be blamed on the system. Neither of them
 //! imports the other, so it is a crate of its own. Only the crates of rafture use it, and it may change with each release.
 
+use std::collections::BTreeSet;
+
 /// A cluster whose nodes are all voters of one group. Nodes have numbers from 0.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -34,6 +36,24 @@ impl Topology {
     /// The most nodes that can fail while the others still serve.
     pub fn tolerated_failures(self) -> usize {
         self.nodes.saturating_sub(self.quorum())
+    }
+}
+
+/// Which nodes and links the faults have taken away at one moment. The clients have the number after the last node.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Connectivity {
+    /// The nodes that cannot take part in a commit.
+    pub stopped: BTreeSet<usize>,
+    /// Each link that carries nothing, from its sender to its receiver.
+    pub cut: BTreeSet<(usize, usize)>,
+}
+
+impl Connectivity {
+    /// Whether both run, and can exchange messages in both directions.
+    pub fn connects(&self, one: usize, other: usize) -> bool {
+        let works = |from, to| !self.stopped.contains(&from) && !self.cut.contains(&(from, to));
+        works(one, other) && works(other, one)
     }
 }
 

@@ -124,13 +124,14 @@ impl Context<'_> {
 
     /// Records the present leader for a fault that waits for another one.
     pub(super) async fn note_leader(&mut self, id: u64) {
-        let leader = self.admin.roles().await.leader;
+        let scope = self.active.get(&id).and_then(|active| active.injection.fault.kind.scope());
+        let leader = self.admin.roles_in(scope).await.leader;
         self.active.entry(id).and_modify(|active| active.injection.progress.leader = leader);
     }
 
     /// Whether another node leads than at [`Context::note_leader`].
     pub(super) async fn has_new_leader(&self, injection: &Injection) -> bool {
-        let leader = self.admin.roles().await.leader;
+        let leader = self.admin.roles_in(injection.fault.kind.scope()).await.leader;
         leader.is_some() && leader != injection.progress.leader
     }
 

@@ -28,7 +28,7 @@ pub(super) fn set_conditions(context: &mut Context<'_>, seed: u64) -> Result<(),
 
 /// Makes the present leader the target of a moving partition. Returns the time until the next look.
 pub(super) async fn follow_leader(injection: &mut Injection, context: &Context<'_>) -> Duration {
-    if let Some(leader) = context.admin.roles().await.leader {
+    if let Some(leader) = context.admin.roles_in(injection.fault.kind.scope()).await.leader {
         injection.nodes = vec![leader];
     }
     MOVE_INTERVAL

@@ -37,7 +37,7 @@ pub(super) async fn ask(
         }
         within = within.max(REMOVE_TIMEOUT);
     }
-    execute(context, injection.id, command, &injection.nodes, within).await
+    execute(context, injection, command, &injection.nodes, within).await
 }
 
 pub(super) fn wipe(nodes: &[usize], context: &mut Context<'_>) -> Result<Facts, InjectionError> {
@@ -74,7 +74,7 @@ async fn join(injection: &mut Injection, context: &mut Context<'_>) -> Result<()
         let first = (number * JOINING.len()) as u64;
         while let Some(step) = injection.steps.checked_sub(first).and_then(|done| JOINING.get(done as usize))
         {
-            let taken = step.take(injection.id, node, context).await;
+            let taken = step.take(injection, node, context).await;
             if matches!(taken, Err(InjectionError::Declined(_))) && *step != Joining::CatchUp {
                 // The cluster may have done a part of it.
                 injection.steps = first;
@@ -101,12 +101,17 @@ enum Joining {
 const JOINING: [Joining; 4] = [Joining::Leave, Joining::Wipe, Joining::Add, Joining::CatchUp];
 
 impl Joining {
-    async fn take(self, id: u64, node: usize, context: &mut Context<'_>) -> Result<(), InjectionError> {
+    async fn take(
+        self,
+        injection: &Injection,
+        node: usize,
+        context: &mut Context<'_>,
+    ) -> Result<(), InjectionError> {
         let within = if context.is_healing { HEAL_TIMEOUT } else { COMMAND_TIMEOUT };
         match self {
             Joining::Leave => {
                 context.cluster.set_removed(node, true);
-                execute(context, id, AdminCommand::Remove, &[node], within).await?;
+                execute(context, injection, AdminCommand::Remove, &[node], within).await?;
             }
             Joining::Wipe => {
                 if !context.cluster.is_wiped(node) {
@@ -125,7 +130,7 @@ impl Joining {
                 if context.is_healing && context.admin.adds_running_nodes() {
                     context.cluster.start(node)?;
                 }
-                execute(context, id, AdminCommand::Add, &[node], within.max(ADD_TIMEOUT)).await?;
+                execute(context, injection, AdminCommand::Add, &[node], within.max(ADD_TIMEOUT)).await?;
                 context.cluster.allow_start(node);
             }
             Joining::CatchUp => start_until_up_to_date(context, node, within).await?,
@@ -167,11 +172,12 @@ async fn start_until_up_to_date(
 /// the next call goes on to wait.
 async fn execute(
     context: &mut Context<'_>,
-    id: u64,
+    injection: &Injection,
     command: AdminCommand,
     nodes: &[usize],
     within: Duration,
 ) -> Result<Facts, InjectionError> {
+    let (id, scope) = (injection.id, injection.fault.kind.scope());
     let begun = context.commands.remove(&id);
     if context.is_healing {
         // What was begun before has less time.
@@ -180,9 +186,10 @@ async fn execute(
         {
             return Ok(facts);
         }
-        return repeat(context.admin, command, nodes.to_vec(), within).await;
+        return repeat(context.admin, scope, command, nodes.to_vec(), within).await;
     }
-    let mut begun = begun.unwrap_or_else(|| Box::pin(repeat(context.admin, command, nodes.to_vec(), within)));
+    let mut begun =
+        begun.unwrap_or_else(|| Box::pin(repeat(context.admin, scope, command, nodes.to_vec(), within)));
     match timeout(Duration::ZERO, &mut begun).await {
         Ok(answered) => answered,
         Err(_) => {
@@ -195,6 +202,7 @@ async fn execute(
 /// Sends a command for one node after the other, each again and again until the cluster executes it.
 async fn repeat(
     admin: &dyn ClusterAdmin,
+    scope: Option<&str>,
     command: AdminCommand,
     nodes: Vec<usize>,
     within: Duration,
@@ -205,7 +213,7 @@ async fn repeat(
         let mut refusal = format!("no answer within {within:?}");
         facts.push(loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            match timeout(left, admin.execute(command, node)).await {
+            match timeout(left, admin.execute_in(scope, command, node)).await {
                 Ok(Ok(answer)) => break answer,
                 Ok(Err(reason)) => refusal = reason,
                 Err(_) => return Err(InjectionError::Declined(refusal)),

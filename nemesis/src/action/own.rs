@@ -65,13 +65,13 @@ async fn send(
     injection: &Injection,
     context: &mut Context<'_>,
 ) -> Result<Facts, InjectionError> {
-    let (admin, name, nodes) = (context.admin, injection.fault.kind.to_string(), injection.nodes.clone());
+    let (admin, kind, nodes) = (context.admin, injection.fault.kind, injection.nodes.clone());
     let sending = async move {
         let (deadline, mut answers) = (Instant::now() + patience, Vec::new());
         // A target that is down must not keep the undo from the others.
         for node in nodes {
             answers.push(loop {
-                match admin.execute_own(&name, step, node).await {
+                match admin.execute_own(&kind.to_string(), kind.scope(), step, node).await {
                     Err(_) if Instant::now() < deadline => sleep(INTERVAL).await,
                     answer => break answer,
                 }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use rafture_topology::Topology;
+use rafture_topology::{Connectivity, Topology};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::{RunClock, monotonic_ns};
@@ -19,6 +19,9 @@ pub struct QuorumLoss {
     pub times: Vec<Range<u64>>,
     /// The faults that took nodes or links away, by their numbers, and when each gave them back.
     pub returns: BTreeMap<u64, u64>,
+    /// What the faults had taken away from each of these times on, in order. A cluster with groups derives the times of each from it.
+    #[serde(skip)]
+    pub changes: Vec<(u64, Connectivity)>,
 }
 
 /// What the active faults take away, apart from processes.
@@ -70,11 +73,18 @@ impl QuorumLog {
         QuorumLoss {
             times: self.loss.times.iter().map(|lost| time(lost.start)..time(lost.end)).collect(),
             returns: self.loss.returns.iter().map(|(&id, &at)| (id, time(at))).collect(),
+            changes: self.loss.changes.iter().map(|(at, now)| (time(*at), now.clone())).collect(),
         }
     }
 
     fn record(&mut self) {
-        let has_majority = self.has_majority();
+        let Obstacles { disabled, cut, .. } = &self.obstacles;
+        let cut = cut.iter().map(|link| (link.from, link.to)).collect();
+        let now = Connectivity { stopped: &self.stopped | disabled, cut };
+        let has_majority = self.has_majority(&now);
+        if self.loss.changes.last().is_none_or(|(_, before)| *before != now) {
+            self.loss.changes.push((monotonic_ns(), now));
+        }
         match self.loss.times.last_mut().filter(|last| last.end == u64::MAX) {
             Some(open) if has_majority => open.end = monotonic_ns(),
             None if !has_majority => self.loss.times.push(monotonic_ns()..u64::MAX),
@@ -83,18 +93,12 @@ impl QuorumLog {
     }
 
     /// Whether some node could lead and serve. Its followers need not reach each other, and any of them may forward requests.
-    fn has_majority(&self) -> bool {
-        let Obstacles { disabled, cut, .. } = &self.obstacles;
-        let is_usable = |node: usize| !self.stopped.contains(&node) && !disabled.contains(&node);
-        let are_connected = |from, to| {
-            let link = Link { from, to };
-            !cut.contains(&link) && !cut.contains(&link.reversed())
-        };
+    fn has_majority(&self, now: &Connectivity) -> bool {
         let count = self.topology.nodes();
-        (0..count).filter(|&leader| is_usable(leader)).any(|leader| {
-            let follows = |node| is_usable(node) && are_connected(leader, node);
+        (0..count).any(|leader| {
+            let follows = |node| now.connects(leader, node);
             self.topology.can_serve(follows)
-                && (0..count).any(|node| follows(node) && are_connected(node, Link::clients(count)))
+                && (0..count).any(|node| follows(node) && now.connects(node, Link::clients(count)))
         })
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::grudge::{self, CLIENTS, FROM, MOVING, TO, grudge, largest_whole, names};
+use super::grudge::{self, CLIENTS, FROM, MOVING, TO, grudge_within, largest_whole, names};
 use super::{Fault, Target};
 use crate::admin::{AdminCommand, OwnFault};
 use crate::clocks::ClockChange;
@@ -25,6 +25,10 @@ pub(crate) struct Injection {
     pub(crate) nodes: Vec<usize>,
     /// Nodes of the whole cluster.
     pub(crate) cluster_size: usize,
+    /// The nodes of its scope, or all.
+    pub(crate) members: Vec<usize>,
+    /// Of a partition that cuts its targets off from some kinds only: the nodes of those kinds.
+    pub(crate) lost: Vec<usize>,
     /// Seed for what is decided while the fault is active.
     pub(crate) seed: u64,
     /// Steps that were taken after the fault was applied.
@@ -278,12 +282,14 @@ impl Effect {
     /// The links that it cuts at present.
     pub(crate) fn cut_links(
         &self,
-        Injection { nodes, cluster_size, seed, .. }: &Injection,
+        Injection { nodes, members, cluster_size, seed, .. }: &Injection,
     ) -> BTreeSet<Link> {
         match self {
             Effect::Cut(links) => links.clone(),
             // With the same seed, the other nodes on the leader's side stay the same, if possible.
-            Effect::CutLeader => grudge(MOVING, *cluster_size, nodes, &mut ChaCha8Rng::seed_from_u64(*seed)),
+            Effect::CutLeader => {
+                grudge_within(members, MOVING, *cluster_size, nodes, &mut ChaCha8Rng::seed_from_u64(*seed))
+            }
             _ => BTreeSet::new(),
         }
     }

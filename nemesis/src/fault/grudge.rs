@@ -140,6 +140,33 @@ pub fn grudge(shape: Shape, count: usize, chosen: &[usize], random: &mut ChaCha8
     }
 }
 
+/// The same for a fault whose scope has only these `members`. They are split as if they were the cluster. The other nodes reach the larger
+/// half, and both sides of a bridge.
+pub(crate) fn grudge_within(
+    members: &[usize],
+    shape: Shape,
+    count: usize,
+    chosen: &[usize],
+    random: &mut ChaCha8Rng,
+) -> BTreeSet<Link> {
+    let places = Vec::from_iter((0..members.len()).filter(|&place| chosen.contains(&members[place])));
+    if members.len() == count || places.is_empty() || ![HALVES, MOVING, BRIDGE].contains(&shape) {
+        return grudge(shape, count, chosen, random);
+    }
+    let inner = grudge(shape, members.len(), &places, random).into_iter();
+    let inner =
+        BTreeSet::from_iter(inner.map(|link| Link { from: members[link.from], to: members[link.to] }));
+    if shape == BRIDGE && !inner.is_empty() {
+        return inner;
+    }
+    let first = members[places[0]];
+    let is_inside = |node: usize| {
+        node == first
+            || shape != BRIDGE && members.contains(&node) && !inner.contains(&Link { from: first, to: node })
+    };
+    Link::all(count).filter(|link| is_inside(link.from) != is_inside(link.to)).collect()
+}
+
 /// The largest set of nodes that all reach each other while `links` are cut; the first one if there are several.
 pub fn largest_whole(count: usize, links: &BTreeSet<Link>) -> Vec<usize> {
     let reach = |one: usize, other: usize| {
@@ -221,6 +248,17 @@ pub fn describe(count: usize, links: &BTreeSet<Link>) -> String {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_partition_of_a_group_splits_its_members_and_leaves_the_others_with_the_larger_half() {
+        let split = |members: &[usize], shape| {
+            describe(6, &grudge_within(members, shape, 6, &[4], &mut ChaCha8Rng::seed_from_u64(1)))
+        };
+        assert_eq!(split(&[3, 4, 5], HALVES), "n1 n2 n3 n4 n6 | n5");
+        assert_eq!(split(&[4, 5], BRIDGE), "n1 n2 n3 n4 n6 | n5", "two members have no bridge");
+        let bridge = grudge_within(&[3, 4, 5], BRIDGE, 6, &[4], &mut ChaCha8Rng::seed_from_u64(1));
+        assert_eq!(Vec::from_iter(bridge), [Link { from: 3, to: 5 }, Link { from: 5, to: 3 }]);
+    }
+
     use super::*;
 
     fn random() -> ChaCha8Rng {

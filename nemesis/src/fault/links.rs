@@ -6,7 +6,9 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::effect::{Degradation, Effect, Injection, Release};
-use super::grudge::{BRIDGE, CLIENTS, FROM, HALVES, ISOLATE, MOVING, ONE_WAY, RING, TO, grudge};
+use super::grudge::{
+    BRIDGE, CLIENTS, FROM, HALVES, ISOLATE, MOVING, ONE_WAY, RING, TO, grudge, grudge_within,
+};
 use super::info::{Strengths, WITHOUT_MAJORITY, cards, is_duration, is_share};
 use super::{
     ELECTION, Fault, FaultInfo, FaultSpec, NamedLink, Requirement, Shape, Simulated, Strength, Target,
@@ -150,6 +152,7 @@ fn partitions(spec: &FaultSpec, nodes: usize, random: &mut ChaCha8Rng) -> Vec<(O
     match spec.shape {
         None if matches!(spec.target, Some(Target::Link(_))) => return cards(Some(ONE_WAY), &[One]),
         Some(CLIENTS) => return cards(spec.shape, &[Leader, Minority, One]),
+        Some(kind) if !spec.kind.shapes.contains(&kind) => return cards(spec.shape, &[Leader]),
         _ => {}
     }
     let usual = [(HALVES, Leader), (ISOLATE, Leader), (HALVES, Leader), (ISOLATE, Leader)];
@@ -174,13 +177,23 @@ fn partitions(spec: &FaultSpec, nodes: usize, random: &mut ChaCha8Rng) -> Vec<(O
 }
 
 fn partition(injection: &Injection, random: &mut ChaCha8Rng) -> Effect {
-    let Injection { fault, nodes, cluster_size, .. } = injection;
+    let Injection { fault, nodes, members, lost, cluster_size, .. } = injection;
     if fault.shape == Some(MOVING) {
         return Effect::CutLeader;
     }
     Effect::Cut(match fault.target {
         Target::Link(name) => [Link::named(name, *cluster_size)].into(),
-        _ => grudge(fault.shape.expect("a partition has a shape"), *cluster_size, nodes, random),
+        _ if fault.cuts_off_from().is_some() => {
+            let is_cut = |link: &Link| nodes.contains(&link.from) && lost.contains(&link.to);
+            Link::all(*cluster_size).filter(|link| is_cut(link) || is_cut(&link.reversed())).collect()
+        }
+        _ => grudge_within(
+            members,
+            fault.shape.expect("a partition has a shape"),
+            *cluster_size,
+            nodes,
+            random,
+        ),
     })
 }
 

@@ -16,7 +16,8 @@
 //! | `steering` | situations and waits, which are written like faults |
 //!
 //! The rest is the same for all: this file has the data types, `info` says what a table entry contains, `text` reads and writes
-//! `kill:gentle@leader`, [`grudge`] chooses nodes and links, `effect` is the result of all choices, and `requirement` what it needs.
+//! `kill:gentle@leader`, `scope` limits a fault to a kind of node or a group,
+//! [`grudge`] chooses nodes and links, `effect` is the result of all choices, and `requirement` what it needs.
 
 mod addresses;
 mod clocks;
@@ -29,6 +30,7 @@ mod members;
 mod own;
 mod processes;
 mod requirement;
+mod scope;
 #[doc(hidden)]
 pub mod steering;
 mod text;
@@ -45,6 +47,9 @@ pub use info::{FaultInfo, Simulated};
 #[doc(hidden)]
 pub use own::declare_own;
 pub use requirement::{Available, Requirement};
+pub(crate) use scope::OTHER;
+#[doc(hidden)]
+pub use scope::declare_scopes;
 pub use text::{FaultError, parse};
 
 /// All families. Their order is the order in which messages and `rafture sim` list the kinds.
@@ -63,7 +68,8 @@ type Name = &'static str;
 /// A kind of fault by its name, such as `kill`. It dereferences to the [`FaultInfo`] in the table of its family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(into = "String")]
-pub struct FaultKind(Name);
+// The second field is the scope of the fault. It belongs to the target, but `Target` and `Fault` are released and cannot grow.
+pub struct FaultKind(Name, Option<Name>);
 
 /// A variant of a kind by its name, such as `gentle` of `kill:gentle`. The families define them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -127,14 +133,13 @@ pub struct FaultSpec {
 
 /// A fault as it stands in a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "scope::StoredFault", into = "scope::StoredFault")]
 pub struct Fault {
     /// Its kind.
     pub kind: FaultKind,
     /// Its variant. A partition always has one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shape: Option<Shape>,
     /// How strong it is; chosen at random when it is injected if it is `None`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strength: Option<Strength>,
     /// What it affects.
     pub target: Target,
@@ -143,7 +148,7 @@ pub struct Fault {
 /// Every built-in kind of fault.
 #[doc(hidden)]
 pub fn kinds() -> impl Iterator<Item = FaultKind> + Clone {
-    FAMILIES.into_iter().flatten().map(|info| FaultKind(info.name))
+    FAMILIES.into_iter().flatten().map(|info| FaultKind(info.name, None))
 }
 
 /// Every kind of fault that the simulator supports.
@@ -187,7 +192,7 @@ impl FaultSpec {
         }
         let cards = (self.kind.deck)(self, nodes, random).into_iter();
         let fault = |(shape, target)| Fault {
-            kind: self.kind,
+            kind: own::with_usual_scope(self.kind),
             shape,
             // A duration is a matter of the schedule.
             strength: self
@@ -257,6 +262,15 @@ impl Fault {
         }
     }
 
+    /// The highest number of a node that its target names, or 0.
+    pub(crate) fn highest_node(&self) -> usize {
+        match self.target {
+            Target::Node(NodeNumber(number)) => number,
+            Target::Link(NamedLink { from, to }) => from.max(to).map_or(0, |NodeNumber(number)| number),
+            _ => 0,
+        }
+    }
+
     /// The one node that both faults name as their target, if they do.
     fn shares_named_node(&self, other: &Fault) -> bool {
         matches!((self.target, other.target), (Target::Node(one), Target::Node(two)) if one == two)
@@ -312,7 +326,7 @@ mod tests {
             assert!(digits.len() == 6 && u32::from_str_radix(digits, 16).is_ok(), "{}", kind.color);
         }
         let colors: BTreeSet<&str> =
-            ["kill", "pause", "partition", "power-loss"].map(|name| FaultKind(name).color).into();
+            ["kill", "pause", "partition", "power-loss"].map(|name| FaultKind(name, None).color).into();
         assert_eq!(colors.len(), 4, "the usual faults can be told apart");
     }
 }

@@ -9,11 +9,11 @@ use serde::{Deserialize, Deserializer, de};
 
 use super::effect::Effect;
 use super::info::cards;
-use super::{FaultInfo, FaultKind, Name, Target, kinds};
+use super::{FaultInfo, FaultKind, Name, Target, kinds, scope};
 use crate::admin::OwnFault;
 
 thread_local! {
-    /// Each kind with its default target. Faults are parsed by `FromStr`, which takes no system. And other threads may plan runs of other
+    /// Each kind with its default scope and target. Faults are parsed by `FromStr`, which takes no system. And other threads may plan runs of other
     /// systems at the same time.
     static DECLARED: RefCell<Vec<(FaultKind, Option<Target>)>> = const { RefCell::new(Vec::new()) };
 }
@@ -23,7 +23,7 @@ pub(super) const INFO: FaultInfo = FaultInfo {
     name: "own",
     color: COLORS[0],
     deck: |spec, _, _| {
-        let target = DECLARED.with_borrow(|all| all.iter().find(|(kind, _)| *kind == spec.kind)?.1);
+        let target = DECLARED.with_borrow(|all| all.iter().find(|(kind, _)| kind.0 == spec.kind.0)?.1);
         cards(None, &target.map_or(vec![Target::Leader, Target::One], |target| vec![target]))
     },
     is_remote: true,
@@ -46,19 +46,36 @@ pub fn declare_own(faults: &[(String, Option<String>)]) -> Result<(), String> {
         if name == "none" || kinds().any(|kind| kind.0 == name) {
             return Err(format!("`faults.{name}` has the name of a built-in fault (hint: another name)"));
         }
-        let target = target.as_deref().map(str::parse).transpose();
-        let target = target.map_err(|error| format!("`faults.{name}.target`: {error}"))?;
+        let wrong = |error| format!("`faults.{name}.target`: {error}");
+        let (target, scope) = target.as_deref().map(scope::split).transpose().map_err(wrong)?.unzip();
+        let target = target.map(str::parse).transpose().map_err(wrong)?;
         if let Some(Target::Link(_) | Target::Node(_)) = target {
             return Err(format!("`faults.{name}.target` cannot name a node (hint: --faults {name}@n1)"));
         }
-        declared.push((FaultKind::recorded(name), target));
+        declared.push((FaultKind::recorded(name).within(scope.flatten()), target));
     }
     DECLARED.set(declared);
     Ok(())
 }
 
 pub(super) fn declared() -> Vec<FaultKind> {
-    DECLARED.with_borrow(|all| all.iter().map(|(kind, _)| *kind).collect())
+    DECLARED.with_borrow(|all| all.iter().map(|(kind, _)| kind.anywhere()).collect())
+}
+
+/// A kind without a scope gets that of its default target.
+pub(super) fn with_usual_scope(kind: FaultKind) -> FaultKind {
+    let usual =
+        DECLARED.with_borrow(|all| all.iter().map(|(one, _)| *one).find(|one| one.anywhere() == kind));
+    usual.unwrap_or(kind)
+}
+
+/// The same name, which lives for ever. Each is kept once.
+pub(super) fn interned(name: &str) -> Name {
+    static NAMES: Mutex<BTreeSet<Name>> = Mutex::new(BTreeSet::new());
+    let mut names = NAMES.lock().expect("no thread panics while it holds the lock");
+    let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
+    names.insert(name);
+    name
 }
 
 impl OwnFault {
@@ -71,11 +88,7 @@ impl FaultKind {
     /// The kind with this name in a plan or a ledger. These are read without their system, so any name is taken.
     #[doc(hidden)]
     pub fn recorded(name: &str) -> FaultKind {
-        static NAMES: Mutex<BTreeSet<Name>> = Mutex::new(BTreeSet::new());
-        let mut names = NAMES.lock().expect("no thread panics while it holds the lock");
-        let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
-        names.insert(name);
-        FaultKind(name)
+        FaultKind(interned(name), None)
     }
 }
 

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fault, FaultKind, FaultSpec, Shape, Strength, Target};
 
-const SITUATION: FaultKind = FaultKind("situation");
-const RETRY: FaultKind = FaultKind("retry");
-const WAIT: FaultKind = FaultKind("wait");
+const SITUATION: FaultKind = FaultKind("situation", None);
+const RETRY: FaultKind = FaultKind("retry", None);
+const WAIT: FaultKind = FaultKind("wait", None);
 const NEW_LEADER: Shape = Shape("new-leader");
 const WRITES: Shape = Shape("writes");
 const BURST: Shape = Shape("burst");
@@ -47,6 +47,14 @@ pub enum Proof {
     StartedFromSnapshot,
     /// A node has begun a further file of its log.
     NewLogFile,
+    /// The group has got another leader.
+    NewLeader,
+    /// The same, and so has a second group.
+    TwoNewLeaders,
+    /// The group has got other members.
+    ChangedMembers,
+    /// Its leader was the only member that ran, and then it failed too.
+    LastReplicaFailed,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,6 +116,10 @@ situations! {
     PARTIAL "partial-network" "A follower does not hear its leader, while the others do" ["pre-vote", "leader-stability", "majority"];
     DISK_FAILS "disk-fails" "A write to the disk fails or is cut short" ["persistent-state", "serves"];
     NEW_LOG_FILE "new-log-file" "Nodes crash when their log continues in a new file" ["persistent-state"];
+    TWO_GROUPS "two-groups" "Two groups lose their leaders together" ["serves", "leader-completeness"];
+    NO_CONTROLLERS "no-controllers" "A leader loses only the nodes of other kinds" ["fresh-read", "serves"];
+    MOVE "move" "A node fails while a replica moves" ["members", "serves"];
+    LAST_REPLICA "last-replica" "The last running replica of a group crashes" ["persistent-state", "leader-completeness"];
 }
 
 /// The kind with this name and its shapes, if it steers.
@@ -145,8 +157,23 @@ impl Situation {
             (CONFLICT, Proof::TruncatedLog),
             (SPLIT_VOTE, Proof::TwoCandidates),
             (RIVALS, Proof::TwoCandidates),
+            (TWO_GROUPS, Proof::TwoNewLeaders),
+            (NO_CONTROLLERS, Proof::NewLeader),
+            (MOVE, Proof::ChangedMembers),
+            (LAST_REPLICA, Proof::LastReplicaFailed),
         ];
         all.into_iter().find(|(situation, _)| *situation == self).map(|(_, proof)| proof)
+    }
+
+    /// What a cluster lacks for it, as the end of a sentence. `kinds` is their number, and `groups` is 0, 1, or more for several groups.
+    #[doc(hidden)]
+    pub fn lack(self, kinds: usize, groups: usize) -> Option<&'static str> {
+        match self {
+            TWO_GROUPS if groups < 2 => Some("several groups"),
+            NO_CONTROLLERS if kinds < 2 || groups == 0 => Some("`[groups]` and several `[kinds]`"),
+            MOVE | LAST_REPLICA if groups == 0 => Some("`[groups]`"),
+            _ => None,
+        }
     }
 
     /// Whether a follower must get a snapshot in it.
@@ -169,7 +196,7 @@ impl FaultSpec {
     pub(crate) fn steering(&self) -> Option<Steering> {
         let named = |name| SITUATIONS.iter().copied().find(|one| one.name == name);
         let count = self.count();
-        Some(match (self.kind, self.shape?) {
+        Some(match (self.kind.anywhere(), self.shape?) {
             (SITUATION, Shape(name)) => Steering::Situation(named(name)?),
             (RETRY, Shape(name)) => Steering::Retry(named(name)?),
             (WAIT, NEW_LEADER) => Steering::Wait(Fact::NewLeader),
@@ -182,6 +209,12 @@ impl FaultSpec {
             (WAIT, WRITE_BURST) => Steering::Wait(Fact::WriteBurst(count.unwrap_or(USUAL_BURST))),
             _ => return None,
         })
+    }
+
+    /// The situation that it begins, if any.
+    #[doc(hidden)]
+    pub fn situation(&self) -> Option<Situation> {
+        if let Steering::Situation(situation) = self.steering()? { Some(situation) } else { None }
     }
 
     /// The number of operations of a wait, or the writes that a follower misses in a situation.

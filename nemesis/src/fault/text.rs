@@ -1,7 +1,7 @@
 //! The text form of faults, as people write it in `--faults` and schedules.
 //!
 //! ```text
-//! kind[:shape][=strength][@target]      partition:bridge@n3     delay:clients=50ms@leader
+//! kind[:shape][=strength][@target[:scope]]      partition:bridge@n3     delay:clients=50ms@leader
 //! ```
 
 use std::fmt;
@@ -13,7 +13,7 @@ use super::grudge::RING;
 use super::info::Strengths;
 use super::{
     FAMILIES, Fault, FaultKind, FaultSpec, NamedLink, NodeNumber, Shape, Strength, Target, kinds, links, own,
-    steering,
+    scope, steering,
 };
 use crate::duration::as_text;
 
@@ -115,6 +115,7 @@ impl FromStr for FaultSpec {
         let (fault, target) = split(text, '@');
         let (fault, strength) = split(fault, '=');
         let (kind, shape) = split(fault, ':');
+        let (target, scope) = target.map(scope::split).transpose()?.unzip();
         if let Some((shape, (kind, shapes))) = shape.and_then(|shape| Some((shape, steering::named(kind)?))) {
             let shape = find(kind.0, shapes.iter().map(|shape| (*shape, shape.0)), shape)?;
             target.map(|name| find("target", [((), "all")].into_iter(), name)).transpose()?;
@@ -130,12 +131,16 @@ impl FromStr for FaultSpec {
                     hint: "only waits for operations and situations with a snapshot have one, as in `wait:writes=50ops`",
                 }),
             });
+            let kind = kind.within(scope.flatten());
             return Ok(FaultSpec { kind, shape: Some(shape), strength: strength.transpose()?, target: None });
         }
-        let kind: FaultKind = kind.parse()?;
+        let kind = kind.parse::<FaultKind>()?.within(scope.flatten());
+        let further = if kind.0 == "partition" { scope::kinds_as_shapes() } else { Vec::new() };
         let shape = match shape {
             Some(_) if kind.shapes.is_empty() => return Err(FaultError::Shape(kind)),
-            Some(name) => Some(find("shape", kind.shapes.iter().map(|shape| (*shape, shape.0)), name)?),
+            Some(name) => {
+                Some(find("shape", kind.shapes.iter().chain(&further).map(|shape| (*shape, shape.0)), name)?)
+            }
             None => None,
         };
         let strength = match strength {
@@ -168,13 +173,15 @@ impl FaultSpec {
         let (fault, strength) = split(fault, '=');
         let (kind, shape) = split(fault, ':');
         let node = |name: &str| name.strip_prefix('n')?.parse().ok().map(NodeNumber);
+        let (target, scope) = target.map(|text| split(text, ':')).unzip();
         let target = target.and_then(|name| {
             let link = || name.split_once('-').map(|(from, to)| NamedLink { from: node(from), to: node(to) });
             name.parse().ok().or(node(name).map(Target::Node)).or_else(|| link().map(Target::Link))
         });
-        let (shape, strength) =
-            (shape.and_then(|name| name.parse().ok()), strength.and_then(|text| text.parse().ok()));
-        FaultSpec { kind: FaultKind::recorded(kind), shape, strength, target }
+        let shape =
+            shape.and_then(|name| name.parse().ok().or((kind == "partition").then(|| Shape::recorded(name))));
+        let strength = strength.and_then(|text| text.parse().ok());
+        FaultSpec { kind: FaultKind::recorded(kind).within(scope.flatten()), shape, strength, target }
     }
 
     /// Whether its kind has this name.
@@ -187,6 +194,7 @@ impl FaultSpec {
     #[doc(hidden)]
     pub fn covers(&self, other: &FaultSpec) -> bool {
         let FaultSpec { kind, shape, strength, target } = *self;
+        let kind = kind.within(kind.scope().or(other.kind.scope()));
         let (shape, strength, target) =
             (shape.or(other.shape), strength.or(other.strength), target.or(other.target));
         FaultSpec { kind, shape, strength, target } == *other
@@ -304,7 +312,10 @@ impl fmt::Display for FaultSpec {
             write!(f, "={strength}")?;
         }
         match self.target {
-            Some(target) => write!(f, "@{target}"),
+            Some(target) => write!(f, "@{}", self.kind.aimed_at(target)),
+            None if self.steers() && self.kind.scope().is_some() => {
+                write!(f, "@{}", self.kind.aimed_at(Target::All))
+            }
             None => Ok(()),
         }
     }

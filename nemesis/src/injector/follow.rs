@@ -166,7 +166,9 @@ impl Injector<'_> {
                 let new_entries = u64::from(hiding.is_empty());
                 let count = self.context.cluster.len();
                 let healthy: Vec<usize> = (0..count).filter(|node| !affected.contains(node)).collect();
-                if !self.context.cluster.quorum.topology.can_serve(|node| healthy.contains(&node)) {
+                let has_majority =
+                    self.context.cluster.quorum.topology.can_serve(|node| healthy.contains(&node));
+                if !self.context.admin.parts().map_or(has_majority, |parts| parts.can_serve(&healthy)) {
                     return Ok(true);
                 }
                 match (self.context.admin.common_progress(&healthy).await, goal) {
@@ -207,7 +209,7 @@ impl Injector<'_> {
             }
             Due::Undo(planned) => {
                 if planned.fault.is_situation() {
-                    self.stage.leave(true);
+                    self.leave(true);
                 }
                 self.undo(planned.id).await?;
                 (planned, None)
@@ -236,7 +238,8 @@ impl Injector<'_> {
         match planned.fault.steering() {
             None => self.inject(planned, found).await?,
             Some(Steering::Situation(situation) | Steering::Retry(situation)) => {
-                self.enter(situation, planned.seed).await;
+                let steps = agenda.not_begun().into_iter().filter(|step| planned.spans(step));
+                self.enter(situation, planned, &Vec::from_iter(steps.map(|step| step.fault))).await;
             }
             Some(Steering::Wait(fact)) => {
                 self.await_fact(fact, planned, stop).await?;

@@ -1,11 +1,12 @@
 //! Carries out a schedule on a cluster.
 //!
 //! Each fault goes through the same steps: choose its targets, write it into the ledger, apply it, prove that it took effect, and
-//! undo it when its time is over. This file has these steps. `follow` decides when they are due, and `steer` leads into situations. The module `action` does
+//! undo it when its time is over. This file has these steps. `follow` decides when they are due, `aim` in which group, and `steer` leads into situations. The module `action` does
 //! what is particular to each fault.
 //!
 //! All active faults are in one map, so that whatever ends the run, everything can be healed.
 
+mod aim;
 mod follow;
 mod steer;
 
@@ -27,7 +28,7 @@ use crate::clock::RunClock;
 use crate::cluster::{Cluster, DeadThread};
 use crate::fault::effect::{Effect, Injection, Progress};
 use crate::fault::grudge::{Roles, choose, missing_role};
-use crate::fault::{FaultKind, NodeNumber, Strength, Target};
+use crate::fault::{Fault, FaultKind, NodeNumber, Strength, Target};
 use crate::ledger::{Ledger, LedgerLine, LedgerTrigger, State};
 use crate::schedule::{PlannedFault, Schedule};
 use crate::trigger::{RaftEvent, TriggerEvent, TriggerMatch};
@@ -144,7 +145,7 @@ impl<'a> Injector<'a> {
             disks.watch_operations();
         }
         let done = self.follow(schedule, limit, &mut stop).await;
-        self.stage.leave(false);
+        self.leave(false);
         // Heal after an error, too.
         let healed = self.heal().await;
         done.and(healed)?;
@@ -208,7 +209,7 @@ impl<'a> Injector<'a> {
 
     /// Remembers a fault for [`Injector::catch_up`], unless its kind has taken effect.
     fn note_missing(&mut self, planned: &PlannedFault) {
-        self.missing.entry(planned.fault.kind).or_insert_with(|| Some(planned.clone()));
+        self.missing.entry(planned.fault.kind.anywhere()).or_insert_with(|| Some(planned.clone()));
     }
 
     /// Takes the steps that are due, and tries again to undo faults that could not be undone.
@@ -293,11 +294,16 @@ impl<'a> Injector<'a> {
     ) -> Result<(), InjectorError> {
         let id = planned.id;
         let mut fault = planned.fault;
-        fault.target = self.stage.resolve(fault.target);
+        fault.target = self.stage.resolve(fault);
         if let Some(found) = found.filter(|_| planned.there) {
             fault.target = Target::Node(NodeNumber(found.node + 1));
         }
-        let roles = self.roles(planned, fault.target, found).await;
+        let Some(members) = self.aim(&mut fault, planned.seed, found.map(|found| found.node)) else {
+            self.note_missing(planned);
+            let line = LedgerLine::of(self.clock.now(), id, State::Declined, fault);
+            return self.write(&LedgerLine { error: Some("no node reports such a group".into()), ..line });
+        };
+        let roles = self.roles(planned, fault, found).await;
         if self.may_drop_roles && roles.leader.is_none() {
             fault = fault.without_role();
         }
@@ -305,14 +311,28 @@ impl<'a> Injector<'a> {
         let mut random = ChaCha8Rng::seed_from_u64(planned.seed);
         let cluster = &self.context.cluster;
         let cluster_size = cluster.len();
-        let available: Vec<usize> =
-            (0..cluster_size).filter(|&node| fault.kind.candidates.contains(&cluster.state(node))).collect();
-        let nodes = choose(fault.target, cluster_size, &available, roles, &mut random);
+        let is_named = matches!(fault.target, Target::Node(_) | Target::Link(_));
+        let in_scope = (0..cluster_size).filter(|node| is_named || members.contains(node));
+        let available =
+            Vec::from_iter(in_scope.filter(|&node| fault.kind.candidates.contains(&cluster.state(node))));
+        let nodes = choose(fault.target, members.len(), &available, roles, &mut random);
+        let lost = aim::lost_nodes(self.context.admin.parts(), &fault, &nodes, cluster_size);
         let missing_role = missing_role(fault.target, &nodes, roles);
         let (seed, lasts, progress) = (planned.seed, self.stage.usual_length(planned), Progress::default());
         let is_steered = self.stage.is_in_situation();
-        let injection =
-            Injection { id, fault, nodes, cluster_size, seed, steps: 0, lasts, is_steered, progress };
+        let injection = Injection {
+            id,
+            fault,
+            nodes,
+            members,
+            lost,
+            cluster_size,
+            seed,
+            steps: 0,
+            lasts,
+            is_steered,
+            progress,
+        };
         let own = self.context.admin.own_fault(&fault.kind.to_string());
         let undo = own.as_ref().and_then(|own| own.undo.clone()).unwrap_or_else(|| fault.kind.undo.into());
         let color = own.as_ref().map_or(fault.kind.color, OwnFault::color);
@@ -414,7 +434,7 @@ impl<'a> Injector<'a> {
         }
         match action::prove(effect, &injection.nodes, &mut self.context, &facts).await {
             Ok(evidence) => {
-                self.missing.insert(injection.fault.kind, None);
+                self.missing.insert(injection.fault.kind.anywhere(), None);
                 let line = self.line(&active, State::Proven);
                 self.write(&LedgerLine { evidence: Some(evidence), ..line })
             }
@@ -429,13 +449,18 @@ impl<'a> Injector<'a> {
             return Ok(());
         }
         active.injection.progress.is_proven = true;
-        self.missing.insert(active.injection.fault.kind, None);
+        self.missing.insert(active.injection.fault.kind.anywhere(), None);
         let line = self.line(active, State::Proven);
         self.write(&LedgerLine { evidence: Some(facts.join("; ")), ..line })
     }
 
     /// The roles that a target needs. Between two leaders, it waits for the next one.
-    async fn roles(&self, planned: &PlannedFault, target: Target, found: Option<&TriggerMatch>) -> Roles {
+    async fn roles(
+        &self,
+        planned: &PlannedFault,
+        Fault { kind, target, .. }: Fault,
+        found: Option<&TriggerMatch>,
+    ) -> Roles {
         use Target::{Leader, LeaderAndMinority};
         let event = planned.when.as_ref().map(|trigger| &trigger.event);
         match (target, found) {
@@ -450,7 +475,7 @@ impl<'a> Injector<'a> {
         }
         let deadline = Instant::now() + if self.may_drop_roles { LEADER_TIMEOUT / 4 } else { LEADER_TIMEOUT };
         loop {
-            match self.context.admin.roles().await {
+            match self.context.admin.roles_in(kind.scope()).await {
                 Roles { leader: None, .. } if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
                 roles => return roles,
             }

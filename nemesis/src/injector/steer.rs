@@ -10,8 +10,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::{Injector, InjectorError, POLL_INTERVAL};
-use crate::fault::steering::{Fact, Proof, Situation};
-use crate::fault::{NamedLink, NodeNumber, Simulated, Target};
+use crate::admin::Wish;
+use crate::fault::steering::{Fact, LAST_REPLICA, Proof, Situation};
+use crate::fault::{Fault, NamedLink, NodeNumber, Simulated, Target};
 use crate::ledger::{LedgerLine, State};
 use crate::schedule::PlannedFault;
 use crate::topology::NodeState;
@@ -42,6 +43,9 @@ const USUAL_SHARE: f64 = 0.35;
 pub struct Visit {
     /// The name of the situation.
     pub name: String,
+    /// The group in which it was tried, if the cluster has groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// When it began, since the start of the run.
     pub time_ns: u64,
     /// Whether the run has confirmed each of its steps.
@@ -78,6 +82,11 @@ impl Stage {
         !self.parts.is_empty()
     }
 
+    /// The group of the present situation.
+    pub(super) fn group(&self) -> Option<&str> {
+        self.visits.last().filter(|_| self.is_in_situation())?.group.as_deref()
+    }
+
     /// Whether a node has reported the fact of the latest attempt. `None` if no node can.
     pub(super) fn has_report(&mut self) -> Option<bool> {
         let (watch, has_come) = self.report.as_mut()?;
@@ -92,8 +101,9 @@ impl Stage {
     }
 
     /// The real target of a fault.
-    pub(super) fn resolve(&mut self, target: Target) -> Target {
-        let elected = self.leader.filter(|_| std::mem::take(&mut self.is_just_elected));
+    pub(super) fn resolve(&mut self, Fault { kind, target, .. }: Fault) -> Target {
+        let elected =
+            self.leader.filter(|_| std::mem::take(&mut self.is_just_elected) && kind.scope().is_none());
         let node =
             |NodeNumber(part)| NodeNumber(self.parts.get(part - 1).map_or(part, |node: &usize| node + 1));
         match (target, elected) {
@@ -120,8 +130,8 @@ impl Stage {
         }
     }
 
-    /// Ends the situation. It is not complete if the run ends first.
-    pub(super) fn leave(&mut self, is_complete: bool) {
+    /// A situation is not complete if the run ends first.
+    fn leave(&mut self, is_complete: bool) {
         if !is_complete {
             self.miss("the run ended".into());
         }
@@ -137,15 +147,29 @@ impl Injector<'_> {
         &self.stage.visits
     }
 
-    /// From now on, `n1` is the present leader. The seed orders the other nodes.
-    pub(super) async fn enter(&mut self, situation: Situation, seed: u64) {
+    /// From now on, `n1` is the present leader. The seed orders the other nodes. In a cluster with groups, the members of one come first.
+    pub(super) async fn enter(&mut self, situation: Situation, heading: &PlannedFault, steps: &[Fault]) {
+        let (scope, seed) = (heading.fault.kind.scope(), heading.seed);
+        // Its steps work with any number of followers.
+        let size = steps.iter().map(Fault::highest_node).max().filter(|_| situation != LAST_REPLICA);
+        let size = size.unwrap_or(1);
+        let needs_data = situation == LAST_REPLICA || steps.iter().any(|step| self.is_request(step));
+        let wish = Wish { scope, needs_group: true, needs_data, size, seed, ..Wish::default() };
+        let (group, members) = self.context.admin.parts().and_then(|parts| parts.choose(wish)).unzip();
+        self.context.admin.parts().inspect(|parts| parts.focus(group.as_deref()));
         let (leader, stage) = (self.context.admin.latest_leader().await, &mut self.stage);
         (stage.parts, stage.leader) = (Vec::from_iter(0..self.context.cluster.len()), leader);
         stage.parts.shuffle(&mut ChaCha8Rng::seed_from_u64(seed));
-        stage.parts.sort_by_key(|&node| leader.is_none_or(|(leader, _)| node != leader));
-        let obstacle = (leader.is_none() && stage.parts.len() > 1).then(|| "the leader was not known".into());
+        let is_outside = |node: &usize| members.as_ref().is_some_and(|members| !members.contains(node));
+        stage.parts.sort_by_key(|node| (leader.is_none_or(|(leader, _)| *node != leader), is_outside(node)));
+        let obstacle = match &members {
+            None if scope.is_some() => Some("no node reports such a group".into()),
+            Some(members) if members.len() < size => Some(format!("it needs a group with {size} members")),
+            _ => (leader.is_none() && stage.parts.len() > 1).then(|| "the leader was not known".into()),
+        };
         stage.visits.push(Visit {
             name: situation.name.into(),
+            group,
             time_ns: self.clock.now(),
             reached: false,
             obstacle,
@@ -153,6 +177,12 @@ impl Injector<'_> {
             proved: None,
         });
         self.watch_for(situation.proof());
+    }
+
+    /// Ends the situation. The load goes to all groups again.
+    pub(super) fn leave(&mut self, is_complete: bool) {
+        self.stage.leave(is_complete);
+        self.context.admin.parts().inspect(|parts| parts.focus(None));
     }
 
     /// Waits for the fact of `planned`, but no longer than that lasts.

@@ -96,22 +96,23 @@ impl Schedule {
             }
             // A card comes again only when all others were dealt, so every run has the rare cases as well as the frequent ones.
             let fault = deck.swap_remove(random.random_range(0..deck.len()));
-            if !ends.contains_key(&fault.kind) {
+            let kind = fault.kind.anywhere();
+            if !ends.contains_key(&kind) {
                 // At least one fault of each kind must find its target.
                 at_ms = majority_from(&faults, nodes, at_ms);
             }
-            let begins_ms = ends.get(&fault.kind).map_or(0, |end| end + SHORTEST_MS).max(at_ms);
+            let begins_ms = ends.get(&kind).map_or(0, |end| end + SHORTEST_MS).max(at_ms);
             let (lasts_ms, seed) = (random_length(interval_ms, &mut random), random.random());
             let lasts_ms = spec.length_ms().unwrap_or(lasts_ms);
             // The first one of a length that was asked for is not cut short.
-            let begins_ms = match (spec.length_ms(), ends.contains_key(&fault.kind)) {
+            let begins_ms = match (spec.length_ms(), ends.contains_key(&kind)) {
                 (Some(length_ms), false) => begins_ms.min(limit_ms.saturating_sub(length_ms)),
                 _ => begins_ms,
             };
             let room_ms = limit_ms.saturating_sub(begins_ms);
             if room_ms > SHORTEST_MS {
                 let lasts_ms = lasts_ms.min(room_ms);
-                ends.insert(fault.kind, begins_ms + lasts_ms);
+                ends.insert(kind, begins_ms + lasts_ms);
                 faults.push(PlannedFault::at(0, begins_ms, lasts_ms, fault, seed));
             }
             at_ms += random.random_range(interval_ms / 2..=interval_ms * 3 / 2).max(1);
@@ -173,7 +174,7 @@ impl Schedule {
     #[must_use]
     pub fn without_roles(mut self, specs: &[FaultSpec]) -> Schedule {
         for PlannedFault { fault, .. } in &mut self.faults {
-            let of_kind = || specs.iter().filter(|spec| spec.kind == fault.kind);
+            let of_kind = || specs.iter().filter(|spec| spec.kind.anywhere() == fault.kind.anywhere());
             if of_kind().all(|spec| spec.shape != fault.shape) {
                 fault.shape = fault.without_role().shape;
             }
@@ -192,8 +193,8 @@ impl Schedule {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         for second in (1..self.faults.len()).step_by(2) {
             let at_ms = self.faults[second - 1].at_ms + random.random_range(0..PAIR_MS);
-            let kind = self.faults[second].fault.kind;
-            let same = self.faults[..second].iter().filter(|other| other.fault.kind == kind);
+            let kind = self.faults[second].fault.kind.anywhere();
+            let same = self.faults[..second].iter().filter(|other| other.fault.kind.anywhere() == kind);
             if same.map(|other| other.latest_end() + SHORTEST_MS).max().is_none_or(|free_ms| free_ms <= at_ms)
             {
                 self.faults[second].at_ms = at_ms.min(self.faults[second].at_ms);

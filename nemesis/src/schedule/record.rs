@@ -71,7 +71,7 @@ impl PlannedFault {
         let Fault { kind, shape, strength, target } = self.fault;
         let spec = FaultSpec { kind, shape, strength, target: Some(target) };
         match target {
-            _ if self.there => format!("{}@there", FaultSpec { target: None, ..spec }),
+            _ if self.there => format!("{}@{}", FaultSpec { target: None, ..spec }, kind.aimed_at("there")),
             // The partition of a single link has only one shape, and a ring only one target. Neither is written.
             Target::Link(_) if shape == Some(ONE_WAY) => FaultSpec { shape: None, ..spec }.to_string(),
             _ if shape == Some(RING) || spec.steers() => FaultSpec { target: None, ..spec }.to_string(),

@@ -55,8 +55,8 @@ pub const USUAL_WRITES: u64 = 160;
 /// The situations of a list, and the faults that they may use.
 #[derive(Clone)]
 pub struct Tour {
-    /// Each with the writes that a follower must miss, if the list says so.
-    situations: Vec<(Situation, Option<u64>)>,
+    /// Each with its entry in the list. That may have a scope, and the writes that a follower must miss.
+    situations: Vec<(Situation, FaultSpec)>,
     allowed: Vec<FaultSpec>,
     nodes: usize,
     failover_ms: u64,
@@ -108,7 +108,7 @@ impl Tour {
         let (mut situations, mut allowed) = (Vec::new(), Vec::new());
         for spec in list {
             match spec.steering() {
-                Some(Steering::Situation(situation)) => situations.push((situation, spec.count())),
+                Some(Steering::Situation(situation)) => situations.push((situation, *spec)),
                 Some(Steering::Retry(situation)) => {
                     return Err(format!(
                         "a situation adds `{spec}` by itself (hint: `{}`)",
@@ -143,7 +143,7 @@ impl Tour {
     /// The sequence that the seed takes for a situation. `None` if none is possible.
     #[doc(hidden)]
     pub fn sequence(&self, situation: Situation) -> Option<SequenceId> {
-        Some(self.visit(situation, None).ok()?.sequence)
+        Some(self.visit(situation, situation.spec()).ok()?.sequence)
     }
 
     /// The longest time for one visit of each situation, and the faults that they use.
@@ -205,10 +205,12 @@ impl Tour {
     }
 
     fn visits(&self) -> Result<Vec<Visit>, String> {
-        self.situations.iter().map(|&(situation, writes)| self.visit(situation, writes)).collect()
+        self.situations.iter().map(|&(situation, entry)| self.visit(situation, entry)).collect()
     }
 
-    fn visit(&self, situation: Situation, writes: Option<u64>) -> Result<Visit, String> {
+    fn visit(&self, situation: Situation, entry: FaultSpec) -> Result<Visit, String> {
+        let writes = entry.count();
+        let scoped = |spec: FaultSpec| FaultSpec { kind: spec.kind.within(entry.kind.scope()), ..spec };
         let mut own =
             Vec::from_iter(SEQUENCES.iter().zip(0..).filter(|(sequence, _)| sequence.0 == situation));
         let mut random = ChaCha8Rng::seed_from_u64(self.seed);
@@ -225,15 +227,16 @@ impl Tour {
             writes: Some(RETRY_FACTOR * writes.unwrap_or(USUAL_WRITES)),
         };
         let visit = |&(sequence, number): &(&Sequence, usize)| {
-            let mut attempts = vec![self.expand(sequence, situation.spec(), first, random.clone())?];
+            let mut attempts =
+                vec![self.expand(sequence, scoped(situation.spec()), first, random.clone())?];
             if self.has_retries && situation.needs_snapshot() && sequence.is_steered() {
-                attempts.extend(self.expand(sequence, situation.retry(), second, random.clone()));
+                attempts.extend(self.expand(sequence, scoped(situation.retry()), second, random.clone()));
             }
             Some(Visit { sequence: SequenceId(number), attempts })
         };
         own.iter().find_map(visit).ok_or_else(|| {
             let steps = own.iter().flat_map(|(sequence, _)| &sequence.1).flat_map(Step::alternatives).flatten();
-            let kinds = BTreeSet::from_iter(steps.filter(|spec| !spec.steers()).map(|spec| spec.kind.name));
+            let kinds = BTreeSet::from_iter(steps.filter(|spec| !spec.steers()).map(|spec| spec.kind.to_string()));
             let nodes = own.iter().map(|(sequence, _)| sequence.nodes_min()).min().unwrap_or_default();
             let (spec, kinds) = (situation.spec(), Vec::from_iter(kinds).join(","));
             format!("`{spec}` is not possible with these nodes and faults (hint: --nodes {nodes} --faults {spec},{kinds})")
@@ -350,7 +353,7 @@ impl Effort {
 
 /// A kind allows all its shapes. Only `partition:clients` must be named, because it needs more of the machine.
 fn allows(spec: &FaultSpec, fault: &Fault) -> bool {
-    spec.kind == fault.kind
+    spec.kind == fault.kind.anywhere()
         && (spec.shape == fault.shape || spec.shape.is_none() && fault.shape != Some(CLIENTS))
 }
 
@@ -375,6 +378,7 @@ mod tests {
     /// The reader refuses faults that exclude each other.
     #[test]
     fn each_situation_can_be_recorded_and_read_again() {
+        crate::fault::declare_scopes(&["controller".into(), "broker".into()], &[]).expect("free names");
         for (situation, seed) in SITUATIONS.iter().flat_map(|one| (0..40).map(move |seed| (one.spec(), seed)))
         {
             let needs_five = ["missed", "minority"].iter().any(|name| situation.to_string().ends_with(name));

@@ -249,7 +249,8 @@ fn specs(value: Value<'_>) -> Result<Vec<LocatedSpec>, TomlError> {
 
 fn spec(text: &str, at: usize) -> Result<LocatedSpec, TomlError> {
     // The event decides which node that is, but it is one node.
-    let there = text.strip_suffix("@there").map(|fault| format!("{fault}@one"));
+    let there = text.split_once("@there").filter(|(_, scope)| scope.is_empty() || scope.starts_with(':'));
+    let there = there.map(|(fault, scope)| format!("{fault}@one{scope}"));
     let spec = there.as_deref().unwrap_or(text).parse().map_err(|error| TomlError::new(at, error))?;
     Ok(LocatedSpec { at, spec, there: there.is_some() })
 }

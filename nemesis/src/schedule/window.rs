@@ -44,7 +44,7 @@ pub(super) fn conflict(faults: &[PlannedFault]) -> Option<(&PlannedFault, &Plann
         for (before, earlier) in faults[..number].iter().enumerate() {
             let are_apart = windows[before].ends_ms.1 <= windows[number].begins_ms.0
                 || windows[number].ends_ms.1 <= windows[before].begins_ms.0;
-            if are_apart || earlier.fault.kind != later.fault.kind {
+            if are_apart || earlier.fault.kind.anywhere() != later.fault.kind.anywhere() {
                 continue;
             }
             let conflict = (later.fault.kind.conflict)(&earlier.fault, &later.fault);

@@ -7,6 +7,7 @@ mod counterexample;
 mod crash_points;
 pub(crate) mod document;
 mod evidence;
+mod groups;
 pub(crate) mod markdown;
 mod messages;
 mod node_logs;

@@ -11,7 +11,7 @@ use maud::{Markup, PreEscaped, html};
 
 use super::document::{command, document, facts, json, prose};
 use super::series::Series;
-use super::{board, crash_points, evidence, messages, node_logs, overview, recovery, tables};
+use super::{board, crash_points, evidence, groups, messages, node_logs, overview, recovery, tables};
 use crate::campaign::signature::Symptom;
 use crate::figures;
 use crate::messages::Messages;
@@ -63,6 +63,7 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
         (messages::section(page.messages))
         (what_was_run(results))
         (recovery::section(page.run, times))
+        (groups::section(results, page.run.faults))
         (overview::section(page))
         (node_logs::section(page))
         (tables::faults(page.run, times))

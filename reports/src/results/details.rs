@@ -64,6 +64,8 @@ details! {
     pub(crate) down: Vec<crate::violation::Down>,
     /// Of `recovery`: the recovery times.
     pub(crate) times: crate::recovery_time::RecoveryTimes,
+    /// Of `groups`: the figures of each group.
+    pub groups: crate::groups::GroupFigures,
     /// Of `assertions`: their number.
     pub assertions: u64,
     /// Of `checks`: how often each program was called.

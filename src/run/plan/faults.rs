@@ -13,6 +13,7 @@ use rafture_nemesis::schedule::steered::Tour;
 use rafture_nemesis::schedule::window::{latest_ms, windows};
 use rafture_nemesis::schedule::{Anchor, PlannedFault, SEQUENCES_FROM, Schedule, default_faults, timed};
 use rafture_nemesis::trigger::{RaftEvent, Trigger, TriggerEvent};
+use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{Leadership, System};
 
@@ -37,10 +38,12 @@ pub(super) fn schedule(arguments: &mut Arguments, system: &dyn System) -> Result
     Ok(schedule)
 }
 
-/// Lets this thread parse the faults that the description of `system` defines, and those of no other system. Returns their names.
+/// Lets this thread parse the faults and the scopes that the description of `system` defines, and those of no other system. Returns the names of those faults.
 fn declare_faults(system: &dyn System) -> Result<Vec<String>, Error> {
     let own = Vec::from_iter(operator::faults(system).into_iter().map(|fault| (fault.name, fault.target)));
-    fault::declare_own(&own).map_err(|error| Error::Argument(format!("{}: {error}", system.name())))?;
+    let Outline { kinds, tables, .. } = Outline::of(system, 1);
+    let declared = fault::declare_scopes(&kinds, &tables).and_then(|()| fault::declare_own(&own));
+    declared.map_err(|error| Error::Argument(format!("{}: {error}", system.name())))?;
     Ok(own.into_iter().map(|(name, _)| name).collect())
 }
 
@@ -120,7 +123,14 @@ fn random_schedule(
     let specs = timed::specs(&list).map_err(|error| Error::Argument(error.to_string()))?;
     let limit = arguments.time_limit.unwrap_or(TIME_LIMIT).0;
     let Arguments { seed, interval: Span(interval), nodes, .. } = *arguments;
-    let is_steered = specs.iter().any(FaultSpec::steers);
+    let (is_steered, outline) = (specs.iter().any(FaultSpec::steers), Outline::of(system, nodes));
+    for (spec, situation) in specs.iter().filter_map(|spec| Some((spec, spec.situation()?))) {
+        if let Some(lack) = situation.lack(outline.kinds.len(), outline.groups()) {
+            return Err(Error::Argument(format!(
+                "`{spec}` needs a description with {lack} (hint: another situation)"
+            )));
+        }
+    }
     let election =
         if is_steered { Some(failover(arguments, system)) } else { pace(arguments, system, limit) };
     let drawn = || match election {
@@ -129,7 +139,7 @@ fn random_schedule(
     };
     let mut schedule = match timed::Sequence::parse(&list).map_err(Error::Argument)? {
         Some(sequence) => sequence.repeat(seed, interval, limit, nodes).map_err(Error::Argument)?,
-        None if is_steered => Tour::new(&specs, nodes, failover(arguments, system), seed)
+        None if is_steered => Tour::new(&specs, outline.parts, failover(arguments, system), seed)
             .and_then(|tour| tour.schedule(limit))
             .map_err(Error::Argument)?,
         None => drawn().map_err(|error| Error::Argument(error.to_string()))?,

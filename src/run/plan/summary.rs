@@ -51,7 +51,10 @@ impl RunPlan {
             (verdict::INVARIANTS, arguments.reads_traces(system)),
             ("self-checks", self.has_self_checks()),
             ("observer", observation::is_observed(arguments, system)),
-            ("replicas", arguments.has_observer() && observation::can_compare_replicas(system)),
+            (
+                "replicas",
+                arguments.has_observer() && observation::can_compare_replicas(system, arguments.nodes),
+            ),
             ("availability", maelstrom::options(arguments)?.is_some_and(|all| all.is_totally_available)),
             ("checks", arguments.checks.is_some()),
         ];

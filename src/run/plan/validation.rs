@@ -7,6 +7,7 @@ use rafture_nemesis::fault::Requirement;
 use rafture_nemesis::hosts::{NODES_MAX, NetworkChoice};
 use rafture_nemesis::schedule::Schedule;
 use rafture_node::rules::Defect;
+use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::{self, System};
 
 use crate::error::{Error, require};
@@ -25,6 +26,10 @@ pub(super) fn check_flags(arguments: &Arguments, system: &dyn System) -> Result<
     require(
         !arguments.exact || arguments.hosts.is_none(),
         "`--exact` and `--hosts` exclude each other (hint: leave one of them out)",
+    )?;
+    require(
+        !arguments.exact || !Outline::of(system, arguments.nodes).has_parts(),
+        "`--exact` does not work with `[kinds]` or `[groups]`, because a recording does not keep what the groups have reported (hint: leave it out)",
     )?;
     require(
         arguments.hosts.is_none() || !systems::described::operator::has_certificates(system),

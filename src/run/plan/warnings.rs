@@ -79,7 +79,8 @@ impl RunPlan {
     }
 
     fn uses_observer(&self, system: &dyn System) -> bool {
-        observation::is_observed(&self.arguments, system) || observation::can_compare_replicas(system)
+        observation::is_observed(&self.arguments, system)
+            || observation::can_compare_replicas(system, self.arguments.nodes)
     }
 
     fn uses_election_timeout(&self, system: &dyn System) -> bool {

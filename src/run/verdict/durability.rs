@@ -8,6 +8,7 @@ use rafture_workloads::load::{Durability, Written};
 use serde_json::json;
 
 use super::check::Check;
+use super::parts::Parts;
 use super::{Evidence, keys};
 
 /// What the report says instead of this checker, if the system has taken none of these keys.
@@ -25,6 +26,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let unread = format!("{} of {all} that were written once could not be read at the end", open + missing);
     let is_explained = evidence.healed_ns.is_none()
         || evidence.service.is_some_and(|proof| !proof.unserved.is_empty())
+        || evidence.parts.is_some_and(Parts::has_lost_group)
         || !keys::excuses(evidence, u64::MAX, None).is_empty();
     let check = match (lost.is_empty() && open + missing > 0, is_explained) {
         (false, _) => Check::proved(seen),

@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use rafture_checker::liveness::Window;
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::results::findings::Hindrance;
 use rafture_workloads::load::ServiceProof;
 use rafture_workloads::service::{MISSES_MIN, Miss, Streak};
+use rafture_workloads::systems::described::groups::Faults;
 
 use super::check::Check;
 use super::machine::{Slowness, blame};
 use super::nodes::excusing_fault;
 use super::outages::crashed;
-use super::{Evidence, NO_RECOVERY};
+use super::{Evidence, NO_RECOVERY, Parts};
 
 const KEY_OUTAGE: &str = "key outage";
 const READ_OUTAGE: &str = "read outage";
@@ -40,14 +42,14 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
     let (mut slow, mut remarks) = (Vec::new(), Vec::new());
     for (&name, streaks) in &by_name {
         let from_ns = streaks.iter().map(|streak| streak.time().start).min().unwrap_or(proof.time.start);
-        let sentence = sentence(streaks, &(from_ns..proof.time.end), "until the end of the run");
+        let circumstance = format!("until the end of the run{}", their_groups(evidence, streaks));
+        let sentence = sentence(streaks, &(from_ns..proof.time.end), &circumstance);
         let away = excuses(evidence, u64::MAX, streaks.iter().filter_map(|streak| streak.served_ns).max());
         // A store may keep a key on only some nodes. An outage of all keys needs a majority, as any other.
-        match away
-            .first()
-            .filter(|_| name == KEY_OUTAGE || away.len() > evidence.topology.tolerated_failures())
-        {
-            Some(why) => remarks.push(format!("{sentence}, which is no violation: {why}")),
+        match away.first().filter(|_| {
+            name == KEY_OUTAGE || !evidence.can_serve_without(|node| away.iter().any(|(one, _)| one == node))
+        }) {
+            Some((_, why)) => remarks.push(format!("{sentence}, which is no violation: {why}")),
             None => slow.push(Slowness::new(name, proof.time.clone(), evidence.serve_within, sentence)),
         }
     }
@@ -83,17 +85,94 @@ fn has_lasted(streak: &Streak, proof: &ServiceProof, healed_ns: u64) -> bool {
 
 /// The keys whose requests have kept failing for the limit while no fault was active, and while other keys got service.
 pub(super) fn during_run(evidence: &Evidence<'_>) -> Option<Slowness> {
+    let long = Vec::from_iter(
+        of_the_load(evidence).filter_map(|streak| Some((streak, calm_part(evidence, streak)?))),
+    );
+    first_outage(evidence, &long, |_| "while no fault was active".into())
+}
+
+/// The same for a cluster with groups, whatever faults were active. A key is judged while its group has what it needs. If its group is not
+/// known, that is in the `common` times of all groups.
+pub(super) fn in_groups(
+    evidence: &Evidence<'_>,
+    parts: &Parts<'_>,
+    faults: Faults<'_>,
+    common: &[Window],
+) -> Option<Slowness> {
+    let limit_ns = evidence.serve_within.as_nanos() as u64;
+    let is_long = |time: &Range<u64>| time.end - time.start > limit_ns;
+    let streaks = Vec::from_iter(of_the_load(evidence).filter(|streak| is_long(&streak.time())));
+    let own = parts.groups.windows_of_keys(streaks.iter().map(|streak| &*streak.key), faults);
+    let judged = |streak: &Streak| {
+        let mut windows = own.get(&*streak.key).map_or(common, |(_, windows)| windows).iter();
+        windows.find_map(|(window, _)| {
+            let inside = streak
+                .misses
+                .iter()
+                .filter(|miss| window.start <= miss.time.start && miss.time.end <= window.end);
+            let inside = Vec::from_iter(inside);
+            let mut chunks = inside.chunk_by(|one, next| next.time.start <= one.time.end + limit_ns / 3);
+            chunks.find_map(|misses| {
+                let time = misses[0].time.start..misses[misses.len() - 1].time.end;
+                let is_excused = !excuses(evidence, time.start, streak.served_ns)
+                    .iter()
+                    .all(|(node, _)| is_affected(faults, node, &time));
+                (misses.len() >= MISSES_MIN && is_long(&time) && !is_excused).then_some(time)
+            })
+        })
+    };
+    let long = Vec::from_iter(streaks.into_iter().filter_map(|streak| Some((streak, judged(streak)?))));
+    first_outage(evidence, &long, |streaks| {
+        let who = if streaks.iter().all(|streak| own.contains_key(&*streak.key)) {
+            "its group"
+        } else {
+            "each group"
+        };
+        format!("although {who} had the healthy nodes that it needs{}", their_groups(evidence, streaks))
+    })
+}
+
+/// Whether a node did not count as healthy in all of this time.
+fn is_affected(faults: Faults<'_>, node: &String, time: &Range<u64>) -> bool {
+    faults
+        .affected
+        .iter()
+        .any(|span| span.nodes.contains(node) && span.from_ns <= time.start && time.end <= span.to_ns)
+}
+
+/// The part of a sentence that names the groups of these keys, if they are known.
+fn their_groups(evidence: &Evidence<'_>, streaks: &[&Streak]) -> String {
+    let parts = evidence.parts.iter().filter(|parts| parts.groups.main().is_none());
+    let groups = Vec::from_iter(
+        parts.flat_map(|parts| streaks.iter().filter_map(|streak| parts.groups.of_key(&streak.key))),
+    );
+    listed(groups.iter().map(String::as_str)).map(|groups| format!(", in {groups}")).unwrap_or_default()
+}
+
+/// The earliest of these outages, with the others that overlap it.
+fn first_outage(
+    evidence: &Evidence<'_>,
+    long: &[(&Streak, Range<u64>)],
+    circumstance: impl Fn(&[&Streak]) -> String,
+) -> Option<Slowness> {
+    let time = long.iter().map(|(_, time)| time.clone()).min_by_key(|time| time.start)?;
+    let together =
+        Vec::from_iter(long.iter().filter(|(_, other)| other.start < time.end).map(|(streak, _)| *streak));
+    let sentence = sentence(&together, &time, &circumstance(&together));
+    Some(Slowness::new(KEY_OUTAGE, time, evidence.serve_within, sentence))
+}
+
+/// The streaks that the proof at the end does not judge.
+fn of_the_load<'e>(evidence: &'e Evidence<'_>) -> impl Iterator<Item = &'e Streak> {
     let is_at_end = |streak: &Streak| {
         let mut unserved = evidence.service.iter().flat_map(|proof| &proof.unserved);
         streak.ended_ns.is_none() && unserved.any(|one| (&one.f, &one.key) == (&streak.f, &streak.key))
     };
     // A key that has never worked may only be slower than the timeout of the load. The proof at the end waits longer.
-    let streaks = evidence.streaks.iter().filter(|streak| streak.served_ns.is_some() && !is_at_end(streak));
-    let long = Vec::from_iter(streaks.filter_map(|streak| Some((streak, calm_part(evidence, streak)?))));
-    let time = long.iter().map(|(_, time)| time.clone()).min_by_key(|time| time.start)?;
-    let together = long.iter().filter(|(_, other)| other.start < time.end).map(|(streak, _)| *streak);
-    let sentence = sentence(&Vec::from_iter(together), &time, "while no fault was active");
-    Some(Slowness::new(KEY_OUTAGE, time, evidence.serve_within, sentence))
+    // In a cluster with many groups, most keys get their first request late.
+    let has_worked =
+        |streak: &Streak| streak.served_ns.is_some() || evidence.parts.is_some() && streak.ended_ns.is_some();
+    evidence.streaks.iter().filter(move |streak| has_worked(streak) && !is_at_end(streak))
 }
 
 /// The first part of a streak that is a violation.
@@ -119,9 +198,13 @@ fn calm_part(evidence: &Evidence<'_>, streak: &Streak) -> Option<Range<u64>> {
     })
 }
 
-/// One sentence for each node that need not serve at this time. A key that has got service at `served_ns` did not need a node that had
+/// Each node that need not serve at this time, with a sentence. A key that has got service at `served_ns` did not need a node that had
 /// crashed by then.
-pub(super) fn excuses(evidence: &Evidence<'_>, time_ns: u64, served_ns: Option<u64>) -> Vec<String> {
+pub(super) fn excuses(
+    evidence: &Evidence<'_>,
+    time_ns: u64,
+    served_ns: Option<u64>,
+) -> Vec<(String, String)> {
     let so_far = Vec::from_iter(evidence.faults.iter().filter(|fault| fault.planned_ns < time_ns).cloned());
     let why = |node: &String| {
         let mut crashes = evidence
@@ -133,7 +216,7 @@ pub(super) fn excuses(evidence: &Evidence<'_>, time_ns: u64, served_ns: Option<u
         }
         excusing_fault(node, &so_far).map(|fault| format!("after `{}`, {node} need not serve", fault.label))
     };
-    evidence.nodes.iter().filter_map(why).collect()
+    evidence.nodes.iter().filter_map(|node| Some((node.clone(), why(node)?))).collect()
 }
 
 /// The times in which writes of one key failed while other keys were written. `end_ns` is the end of the load.
@@ -146,18 +229,18 @@ pub(in crate::run) fn dead_times(streaks: &[Streak], end_ns: u64) -> Vec<Range<u
     streaks.iter().filter(is_dead).map(|streak| streak.time().start..streak.time().end.min(end_ns)).collect()
 }
 
+/// The first few of these names. `None` if there is none.
+fn listed<'n>(names: impl Iterator<Item = &'n str>) -> Option<String> {
+    let mut all = Vec::from_iter(names.filter(|one| !one.is_empty()));
+    all.sort_unstable();
+    all.dedup();
+    let more =
+        if all.len() > NAMED_MAX { format!(" and {} more", all.len() - NAMED_MAX) } else { String::new() };
+    all.first().map(|_| format!("`{}`{more}", all[..all.len().min(NAMED_MAX)].join("`, `")))
+}
+
 fn sentence(streaks: &[&Streak], time: &Range<u64>, circumstance: &str) -> String {
-    let listed = |part: fn(&Streak) -> &str| {
-        let mut all = Vec::from_iter(streaks.iter().map(|streak| part(streak)).filter(|one| !one.is_empty()));
-        all.sort_unstable();
-        all.dedup();
-        let more = if all.len() > NAMED_MAX {
-            format!(" and {} more", all.len() - NAMED_MAX)
-        } else {
-            String::new()
-        };
-        all.first().map(|_| format!("`{}`{more}", all[..all.len().min(NAMED_MAX)].join("`, `")))
-    };
+    let listed = |part: fn(&Streak) -> &str| listed(streaks.iter().map(|streak| part(streak)));
     let keys = listed(|streak| &streak.key).map(|keys| format!(" on {keys}")).unwrap_or_default();
     format!(
         "{}{keys} got no service for {:.1} s, from {:.1} s on, {circumstance} (last attempt: {})",

@@ -59,8 +59,13 @@ fn answered(evidence: &Evidence<'_>, end_ns: u64) -> usize {
 pub(super) fn reach(evidence: &Evidence<'_>) -> Option<Check> {
     let (gaps, asked) = (evidence.gaps, evidence.history.asked_nodes());
     let (mut reasons, mut remarks) = (Vec::new(), Vec::new());
-    let never: Vec<&str> =
-        evidence.nodes.iter().filter(|node| !asked.contains(node)).map(String::as_str).collect();
+    let serving = evidence
+        .nodes
+        .iter()
+        .enumerate()
+        .filter(|(node, _)| evidence.parts.is_none_or(|parts| parts.client_nodes.contains(node)));
+    let never =
+        Vec::from_iter(serving.filter(|(_, name)| !asked.contains(name)).map(|(_, name)| name.as_str()));
     // A run that ended early has a better reason.
     if !never.is_empty() && !asked.is_empty() && evidence.healed_ns.is_some() {
         let hint = "hint: --concurrency 2n, or more operations";

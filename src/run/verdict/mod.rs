@@ -16,6 +16,7 @@ mod misfits;
 mod nodes;
 mod observer;
 mod outages;
+mod parts;
 #[cfg(test)]
 mod tests;
 
@@ -58,6 +59,7 @@ pub(super) use keys::{NO_SERVICE, dead_times};
 pub(super) use nodes::excusing_fault;
 pub(super) use observer::Observed;
 use outages::{liveness, recovery};
+pub(super) use parts::Parts;
 
 /// Everything that the checkers judge.
 pub(super) struct Evidence<'a> {
@@ -117,6 +119,8 @@ pub(super) struct Evidence<'a> {
     pub(super) clock_start_ns: u64,
     pub(super) nodes: &'a [String],
     pub(super) topology: Topology,
+    /// If the cluster has kinds of nodes or groups, they replace `topology`.
+    pub(super) parts: Option<&'a Parts<'a>>,
     /// How long the cluster may take until an operation succeeds, while a majority of nodes is healthy.
     pub(super) serve_within: Duration,
     /// How long one election and the return of the clients take at most, if that is known. Then shorter outages count, too.
@@ -142,6 +146,18 @@ impl Evidence<'_> {
     fn first_fault_ns(&self) -> u64 {
         // A fault that was skipped has no time.
         self.faults.iter().map(|fault| fault.planned_ns).filter(|&ns| ns > 0).min().unwrap_or(u64::MAX)
+    }
+
+    /// Whether the cluster must serve although these nodes do not.
+    fn can_serve_without(&self, is_away: impl Fn(&String) -> bool) -> bool {
+        let healthy = Vec::from_iter((0..self.nodes.len()).filter(|&node| !is_away(&self.nodes[node])));
+        match self.parts {
+            // After the healing, a whole cluster must serve, whatever its last status says.
+            Some(parts) => {
+                healthy.len() == self.nodes.len() || parts.groups.can_serve(None, &healthy) == Ok(true)
+            }
+            None => self.topology.can_serve(|node| healthy.contains(&node)),
+        }
     }
 
     /// Where clocks were changed, the times in the traces mean nothing.
@@ -201,6 +217,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checks {
         (DURABILITY, durability::judge(evidence)),
         (INVARIANTS, invariants),
         ("nodes", nodes::judge(evidence)),
+        (rafture_reports::groups::GROUPS, parts::judge(evidence)),
         ("machine", machine::figures(evidence)),
         ("observer", observer::judge(evidence)),
         ("replicas", observer::replicas(evidence)),

@@ -39,9 +39,8 @@ pub(in crate::run) struct Observed<'a> {
 
 /// `None` if the run had no observer.
 pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
-    let observed = evidence.observed?;
-    let mut outcome =
-        samples::check(&mut observation::answers(observed.run)?, &circumstances(evidence, observed));
+    let observed = evidence.observed.filter(|_| evidence.parts.is_none_or(|parts| parts.are_checked))?;
+    let mut outcome = check(evidence, observed, &circumstances(evidence, observed))?;
     let found = Vec::from_iter(outcome.violations.iter().map(|broken| judged(broken, evidence, observed)));
     let mut each = found.iter();
     outcome.violations.retain(|_| each.next().is_some_and(|one| one.excuse.is_none()));
@@ -64,6 +63,14 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     Some(check.having_seen(seen(&outcome)).unless(found).with(json!(outcome)).with(limit))
 }
 
+fn check(evidence: &Evidence<'_>, observed: &Observed<'_>, circumstances: &Circumstances) -> Option<Outcome> {
+    let answers = &mut observation::answers(observed.run)?;
+    let Some(parts) = evidence.parts else { return Some(samples::check(answers, circumstances)) };
+    let mut outcome = samples::check_groups(answers, &parts.groups.for_checks(), circumstances);
+    outcome.samples.extend(parts.groups.silent_nodes().into_iter().map(|node| (node, 0)));
+    Some(outcome)
+}
+
 fn is_blind(outcome: &Outcome) -> bool {
     outcome.checked.is_empty() && (!outcome.blind.is_empty() || !silent_nodes(outcome).is_empty())
 }
@@ -75,7 +82,7 @@ fn without_restarts(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Option<
     for stop in circumstances.disturbances.iter_mut().filter(|one| matches!(one.harm, Harm::Stop)) {
         stop.time.end = stop.time.end.saturating_add(restart_ns);
     }
-    Some(samples::check(&mut observation::answers(observed.run)?, &circumstances))
+    check(evidence, observed, &circumstances)
 }
 
 /// The machine can excuse a violation only if its check has a time limit.
@@ -157,7 +164,7 @@ fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstan
             all.disturbances.push(Disturbance {
                 time,
                 nodes: fault.affected.clone(),
-                harm: harm(fault, kind),
+                harm: harm(fault, kind, evidence.parts.is_some()),
             });
         }
     }
@@ -169,12 +176,12 @@ fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstan
     all
 }
 
-fn harm(fault: &FaultSpan, kind: FaultKind) -> Harm {
+/// With `has_parts`, the smaller side of a partition may have the majority of a group.
+fn harm(fault: &FaultSpan, kind: FaultKind, has_parts: bool) -> Harm {
     /// The ledger has the end of a partition only after the links work again.
     const HEALING_NS: u64 = 100_000_000;
-    let is_split = ["isolate", "halves", "one-way"]
-        .iter()
-        .any(|shape| fault.label.starts_with(&format!("partition:{shape}")));
+    let shapes = if has_parts { &["isolate"][..] } else { &["isolate", "halves", "one-way"] };
+    let is_split = shapes.iter().any(|shape| fault.label.starts_with(&format!("partition:{shape}")));
     let is_member_missing = matches!(kind.simulated, Some(Simulated::Membership | Simulated::Wipe));
     // A single link has this shape too, and cuts nobody off.
     let is_link =

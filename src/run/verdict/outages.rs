@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use rafture_checker::outages::{Disruption, Outage, Service};
+use rafture_checker::outages::{Disruption, Duty, Outage, Service};
 use rafture_nemesis::fault::FaultKind;
 use rafture_nemesis::injector::DECLINED;
 use rafture_reports::fault::FaultSpan;
@@ -31,12 +31,34 @@ pub(super) fn liveness(evidence: &Evidence<'_>) -> Check {
             .map(|Outage { time, sentence, .. }| Slowness::new("outage", time, limit, sentence));
         blame(evidence, slow.collect())
     };
-    let (healthy, all) = (service.majority_ns(end_ns) as f64 / 1e9, end_ns as f64 / 1e9);
-    let seen = format!("a healthy majority for {healthy:.1} s of {all:.1} s");
+    let affected = service.affected(end_ns);
+    let windows = evidence.parts.map(|parts| parts.groups.windows(parts.faults(&affected, end_ns)));
+    let (what, healthy_ns) = match &windows {
+        Some(windows) => {
+            ("all the nodes that it needs", windows.iter().map(|(time, _)| time.end - time.start).sum())
+        }
+        None => ("a healthy majority", service.majority_ns(end_ns)),
+    };
+    let seen = format!("{what} for {:.1} s of {:.1} s", healthy_ns as f64 / 1e9, end_ns as f64 / 1e9);
     let mut check = match evidence.history.successes().next() {
         Some(_) => Check::proved(seen),
         None => Check::unjudged(Hindrance::Violation, NEVER_SERVED).having_seen(seen),
     };
+    if let Some((parts, all)) = evidence.parts.zip(windows.as_ref()) {
+        let windows = &|end_ns: u64| {
+            let begun = all.iter().filter(|(time, _)| time.start < end_ns);
+            begun.map(|(time, healthy)| (time.start..time.end.min(end_ns), healthy.clone())).collect()
+        };
+        let duty = Duty { windows, reason: "the nodes that the cluster needs were healthy" };
+        let found = blame_outages(
+            service.outages_despite(&duty, evidence.serve_within, end_ns),
+            evidence.serve_within,
+        );
+        // The outage of all keys says more.
+        let of_keys = keys::in_groups(evidence, parts, parts.faults(&affected, end_ns), all)
+            .filter(|_| found.is_empty());
+        return check.unless(found).unless(blame(evidence, Vec::from_iter(of_keys)));
+    }
     let mut found = blame_outages(service.outages(evidence.serve_within, end_ns), evidence.serve_within);
     if let Some(limit) = service.outage_limit().filter(|_| found.is_empty()) {
         found = blame_outages(service.failovers(limit), limit);
@@ -51,7 +73,7 @@ pub(super) fn recovery(evidence: &Evidence<'_>) -> Check {
     let Some(healed_ns) = evidence.healed_ns.filter(|_| evidence.failure.is_none()) else {
         return hindered("the run ended before the cluster had time to recover");
     };
-    if crashed(evidence) > evidence.topology.tolerated_failures() {
+    if !evidence.can_serve_without(|node| evidence.downtime.is_down(node)) {
         return hindered("after its crashes, the cluster has no majority");
     }
     let service = service(evidence);

@@ -100,6 +100,7 @@ fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checke
         clock_start_ns: 0,
         nodes: &[],
         topology: Topology::default(),
+        parts: None,
         serve_within: Duration::from_secs(10),
         usual_failover: None,
         machine: &Machine::default(),

@@ -46,7 +46,7 @@ pub(super) fn measure(work: &Work<'_>, curves: &[usize], tuning: &mut Tuning) ->
             failures: vec![Failure::Kill],
             trials,
             disks: missing.is_none().then(|| sync::slower_disk(sync)),
-            links: network(link).conditions(),
+            links: network(link).conditions(network(link).nodes()),
             pre_vote: Some(false),
             short_logs,
             ..work.trial_plan(timings)?

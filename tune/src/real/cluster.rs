@@ -18,6 +18,7 @@ use tokio::time::sleep;
 
 use super::TrialPlan;
 use super::elections::ElectionLogs;
+use super::groups::Followed;
 use super::tasks::Task;
 use crate::error::{Error, stopped};
 use crate::parallel::Halt;
@@ -33,6 +34,8 @@ pub(super) struct TestCluster {
     pub(super) layout: Arc<Layout>,
     pub(super) nodes: Cluster,
     pub(super) logs: ElectionLogs,
+    /// The groups that are tuned, if the system has some.
+    pub(super) followed: Option<Followed>,
     /// The real timing of the system, which may differ from the configured one.
     pub(super) timing: Timing,
     /// The usual state of the network.
@@ -45,7 +48,7 @@ pub(super) struct TestCluster {
     /// How often the network was changed.
     changes: u64,
     /// The last field: it is removed when the nodes are gone and nothing is mounted.
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 /// A stable leader: all nodes follow it in one term, have all of its log, and are connected.
@@ -77,6 +80,9 @@ pub(super) fn with_cluster<R>(
             if let Some(operator) = Operator::new(&system, &layout, move |node| Some(starts.life(node)?.0)) {
                 // It ends with the runtime.
                 tokio::spawn(operator.follow_restarts());
+            }
+            if let Some(table) = &plan.group {
+                cluster.followed = Followed::start(&cluster, table, cluster.folder.path())?;
             }
             return act(&mut cluster).await;
         }
@@ -128,13 +134,14 @@ impl TestCluster {
             layout: Arc::new(layout),
             nodes,
             logs,
+            followed: None,
             timing: told.effective,
             links: plan.links.clone(),
             disks: disk_condition.unwrap_or_default(),
             settings,
             starts: vec![0; plan.nodes],
             changes: 0,
-            _folder: scratch,
+            folder: scratch,
         };
         cluster.set_links(&BTreeSet::new(), Condition::default())?;
         cluster.set_disks(Duration::ZERO);

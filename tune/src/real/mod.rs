@@ -3,11 +3,12 @@
 //! This file is the plan and the results. `tasks` divides the trials among clusters, and runs a few clusters at a time. `cluster` is
 //! one of them, with its files in `scratch`. `trial` runs one trial: `failure` makes the leader fail, `elections` follows the nodes' logs,
 //! and `write_probe` finds out when writes succeed. `steady` observes a cluster without failures. `outside` and `writers` do the same for
-//! a system without election logs, and `restarts` measures planned restarts.
+//! a system without election logs, `groups` follows the groups of a description, and `restarts` measures planned restarts.
 
 mod cluster;
 mod elections;
 mod failure;
+mod groups;
 mod outside;
 mod restarts;
 mod scratch;
@@ -77,6 +78,8 @@ pub struct TrialPlan {
     pub options: Options,
     /// The kind of hosts.
     pub network: NetworkChoice,
+    /// The table of `[groups]` whose leaders fail.
+    pub group: Option<String>,
 }
 
 impl TrialPlan {
@@ -202,6 +205,11 @@ fn work(
     // Slow disks disturb the machine, but then only elections are counted.
     partial.lateness = lateness.stop().filter(|_| !task.has_slow_disks);
     let system = plan.configured_system()?;
+    if plan.group.is_some() && task.part == 0 && !task.has_slow_disks {
+        let note =
+            "the outage of a group ends when a status shows its new leader, so clients may wait longer";
+        partial.measured.warnings.push(note.into());
+    }
     // The timing of a described system is always one that it has, and its note is about its lines.
     if task.part == 0 && !task.has_slow_disks && system.timing_limits().is_none() {
         let note = system.timing_config(&system_timing(&task.timing)).map_err(Error::Argument)?.note;

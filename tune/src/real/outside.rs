@@ -23,6 +23,9 @@ async fn statuses(cluster: &TestCluster) -> Vec<Option<Status>> {
 
 /// The node that says that it leads, in the latest term.
 pub(super) async fn leader(cluster: &TestCluster) -> Option<Leadership> {
+    if let Some(groups) = &cluster.followed {
+        return groups.leadership();
+    }
     systems::leader(&*cluster.system, &cluster.layout, STATUS_TIMEOUT)
         .await
         .map(|(leader, status)| Leadership { leader, term: status.term })
@@ -30,6 +33,9 @@ pub(super) async fn leader(cluster: &TestCluster) -> Option<Leadership> {
 
 /// The leader, if it is the only one and all nodes are in its term.
 async fn only_leader(cluster: &TestCluster) -> Option<Leadership> {
+    if let Some(groups) = &cluster.followed {
+        return groups.leadership().filter(|_| groups.have_recovered());
+    }
     let all = statuses(cluster).await;
     let (leader, Status { term, .. }) = systems::leader_of(&all)?;
     let follows = |(node, status): (usize, &Option<Status>)| {
@@ -49,7 +55,14 @@ pub(super) async fn await_stable_leader(
         match (only_leader(cluster).await, since) {
             (Some(leadership), Some((same, at_ns))) if leadership == same => {
                 let settled_ns = at_ns + 2 * cluster.timing.heartbeat.as_nanos() as u64;
-                if !writers.since(settled_ns).is_empty() {
+                // A replica can become leader only some time after it has returned, and its status may not show when.
+                let has_settled = match cluster.followed {
+                    Some(_) => {
+                        monotonic_ns() > settled_ns + cluster.timing.election_timeout.1.as_nanos() as u64
+                    }
+                    None => !writers.since(settled_ns).is_empty(),
+                };
+                if has_settled {
                     return Ok(Some(leadership));
                 }
             }
@@ -70,19 +83,29 @@ pub(super) async fn trial(
 ) -> Result<Option<Trial>, Error> {
     let Some(old) = await_stable_leader(cluster, writers).await? else { return Ok(None) };
     sleep(cluster.timing.heartbeat.mul_f64(share)).await;
+    let led = cluster.followed.as_ref().map(|groups| groups.led_by(old.leader)).unwrap_or_default();
     let at_ns = failure::inject(cluster, failure, old.leader)?;
     let (deadline, delay) = (Instant::now() + cluster.timeout(), cluster.timing.election_timeout.1);
     let has_failed = failure::network_has_failed(&cluster.nodes, failure, old.leader, delay).await?
         && failure::process_has_failed(&mut cluster.nodes, failure, old.leader)?;
+    let failover = || cluster.followed.as_ref()?.failover(&led, old.leader, at_ns);
     let first_write = || writers.since(at_ns).into_iter().find(|write| write.node != old.leader);
-    while first_write().is_none() && Instant::now() < deadline {
+    let outage_ns = || match cluster.followed {
+        Some(_) => failover().map(|(worst_ns, _)| worst_ns),
+        None => first_write().map(|write| write.ended_ns - at_ns),
+    };
+    while outage_ns().is_none() && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
     }
-    let write_ns = first_write().map(|write| write.ended_ns - at_ns);
-    let terms =
-        statuses(cluster).await.into_iter().flatten().map(|status| status.term.saturating_sub(old.term));
+    let write_ns = outage_ns();
+    let rise = match cluster.followed {
+        Some(_) => failover().map(|(_, rise)| rise),
+        None => {
+            statuses(cluster).await.into_iter().flatten().map(|one| one.term.saturating_sub(old.term)).max()
+        }
+    };
     // A system may report no terms.
-    let elections = (terms.max().unwrap_or(0) as u32).max(write_ns.is_some().into());
+    let elections = (rise.unwrap_or(0) as u32).max(write_ns.is_some().into());
     failure::undo(cluster, failure, old.leader)?;
     let split_votes = elections - u32::from(write_ns.is_some());
     // A write needs a follower of the new leader, so that follower has heard of it by then.

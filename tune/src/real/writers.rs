@@ -8,6 +8,7 @@ use std::time::Duration;
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_workloads::operation::{Completion, Operation};
 use rafture_workloads::systems::Route;
+use rafture_workloads::systems::described::groups::Outline;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -43,8 +44,8 @@ impl Writers {
             (shortest / 2).max(WRITE_TIMEOUT_MIN) + 8 * cluster.longest_delay(),
             (shortest / 20).clamp(PAUSE.0, PAUSE.1),
         );
-        for (node, turn) in (0..cluster.nodes.len()).flat_map(|node| (0..count).map(move |turn| (node, turn)))
-        {
+        let nodes = Outline::of(&*cluster.system, cluster.nodes.len()).client_nodes;
+        for (node, turn) in nodes.into_iter().flat_map(|node| (0..count).map(move |turn| (node, turn))) {
             let mut client = cluster.system.client(Arc::clone(&cluster.layout), Route::Fixed(node));
             let written = Rc::clone(&written);
             clients.spawn_local(async move {

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::recorders;
 use crate::operation::{Completion, Operation};
 use crate::recorder::Recorder;
+use crate::systems::described::groups::Outline;
 use crate::systems::{Client, Layout, Route, System};
 use crate::workload::{Workload, last_operations};
 
@@ -38,7 +39,7 @@ pub async fn finish(
     limit: Duration,
 ) {
     sleep(workloads.iter().map(|workload| workload.quiet_time()).max().unwrap_or_default()).await;
-    let (nodes, start) = (layout.nodes.len(), Instant::now());
+    let (nodes, start) = (Outline::of(system, layout.nodes.len()).client_nodes, Instant::now());
     let (mut for_each_node, mut shared) = (Vec::new(), VecDeque::new());
     for (workload, keys) in keys.into_iter().enumerate() {
         let operations = last_operations(&*workloads[workload], keys).into_iter();
@@ -50,7 +51,7 @@ pub async fn finish(
         }
     }
     for_each_node.dedup_by(|one, other| one.operation.steps == other.operation.steps);
-    let count = shared.len().max(nodes);
+    let count = shared.len().max(nodes.len());
     let start_time = if system.client_command().is_empty() { Duration::ZERO } else { PROCESS_START };
     let ending = Ending {
         layout,
@@ -75,7 +76,7 @@ pub async fn finish(
         }
         ending.share(&mut *system.client(Arc::clone(layout), Route::Leader(node))).await;
     };
-    join_all((0..nodes).map(of_node)).await;
+    join_all(nodes.into_iter().map(of_node)).await;
     recorder.note_gap(|gaps| gaps.unfinished = ending.shared.borrow().len() as u64);
 }
 

@@ -30,6 +30,7 @@ use tokio::time::{Instant, sleep};
 use crate::operation::{Completion, Operation};
 use crate::operation_timeout::OperationTimeout;
 use crate::recorder::Recorder;
+use crate::systems::described::groups::Outline;
 use crate::systems::{Boxed, Client, Layout, Route, System};
 use crate::workload::{Age, Chooser, Generator, Pin, Workload};
 #[doc(hidden)]
@@ -123,7 +124,8 @@ pub async fn drive_clients(
     let recorders = recorders(workloads, recorder);
     let timeout = Arc::new(OperationTimeout::new(load.operation_timeout));
     // Each workload has both routes to each node.
-    let clients_min = CLIENTS_MAX.min(2 * layout.nodes.len() * workloads.len());
+    let serving = Outline::of(system, layout.nodes.len()).client_nodes;
+    let clients_min = CLIENTS_MAX.min(2 * serving.len() * workloads.len());
     // Many clients would only overload the system with attempts to get the same few leases, or with their watches.
     let needs_few = |model| matches!(model, ModelKind::Lease | ModelKind::Etcd);
     let are_few = system.needs_few_clients() || workloads.iter().any(|one| needs_few(one.model()));
@@ -131,9 +133,13 @@ pub async fn drive_clients(
     let usual_clients = load.concurrency.max(clients_min).div_ceil(workloads.len());
     let ages = Vec::from_iter(workloads.iter().map(|_| Age::for_clients(usual_clients)));
     let worker = |number: usize| {
-        let (route, workload) = place(number, layout.nodes.len(), workloads.len());
+        let (route, workload) = match place(number, serving.len(), workloads.len()) {
+            (Route::Leader(place), workload) => (Route::Leader(serving[place]), workload),
+            (Route::Fixed(place), workload) => (Route::Fixed(serving[place]), workload),
+        };
         let mut choose =
             Chooser::new(number, matches!(route, Route::Fixed(_)), load.seed).of_workload(workload);
+        choose.groups.clone_from(&recorder.groups);
         if load.rate.is_some() && !are_few {
             // An outage adds hundreds of clients. If each began with the first collections, reads would grow with the number
             // of clients. That load alone can keep a correct system from recovering.

@@ -2,6 +2,7 @@
 //!
 //! The load itself has usually given that proof already. For the rest, some clients go on, with their generators pinned to one key.
 //! So no workload needs code for the proof, and an operation that needs an earlier one is asked only when its generator can ask it.
+//! In a cluster with many groups, a sweep over its further keys comes first. Those that get no service in it are then part of the proof.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -25,6 +26,7 @@ use crate::workload::Workload;
 const KEYS_MAX: usize = 16;
 /// So many clients of each workload take part.
 const CLIENTS_MAX: usize = 5;
+const SWEEPING_CLIENTS_MAX: usize = 20;
 /// A kind is left out if its generator has not drawn it among so many operations in a row that got service.
 const DRAWS: u32 = 64;
 /// An operation on another key counts as so many, and so does one that finds a lock held. More of them would hardly bring the missing kind.
@@ -66,11 +68,36 @@ struct Part<'a> {
     recorder: &'a Recorder,
     /// Only operations that begin at this time or later count.
     since_ns: u64,
+    /// In a sweep, a key is given up at its first request without service.
+    is_sweep: bool,
     open: RefCell<VecDeque<Target>>,
     done: RefCell<Vec<Target>>,
 }
 
 impl Clients {
+    /// Asks for service on each of the further keys that reach all groups, until `is_over`. Returns the number of keys that it has not asked.
+    pub fn sweep<'a>(
+        &'a mut self,
+        workloads: &'a [Box<dyn Workload>],
+        healed_ns: u64,
+        is_over: &'a AtomicBool,
+    ) -> LocalBoxFuture<'a, usize> {
+        Box::pin(async move {
+            let parts =
+                workloads.iter().zip(&self.recorders).enumerate().map(|(number, (workload, recorder))| {
+                    let keys = recorder
+                        .groups
+                        .as_ref()
+                        .map(|groups| groups.further_keys(number))
+                        .unwrap_or_default();
+                    Part { is_sweep: true, ..Part::on_keys(&**workload, recorder, healed_ns, keys) }
+                });
+            let parts = Vec::from_iter(parts);
+            work_on(&mut self.workers, &parts, SWEEPING_CLIENTS_MAX, is_over).await;
+            parts.iter().map(|part| part.open.borrow().len()).sum()
+        })
+    }
+
     /// Sends operations until all have got service since `healed_ns`, or until `is_over`.
     pub fn prove_service<'a>(
         &'a mut self,
@@ -83,12 +110,7 @@ impl Clients {
             let began_ns = self.recorders[0].now();
             let parts = workloads.iter().zip(&self.recorders);
             let parts = Vec::from_iter(parts.map(|(one, recorder)| Part::new(&**one, recorder, healed_ns)));
-            let mut taken = vec![0; parts.len()];
-            let writers = self.workers.iter_mut().filter(|worker| !worker.reads_only).filter(|worker| {
-                taken[worker.workload] += 1;
-                taken[worker.workload] <= CLIENTS_MAX
-            });
-            join_all(writers.map(|worker| parts[worker.workload].work(worker, is_over))).await;
+            work_on(&mut self.workers, &parts, CLIENTS_MAX, is_over).await;
             let time = began_ns..self.recorders[0].now();
             let mut proof = ServiceProof { time, ..ServiceProof::default() };
             parts.into_iter().for_each(|part| part.add_to(&mut proof));
@@ -97,15 +119,36 @@ impl Clients {
     }
 }
 
+/// Lets so many clients of each workload work on its part.
+async fn work_on(workers: &mut [Worker], parts: &[Part<'_>], most: usize, is_over: &AtomicBool) {
+    let mut taken = vec![0; parts.len()];
+    let writers = workers.iter_mut().filter(|worker| !worker.reads_only).filter(|worker| {
+        taken[worker.workload] += 1;
+        taken[worker.workload] <= most
+    });
+    join_all(writers.map(|worker| parts[worker.workload].work(worker, is_over))).await;
+}
+
 impl<'a> Part<'a> {
     fn new(workload: &'a dyn Workload, recorder: &'a Recorder, healed_ns: u64) -> Part<'a> {
-        let name = recorder.workload();
-        let (mut kinds, [failing, others]) =
-            recorder.service(|account| (account.kinds(name), account.keys_in_use(name, KEYS_MAX)));
-        // Other requests of etcd's API are rare, and an error can be their right answer.
-        kinds.retain(|kind| workload.operations().contains(&kind.f));
+        let [mut failing, others] =
+            recorder.service(|account| account.keys_in_use(recorder.workload(), KEYS_MAX));
+        failing.retain(|key| recorder.groups.as_ref().is_none_or(|groups| !groups.has_vanished(key)));
         // If one key has just stopped, the others may have stopped too, before the load could notice that.
         let since_ns = if failing.is_empty() { healed_ns } else { recorder.now() };
+        Part::on_keys(workload, recorder, since_ns, [failing, others].concat())
+    }
+
+    fn on_keys(
+        workload: &'a dyn Workload,
+        recorder: &'a Recorder,
+        since_ns: u64,
+        keys: Vec<String>,
+    ) -> Part<'a> {
+        let name = recorder.workload();
+        let mut kinds = recorder.service(|account| account.kinds(name));
+        // Other requests of etcd's API are rare, and an error can be their right answer.
+        kinds.retain(|kind| workload.operations().contains(&kind.f));
         let overwrites =
             matches!(workload.model(), ModelKind::Register | ModelKind::CasRegister | ModelKind::RwRegister);
         let target = |key| Target {
@@ -115,8 +158,8 @@ impl<'a> Part<'a> {
             needs_read: overwrites,
             patience: Duration::ZERO,
         };
-        let open = RefCell::new(failing.into_iter().chain(others).map(target).collect());
-        Part { workload, recorder, since_ns, open, done: RefCell::default() }
+        let open = RefCell::new(keys.into_iter().map(target).collect());
+        Part { workload, recorder, since_ns, is_sweep: false, open, done: RefCell::default() }
     }
 
     /// The keys take turns, so one without service does not hold up the others.
@@ -127,7 +170,7 @@ impl<'a> Part<'a> {
                 self.done.borrow_mut().push(target);
             } else if self.ask(worker, &mut target).await {
                 self.open.borrow_mut().push_front(target);
-            } else {
+            } else if !self.is_sweep {
                 sleep(PAUSE).await;
                 self.open.borrow_mut().push_back(target);
             }

@@ -48,8 +48,12 @@ pub fn compare_replicas<'a>(
 ) -> Boxed<'a, Option<Replicas>> {
     // The future is boxed so that it is compiled in this crate.
     Box::pin(async move {
-        let readers = (0..layout.nodes.len()).map(|node| system.local_reader(Arc::clone(layout), node));
-        let mut readers: Vec<Box<dyn Client>> = readers.collect::<Option<_>>()?;
+        let readers =
+            (0..layout.nodes.len()).filter_map(|node| system.local_reader(Arc::clone(layout), node));
+        let mut readers = Some(Vec::from_iter(readers)).filter(|all| all.len() > 1)?;
+        // In a cluster with kinds, only some nodes have a copy.
+        let layout =
+            &Layout { nodes: readers.iter().map(|reader| layout.nodes[reader.node()].clone()).collect() };
         let mut open: Vec<(Operation, Option<Vec<Value>>, Instant)> = Vec::new();
         // Reads of other models have no fixed order, or change by themselves.
         let is_plain =
@@ -92,7 +96,7 @@ pub fn compare_replicas<'a>(
             differences,
             odd_node,
         };
-        (count > 0 && readers.len() > 1).then_some(replicas)
+        (count > 0).then_some(replicas)
     })
 }
 

@@ -9,12 +9,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::ops::Range;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::{Boxed, Client, Route};
+use super::{Boxed, Client, Layout, Route};
 use crate::operation::{Completion, Operation, UNKNOWN_ERROR};
 
 /// Pause before the next node is tried if no leader is known. Recovery times cannot be measured more finely.
@@ -87,29 +86,100 @@ pub(super) trait Protocol: Send + 'static {
 
 /// Creates a client for a cluster of `count` nodes.
 pub(super) fn new(protocol: impl Protocol, count: usize, route: Route) -> Box<dyn Client> {
-    let (Route::Leader(node) | Route::Fixed(node)) = route;
+    among(protocol, (0..count).collect(), route)
+}
+
+/// Creates a client that goes only to these nodes. A route to another node leads to one of them.
+pub(super) fn among(protocol: impl Protocol, nodes: Vec<usize>, route: Route) -> Box<dyn Client> {
+    let (route, place) = place_of(&nodes, route, |place| nodes[place]);
     Box::new(RetryingClient {
         protocol,
         connections: BTreeMap::new(),
-        nodes: 0..count,
+        node: nodes[place],
+        nodes,
         route,
-        node,
         backs_off: false,
     })
 }
 
+/// The same for a system that knows only a cluster of equal nodes. `make` gets one that has just these nodes.
+pub(super) fn of_part(
+    layout: &Layout,
+    nodes: Vec<usize>,
+    route: Route,
+    make: impl FnOnce(Layout, Route) -> Box<dyn Client>,
+) -> Box<dyn Client> {
+    let part = Layout { nodes: nodes.iter().map(|&node| layout.nodes[node].clone()).collect() };
+    Box::new(Renumbered { client: make(part, place_of(&nodes, route, |place| place).0), nodes })
+}
+
+/// The place in `nodes` of the node that a route means, and the route with the `number` of that place.
+fn place_of(nodes: &[usize], route: Route, number: impl Fn(usize) -> usize) -> (Route, usize) {
+    let (Route::Leader(node) | Route::Fixed(node)) = route;
+    let place = nodes.iter().position(|&one| one == node).unwrap_or(node % nodes.len());
+    (
+        if let Route::Fixed(_) = route { Route::Fixed(number(place)) } else { Route::Leader(number(place)) },
+        place,
+    )
+}
+
+struct Renumbered {
+    client: Box<dyn Client>,
+    /// The number in the whole cluster of each node that the client knows.
+    nodes: Vec<usize>,
+}
+
+impl Client for Renumbered {
+    fn node(&self) -> usize {
+        self.nodes[self.client.node()]
+    }
+
+    fn allow_backoff(&mut self) {
+        self.client.allow_backoff();
+    }
+
+    fn invoke<'a>(
+        &'a mut self,
+        operation: &'a Operation,
+        deadline: Instant,
+    ) -> Boxed<'a, (Completion, usize)> {
+        Box::pin(async move {
+            let (completion, place) = self.client.invoke(operation, deadline).await;
+            (completion, self.nodes[place])
+        })
+    }
+
+    fn attempt_at<'a>(
+        &'a mut self,
+        node: usize,
+        operation: &'a Operation,
+        deadline: Instant,
+    ) -> Boxed<'a, Attempt> {
+        Box::pin(async move {
+            // The client refuses a place that it does not have.
+            let place = self.nodes.iter().position(|&one| one == node).unwrap_or(self.nodes.len());
+            match self.client.attempt_at(place, operation, deadline).await {
+                Attempt::Refused(Refusal { reason, leader }) => Attempt::Refused(Refusal {
+                    reason,
+                    leader: leader.and_then(|place| self.nodes.get(place).copied()),
+                }),
+                other => other,
+            }
+        })
+    }
+}
+
 /// Creates a client that never tries another node.
 pub(super) fn only_at(protocol: impl Protocol, node: usize) -> Box<dyn Client> {
-    let (nodes, route) = (node..node + 1, Route::Fixed(node));
-    Box::new(RetryingClient { protocol, connections: BTreeMap::new(), nodes, route, node, backs_off: false })
+    among(protocol, vec![node], Route::Fixed(node))
 }
 
 struct RetryingClient<P: Protocol> {
     protocol: P,
     /// Connections without an open request, by node.
     connections: BTreeMap<usize, P::Connection>,
-    /// The nodes that it may try.
-    nodes: Range<usize>,
+    /// The nodes that it may try, in ascending order.
+    nodes: Vec<usize>,
     route: Route,
     /// The node that is tried next.
     node: usize,
@@ -145,7 +215,7 @@ impl<P: Protocol> RetryingClient<P> {
         self.protocol.begin();
         loop {
             let node = self.node;
-            let next = if node + 1 < self.nodes.end { node + 1 } else { self.nodes.start };
+            let next = self.nodes.iter().copied().find(|&other| other > node).unwrap_or(self.nodes[0]);
             let Refusal { reason, leader } =
                 match self.attempt(operation, deadline.min(Instant::now() + patience)).await {
                     // An earlier attempt may have taken effect.

@@ -345,7 +345,7 @@ fn field<'i>(info: &'i str, name: &str) -> Option<&'i str> {
 /// What a server that speaks RESP has besides the commands and errors of Redis: `[resp]` in a description.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub(super) struct Dialect {
+pub(crate) struct Dialect {
     /// How further errors without effect begin. After these, another node may carry the operation out.
     pub(super) refused: Vec<String>,
     pub(super) fail: Vec<String>,

@@ -17,6 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use crate::operation::{Access, Completion, Operation, Step};
+use crate::systems::described::groups::Groups;
 pub(crate) use kafka::{COMMIT, LIST};
 
 registry!(
@@ -127,6 +128,8 @@ pub struct Chooser {
     age: Age,
     collections: Vec<Collection>,
     pin: Pin,
+    /// They give further keys, so that the load reaches each of them.
+    pub(crate) groups: Option<Groups>,
 }
 
 /// The key that a client must use, if any. The generator owns the [`Chooser`], so the client keeps a clone of this.
@@ -196,6 +199,7 @@ impl Chooser {
             age: Age::for_clients(1),
             collections,
             pin: Pin::default(),
+            groups: None,
         }
     }
 
@@ -216,13 +220,19 @@ impl Chooser {
 
     /// One of a few keys.
     pub fn key(&mut self) -> String {
-        self.pin.get().unwrap_or_else(|| format!("k{}", self.first_key + self.random.random_range(0..KEYS)))
+        self.given_key(false)
+            .unwrap_or_else(|| format!("k{}", self.first_key + self.random.random_range(0..KEYS)))
+    }
+
+    fn given_key(&mut self, is_collection: bool) -> Option<String> {
+        let (groups, workload) = (self.groups.as_ref(), self.first_key / KEYS);
+        self.pin.get().or_else(|| groups?.further_key(workload, is_collection, self.random.random()))
     }
 
     /// The key of one of a few collections. They are replaced from time to time, because every read returns a whole
     /// collection. Most are short-lived and some live long (a Zipf distribution): a constant number of operations can hide bugs.
     pub fn collection(&mut self) -> String {
-        if let Some(key) = self.pin.get() {
+        if let Some(key) = self.given_key(true) {
             return key;
         }
         let age = self.age.advance();

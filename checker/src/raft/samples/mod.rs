@@ -2,10 +2,11 @@
 //!
 //! [`check`] judges all answers of a run by the [`Promises`] of the system. `safety` has the checks that need no time limit, and its
 //! [`Monitor`] also follows a run while it lasts. `timing` and `stability` have those that depend on the faults and on time. `events` says
-//! what happened between two samples, and `coverage` how much of the run each check has seen.
+//! what happened between two samples, and `coverage` how much of the run each check has seen. `groups` makes all checks for each of several groups.
 
 mod coverage;
 mod events;
+mod groups;
 mod majority;
 mod promises;
 mod safety;
@@ -26,6 +27,8 @@ use crate::sorting::inserted;
 use crate::trace::Role;
 use coverage::Coverage;
 pub use events::{events, situations};
+#[doc(hidden)]
+pub use groups::{Group, Period, check_groups};
 pub use promises::{Promise, Promises};
 pub use safety::Monitor;
 use stability::Stability;
@@ -117,6 +120,9 @@ pub struct Answer {
     pub life: u64,
     /// The number of its disk. It grows when the node is replaced by an empty one.
     pub disk: u64,
+    /// The group that the sample is about, if the description has `[groups]`. Then `life` and `disk` also grow when the node leaves that group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// What the node said.
     pub sample: Sample,
 }
@@ -143,6 +149,9 @@ pub struct Violation {
     pub times_ns: Vec<u64>,
     /// What happened, for the report.
     pub sentence: String,
+    /// The group in which it happened, if the description has `[groups]`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 #[derive(Default)]
@@ -153,7 +162,7 @@ impl Violations {
         let mut same = self.0.iter().filter(|violation| violation.invariant == invariant);
         if same.clone().count() < VIOLATIONS_MAX && same.all(|violation| violation.sentence != sentence) {
             let (nodes, times_ns) = sources.iter().map(|&(node, time)| (node.to_owned(), time)).unzip();
-            self.0.push(Violation { invariant, nodes, times_ns, sentence });
+            self.0.push(Violation { invariant, nodes, times_ns, sentence, group: None });
         }
     }
 }
@@ -255,55 +264,85 @@ pub struct Outcome {
 
 /// Checks the answers of all nodes, which come in the order of their arrival.
 pub fn check(answers: &mut dyn Iterator<Item = Answer>, circumstances: &Circumstances) -> Outcome {
-    let Circumstances { nodes, promises, .. } = circumstances;
-    let mut monitor = Monitor::new(promises.clone(), nodes.len());
-    if circumstances.has_data_loss {
-        monitor.expect_data_loss();
-    }
-    let is_timed = !circumstances.catch_up.is_zero();
-    let (mut timing, mut stability) = (Timing::new(circumstances), Stability::new(circumstances));
-    let mut samples: BTreeMap<String, u64> = inserted(nodes.iter().map(|node| (node.clone(), 0)));
-    let (mut parts, mut coverage) = (BTreeSet::new(), Coverage::default());
-    for answer in answers {
-        samples.get_mut(&answer.node).into_iter().for_each(|count| *count += 1);
-        parts.extend(answer.sample.parts());
-        coverage.add(&answer, circumstances.end_ns);
-        monitor.add(&answer);
-        if is_timed {
-            timing.add(&answer, &mut monitor.violations);
-            stability.add(&answer);
+    let mut checker = Checker::new(circumstances);
+    answers.for_each(|answer| checker.add(&answer));
+    checker.finish()
+}
+
+/// All checks of one group whose members stay the same.
+struct Checker<'c> {
+    circumstances: &'c Circumstances,
+    monitor: Monitor,
+    timing: Timing<'c>,
+    stability: Stability<'c>,
+    samples: BTreeMap<String, u64>,
+    parts: BTreeSet<&'static str>,
+    coverage: Coverage,
+}
+
+impl<'c> Checker<'c> {
+    fn new(circumstances: &'c Circumstances) -> Checker<'c> {
+        let Circumstances { nodes, promises, .. } = circumstances;
+        let mut monitor = Monitor::new(promises.clone(), nodes.len());
+        if circumstances.has_data_loss {
+            monitor.expect_data_loss();
+        }
+        Checker {
+            circumstances,
+            monitor,
+            timing: Timing::new(circumstances),
+            stability: Stability::new(circumstances),
+            samples: inserted(nodes.iter().map(|node| (node.clone(), 0))),
+            parts: BTreeSet::new(),
+            coverage: Coverage::default(),
         }
     }
-    if is_timed {
-        stability.check(&mut monitor.violations);
-        check_transfers(circumstances, &mut monitor.violations);
+
+    fn add(&mut self, answer: &Answer) {
+        self.samples.get_mut(&answer.node).into_iter().for_each(|count| *count += 1);
+        self.parts.extend(answer.sample.parts());
+        self.coverage.add(answer, self.circumstances.end_ns);
+        self.monitor.add(answer);
+        if !self.circumstances.catch_up.is_zero() {
+            self.timing.add(answer, &mut self.monitor.violations);
+            self.stability.add(answer);
+        }
     }
-    let has_parts = |promise: Promise| {
-        let needs = promise.needs();
-        !needs.is_empty() && needs.iter().all(|group| group.iter().any(|part| parts.contains(part)))
-    };
-    let is_possible = |promise: Promise| match promise {
-        Promise::OneLeader | Promise::Durable => !circumstances.has_data_loss,
-        Promise::State => monitor.compared_states > 0,
-        Promise::Members | Promise::CatchUp => is_timed && !circumstances.has_data_loss,
-        Promise::CheckQuorum => is_timed && circumstances.election_timeout.is_some(),
-        Promise::Transfer => is_timed && !circumstances.transfers.is_empty(),
-        Promise::Calm | Promise::PreVote => is_timed,
-        _ => true,
-    };
-    let all = Promise::ALL.iter().map(|&(promise, _)| promise);
-    let made = all.filter(|&one| promises.has(one) && has_parts(one) && is_possible(one));
-    let seen_shares: BTreeMap<Promise, f64> =
-        inserted(made.map(|one| (one, (100.0 * coverage.share(one, circumstances)).floor() / 100.0)));
-    let (checked, blind) = seen_shares.keys().partition(|one| seen_shares[one] >= SEEN_MIN);
-    Outcome {
-        samples,
-        checked,
-        blind,
-        seen_shares,
-        compared_states: monitor.compared_states,
-        deposed_leaders: stability.deposed.len(),
-        violations: monitor.violations.0,
+
+    fn finish(self) -> Outcome {
+        let Checker { circumstances, mut monitor, stability, samples, parts, coverage, .. } = self;
+        let (promises, is_timed) = (&circumstances.promises, !circumstances.catch_up.is_zero());
+        if is_timed {
+            stability.check(&mut monitor.violations);
+            check_transfers(circumstances, &mut monitor.violations);
+        }
+        let has_parts = |promise: Promise| {
+            let needs = promise.needs();
+            !needs.is_empty() && needs.iter().all(|group| group.iter().any(|part| parts.contains(part)))
+        };
+        let is_possible = |promise: Promise| match promise {
+            Promise::OneLeader | Promise::Durable => !circumstances.has_data_loss,
+            Promise::State => monitor.compared_states > 0,
+            Promise::Members | Promise::CatchUp => is_timed && !circumstances.has_data_loss,
+            Promise::CheckQuorum => is_timed && circumstances.election_timeout.is_some(),
+            Promise::Transfer => is_timed && !circumstances.transfers.is_empty(),
+            Promise::Calm | Promise::PreVote => is_timed,
+            _ => true,
+        };
+        let all = Promise::ALL.iter().map(|&(promise, _)| promise);
+        let made = all.filter(|&one| promises.has(one) && has_parts(one) && is_possible(one));
+        let seen_shares: BTreeMap<Promise, f64> =
+            inserted(made.map(|one| (one, (100.0 * coverage.share(one, circumstances)).floor() / 100.0)));
+        let (checked, blind) = seen_shares.keys().partition(|one| seen_shares[one] >= SEEN_MIN);
+        Outcome {
+            samples,
+            checked,
+            blind,
+            seen_shares,
+            compared_states: monitor.compared_states,
+            deposed_leaders: stability.deposed.len(),
+            violations: monitor.violations.0,
+        }
     }
 }
 
@@ -318,6 +357,12 @@ fn check_transfers(circumstances: &Circumstances, violations: &mut Violations) {
         let sentence =
             format!("{count} of {all} leadership transfers failed although all nodes were healthy");
         let times_ns = vec![failed[0].time.start];
-        violations.0.push(Violation { invariant: Promise::Transfer, nodes: Vec::new(), times_ns, sentence });
+        violations.0.push(Violation {
+            invariant: Promise::Transfer,
+            nodes: Vec::new(),
+            times_ns,
+            sentence,
+            group: None,
+        });
     }
 }

@@ -69,6 +69,12 @@ impl Monitor {
         }
     }
 
+    /// A monitor for a group whose members may change. It leaves out the checks that count a majority.
+    #[doc(hidden)]
+    pub fn for_any_members(promises: Promises) -> Monitor {
+        Monitor::new(promises, usize::MAX)
+    }
+
     /// A fault destroys synced data. Raft promises nothing about the cluster after that, so only each process is still checked.
     pub fn expect_data_loss(&mut self) {
         self.has_data_loss = true;

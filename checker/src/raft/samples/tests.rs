@@ -21,6 +21,7 @@ impl Run {
         let (asked, sample) = (self.now_ms * MS + 1, serde_json::from_value(sample).expect("a sample"));
         self.now_ms += 1;
         self.answers.push(Answer {
+            group: None,
             time: self.now_ms * MS,
             asked,
             node: format!("n{node}"),

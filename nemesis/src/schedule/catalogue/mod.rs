@@ -4,6 +4,7 @@
 //! making the damaged node the leader. No sequence is written for one system or one known bug.
 //!
 //! - `n1` is the leader at the start. `follower` is the same node in each step, unless that node is down or leads.
+//! - In a cluster with groups, the parts and `all` are the members of one group. `leader:other` is the leader of another one.
 //! - The load is light. A `burst` adds the requests that a short state needs: writes in flight at a crash, or reads at a new leader.
 //! - No step may wait for more than the Raft paper guarantees. For example, a leader that can only send may lead for ever.
 //! - `a|b@n2` are alternatives, of which the seed takes one. `none` leaves the step out, and `away` stands for [`AWAY`].
@@ -18,7 +19,7 @@ use std::sync::LazyLock;
 
 use super::PlannedFault;
 use crate::fault::steering::{FROM_SNAPSHOT, NEW_LOG_FILE, RESTART, Situation};
-use crate::fault::{Fault, FaultSpec, NodeNumber, Target};
+use crate::fault::{Fault, FaultSpec, NodeNumber, OTHER, Target};
 use crate::trigger::{RaftEvent, Trigger, TriggerEvent};
 pub(super) use fixed::FIXED;
 
@@ -123,8 +124,14 @@ impl Step {
         names
             .split('|')
             .filter(|name| *name != "else")
-            .map(move |name| (name != "none").then(|| [kind, name, target].concat().parse().expect(name)))
+            .map(move |name| (name != "none").then(|| parsed(&[kind, name, target].concat())))
     }
+}
+
+/// `move` and `other` are words that only some descriptions declare.
+fn parsed(fault: &str) -> FaultSpec {
+    let is_described = fault.starts_with("move") || fault.contains(OTHER);
+    if is_described { FaultSpec::recorded(fault) } else { fault.parse().expect(fault) }
 }
 
 impl Sequence {

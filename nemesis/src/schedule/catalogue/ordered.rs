@@ -5,9 +5,10 @@
 
 use super::script::{Compact, HEAL_ALL, Line, THEN, at_ms, brief, compact, heal, miss, start, wait};
 use crate::fault::steering::{
-    BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, FRESH_VOTE, FROM_SNAPSHOT, LATE_MESSAGES,
-    MEMBERS_CHANGE, MEMBERS_MISSED, MEMBERS_RESTART, MINORITY, NEW_LEADER_WAITS, NEW_LOG_FILE, OLD_LEADER,
-    OLD_LOG, PARTIAL, RESTART, RIVALS, SECOND_TERM, SHORT_LOG, SPLIT_VOTE, Situation, TRANSFER, UNSYNCED,
+    BROKEN_CATCH_UP, CONFLICT, DISK_FAILS, FAR_BEHIND, FIGURE_8, FRESH_VOTE, FROM_SNAPSHOT, LAST_REPLICA,
+    LATE_MESSAGES, MEMBERS_CHANGE, MEMBERS_MISSED, MEMBERS_RESTART, MINORITY, MOVE, NEW_LEADER_WAITS,
+    NEW_LOG_FILE, NO_CONTROLLERS, OLD_LEADER, OLD_LOG, PARTIAL, RESTART, RIVALS, SECOND_TERM, SHORT_LOG,
+    SPLIT_VOTE, Situation, TRANSFER, TWO_GROUPS, UNSYNCED,
 };
 
 /// Enough for a snapshot under the small thresholds that tests use. Many servers keep some entries behind a snapshot, and need more.
@@ -370,5 +371,34 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
         start("partition:isolate@n3"), start("partition:isolate@n4"), start("partition:isolate@n5"), wait("write-burst=15ops"),
         at_ms(50), start("partition:isolate@n1"), start("partition:isolate@n2"),
         THEN, heal("n3"), heal("n4"), heal("n5"), wait("new-leader"), wait("writes=10ops"), THEN, HEAL_ALL,
+    ]),
+    // The other group may be the one that must appoint the new leader, or that says where the data is.
+    (TWO_GROUPS, &[
+        wait("write-burst=15ops"), start("away@leader:other"), start("away@n1"), wait("new-leader"), wait("burst"), wait("writes"),
+        at_ms(300), HEAL_ALL, wait("writes=10ops"),
+    ]),
+    // The leader keeps its followers and its clients, and does not hear that it is replaced.
+    (NO_CONTROLLERS, &[
+        start("partition:other@n1"), wait("burst"), wait("new-leader"), wait("burst"), wait("writes=10ops"), at_ms(200), HEAL_ALL, wait("writes"),
+    ]),
+    // The leader fails, and so does the source of the move if that is the leader's replica.
+    (MOVE, &[
+        wait("writes=20ops"), start("move|membership@n2"), at_ms(30), start("kill|power-loss|partition:isolate@n1"), wait("new-leader"),
+        wait("burst"), wait("writes"), THEN, HEAL_ALL, wait("writes=10ops"),
+    ]),
+    // A member that stays is needed for the new majority, and restarts meanwhile.
+    (MOVE, &[
+        wait("writes=20ops"), start("move|membership@n1"), at_ms(30), brief("kill|power-loss@n2"), THEN, wait("writes"),
+        at_ms(300), HEAL_ALL, wait("writes=10ops"),
+    ]),
+    // The followers leave in turn, and return before the leader. They must not lead without the writes that it has acknowledged alone.
+    (LAST_REPLICA, &[
+        start("kill|pause@n3"), wait("writes=3ops"), start("kill|pause@n2"), wait("burst"), at_ms(600), wait("burst"), start("kill@n1"),
+        THEN, heal("n2"), heal("n3"), at_ms(1500), wait("burst"), THEN, HEAL_ALL, wait("writes=10ops"),
+    ]),
+    // The leader returns first, without what it had not synced. The followers must not drop what they have more.
+    (LAST_REPLICA, &[
+        start("pause@n3"), at_ms(500), wait("writes=3ops"), start("pause@n2"), wait("burst"), at_ms(1100), brief("power-loss|kill@n1"),
+        THEN, at_ms(2000), HEAL_ALL, wait("writes=10ops"),
     ]),
 ];

@@ -50,7 +50,7 @@ pub(super) fn at_file(space: &Space, measured: &Measured, example: &Settings, fi
             lasting("kill", 0.1, Target::One).into(),
         ),
     };
-    faults.retain(|fault| fault.spec.kind != points.kind);
+    faults.retain(|fault| fault.spec.kind.anywhere() != points.kind.anywhere());
     faults.extend(space.faults.has("kill").then_some(restart));
     faults.push(aimed);
     settings.with_faults(FaultList::sorted(faults))

@@ -11,6 +11,7 @@ use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::campaign::verdict::PlannedCanary;
 use rafture_reports::results::violations::{Kind, LOST_OR_STALE, LOST_WRITE, STALE_READ, Violation};
+use rafture_workloads::systems::described::groups::Outline;
 
 use super::draw::time;
 use super::settings::Settings;
@@ -77,14 +78,20 @@ impl Explorer<'_> {
             .with("time-limit", limit)
             .with("interval", "1s")
             .with(KEEP_GOING, true)
-            .with("faults", fault)
+            .with("faults", self.at_data(fault))
+    }
+
+    /// The same fault for the kind of node that has the data. Without its controllers, a cluster might not start at all.
+    fn at_data(&self, fault: &str) -> String {
+        let kind = Outline::of(&*self.space.system, self.space.plain_size()).data_kind;
+        kind.map_or_else(|| fault.into(), |kind| format!("{fault}:{kind}"))
     }
 
     /// The first try has its fault only once in a quick system, because the undoing of each takes seconds.
     /// `None` if a client process may not have written anything by then.
     fn brief_run(&self, fault: &str) -> Option<Settings> {
         let limit = time(LOAD_S - 1.0 + self.state().measured.restart_s);
-        let once = ListedFault::during(FaultSpec::recorded(fault), 500..2000);
+        let once = ListedFault::during(FaultSpec::recorded(&self.at_data(fault)), 500..2000);
         let run = self.canary_run(fault).with_faults(FaultList::from_iter([once])).with("time-limit", limit);
         (self.space.system.client_command().is_empty() && self.space.plan(&run).is_ok()).then_some(run)
     }

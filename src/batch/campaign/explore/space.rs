@@ -8,6 +8,7 @@ use rafture_nemesis::fault::steering::{Proof, SITUATIONS, Situation};
 use rafture_nemesis::schedule::steered::Tour;
 use rafture_reports::campaign::coverage::{Coverage, Visits};
 use rafture_reports::campaign::failures::{Example, POWER_LOSS};
+use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::guarantees::{self, GivesUp, Guarantees};
 use rafture_workloads::systems::{Leadership, System};
 use rafture_workloads::workload;
@@ -165,13 +166,18 @@ impl Space {
     /// Those for which the night has the nodes and the faults.
     pub(super) fn situations(&self) -> Vec<Situation> {
         let (allowed, nodes) = (self.faults_for_situations(), self.sizes.iter().copied().max().unwrap_or(1));
+        let outline = Outline::of(&*self.system, nodes);
         let is_possible = |one: &Situation| {
-            Tour::new(&[&[one.spec()], &allowed[..]].concat(), nodes, self.usual.interval.0, 0)
-                .is_ok_and(|tour| tour.needs().is_ok())
+            one.lack(outline.kinds.len(), outline.groups()).is_none()
+                && Tour::new(&[&[one.spec()], &allowed[..]].concat(), outline.parts, self.usual.interval.0, 0)
+                    .is_ok_and(|tour| tour.needs().is_ok())
         };
         let may_fill_log = self.plan(&self.plain()).is_ok_and(|(plan, _)| plan.may_fill_log(&*self.system));
         let all = SITUATIONS.iter().filter(|one| may_fill_log || one.proof() != Some(Proof::NewLogFile));
-        all.copied().filter(|one| !self.is_given("faults") && is_possible(one)).collect()
+        let possible = all.copied().filter(|one| !self.is_given("faults") && is_possible(one));
+        // The parts of a cluster are often tested one by one, so the situations between them come first.
+        let (of_parts, others): (Vec<_>, Vec<_>) = possible.partition(|one| one.lack(0, 0).is_some());
+        [of_parts, others].concat()
     }
 
     /// Whether the night may use this kind of fault with any shape, strength and target.

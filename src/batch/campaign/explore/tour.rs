@@ -5,6 +5,7 @@ use std::time::Duration;
 use rafture_nemesis::fault::FaultSpec;
 use rafture_nemesis::fault::steering::{Proof, Situation};
 use rafture_nemesis::schedule::steered::{SequenceId, Tour};
+use rafture_workloads::systems::described::groups::Outline;
 
 use super::draw::{Draw, time};
 use super::itinerary::Itinerary;
@@ -43,8 +44,10 @@ pub(super) fn run(space: &Space, measured: &Measured, seed: u64, itinerary: &Iti
         } else {
             0
         });
-    let tour =
-        |entries: &[FaultSpec], nodes| Tour::new(&[entries, &allowed].concat(), nodes, failover, seed).ok();
+    let tour = |entries: &[FaultSpec], nodes| {
+        Tour::new(&[entries, &allowed].concat(), Outline::of(&*space.system, nodes).parts, failover, seed)
+            .ok()
+    };
     let sequence = |situation, nodes| tour(&[], nodes)?.without_retries().sequence(situation);
     let largest = space.sizes.iter().copied().max()?;
     let mut wanted = itinerary.wanted(|situation| sequence(situation, largest));

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use super::clients;
 use super::clients::prober::{Failure, Probed, Prober};
 use super::file::probe::{At, Probe, Transport};
+use super::groups::Subject;
 use super::plan::Plan;
 use crate::systems::outcome::excerpt;
 use crate::systems::{Layout, System, leader};
@@ -25,6 +26,8 @@ pub(super) struct Admin<'a> {
     pub(super) layout: Arc<Layout>,
     /// It says who leads.
     pub(super) system: &'a dyn System,
+    /// The group that its requests are about, if any.
+    pub(super) group: Option<&'a Subject>,
 }
 
 /// How far the steps after the start are.
@@ -52,14 +55,19 @@ impl Admin<'_> {
     async fn prober(&self, probe: &Probe, node: usize) -> Result<Prober, String> {
         let receiver = match probe.at.unwrap_or(At::Node) {
             At::Node => node,
+            At::Leader if let Some(group) = self.group => group.leader.ok_or("no node leads the group")?,
             At::Leader => leader(self.system, &self.layout, LEADER_TIMEOUT).await.ok_or("no node leads")?.0,
         };
-        Ok(Prober::new(self.plan, &self.layout, receiver))
+        let mut prober = Prober::new(self.plan, &self.layout, receiver);
+        prober.values = self.group.map(Subject::placeholders).unwrap_or_default();
+        Ok(prober)
     }
 
     pub(super) async fn before_start(&self, steps: &mut Steps) -> Result<(), String> {
         *steps = Steps::default();
-        let has_files = !self.plan.file.start.before_cluster.is_empty() || self.plan.file.tls.is_some();
+        let has_files = !self.plan.file.start.before_cluster.is_empty()
+            || !self.plan.sources.is_empty()
+            || self.plan.file.tls.is_some();
         if let Some(shared) = self.layout.nodes[0].folder.parent().filter(|_| has_files) {
             std::fs::create_dir_all(shared).map_err(|error| excerpt(&error.to_string()))?;
             for (name, text) in self.plan.sources {
@@ -78,35 +86,49 @@ impl Admin<'_> {
         Ok(())
     }
 
-    /// Takes the steps after the start that are not done yet, adds the nodes that are no initial members, and waits until all are ready.
-    pub(super) async fn after_start(&self, steps: &mut Steps, initial_members: usize) -> Result<(), String> {
-        let (file, nodes) = (&self.plan.file, self.layout.nodes.len());
-        let mut changes = Vec::new();
-        for (probes, subjects) in [
-            (&file.start.after_cluster[..], 0..1),
-            (file.commands.add.as_slice(), initial_members..nodes),
-            (&file.start.after_node, 0..nodes),
-            (&file.start.after_each_start, 0..nodes),
-        ] {
-            changes.extend(probes.iter().flat_map(|probe| subjects.clone().map(move |node| (probe, node))));
+    /// Takes the steps after the start that are not done yet, for so many `kinds`. It adds the nodes that are no initial members, and waits
+    /// until all are ready.
+    pub(super) async fn after_start(
+        &self,
+        steps: &mut Steps,
+        initial_members: usize,
+        kinds: usize,
+    ) -> Result<(), String> {
+        let (file, size) = (&self.plan.file, self.layout.nodes.len());
+        // Each has its node, and whether it only asks for the readiness.
+        let mut all = Vec::new();
+        for setup in file.setups().take(kinds) {
+            let (nodes, is_last) =
+                (file.nodes_of(setup.number, size), setup.number + 1 >= file.kinds.0.len());
+            let (first, serving) = (nodes.start, file.client_nodes(size)[0]);
+            for (probes, subjects) in [
+                (setup.kind.map_or(&[][..], |kind| &kind.after_cluster), first..first + 1),
+                (&file.start.after_cluster, serving..serving + usize::from(is_last)),
+                (file.commands.add.as_slice(), initial_members..size),
+                (setup.after_node, nodes.clone()),
+                (setup.after_each_start, nodes.clone()),
+            ] {
+                all.extend(
+                    probes.iter().flat_map(|probe| subjects.clone().map(move |node| (probe, node, false))),
+                );
+            }
+            // A node that a fault hits while it joins would make the start a matter of chance.
+            let ready = setup.ready.or(file.status_probe());
+            all.extend(
+                ready.into_iter().flat_map(|probe| nodes.clone().map(move |node| (probe, node, true))),
+            );
         }
-        changes.retain(|&(probe, node)| self.plan.is_due(probe, node, &self.layout));
-        while let Some(&(probe, node)) = changes.get(steps.done) {
-            self.finish(probe, node, steps).await?;
+        all.retain(|&(probe, node, _)| self.plan.is_due(probe, node, &self.layout));
+        while let Some(&(probe, node, only_asks)) = all.get(steps.done) {
+            // A client process may take longer to start than the caller waits.
+            if only_asks && !matches!(probe.transport, Transport::Message(_)) {
+                self.send(probe, node).await?;
+            } else {
+                self.finish(probe, node, steps).await?;
+            }
             (steps.done, steps.first_refusal) = (steps.done + 1, None);
         }
-        // A node that a fault hits while it joins would make the start a matter of chance.
-        if let Some(ready) = file.start.ready.as_ref().or(file.status_probe()) {
-            for node in steps.done - changes.len()..nodes {
-                match ready.transport {
-                    // A process may take longer to start than the caller waits.
-                    Transport::Message(_) => self.finish(ready, node, steps).await?,
-                    _ => drop(self.send(ready, node).await?),
-                }
-                (steps.done, steps.first_refusal) = (steps.done + 1, None);
-            }
-        }
-        clients::prepare(self.plan, &self.layout).await
+        Ok(())
     }
 
     /// Sends a step unless it runs already, and waits a while for its end. A step may work only once, so it goes on when its caller

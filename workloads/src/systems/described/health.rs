@@ -11,20 +11,22 @@ use tokio::runtime::{self, Handle};
 use super::clients::http::{check_ready, why_no_leader};
 use super::clients::inferred_leader::Accepting;
 use super::clients::prober::{Prober, http_at};
-use super::clients::sampler::{Latest, StatusSampler};
+use super::clients::sampler::{Latest, Replicas, StatusSampler, most_telling};
 use super::plan::{BuiltIn, Leader, Plan, Readiness};
-use crate::systems::{Layout, NodeLayout, Sampler, Status, etcd};
+use crate::systems::{Layout, NodeLayout, Status, etcd};
 
 pub(super) struct Health {
     plan: Arc<Plan>,
     /// The layout with which nodes were launched.
     pub(super) layout: Mutex<Option<Arc<Layout>>>,
     pub(super) accepting: Accepting,
-    latest: Mutex<BTreeMap<usize, Latest>>,
-    /// The costly samplers, by node. Each runtime has its own, because it has its own host.
-    kept: Mutex<HashMap<(runtime::Id, usize), Kept>>,
+    latest: Mutex<BTreeMap<Asked, Latest>>,
+    /// The costly samplers. Each runtime has its own, because it has its own host.
+    kept: Mutex<HashMap<(runtime::Id, Asked), Kept>>,
 }
 
+/// The table of groups, and the node.
+type Asked = (Option<usize>, usize);
 type Kept = Arc<tokio::sync::Mutex<StatusSampler>>;
 
 impl Health {
@@ -40,13 +42,35 @@ impl Health {
         // A single node that reports nothing leads as soon as it is ready.
         let mut status = Status { term: 1, leads: true, progress: 0 };
         let (mut sample, mut why) = (Sample::default(), None);
-        if self.plan.has_status_in_log() {
-            // A node may be ready before its log has a status.
-            sample = self.sample(&layout, number).await.unwrap_or_default();
+        let (file, setup) = (&self.plan.file, self.plan.file.setup_of(node));
+        let mut has_answered = false;
+        for table in
+            file.tables_of(setup.number).map(Some).chain(self.plan.has_status_in_log(None).then_some(None))
+        {
+            let replicas = match self.replicas(&layout, table, number).await {
+                // A node may be ready before its log has a status.
+                replicas if self.plan.has_status_in_log(table) => replicas.unwrap_or_default(),
+                replicas => replicas.inspect(|_| has_answered = true)?,
+            };
+            if table == file.data_table() {
+                sample = most_telling(&replicas);
+            }
         }
-        for probe in &self.plan.readiness {
+        if let Some(ready) = setup.kind.and_then(|kind| kind.ready.as_ref()).filter(|_| !has_answered) {
+            Prober::new(&self.plan, &layout, number).send(ready, number).await?;
+            has_answered = true;
+        }
+        let readiness = match () {
+            () if has_answered => &[][..],
+            () if setup.has_clients || file.start.ready.is_some() => &self.plan.readiness,
+            () if file.ready.is_some() => &[Readiness::Http],
+            () => &[Readiness::AnyPort],
+        };
+        for probe in readiness {
             match probe {
-                Readiness::Status => sample = self.sample(&layout, number).await?,
+                Readiness::Status if file.has_parts() => drop(self.replicas(&layout, None, number).await?),
+                Readiness::Status => sample = most_telling(&self.replicas(&layout, None, number).await?),
+                Readiness::AnyPort if TcpStream::connect(node.peer).await.is_ok() => {}
                 Readiness::BuiltIn(BuiltIn::Etcd) => status = etcd::status(node).await?,
                 Readiness::BuiltIn(other) => {
                     let request = if *other == BuiltIn::Nats { "the stream's information" } else { "`srvr`" };
@@ -61,7 +85,7 @@ impl Health {
                 }
                 Readiness::Http | Readiness::Tcp if self.accepting.was_heard(number) => {}
                 Readiness::Http => check_ready(&mut http, &self.plan, node).await?,
-                Readiness::Tcp => {
+                Readiness::Tcp | Readiness::AnyPort => {
                     let connected = TcpStream::connect(node.client).await;
                     connected.map_err(|error| format!("no connection to {}: {error}", node.client))?;
                 }
@@ -69,6 +93,7 @@ impl Health {
         }
         match &self.plan.leader {
             Leader::Role => status.leads = sample.role == Some(Role::Leader),
+            _ if !setup.has_clients => status.leads = false,
             Leader::Page(page) => {
                 why = why_no_leader(&mut http, page, |text| self.plan.fill_node(text, "", node)).await?;
                 status.leads = why.is_none();
@@ -92,20 +117,30 @@ impl Health {
         found.unwrap_or_else(|| (Arc::new(Layout { nodes: vec![node.clone()] }), 0))
     }
 
-    pub(super) fn sampler(&self, layout: &Arc<Layout>, node: usize) -> StatusSampler {
-        let latest = Arc::clone(self.latest.lock().expect("no panic with the lock").entry(node).or_default());
-        StatusSampler::new(Prober::new(&self.plan, layout, node), latest)
+    /// For `[status]`, or for the table of groups at this place.
+    pub(super) fn sampler(&self, layout: &Arc<Layout>, table: Option<usize>, node: usize) -> StatusSampler {
+        let latest =
+            Arc::clone(self.latest.lock().expect("no panic with the lock").entry((table, node)).or_default());
+        StatusSampler::new(Prober::new(&self.plan, layout, node), table, latest)
     }
 
     /// One sample. Callers wait less long than a costly probe may take. So it goes on without them, and its response serves the next.
-    async fn sample(&self, layout: &Arc<Layout>, node: usize) -> Result<Sample, String> {
-        let mut sampler = self.sampler(layout, node);
+    pub(super) async fn replicas(
+        &self,
+        layout: &Arc<Layout>,
+        table: Option<usize>,
+        node: usize,
+    ) -> Result<Replicas, String> {
+        let mut sampler = self.sampler(layout, table, node);
         if !sampler.is_costly() {
-            return sampler.sample().await;
+            return sampler.replicas().await;
         }
         let kept = {
             let mut all = self.kept.lock().expect("no panic with the lock");
-            Arc::clone(all.entry((Handle::current().id(), node)).or_insert_with(|| Arc::new(sampler.into())))
+            Arc::clone(
+                all.entry((Handle::current().id(), (table, node)))
+                    .or_insert_with(|| Arc::new(sampler.into())),
+            )
         };
         let asking = tokio::spawn(async move { kept.lock().await.recent().await });
         asking.await.map_err(|error| error.to_string())?

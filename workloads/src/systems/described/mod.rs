@@ -8,6 +8,7 @@
 //! | `plan` | what they mean together, checked once; the command of a node |
 //! | `clients` | the clients of workloads, and probes: all other requests to a node |
 //! | `health` | whether a node is ready, and whether it leads |
+//! | `groups` | the kinds and groups of a running cluster: members, leaders, keys, and when each must serve |
 //! | `admin` | the steps around the start, and commands such as `snapshot` |
 //! | `system` | these capabilities behind the trait `System` |
 //! | `operator` | those for which the trait has no method: steps after a restart, and faults |
@@ -18,6 +19,8 @@
 mod admin;
 mod clients;
 mod file;
+#[doc(hidden)]
+pub mod groups;
 mod health;
 #[doc(hidden)]
 pub mod kits;
@@ -64,9 +67,17 @@ pub(super) fn read(name: &str) -> Result<Described, String> {
     Ok(Described::new(name, plan))
 }
 
-/// The `[package]` of a description.
+/// The `[package]` of a description, or else the first one of a kind that has no version of its own.
 pub(super) fn recipe(file: &str) -> Result<Option<Recipe>, String> {
-    Ok(read(file)?.plan.file.package.clone())
+    let file = &read(file)?.plan.file;
+    let mut of_kinds =
+        file.kinds.0.iter().filter(|(_, kind)| kind.version.is_none()).flat_map(|(_, kind)| &kind.package);
+    Ok(file.package.as_ref().or(of_kinds.next()).cloned())
+}
+
+/// The packages of the kinds of `NAME@VERSION`.
+pub(super) fn packages(system: &str) -> Result<Vec<Package>, String> {
+    Ok(read(system)?.plan.packages.clone())
 }
 
 impl dyn super::System + '_ {

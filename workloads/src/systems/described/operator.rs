@@ -14,10 +14,11 @@ use super::file::expression::shown;
 pub use super::file::facts::{LogFacts, NodeFact};
 use super::file::probe::Probe;
 use super::file::values::Time;
+use super::groups::Subject;
 use super::plan::{Clients, Plan, logs};
 use super::system::plan_of;
 use crate::systems::guarantees::Guarantees;
-use crate::systems::{Layout, System};
+use crate::systems::{AdminCommand, Layout, System};
 
 /// How often it looks for restarts, and repeats a step that fails.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -67,7 +68,10 @@ pub(crate) fn guarantees(system: &dyn System) -> Option<Guarantees> {
     });
     Some(Guarantees {
         options: options.collect(),
-        cluster_sizes: file.cluster_sizes.clone(),
+        cluster_sizes: match &file.cluster_sizes[..] {
+            [] => file.sizes.iter().map(|(size, _)| *size).collect(),
+            sizes => sizes.to_vec(),
+        },
         ..Guarantees::default()
     })
 }
@@ -162,14 +166,17 @@ impl Operator {
 
     /// Takes the steps of `start.after-each-start` whenever a node has started again. If there are any, it never ends.
     pub async fn follow_restarts(self: Arc<Self>) {
-        if !self.plan.file.start.after_each_start.is_empty() {
-            join_all((0..self.layout.nodes.len()).map(|node| self.follow(node))).await;
-        }
+        let nodes = (0..self.layout.nodes.len()).filter(|&node| !self.steps_of(node).is_empty());
+        join_all(nodes.map(|node| self.follow(node))).await;
+    }
+
+    fn steps_of(&self, node: usize) -> &[Probe] {
+        self.plan.file.setup_at(node, self.layout.nodes.len()).after_each_start
     }
 
     /// A sentence if a node runs, and has not finished these steps.
     pub fn unfinished(&self, node: usize) -> Option<String> {
-        let life = (self.life)(node).filter(|_| !self.plan.file.start.after_each_start.is_empty())?;
+        let life = (self.life)(node).filter(|_| !self.steps_of(node).is_empty())?;
         let got = match self.steps.lock().expect("no panic with the lock").get(&node) {
             Some((latest, got)) if *latest == life => got.clone()?,
             _ => format!("{} has not answered", self.layout.nodes[node].name),
@@ -181,14 +188,34 @@ impl Operator {
     ///
     /// # Errors
     /// What the request has got.
-    pub async fn execute(&self, name: &str, step: FaultStep, node: usize) -> Result<String, String> {
+    pub async fn execute(
+        &self,
+        name: &str,
+        step: FaultStep,
+        node: usize,
+        group: Option<&Subject>,
+    ) -> Result<String, String> {
         let probe = self.plan.file.faults.get(name).and_then(|fault| match step {
             FaultStep::Apply => Some(&fault.apply),
             FaultStep::Prove => fault.proof.as_ref(),
             FaultStep::Undo => fault.undo.as_ref(),
         });
         let probe = probe.ok_or_else(|| format!("the description has no `faults.{name}`"))?;
-        self.send(probe, node, FAULT_TIMEOUT).await
+        self.send(probe, node, group, FAULT_TIMEOUT).await
+    }
+
+    /// Sends one of `[commands]` about a node in a group.
+    ///
+    /// # Errors
+    /// What the request has got.
+    pub async fn command(
+        &self,
+        command: AdminCommand,
+        node: usize,
+        group: &Subject,
+    ) -> Result<String, String> {
+        let probe = self.plan.file.commands.get(command).ok_or("the description has no such command")?;
+        self.send(probe, node, Some(group), FAULT_TIMEOUT).await
     }
 
     async fn follow(&self, node: usize) {
@@ -210,9 +237,8 @@ impl Operator {
 
     async fn take_steps(&self, node: usize, life: u64) {
         let note = |got| self.steps.lock().expect("no panic with the lock").insert(node, (life, got));
-        let steps = &self.plan.file.start.after_each_start;
-        for step in steps.iter().filter(|step| self.plan.is_due(step, node, &self.layout)) {
-            while let Err(error) = self.send(step, node, self.system.start_timeout()).await {
+        for step in self.steps_of(node).iter().filter(|step| self.plan.is_due(step, node, &self.layout)) {
+            while let Err(error) = self.send(step, node, None, self.system.start_timeout()).await {
                 note(Some(error));
                 sleep(INTERVAL).await;
             }
@@ -221,8 +247,15 @@ impl Operator {
     }
 
     /// `limit` counts if the probe has no `timeout`.
-    async fn send(&self, probe: &Probe, node: usize, limit: Duration) -> Result<String, String> {
-        let admin = Admin { plan: &self.plan, layout: Arc::clone(&self.layout), system: &*self.system };
+    async fn send(
+        &self,
+        probe: &Probe,
+        node: usize,
+        group: Option<&Subject>,
+        limit: Duration,
+    ) -> Result<String, String> {
+        let admin =
+            Admin { plan: &self.plan, layout: Arc::clone(&self.layout), system: &*self.system, group };
         let limit = probe.timeout.map_or(limit, |Time(own)| own);
         let late =
             |_| Err(format!("{}: `{probe}` got no answer within {limit:?}", self.layout.nodes[node].name));

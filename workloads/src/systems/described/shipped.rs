@@ -18,10 +18,13 @@ pub struct Shipped {
     pub text: &'static str,
     /// The name and the text of its client process, if it has one. The description expects the file beside it.
     pub script: Option<(&'static str, &'static str)>,
-    /// The same for files that one of its steps compiles.
+    /// The same for files that must be on the disk: a step compiles them, or a script imports them.
     #[doc(hidden)]
     pub sources: &'static [(&'static str, &'static str)],
 }
+
+/// The kit for client processes, which a script in `sources` imports.
+const KIT: (&str, &str) = ("kit.py", include_str!("kits/client.py"));
 
 /// All of them.
 pub const SHIPPED: &[Shipped] = &[
@@ -87,6 +90,34 @@ pub const SHIPPED: &[Shipped] = &[
             ),
         ],
     },
+    Shipped {
+        name: "kafka-cluster",
+        summary: "Apache Kafka with three controllers and three brokers",
+        text: include_str!("shipped/kafka-cluster.toml"),
+        script: Some(("kafka_client.py", include_str!("shipped/kafka_client.py"))),
+        sources: &[],
+    },
+    Shipped {
+        name: "nats-streams",
+        summary: "NATS JetStream with eight streams on five servers, and confirmed reads",
+        text: include_str!("shipped/nats-streams.toml"),
+        script: None,
+        sources: &[("nats_client.py", include_str!("shipped/nats_client.py")), KIT],
+    },
+    Shipped {
+        name: "valkey-cluster",
+        summary: "three shards of Valkey Cluster, with `WAITAOF` after each operation",
+        text: include_str!("shipped/valkey-cluster.toml"),
+        script: None,
+        sources: &[("valkey_client.py", include_str!("shipped/valkey_client.py")), KIT],
+    },
+    Shipped {
+        name: "patroni",
+        summary: "two nodes of PostgreSQL under Patroni in synchronous mode, with three of etcd",
+        text: include_str!("shipped/patroni.toml"),
+        script: None,
+        sources: &[("patroni_client.py", include_str!("shipped/patroni_client.py")), KIT],
+    },
 ];
 
 impl Shipped {
@@ -126,9 +157,10 @@ impl Shipped {
             }
             plan.script = Some(script);
         }
-        for (_, word) in
-            plan.file.words_mut().filter(|(_, word)| self.sources.iter().any(|(name, _)| name == word))
-        {
+        let of_clients =
+            if let Clients::Exec { command, .. } = &mut plan.clients { &mut command[..] } else { &mut [] };
+        let words = plan.file.words_mut().map(|(_, word)| word).chain(of_clients);
+        for word in words.filter(|word| self.sources.iter().any(|(name, _)| name == word)) {
             word.insert_str(0, "{cluster-folder}/");
         }
         plan.sources = self.sources;
@@ -148,8 +180,12 @@ mod tests {
             let Described { plan, .. } = shipped.described();
             assert!(plan.reports_leader() && plan.file.install.is_some(), "{}", shipped.name);
             let has_commands = !plan.file.commands.described().is_empty() || !plan.file.faults.is_empty();
-            assert!(has_commands || shipped.name == "kafka", "{}", shipped.name);
-            assert!(shipped.text.lines().count() <= 80, "{}", shipped.name);
+            assert!(has_commands || shipped.name.starts_with("kafka"), "{}", shipped.name);
+            assert!(
+                shipped.text.lines().count() <= if plan.file.has_parts() { 70 } else { 80 },
+                "{}",
+                shipped.name
+            );
         }
     }
 }

@@ -7,17 +7,19 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rafture_checker::samples::{Promise, Promises};
+use rafture_checker::samples::Promises;
+use rafture_checker::trace::Role;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::admin::{Admin, Steps};
-use super::clients;
 use super::clients::exec::ExecProtocol;
 use super::file::expression::shown;
 use super::file::probe::Transport;
+use super::file::status::GROUPS_MAX;
 use super::file::values::Time;
 use super::health::Health;
 use super::plan::{Clients, Plan, logs};
+use super::{clients, groups};
 use crate::operation::Operation;
 use crate::systems::timing::{Timing, TimingConfig, TimingLimits};
 use crate::systems::{
@@ -30,7 +32,7 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a description says. Only this crate can read it.
 #[doc(hidden)]
-pub struct Description(Arc<Plan>);
+pub struct Description(pub(super) Arc<Plan>, pub(super) Arc<Health>);
 
 /// The plan of a system, if it is a description.
 pub(super) fn plan_of(system: &dyn System) -> Option<Arc<Plan>> {
@@ -51,7 +53,7 @@ pub(crate) struct Described {
     name: String,
     pub(super) summary: &'static str,
     pub(super) plan: Arc<Plan>,
-    pub(super) health: Health,
+    pub(super) health: Arc<Health>,
     initial_members: AtomicUsize,
     steps: tokio::sync::Mutex<Steps>,
     /// What the steps of the start were waiting for, and when.
@@ -66,7 +68,7 @@ impl Described {
         Described {
             name: name.into(),
             summary: "a program that a file describes",
-            health: Health::new(&plan),
+            health: Arc::new(Health::new(&plan)),
             plan,
             initial_members: AtomicUsize::new(usize::MAX),
             steps: tokio::sync::Mutex::default(),
@@ -76,14 +78,64 @@ impl Described {
     }
 
     fn admin(&self, layout: &Layout) -> Admin<'_> {
-        Admin { plan: &self.plan, layout: Arc::new(layout.clone()), system: self }
+        Admin { plan: &self.plan, layout: Arc::new(layout.clone()), system: self, group: None }
     }
 
     /// `start.ready` comes first, because a node may have no status until the others have started.
     async fn has_started(&self, layout: &Layout, node: usize) -> bool {
-        match &self.plan.file.start.ready {
+        match self.plan.file.setup_at(node, layout.nodes.len()).ready {
             Some(ready) => self.admin(layout).send(ready, node).await.is_ok(),
             None => self.health.ask(&layout.nodes[node]).await.is_ok(),
+        }
+    }
+
+    /// Does what is left of the start of so many kinds, and of the whole cluster if these are all. The error says what is still missing.
+    async fn finish_start(&self, layout: &Layout, kinds: usize) -> Result<(), String> {
+        let (file, admin) = (&self.plan.file, self.admin(layout));
+        let finishing = async {
+            admin
+                .after_start(&mut *self.steps.lock().await, self.initial_members.load(Relaxed), kinds)
+                .await?;
+            for setup in file.setups().take(kinds).filter(|_| file.has_parts()) {
+                for node in &layout.nodes[file.nodes_of(setup.number, layout.nodes.len())] {
+                    self.health.ask(node).await.map_err(|why| format!("{}: {why}", node.name))?;
+                }
+            }
+            if kinds < file.kinds.0.len() {
+                return Ok(());
+            }
+            for table in 0..file.groups.0.len() {
+                self.check_leaders(&admin.layout, table).await?;
+            }
+            clients::prepare(&self.plan, &admin.layout).await
+        };
+        let finished = finishing.await;
+        *self.waiting.lock().expect("no panic with the lock") =
+            finished.clone().err().map(|step| (step, Instant::now()));
+        if finished.is_err() {
+            // Nodes that start need the CPU more than the next attempt does.
+            sleep(START_INTERVAL).await;
+        }
+        finished
+    }
+
+    /// An error unless a table has groups, and each of them has a leader.
+    async fn check_leaders(&self, layout: &Arc<Layout>, table: usize) -> Result<(), String> {
+        let ((name, status), mut are_led) = (&self.plan.file.groups.0[table], BTreeMap::new());
+        for node in self.plan.file.nodes_of(self.plan.file.kind_of_table(table), layout.nodes.len()) {
+            let replicas = self.health.replicas(layout, Some(table), node).await;
+            for replica in replicas.map_err(|why| format!("{}: {why}", layout.nodes[node].name))?.iter() {
+                let leads = status.role.is_none() || replica.sample.role == Some(Role::Leader);
+                *are_led.entry(groups::name(name, replica.id.as_deref())).or_default() |= leads;
+            }
+        }
+        match are_led.iter().find(|(_, is_led): &(_, &bool)| !**is_led) {
+            _ if are_led.len() > GROUPS_MAX => {
+                Err(format!("`groups.{name}` has more than {GROUPS_MAX} groups, which is the limit"))
+            }
+            Some((group, _)) => Err(format!("no node leads the group `{group}`")),
+            None if are_led.is_empty() => Err(format!("no node reports a group of `groups.{name}`")),
+            None => Ok(()),
         }
     }
 }
@@ -98,7 +150,7 @@ impl System for Described {
     }
 
     fn as_description(&self) -> Option<Description> {
-        Some(Description(Arc::clone(&self.plan)))
+        Some(Description(Arc::clone(&self.plan), Arc::clone(&self.health)))
     }
 
     fn launch(&self, node: usize, layout: &Layout, settings: &Settings) -> Launch {
@@ -128,9 +180,18 @@ impl System for Described {
     }
 
     fn missing_connection(&self, nodes: usize) -> Option<String> {
-        let hint = "--nodes 1, or tell them with `{others}` or `{members}`";
-        (nodes > 1 && !self.plan.connects_nodes())
-            .then(|| format!("the {nodes} nodes of `{}` do not know each other (hint: {hint})", self.name))
+        let Some(mut sizes) =
+            Some(self.plan.file.sizes.iter().map(|(size, _)| *size)).filter(|all| all.len() > 0)
+        else {
+            let hint = "--nodes 1, or tell them with `{others}` or `{members}`";
+            return (nodes > 1 && !self.plan.connects_nodes()).then(|| {
+                format!("the {nodes} nodes of `{}` do not know each other (hint: {hint})", self.name)
+            });
+        };
+        let all = Vec::from_iter(sizes.clone().map(|size| size.to_string())).join(" or ");
+        sizes.all(|size| size != nodes).then(|| {
+            format!("the kinds of `{}` have {all} nodes, and not {nodes} (hint: leave out --nodes, or change a `count`)", self.name)
+        })
     }
 
     fn takes_program(&self) -> bool {
@@ -168,7 +229,7 @@ impl System for Described {
             let during_run = plan
                 .file
                 .probes()
-                .filter(|(path, _)| path[0] != "start" || path[1] == "after-each-start")
+                .filter(|(place, _)| place.key[0] != "start" || place.key[1] == "after-each-start")
                 .map(|(_, probe)| probe);
             let has_messages = during_run
                 .chain(plan.file.status_probe())
@@ -193,9 +254,13 @@ impl System for Described {
 
     fn wait_for_node<'a>(&'a self, layout: &'a Layout, node: usize) -> Boxed<'a, ()> {
         Box::pin(async move {
-            while self.plan.file.start.one_by_one && !self.has_started(layout, node).await {
+            let (file, size) = (&self.plan.file, layout.nodes.len());
+            let setup = file.setup_at(node, size);
+            while setup.one_by_one && !self.has_started(layout, node).await {
                 sleep(START_INTERVAL).await;
             }
+            let ends_kind = node + 1 < size && file.nodes_of(setup.number, size).end == node + 1;
+            while ends_kind && self.finish_start(layout, setup.number + 1).await.is_err() {}
         })
     }
 
@@ -204,17 +269,7 @@ impl System for Described {
     }
 
     fn prepare<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
-        Box::pin(async move {
-            let members = self.initial_members.load(Relaxed);
-            let prepared = self.admin(layout).after_start(&mut *self.steps.lock().await, members).await;
-            *self.waiting.lock().expect("no panic with the lock") =
-                prepared.clone().err().map(|step| (step, Instant::now()));
-            if prepared.is_err() {
-                // Nodes that start need the CPU more than the next attempt does.
-                sleep(START_INTERVAL).await;
-            }
-            prepared
-        })
+        Box::pin(self.finish_start(layout, usize::MAX))
     }
 
     fn usual_run(&self) -> &'static str {
@@ -280,19 +335,14 @@ impl System for Described {
     }
 
     fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
-        self.plan.file.status.as_ref()?;
-        Some(Box::new(self.health.sampler(&layout, node)))
+        let file = &self.plan.file;
+        let table = file.tables_of(file.setup_at(node, layout.nodes.len()).number).last();
+        file.status_of(table)?;
+        Some(Box::new(self.health.sampler(&layout, table, node)))
     }
 
     fn promises(&self) -> Promises {
-        let promises = self.plan.file.promises.clone();
-        if !self.plan.has_status_in_log() {
-            return promises;
-        }
-        // A line is from one moment, but that moment may be long ago. These checks need to know how a node is now.
-        let need_the_present =
-            [Promise::Durable, Promise::Members, Promise::CatchUp, Promise::PreVote, Promise::CheckQuorum];
-        promises.without(&need_the_present).with(&[Promise::AtomicStatus])
+        self.plan.promises(None)
     }
 
     fn election_timeout(&self, asked: Duration) -> Option<Duration> {

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 #[doc(hidden)]
 pub use super::clients::inferred_leader::HEARD_TIME;
 use super::file::status::StatusDescription;
+use super::groups::Subject;
 use super::operator::{DescribedFault, FaultStep, Operator};
 use super::plan::Clients;
 use super::{Described, read};
@@ -155,11 +156,11 @@ impl Trial {
     pub async fn fault(
         operator: &Operator,
         fault: &DescribedFault,
-        node: usize,
+        (node, group): (usize, Option<&Subject>),
         mut show: impl FnMut(Finding),
     ) {
         let name = &fault.name;
-        let send = async |step| operator.execute(name, step, node).await;
+        let send = async |step| operator.execute(name, step, node, group).await;
         // Each request has its own time limit, which may be longer than that of other parts.
         let repeat = async |step| {
             let deadline = Instant::now() + PATIENCE;
@@ -211,8 +212,14 @@ impl Trial {
     pub async fn status(&self, layout: &Arc<Layout>, node: usize) -> Finding {
         let (place, mut sampler) = (&layout.nodes[node], self.0.sampler(Arc::clone(layout), node));
         let attempt = async || match &mut sampler {
-            Some(sampler) => sampler.sample().await.map(|sample| json!(sample).to_string()),
-            None => match self.0.health.ask(place).await? {
+            Some(sampler) if self.0.plan.file.status.is_some() => {
+                sampler.sample().await.map(|sample| json!(sample).to_string())
+            }
+            _ => match self.0.health.ask(place).await? {
+                _ if self.0.plan.file.has_parts() => Ok(format!(
+                    "it answers, as a node of the kind `{}`",
+                    self.0.plan.file.setup_of(place).name
+                )),
                 _ if self.0.leadership() == Leadership::Inferred => {
                     Ok("it can be reached; the description does not say who leads".into())
                 }
@@ -259,8 +266,25 @@ impl Trial {
 
     /// Sends a command about a node until the cluster accepts it, as a fault does.
     pub async fn command(&self, layout: &Layout, command: AdminCommand, node: usize) -> Finding {
+        self.command_in(layout, command, node, None).await
+    }
+
+    /// The same in a group, which the operator of the cluster needs.
+    #[doc(hidden)]
+    pub async fn command_in(
+        &self,
+        layout: &Layout,
+        command: AdminCommand,
+        node: usize,
+        group: Option<(&Operator, &Subject)>,
+    ) -> Finding {
         let part = format!("{command:?} {}", layout.nodes[node].name).to_lowercase();
-        let attempt = async || self.0.administer(command, node, layout).await.map(|_| "accepted".into());
+        let attempt = async || match group {
+            Some((operator, group)) => {
+                operator.command(command, node, group).await.map(|_| "accepted".into())
+            }
+            None => self.0.administer(command, node, layout).await.map(|_| "accepted".into()),
+        };
         let mut finding = Finding::of(part, attempt).await;
         // The others have asked who leads.
         finding.transcript.drain(..finding.transcript.len().saturating_sub(2));
@@ -270,7 +294,11 @@ impl Trial {
     /// The keys that the description does not have, each with what it would add.
     pub fn missing(&self) -> Vec<(String, String)> {
         let (system, plan, description) = (&*self.0, &self.0.plan, &self.0.plan.file);
-        let parts = description.status.as_ref().map(StatusDescription::parts).unwrap_or_default();
+        let (table, promised) = (description.data_table(), plan.promises(description.data_table()));
+        let parts = description.status_of(table).map(StatusDescription::parts).unwrap_or_default();
+        let status =
+            table.map_or("status".into(), |table| format!("groups.{}", description.groups.0[table].0));
+        let promised = if table.is_some() { &promised } else { &description.promises };
         let mut missing = Vec::new();
         for part in ["term", "role", "vote", "last", "commit", "applied", "members", "hash"] {
             let is_lacking = |group: &[&str]| !group.iter().any(|part| parts.contains(part));
@@ -284,7 +312,7 @@ impl Trial {
                 } else {
                     format!(" (with {})", others.join(" and "))
                 };
-                (description.promises.has(promise) && others.len() < lacking.len())
+                (promised.has(promise) && others.len() < lacking.len())
                     .then(|| format!("{}{with}", promise.title()))
             };
             let checks: Vec<String> = Promise::ALL.iter().filter_map(check).collect();
@@ -293,7 +321,7 @@ impl Trial {
             if part == "role" && !plan.reports_leader() {
                 adds.push("faults at the leader, which is only inferred now".into());
             }
-            missing.extend((!adds.is_empty()).then(|| (format!("status.{part}"), adds.join("; "))));
+            missing.extend((!adds.is_empty()).then(|| (format!("{status}.{part}"), adds.join("; "))));
         }
         let has = |command| description.commands.get(command).is_some();
         let local = match plan.clients {
@@ -333,8 +361,17 @@ impl Trial {
                 "`cas` in operations",
                 "the workload cas-register, which finds lost updates",
             ),
-            (!parts.contains(&"snapshot"), "status.snapshot", "faults at the moment of a snapshot"),
-            (!has_local, local, "a comparison of the copies of all nodes"),
+            (
+                description.status_of(table).is_some_and(|own| own.each.is_some() && own.of_key.is_none()),
+                &format!("{status}.of-key"),
+                "a judgement of each group while others are down",
+            ),
+            (
+                !parts.contains(&"snapshot"),
+                &format!("{status}.snapshot"),
+                "faults at the moment of a snapshot",
+            ),
+            (!has_local && !description.has_parts(), local, "a comparison of the copies of all nodes"),
             (!has_timeout, "election-timeout", "time limits that fit the system"),
             (!has_settings, "settings", "snapshots and other rare paths in short runs"),
             (description.fatal.is_empty(), "fatal", "a check of the logs for more than panics"),
@@ -343,7 +380,11 @@ impl Trial {
                 "facts",
                 "proof that a night has reached snapshots, conflicts and split votes",
             ),
-            (!has_traces, "{trace-file}", "the invariants of Raft at every step, not only in samples"),
+            (
+                !has_traces && !description.has_parts(),
+                "{trace-file}",
+                "the invariants of Raft at every step, not only in samples",
+            ),
             (!unpromised.is_empty(), "promises", &promises),
         ] {
             missing.extend(is_missing.then(|| (key.to_owned(), adds.to_owned())));

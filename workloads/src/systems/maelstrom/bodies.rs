@@ -110,7 +110,7 @@ pub(super) fn needs_named_object(operation: &Operation) -> bool {
 }
 
 /// Maelstrom's keys are integers, and many programs expect that: `k3` is 3, and `k3-1` is 1003.
-pub(super) fn number(key: &str) -> Value {
+pub(in crate::systems) fn number(key: &str) -> Value {
     let mut digits = key.trim_start_matches(|first: char| !first.is_ascii_digit()).split('-');
     let mut next = || digits.next().and_then(|digits| digits.parse::<u64>().ok());
     match (next(), next()) {

@@ -34,6 +34,7 @@ impl Package {
             main: None,
             with: vec!["org.jacoco:org.jacoco.agent:{version}:runtime".into()],
             python: Vec::new(),
+            is_only_listed: false,
         };
         let package = Package::new(recipe, JACOCO_VERSION)?;
         let agent =

@@ -109,6 +109,22 @@ impl Package {
         })
     }
 
+    /// All packages that `NAME@VERSION` needs: its own, and those of the kinds in its description.
+    ///
+    /// # Errors
+    /// As [`Package::named`].
+    pub fn all_named(system: &str) -> Result<Vec<Package>, String> {
+        let Some(own) = Package::named(system)? else { return Ok(Vec::new()) };
+        let mut others =
+            if described::is_description(system) { described::packages(system)? } else { Vec::new() };
+        others.retain(|other| other.folder != own.folder);
+        Ok([own].into_iter().chain(others).collect())
+    }
+
+    pub(super) fn version(&self) -> &str {
+        &self.version
+    }
+
     /// Where its program is after the installation.
     pub fn program(&self) -> PathBuf {
         self.folder.join("bin").join(&self.recipe.program)

@@ -27,6 +27,9 @@ pub struct Recipe {
     /// Libraries from PyPI, such as the driver of a client process. The package gets a `python3` that finds them.
     #[serde(default)]
     pub(super) python: Vec<String>,
+    /// pip installs only the listed packages. That helps if a dependency has no wheel, and the program works without it.
+    #[serde(default, rename = "only-listed")]
+    pub(super) is_only_listed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -80,12 +83,12 @@ impl Recipe {
 
     /// A changed recipe gets another folder.
     pub(super) fn fingerprint(&self) -> u32 {
-        let Recipe { tool, name, program, main, with, python } = self;
-        let others = [with.join(" "), python.join(" ")].join(";");
+        let Recipe { tool, name, program, main, with, python, is_only_listed } = self;
+        let others = [with.join(" "), python.join(" ")].join(";") + if *is_only_listed { ";" } else { "" };
         fingerprint(&format!("{tool:?} {name} {program} {} {others}", main.as_deref().unwrap_or("")))
     }
 
-    pub(super) fn check_version(&self, version: &str) -> Result<(), String> {
+    pub(in crate::systems) fn check_version(&self, version: &str) -> Result<(), String> {
         check_word(version)?;
         // Go would take `3.7` for the newest `3.7.x`.
         if self.tool == Tool::Go && numbers(version).len() < 3 {
@@ -101,6 +104,9 @@ impl Recipe {
         check_requirements(&self.python)?;
         let others = self.others("1");
         match self.tool {
+            Tool::Go | Tool::Maven | Tool::Conda if self.is_only_listed => {
+                Err("`only-listed` is only for pip (hint: leave it out)".into())
+            }
             Tool::Go if !others.is_empty() => Err("a Go module needs no `with` (hint: leave it out)".into()),
             Tool::Go => {
                 self.main.iter().chain([&self.name]).flat_map(|path| path.split('/')).try_for_each(check_word)

@@ -103,7 +103,7 @@ impl Package {
                 let flags = "-m pip install --quiet --no-input --disable-pip-version-check --only-binary :all: --target";
                 command.args(flags.split(' ')).arg(folder.join("lib")).args(&recipe.python);
                 if recipe.tool == Tool::Pip {
-                    command.args(all("=="));
+                    command.args(all("==")).args(recipe.is_only_listed.then_some("--no-deps"));
                 }
             }
         }

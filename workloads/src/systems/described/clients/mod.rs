@@ -51,7 +51,7 @@ impl Clients {
 
 /// A client for a workload. If the leader is inferred, it reports what it sees to `seen`.
 pub(super) fn new(plan: &Arc<Plan>, layout: Arc<Layout>, route: Route, seen: &Accepting) -> Box<dyn Client> {
-    let nodes = layout.nodes.len();
+    let nodes = plan.file.client_nodes(layout.nodes.len());
     let seen = (!plan.reports_leader()).then(|| seen.clone());
     match &plan.clients {
         Clients::Http(requests) => start(HttpProtocol::new(layout, plan, requests), nodes, route, seen),
@@ -60,7 +60,12 @@ pub(super) fn new(plan: &Arc<Plan>, layout: Arc<Layout>, route: Route, seen: &Ac
             start(resp(plan, layout, dialect, greeting), nodes, route, seen)
         }
         Clients::Exec { command, .. } => start(ExecProtocol::new(&layout, plan, command), nodes, route, seen),
-        Clients::BuiltIn(built_in) => built_in.system().client(layout, route),
+        Clients::BuiltIn(built_in) if nodes.len() == layout.nodes.len() => {
+            built_in.system().client(layout, route)
+        }
+        Clients::BuiltIn(built_in) => {
+            client::of_part(&layout, nodes, route, |part, route| built_in.system().client(part.into(), route))
+        }
         Clients::Sql(dialect) => {
             let arguments = sql_arguments(plan, &layout);
             start(SqlProtocol::new(layout, dialect, arguments), nodes, route, seen)
@@ -70,8 +75,10 @@ pub(super) fn new(plan: &Arc<Plan>, layout: Arc<Layout>, route: Route, seen: &Ac
 
 /// A client that reads the copy of one node.
 pub(super) fn local_reader(plan: &Arc<Plan>, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
+    let has_all_data = plan.file.groups.0.iter().all(|(_, table)| table.each.is_none())
+        && plan.file.nodes_of(plan.file.data_setup().number, layout.nodes.len()).contains(&node);
     Some(match &plan.clients {
-        clients if !clients.has_local_reads() => return None,
+        clients if !clients.has_local_reads() || !has_all_data => return None,
         Clients::Http(requests) => only_at(HttpProtocol::new(layout, plan, requests).local(), node),
         Clients::Resp(dialect) => only_at(resp(plan, layout, dialect, &dialect.local_reads), node),
         Clients::Exec { local_command, .. } => only_at(ExecProtocol::new(&layout, plan, local_command), node),
@@ -81,22 +88,29 @@ pub(super) fn local_reader(plan: &Arc<Plan>, layout: Arc<Layout>, node: usize) -
 
 /// Does what the clients need in a new cluster. It is repeated until it succeeds.
 pub(super) async fn prepare(plan: &Arc<Plan>, layout: &Arc<Layout>) -> Result<(), String> {
+    let nodes = plan.file.client_nodes(layout.nodes.len());
     match &plan.clients {
-        Clients::BuiltIn(built_in @ super::plan::BuiltIn::Nats) => built_in.system().prepare(layout).await,
+        Clients::BuiltIn(built_in @ super::plan::BuiltIn::Nats) => {
+            built_in
+                .system()
+                .prepare(&Layout { nodes: nodes.iter().map(|&node| layout.nodes[node].clone()).collect() })
+                .await
+        }
         Clients::Exec { .. } => {
             start_processes(plan, layout);
             plan.processes.check()
         }
         // Reflection may take longer than an operation has.
         Clients::Http(_) if plan.speaks_grpc() => {
-            prober::grpc_at(plan, &layout.nodes[0], "client").greet().await
+            prober::grpc_at(plan, &layout.nodes[nodes[0]], "client").greet().await
         }
         Clients::Sql(dialect) => {
             let mut errors = Vec::new();
             // Only one node may accept writes. The others need time to get the table.
-            for (node, arguments) in layout.nodes.iter().zip(sql_arguments(plan, layout)) {
+            let arguments = sql_arguments(plan, layout);
+            for (node, arguments) in nodes.iter().map(|&node| (&layout.nodes[node], &arguments[node])) {
                 let creating = async {
-                    let mut session = Session::open_with(dialect, node, &arguments).await?;
+                    let mut session = Session::open_with(dialect, node, arguments).await?;
                     let created = session
                         .call("create table if not exists kv (name varchar(40) primary key, value text)")
                         .await;
@@ -136,9 +150,14 @@ fn resp(plan: &Arc<Plan>, layout: Arc<Layout>, dialect: &Arc<Dialect>, greeting:
     protocol
 }
 
-fn start(protocol: impl Protocol, nodes: usize, route: Route, seen: Option<Accepting>) -> Box<dyn Client> {
+fn start(
+    protocol: impl Protocol,
+    nodes: Vec<usize>,
+    route: Route,
+    seen: Option<Accepting>,
+) -> Box<dyn Client> {
     match seen {
-        Some(accepting) => client::new(Watched { protocol, accepting }, nodes, route),
-        None => client::new(protocol, nodes, route),
+        Some(accepting) => client::among(Watched { protocol, accepting }, nodes, route),
+        None => client::among(protocol, nodes, route),
     }
 }

@@ -13,7 +13,7 @@ use super::exec::ExecProtocol;
 use crate::resp::{self, Reply};
 use crate::systems::described::file::expression::{Context, Fill, Variables, content, shown};
 use crate::systems::described::file::probe::{Probe, Transport};
-use crate::systems::described::file::values::{Texts, Time};
+use crate::systems::described::file::values::{self, Texts, Time};
 use crate::systems::described::plan::Plan;
 use crate::systems::grpc::GrpcClient;
 use crate::systems::http_client::{self, HttpClient};
@@ -73,6 +73,8 @@ pub(crate) struct Prober {
     layout: Arc<Layout>,
     /// The number of the node.
     pub(super) number: usize,
+    /// Further placeholders: `{group}` and `{key}`.
+    pub(crate) values: Vec<(&'static str, String)>,
     http: Option<HttpClient>,
     grpc: Option<GrpcClient>,
     /// With the command that has authenticated it.
@@ -83,7 +85,7 @@ pub(crate) struct Prober {
 impl Prober {
     pub(crate) fn new(plan: &Arc<Plan>, layout: &Arc<Layout>, number: usize) -> Prober {
         let (plan, layout) = (Arc::clone(plan), Arc::clone(layout));
-        Prober { plan, layout, number, http: None, grpc: None, resp: None, process: None }
+        Prober { plan, layout, number, values: Vec::new(), http: None, grpc: None, resp: None, process: None }
     }
 
     pub(crate) fn node(&self) -> &NodeLayout {
@@ -93,9 +95,12 @@ impl Prober {
     /// Sends a probe about the node with the number `subject`.
     pub(crate) async fn send(&mut self, probe: &Probe, subject: usize) -> Probed {
         let (plan, layout) = (Arc::clone(&self.plan), Arc::clone(&self.layout));
-        let asked = self.number;
+        let (asked, values) = (self.number, self.values.clone());
         let fill: Fill = Arc::new(move |text| {
-            plan.fill(&plan.fill_node(text, "asked-", &layout.nodes[asked]), subject, &layout)
+            values::filled(
+                &plan.fill(&plan.fill_node(text, "asked-", &layout.nodes[asked]), subject, &layout),
+                &values,
+            )
         });
         let Some((earlier, value)) = &probe.look_up else {
             return self.send_once(probe, subject, &fill).await;

@@ -4,10 +4,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rafture_checker::samples::Sample;
+use rafture_checker::trace::Role;
 use tokio::time::{Instant, timeout};
 
 use super::prober::Prober;
 use crate::systems::described::file::probe::Transport;
+use crate::systems::described::file::status::Replica;
 use crate::systems::described::file::values::Time;
 use crate::systems::described::plan::StatusSource;
 use crate::systems::described::plan::logs::LogReader;
@@ -18,26 +20,52 @@ const CHEAP_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a costly sample may take.
 const COSTLY_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A node with more groups is asked less often, so that the cost of samples does not grow with their number,
+const GROUPS_PER_INTERVAL: usize = 10;
+/// but at least this often.
+const INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+/// What a node says about each of its groups. `[status]` gives exactly one.
+pub(crate) type Replicas = Arc<[Replica]>;
+
 /// The latest response of a node to any of its samplers, with its time.
-pub(crate) type Latest = Arc<Mutex<Option<(Instant, Result<Sample, String>)>>>;
+pub(crate) type Latest = Arc<Mutex<Option<(Instant, Result<Replicas, String>)>>>;
 
 /// Asks one node for its status. Without `[status]` it asks `start.ready`, and its samples are empty.
 pub(crate) struct StatusSampler {
     prober: Prober,
+    /// The place of the table of groups, or `None` for `[status]`.
+    table: Option<usize>,
+    /// The fields of a status that `serves` needs.
+    fields: Vec<Option<String>>,
+    /// The number of groups in the latest response.
+    groups: usize,
     log: LogReader,
     latest: Latest,
 }
 
 impl StatusSampler {
-    pub(crate) fn new(prober: Prober, latest: Latest) -> StatusSampler {
-        StatusSampler { prober, log: LogReader::default(), latest }
+    pub(crate) fn new(prober: Prober, table: Option<usize>, latest: Latest) -> StatusSampler {
+        let serves = prober.plan.file.status_of(table).and_then(|status| status.serves.as_ref());
+        let fields = serves.map(|serves| serves.fields_of("answer")).unwrap_or_default();
+        StatusSampler { prober, table, fields, groups: 0, log: LogReader::default(), latest }
     }
 
-    async fn ask(&mut self) -> Result<Sample, String> {
+    /// Asks the node now.
+    pub(crate) async fn replicas(&mut self) -> Result<Replicas, String> {
+        let replicas = self.ask().await;
+        self.remember(replicas)
+    }
+
+    async fn ask(&mut self) -> Result<Replicas, String> {
         let plan = Arc::clone(&self.prober.plan);
-        let parts = plan.file.status.as_ref();
-        let sample = |variables: &_| parts.map_or(Ok(Sample::default()), |parts| parts.sample(variables));
-        match plan.status.as_ref().ok_or("the description has no status")? {
+        let (parts, fields) = (plan.file.status_of(self.table), &self.fields);
+        let sample = |variables: &_| {
+            parts
+                .map_or(Ok(vec![Replica::default()]), |parts| parts.replicas(variables, fields))
+                .map(Replicas::from)
+        };
+        match plan.status_source(self.table).ok_or("the description has no status")? {
             StatusSource::Log(pattern) => sample(&self.log.read(&pattern.0, self.prober.node())?),
             StatusSource::Probe(probe) => {
                 let response = self.prober.send(probe, self.prober.number).await?;
@@ -48,11 +76,13 @@ impl StatusSampler {
 
     /// Whether a sample costs so much that it should serve several callers.
     pub(crate) fn is_costly(&self) -> bool {
-        self.interval().max(self.usual_interval()) > CHEAP_INTERVAL
+        let has_many =
+            self.prober.plan.file.status_of(self.table).is_some_and(|status| status.each.is_some());
+        has_many || self.interval().max(self.usual_interval()) > CHEAP_INTERVAL
     }
 
     /// The latest sample, if it is so young that no sampler would have asked again. Otherwise a new one.
-    pub(crate) async fn recent(&mut self) -> Result<Sample, String> {
+    pub(crate) async fn recent(&mut self) -> Result<Replicas, String> {
         let latest = self.latest.lock().expect("no panic with the lock").clone();
         if let Some((_, sample)) = latest.filter(|(time, _)| time.elapsed() < 2 * self.interval()) {
             return sample;
@@ -61,14 +91,17 @@ impl StatusSampler {
         self.remember(sample.unwrap_or_else(|_| Err(format!("no answer within {COSTLY_TIMEOUT:?}"))))
     }
 
-    fn remember(&self, sample: Result<Sample, String>) -> Result<Sample, String> {
+    fn remember(&mut self, sample: Result<Replicas, String>) -> Result<Replicas, String> {
+        self.groups = sample.as_ref().map_or(self.groups, |replicas| replicas.len());
         *self.latest.lock().expect("no panic with the lock") = Some((Instant::now(), sample.clone()));
         sample
     }
 
     /// A process takes CPU time from the nodes, above all one that starts for each sample.
     fn usual_interval(&self) -> Duration {
-        let Some(StatusSource::Probe(probe)) = &self.prober.plan.status else { return CHEAP_INTERVAL };
+        let Some(StatusSource::Probe(probe)) = self.prober.plan.status_source(self.table) else {
+            return CHEAP_INTERVAL;
+        };
         match probe.transport {
             Transport::Command(_) => Duration::from_millis(250),
             Transport::Message(_) => Duration::from_millis(50),
@@ -79,16 +112,20 @@ impl StatusSampler {
 
 impl Sampler for StatusSampler {
     fn sample(&mut self) -> Boxed<'_, Result<Sample, String>> {
-        Box::pin(async move {
-            let sample = self.ask().await;
-            self.remember(sample)
-        })
+        Box::pin(async move { Ok(most_telling(&self.replicas().await?)) })
     }
 
     fn interval(&self) -> Duration {
-        let given = self.prober.plan.file.status.as_ref().and_then(|status| status.interval);
-        given.map_or(self.usual_interval(), |Time(interval)| interval)
+        let given = self.prober.plan.file.status_of(self.table).and_then(|status| status.interval);
+        let for_groups = (CHEAP_INTERVAL * (self.groups / GROUPS_PER_INTERVAL) as u32).min(INTERVAL_MAX);
+        given.map_or(self.usual_interval().max(for_groups), |Time(interval)| interval)
     }
+}
+
+/// One sample for a node: that of a group which it leads, if there is one.
+pub(crate) fn most_telling(replicas: &[Replica]) -> Sample {
+    let leading = replicas.iter().find(|replica| replica.sample.role == Some(Role::Leader));
+    leading.or(replicas.first()).map(|replica| replica.sample.clone()).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -104,7 +141,7 @@ mod tests {
             "client = 'resp'\nnode.command = ['a']\n[status]\nask.command = ['printf', '{printed}']\n{parts}"
         );
         let prober = Prober::new(&described(&text), &Arc::new(layout(1)), 0);
-        StatusSampler::new(prober, Latest::default()).sample().await
+        StatusSampler::new(prober, None, Latest::default()).sample().await
     }
 
     #[tokio::test]

@@ -75,6 +75,37 @@ impl Variables {
         Variables(Value::from_pairs(values.into_iter().map(|(name, value)| (name, to_value(&value)))))
     }
 
+    /// The same with a function that counts nodes. It has one or two arguments.
+    pub(crate) fn with_counter(
+        self,
+        name: &str,
+        count: impl Fn(Json, Option<Json>) -> Result<usize, String> + Send + Sync + 'static,
+    ) -> Variables {
+        let function = move |first: Value, second: Option<Value>| {
+            let defined = |value: &Value| to_json(value).ok_or(Error::from(ErrorKind::UndefinedError));
+            let counted = count(defined(&first)?, second.as_ref().map(defined).transpose()?);
+            counted.map(Value::from).map_err(|error| Error::new(ErrorKind::InvalidOperation, error))
+        };
+        self.with(name, Value::from_function(function))
+    }
+
+    fn with(&self, name: &str, value: Value) -> Variables {
+        let others = self.0.try_iter().into_iter().flatten().filter(|other| other.as_str() != Some(name));
+        let others = others.map(|other| (other.clone(), self.0.get_item(&other).unwrap_or_default()));
+        Variables(Value::from_pairs(others.chain([(name.into(), value)])))
+    }
+
+    /// These fields of `answer`, as [`Expression::fields_of`] gives them.
+    pub(crate) fn answer(&self, fields: &[Option<String>]) -> Json {
+        let whole = || self.0.get_attr("answer").unwrap_or_default();
+        let field = |name: &String| Some((name.clone(), to_json(&whole().get_attr(name).ok()?)?));
+        match fields {
+            [] => Json::Null,
+            _ if fields.contains(&None) => to_json(&whole()).unwrap_or_default(),
+            _ => Json::Object(fields.iter().flatten().filter_map(field).collect()),
+        }
+    }
+
     /// Those for a response of `node`. `answer` is its content, and `code` is its status or exit code.
     pub(crate) fn of_response(
         answer: &Json,
@@ -109,6 +140,45 @@ impl Expression {
         let value = self.compiled.eval(variables.0.clone());
         let value = value.map_err(|error| format!("`{self}` has no value: {}", reason(&error)))?;
         to_json(&value).ok_or_else(|| format!("`{self}` has no value: there is no such field"))
+    }
+
+    /// For each entry of its map or list: the name in the map, and the same variables with that entry as `answer`.
+    pub(crate) fn entries(
+        &self,
+        variables: &Variables,
+        most: usize,
+    ) -> Result<Vec<(Option<String>, Variables)>, String> {
+        let all = self.compiled.eval(variables.0.clone());
+        let all = all.map_err(|error| format!("`{self}` has no value: {}", reason(&error)))?;
+        let items = Vec::from_iter(all.try_iter().into_iter().flatten().take(most + 1));
+        let entry = |item: Value| match all.kind() {
+            ValueKind::Map => {
+                (Some(item.to_string()), variables.with("answer", all.get_item(&item).unwrap_or_default()))
+            }
+            _ => (None, variables.with("answer", item)),
+        };
+        match all.kind() {
+            _ if all.is_undefined() => Err(format!("`{self}` has no value: there is no such field")),
+            // Go writes an empty list or map as `null`.
+            ValueKind::None => Ok(Vec::new()),
+            ValueKind::Map | ValueKind::Seq | ValueKind::Iterable if items.len() > most => Err(format!(
+                "`{self}` has more than {most} groups, which is the limit (hint: start the cluster with fewer)"
+            )),
+            ValueKind::Map | ValueKind::Seq | ValueKind::Iterable => {
+                Ok(items.into_iter().map(entry).collect())
+            }
+            other => Err(format!("`{self}` is a {other}, and not a map or a list of statuses")),
+        }
+    }
+
+    /// The fields of a variable that it names, as in `answer.state`. `None` stands for any other use of the variable.
+    pub(crate) fn fields_of(&self, variable: &str) -> Vec<Option<String>> {
+        let paths = self.compiled.undeclared_variables(true);
+        let fields = paths.iter().filter_map(|path| {
+            let mut parts = path.split('.');
+            (parts.next() == Some(variable)).then(|| parts.next().map(str::to_owned))
+        });
+        BTreeSet::from_iter(fields).into_iter().collect()
     }
 
     /// Whether it is true. An expression without a value is not.

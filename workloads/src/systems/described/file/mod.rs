@@ -4,6 +4,7 @@
 
 pub(super) mod expression;
 pub(super) mod facts;
+pub(super) mod kinds;
 pub(super) mod probe;
 pub(super) mod request;
 pub(super) mod start;
@@ -23,12 +24,13 @@ use crate::systems::package::Recipe;
 use crate::systems::rafture::Dialect;
 use expression::{Expression, Pattern};
 use facts::LogFacts;
+use kinds::{Kind, Setup};
 use probe::Probe;
 use request::Requests;
-use start::{Choices, Node, Start};
+use start::{Choices, Node, Preparation, Start, Words};
 use status::StatusDescription;
 use timing::TimingDescription;
-use values::{Texts, Time};
+use values::{InOrder, Texts, Time};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -91,6 +93,11 @@ pub(crate) struct Description {
     pub(crate) tls: Option<Tls>,
     pub(crate) options: BTreeMap<String, OptionDescription>,
     pub(crate) faults: BTreeMap<String, FaultDescription>,
+    pub(crate) kinds: InOrder<Kind>,
+    pub(crate) groups: InOrder<StatusDescription>,
+    /// The sizes of a cluster that the kinds allow, each with the count of each kind. The first is the usual one.
+    #[serde(skip)]
+    pub(crate) sizes: Vec<(usize, Vec<usize>)>,
 }
 
 /// An entry of `harmless`.
@@ -230,23 +237,55 @@ impl Description {
         if self.client == Some(Speaks::Grpc) { "grpc" } else { "http" }
     }
 
-    /// The first word of the command of a node.
-    pub(crate) fn program(&self) -> Option<&String> {
-        self.node.command.first().filter(|words| words.condition.is_none())?.then.first()
+    /// Whether it has kinds of nodes or groups.
+    pub(crate) fn has_parts(&self) -> bool {
+        !self.kinds.0.is_empty() || !self.groups.0.is_empty()
+    }
+
+    /// The place of the table whose groups have the data: the one with `of-key`, or else the last one.
+    pub(crate) fn data_table(&self) -> Option<usize> {
+        let tables = &self.groups.0;
+        tables.iter().position(|(_, table)| table.of_key.is_some()).or(tables.len().checked_sub(1))
+    }
+
+    /// The place of the kind whose nodes a table asks.
+    pub(crate) fn kind_of_table(&self, table: usize) -> usize {
+        let name = self.groups.0[table].1.kind.as_ref();
+        self.kinds.0.iter().position(|(kind, _)| Some(kind) == name).unwrap_or(0)
+    }
+
+    /// The places of the tables that ask the nodes of a kind.
+    pub(crate) fn tables_of(&self, kind: usize) -> impl Iterator<Item = usize> {
+        (0..self.groups.0.len()).filter(move |&table| self.kind_of_table(table) == kind)
+    }
+
+    /// The keys of the kind that has the data, or else of the last one. Its program is the one under test.
+    pub(crate) fn data_setup(&self) -> Setup<'_> {
+        let last = self.kinds.0.len().saturating_sub(1);
+        self.setup(self.data_table().map_or(last, |table| self.kind_of_table(table)))
+    }
+
+    /// `[status]`, or the table of groups at this place.
+    pub(crate) fn status_of(&self, table: Option<usize>) -> Option<&StatusDescription> {
+        table.map_or(self.status.as_ref(), |table| Some(&self.groups.0[table].1))
     }
 
     /// The strings that a node is started with.
     pub(crate) fn texts(&self) -> impl Iterator<Item = &String> {
-        let words = self.node.command.iter().flat_map(|words| words.then.iter().chain(&words.otherwise));
-        let before = self.start.before_node.iter().flat_map(|step| &step.command);
-        words.chain(self.node.environment.values()).chain(self.node.files.values()).chain(before)
+        self.setups().flat_map(|setup| {
+            let words = setup.command.iter().flat_map(|words| words.then.iter().chain(&words.otherwise));
+            let before = setup.before_node.iter().flat_map(|step| &step.command);
+            words.chain(setup.environment.values()).chain(setup.files.values()).chain(before)
+        })
     }
 
     /// The expressions on which the start of a node depends.
     pub(crate) fn conditions(&self) -> impl Iterator<Item = &Expression> {
-        let of_words = self.node.command.iter().flat_map(|words| &words.condition);
-        let of_steps = self.start.before_node.iter().flat_map(|step| &step.condition);
-        of_words.chain(of_steps).chain(&self.start.founders)
+        let of_kinds = self.setups().flat_map(|setup| {
+            let of_words = setup.command.iter().flat_map(|words| &words.condition);
+            of_words.chain(setup.before_node.iter().flat_map(|step| &step.condition))
+        });
+        of_kinds.chain(&self.start.founders)
     }
 
     /// Those on which it depends whether a probe is sent.
@@ -266,38 +305,59 @@ impl Description {
         let of_faults =
             self.faults.values_mut().map(|one| [Some(&mut one.apply), one.proof.as_mut(), one.undo.as_mut()]);
         let probes = probes.chain(of_faults.flatten().flatten());
-        let probes = probes.chain(self.status.iter_mut().flat_map(|status| &mut status.ask));
-        let of_node = self.node.command.iter_mut().flat_map(|words| [&mut words.then, &mut words.otherwise]);
+        let statuses = self.status.iter_mut().chain(self.groups.0.iter_mut().map(|(_, table)| table));
+        let probes = probes.chain(statuses.flat_map(|status| &mut status.ask));
         let commands = [&mut self.exec, &mut self.local_exec, &mut self.version].into_iter();
-        let commands = commands.chain(before_node.iter_mut().map(|step| &mut step.command));
-        let commands = commands.chain(probes.flat_map(Probe::commands_mut));
-        let words =
-            of_node.flatten().enumerate().chain(commands.flat_map(|words| words.iter_mut().enumerate()));
-        words.map(|(place, word)| (place == 0, word))
+        let own = words_of(
+            &mut self.node.command,
+            before_node,
+            commands.chain(probes.flat_map(Probe::commands_mut)),
+        );
+        own.chain(self.kinds.0.iter_mut().flat_map(|(_, kind)| kind.words_mut()))
     }
 
-    /// The probes outside of `[http]`, each with the path of its key.
-    pub(crate) fn probes(&self) -> impl Iterator<Item = ([&str; 2], &Probe)> {
-        let Description { start, status, commands, .. } = self;
-        let lists = [
-            (["start", "ready"], start.ready.as_slice()),
-            (["start", "before-cluster"], &start.before_cluster),
-            (["start", "after-cluster"], &start.after_cluster),
-            (["start", "after-node"], &start.after_node),
-            (["start", "after-each-start"], &start.after_each_start),
-            (["status", "ask"], status.as_ref().map_or(&[], |status| status.ask.as_slice())),
-            (["commands", "remove"], commands.remove.as_slice()),
-            (["commands", "add"], commands.add.as_slice()),
-            (["commands", "transfer"], commands.transfer.as_slice()),
-            (["commands", "snapshot"], commands.snapshot.as_slice()),
-        ];
-        let of_faults = self.faults.iter().flat_map(|(name, FaultDescription { apply, proof, undo, .. })| {
-            [apply].into_iter().chain(proof).chain(undo).map(move |probe| (["faults", name], probe))
-        });
-        lists
-            .into_iter()
-            .flat_map(|(path, probes)| probes.iter().map(move |probe| (path, probe)))
-            .chain(of_faults)
+    /// The probes outside of `[http]`, each with its place. The steps come in the order in which they run.
+    pub(crate) fn probes(&self) -> impl Iterator<Item = (Place<'_>, &Probe)> {
+        let Description { start, status, commands, kinds, groups, .. } = self;
+        let mut lists: Vec<(Place<'_>, &[Probe])> = Vec::new();
+        let at = |key: [&'static str; 2]| Place { key, path: key.into() };
+        let of_kind = |name, key| Place { key: ["start", key], path: vec!["kinds", name, key] };
+        lists.push((at(["start", "ready"]), start.ready.as_slice()));
+        lists.push((at(["start", "before-cluster"]), &start.before_cluster));
+        lists.extend(
+            kinds.0.iter().map(|(name, kind)| (of_kind(&**name, "after-cluster"), &*kind.after_cluster)),
+        );
+        lists.push((at(["start", "after-cluster"]), &start.after_cluster));
+        lists.push((at(["start", "after-node"]), &start.after_node));
+        lists.push((at(["start", "after-each-start"]), &start.after_each_start));
+        for (name, kind) in &kinds.0 {
+            lists.push((of_kind(name, "after-node"), kind.after_node.as_deref().unwrap_or_default()));
+            lists.push((
+                of_kind(name, "after-each-start"),
+                kind.after_each_start.as_deref().unwrap_or_default(),
+            ));
+            lists.push((of_kind(name, "ready"), kind.ready.as_slice()));
+        }
+        lists.extend(status.iter().map(|status| (at(["status", "ask"]), status.ask.as_slice())));
+        for (name, table) in &groups.0 {
+            lists.push((
+                Place { key: ["status", "ask"], path: vec!["groups", name, "ask"] },
+                table.ask.as_slice(),
+            ));
+        }
+        let Commands { remove, add, transfer, snapshot, .. } = commands;
+        for (key, probe) in [("remove", remove), ("add", add), ("transfer", transfer), ("snapshot", snapshot)]
+        {
+            lists.push((at(["commands", key]), probe.as_slice()));
+        }
+        for (name, FaultDescription { apply, proof, undo, .. }) in &self.faults {
+            let place = Place { key: ["faults", name], path: vec!["faults", name] };
+            lists.extend(
+                [std::slice::from_ref(apply), proof.as_slice(), undo.as_slice()]
+                    .map(|one| (place.clone(), one)),
+            );
+        }
+        lists.into_iter().flat_map(|(place, probes)| probes.iter().map(move |probe| (place.clone(), probe)))
     }
 
     /// The names of the values that probes keep.
@@ -309,4 +369,37 @@ impl Description {
     pub(crate) fn status_probe(&self) -> Option<&Probe> {
         self.status.as_ref().map_or(self.start.ready.as_ref(), |status| status.ask.as_ref())
     }
+}
+
+/// Where a file has a probe.
+#[derive(Clone)]
+pub(crate) struct Place<'f> {
+    /// The table and the key that say what it is for. A kind has the keys of `[start]`, and a group those of `[status]`.
+    pub(crate) key: [&'f str; 2],
+    pub(crate) path: Vec<&'f str>,
+}
+
+impl Kind {
+    /// As [`Description::words_mut`].
+    pub(crate) fn words_mut(&mut self) -> impl Iterator<Item = (bool, &mut String)> {
+        let steps = self.after_node.iter_mut().chain(&mut self.after_each_start).flatten();
+        let probes = self.ready.iter_mut().chain(&mut self.after_cluster).chain(steps);
+        let (command, before) = (self.command.as_deref_mut(), self.before_node.as_deref_mut());
+        words_of(
+            command.unwrap_or_default(),
+            before.unwrap_or_default(),
+            probes.flat_map(Probe::commands_mut),
+        )
+    }
+}
+
+fn words_of<'f>(
+    command: &'f mut [Words],
+    before_node: &'f mut [Preparation],
+    others: impl Iterator<Item = &'f mut Vec<String>>,
+) -> impl Iterator<Item = (bool, &'f mut String)> {
+    let of_node = command.iter_mut().flat_map(|words| [&mut words.then, &mut words.otherwise]);
+    let others = others.chain(before_node.iter_mut().map(|step| &mut step.command));
+    let words = of_node.flatten().enumerate().chain(others.flat_map(|words| words.iter_mut().enumerate()));
+    words.map(|(place, word)| (place == 0, word))
 }

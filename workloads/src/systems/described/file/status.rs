@@ -1,13 +1,28 @@
-//! `[status]`: how a node is asked for its term, role and indexes, and where they are in the response.
+//! `[status]` and `[groups.NAME]`: how a node is asked for its term, role and indexes, and where they are in the response.
 
-use rafture_checker::samples::Sample;
+use rafture_checker::samples::{Promises, Sample};
 use rafture_checker::trace::Role;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::expression::{OfResponse, Pattern, Variables, shown};
+use super::expression::{Expression, OfResponse, Pattern, Variables, shown};
 use super::probe::Probe;
 use super::values::Time;
+
+/// The most groups in one response, and in one cluster.
+pub(crate) const GROUPS_MAX: usize = 2000;
+/// The keys that `[status]` cannot have.
+pub(crate) const KEYS_OF_GROUPS: [&str; 7] = ["kind", "each", "id", "of-key", "serves", "raft", "promises"];
+
+/// What one node says about one group.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Replica {
+    /// `None` without `each`.
+    pub(crate) id: Option<String>,
+    pub(crate) sample: Sample,
+    /// The fields of its status that `serves` needs.
+    pub(crate) answer: Value,
+}
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -27,6 +42,19 @@ pub(crate) struct StatusDescription {
     members: Option<OfResponse>,
     hash: Option<OfResponse>,
     hash_at: Option<OfResponse>,
+    /// The nodes to ask.
+    pub(crate) kind: Option<String>,
+    /// The statuses in a response: a map from the ids of groups, or a list.
+    pub(crate) each: Option<OfResponse>,
+    /// The id in one of these statuses.
+    pub(crate) id: Option<OfResponse>,
+    /// The id of the group that has a key.
+    pub(crate) of_key: Option<Expression>,
+    /// Whether a group has what it needs to serve.
+    pub(crate) serves: Option<Expression>,
+    /// By default its groups follow Raft.
+    pub(crate) raft: Option<bool>,
+    pub(crate) promises: Option<Promises>,
 }
 
 impl StatusDescription {
@@ -48,8 +76,28 @@ impl StatusDescription {
         parts.into_iter().filter(|(_, part)| part.is_some()).map(|(name, _)| name).collect()
     }
 
-    /// The sample in a response.
-    pub(crate) fn sample(&self, answer: &Variables) -> Result<Sample, String> {
+    /// What a response says about each group. `fields` are those that `serves` needs, as [`Expression::fields_of`] gives them.
+    pub(crate) fn replicas(
+        &self,
+        response: &Variables,
+        fields: &[Option<String>],
+    ) -> Result<Vec<Replica>, String> {
+        let replica = |id, status: &Variables| {
+            Ok(Replica { id, sample: self.sample(status)?, answer: status.answer(fields) })
+        };
+        let Some(each) = &self.each else { return Ok(vec![replica(None, response)?]) };
+        let statuses = each.entries(response, GROUPS_MAX)?.into_iter().map(|(name_in_map, status)| {
+            let id = read(&self.id, &status, "a text or a number", name)?.or(name_in_map);
+            let hint = "hint: `id` says where a status has the id of its group";
+            let id =
+                id.ok_or_else(|| format!("`{}` is a list, so its groups have no ids ({hint})", **each))?;
+            replica(Some(id.clone()), &status)
+                .map_err(|error: String| format!("for the group `{id}`, {error}"))
+        });
+        statuses.collect()
+    }
+
+    fn sample(&self, answer: &Variables) -> Result<Sample, String> {
         let number = |part| read(part, answer, "a number", whole_number);
         let text = |part| read(part, answer, "a text or a number", name);
         let mut sample = Sample::default();

@@ -12,6 +12,24 @@ use serde::{Deserialize, Deserializer};
 /// Strings by name.
 pub(crate) type Texts = BTreeMap<String, String>;
 
+/// Tables by their names, in the order of the file.
+#[derive(Debug)]
+pub(crate) struct InOrder<T>(pub(crate) Vec<(String, T)>);
+
+impl<T> Default for InOrder<T> {
+    fn default() -> InOrder<T> {
+        InOrder(Vec::new())
+    }
+}
+
+impl<'d, T: Deserialize<'d>> Deserialize<'d> for InOrder<T> {
+    fn deserialize<D: Deserializer<'d>>(tables: D) -> Result<InOrder<T>, D::Error> {
+        let mut all = Vec::from_iter(BTreeMap::<toml::Spanned<String>, T>::deserialize(tables)?);
+        all.sort_by_key(|(name, _)| name.span().start);
+        Ok(InOrder(all.into_iter().map(|(name, table)| (name.into_inner(), table)).collect()))
+    }
+}
+
 /// A duration, such as `500ms` or `2s`.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(try_from = "String")]

@@ -1,5 +1,6 @@
 //! The command of a node, with the settings that the seed chooses and the steps that come before its program.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use rand::SeedableRng;
@@ -9,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::{Plan, logs};
 use crate::systems::described::file::expression::{Variables, shown};
+use crate::systems::described::file::kinds::Setup;
 use crate::systems::described::file::probe::Probe;
 use crate::systems::described::file::start::Preparation;
 use crate::systems::described::file::values::{Texts, filled};
@@ -38,12 +40,17 @@ impl Plan {
     /// Whether the `if` of a probe holds for a node.
     pub(crate) fn is_due(&self, probe: &Probe, node: usize, layout: &Layout) -> bool {
         let facts = [json!(node + 1), json!(layout.nodes.len())];
-        probe.condition.as_ref().is_none_or(|condition| condition.holds(&variables(facts, &self.options())))
+        let setup = self.file.setup_at(node, layout.nodes.len());
+        probe
+            .condition
+            .as_ref()
+            .is_none_or(|condition| condition.holds(&variables(facts, &self.options(), setup)))
     }
 
     /// How many of the nodes a new cluster begins with.
     pub(crate) fn initial_members(&self, nodes: usize, settings: &Settings) -> usize {
-        let variables = variables(facts(0, nodes, false, settings), &self.chosen(0, settings.seed));
+        let variables =
+            variables(facts(0, nodes, false, settings), &self.chosen(0, settings.seed), self.file.setup(0));
         let count =
             self.file.start.founders.as_ref().and_then(|count| count.value(&variables).ok()?.as_u64());
         count.map_or(nodes, |count| (count as usize).clamp(1, nodes))
@@ -56,7 +63,8 @@ impl Plan {
         // A node that joins must be able to answer every leader.
         let known = Layout { nodes: layout.nodes[..if joins { nodes } else { initial_members }].to_vec() };
         let chosen = self.chosen(node, settings.seed);
-        let variables = variables(facts(node, nodes, joins, settings), &chosen);
+        let setup = self.file.setup_at(node, nodes);
+        let variables = variables(facts(node, nodes, joins, settings), &chosen, setup);
         let asked = Timing { election_timeout: settings.election_timeout, heartbeat: settings.heartbeat };
         *self.launched.lock().expect("no panic with the lock") =
             timing::placeholders(self.file.timing.as_ref(), &asked);
@@ -65,17 +73,17 @@ impl Plan {
         of_run.push(("run-seed", settings.seed.to_string()));
         let fill = |text: &String| self.fill(&filled(text, &of_run), node, &known);
         let fill_all = |texts: &Texts| texts.iter().map(|(name, text)| (name.clone(), fill(text))).collect();
-        let mut words = self.file.node.command.iter().flat_map(|word| word.chosen(&variables)).map(fill);
+        let mut words = setup.command.iter().flat_map(|word| word.chosen(&variables)).map(fill);
         let mut launch = Launch {
             program: PathBuf::from(words.next().expect("the command was checked")),
             arguments: words.collect(),
-            environment: fill_all(&self.file.node.environment),
-            files: fill_all(&self.file.node.files),
+            environment: fill_all(setup.environment),
+            files: fill_all(setup.files),
             runs_in_data: true,
             ..Launch::default()
         };
-        if !self.file.start.before_node.is_empty() {
-            let steps = self.file.start.before_node.iter().enumerate();
+        if !setup.before_node.is_empty() {
+            let steps = setup.before_node.iter().enumerate();
             let steps =
                 steps.filter(|(_, step)| step.condition.as_ref().is_none_or(|is| is.holds(&variables)));
             let lines: Vec<String> = steps.map(|(number, step)| step.script(number, folder, &fill)).collect();
@@ -83,7 +91,13 @@ impl Plan {
             launch.arguments.insert(0, lines.join("\n"));
             launch.setup = "eval \"$1\"\nshift\n".into();
         }
-        if self.has_status_in_log() {
+        if self
+            .file
+            .tables_of(setup.number)
+            .map(Some)
+            .chain([None])
+            .any(|table| self.has_status_in_log(table))
+        {
             launch.setup += &logs::start_script(folder);
         }
         launch
@@ -103,7 +117,8 @@ impl Plan {
             return Some(missing);
         }
         let of_probes = self.file.probes().map(|(_, probe)| probe.program());
-        let programs = [self.file.program(), self.client_command().first()].into_iter().chain(of_probes);
+        let programs =
+            self.file.setups().map(Setup::program).chain([self.client_command().first()]).chain(of_probes);
         let Some(program) = programs.flatten().find(is_missing) else { return self.missing_jars() };
         Some(match &self.file.install {
             Some(hint) => format!("there is no program `{program}` (hint: {hint})"),
@@ -136,10 +151,16 @@ pub(crate) fn check_conditions(file: &Description) -> Result<(), (String, String
     let chosen: Vec<_> =
         file.settings.lists().map(|(_, name, values)| (name, &values[0])).chain(options).collect();
     let settings: Vec<String> = chosen.iter().map(|(name, _)| variable(name)).collect();
-    let known: Vec<&str> = FACTS.into_iter().chain(settings.iter().map(String::as_str)).collect();
-    let variables = variables([json!(1), json!(3), json!(false), json!(true), json!(true)], &chosen);
-    // A probe has the first two facts and the options, which are the last.
-    let of_probes = [&known[..2], &known[known.len() - file.options.len()..]].concat();
+    // A value that some kind has stands in for those of the others.
+    let values = Vec::from_iter(file.setups().flat_map(Setup::values));
+    let of_kinds = Vec::from_iter(BTreeSet::from_iter(values.iter().map(|(name, _)| variable(name))));
+    let known: Vec<&str> =
+        FACTS.into_iter().chain(settings.iter().chain(&of_kinds).map(String::as_str)).collect();
+    let chosen = Vec::from_iter(chosen.into_iter().chain(values.iter().map(|(name, value)| (*name, value))));
+    let variables =
+        variables([json!(1), json!(3), json!(false), json!(true), json!(true)], &chosen, file.setup(0));
+    // A probe has the first two facts, and the options and the values of kinds, which are the last.
+    let of_probes = [&known[..2], &known[known.len() - file.options.len() - of_kinds.len()..]].concat();
     let all = file
         .conditions()
         .map(|one| (one, &known))
@@ -167,9 +188,20 @@ fn facts(node: usize, nodes: usize, joins: bool, settings: &Settings) -> [Value;
 }
 
 /// `facts` are the first of [`FACTS`].
-fn variables(facts: impl IntoIterator<Item = Value>, chosen: &[(&str, &Value)]) -> Variables {
+fn variables(
+    facts: impl IntoIterator<Item = Value>,
+    chosen: &[(&str, &Value)],
+    setup: Setup<'_>,
+) -> Variables {
     let chosen = chosen.iter().map(|&(name, value)| (variable(name), value.clone()));
-    Variables::new(FACTS.map(str::to_owned).into_iter().zip(facts).chain(chosen))
+    Variables::new(
+        FACTS
+            .map(str::to_owned)
+            .into_iter()
+            .zip(facts)
+            .chain(chosen)
+            .chain(setup.values().map(|(name, value)| (variable(name), value))),
+    )
 }
 
 #[cfg(test)]

@@ -10,7 +10,6 @@ use toml::de::{DeTable, DeValue};
 
 use super::access::has_value;
 use super::launch::{FACTS, check_conditions, variable};
-use super::placeholders::names_others;
 use super::{Leader, certificates};
 use crate::etcd_method::Method;
 use crate::operation::Operation;
@@ -19,7 +18,7 @@ use crate::systems::described::file::expression::{Expression, shown};
 use crate::systems::described::file::probe::{At, Probe, Transport};
 use crate::systems::described::file::request::{Request, Sign, has_result};
 use crate::systems::described::file::timing::{PLACEHOLDERS, TimingDescription};
-use crate::systems::described::file::{Description, Speaks};
+use crate::systems::described::file::{Description, Place, Speaks};
 use crate::systems::maelstrom::extensions::TXN_ONCE;
 use crate::workload;
 
@@ -28,6 +27,7 @@ use crate::workload;
 pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Result<Vec<String>, String> {
     let document = DeTable::parse(text).expect("it was parsed before").into_inner();
     let mut lint = Lint { document, requests: file.table(), found: Vec::new() };
+    lint.parts(file, leader);
     lint.conflicts(file, leader);
     lint.names(file);
     lint.value_names(file);
@@ -38,6 +38,7 @@ pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Resu
     }
     check_conditions(file)
         .map_err(|(condition, error)| located(text, text.find(&condition).unwrap_or(0), &error))?;
+    lint.unused_in_parts(file);
     lint.unused_placeholders(file);
     lint.unused_values(file, leader);
     lint.unused_by_clients(file, leader);
@@ -64,7 +65,7 @@ pub(super) fn located(text: &str, at: usize, message: &str) -> String {
     format!("{}:{column}: {message}", before.matches('\n').count() + 1)
 }
 
-struct Lint<'text> {
+pub(super) struct Lint<'text> {
     document: DeTable<'text>,
     /// The table that has the requests for operations.
     requests: &'static str,
@@ -74,7 +75,7 @@ struct Lint<'text> {
 
 impl Lint<'_> {
     /// Notes a sentence that begins with the key at `path`. It does nothing if the file lacks the key, so a rule need not ask for that.
-    fn note(&mut self, path: &[&str], rest: &str) {
+    pub(super) fn note(&mut self, path: &[&str], rest: &str) {
         let (mut table, mut at) = (Some(&self.document), 0);
         for name in path {
             let entry = table.into_iter().flatten().find(|(key, _)| key.get_ref() == name);
@@ -88,17 +89,20 @@ impl Lint<'_> {
         self.note(path, &format!("has no effect{why} (hint: {hint})"));
     }
 
-    fn needless(&mut self, path: &[&str], why: &str) {
+    pub(super) fn needless(&mut self, path: &[&str], why: &str) {
         self.unused(path, why, "remove it");
     }
 
     /// Keys that cannot work with the others.
     fn conflicts(&mut self, file: &Description, leader: &Leader) {
         let Description { node, start, status, commands, http, .. } = file;
-        if status.as_ref().is_some_and(|status| status.parts().is_empty()) {
-            self.note(&["status"], "has no part (hint: term = \"answer.term\")");
-        } else if status.as_ref().is_some_and(|status| status.ask.is_some() == status.log.is_some()) {
-            self.note(&["status"], "needs exactly one of `ask` and `log`");
+        let of_groups = file.groups.0.iter().map(|(name, table)| (vec!["groups", name], table));
+        for (path, status) in status.iter().map(|status| (vec!["status"], status)).chain(of_groups) {
+            if status.parts().is_empty() {
+                self.note(&path, "has no part (hint: term = \"answer.term\")");
+            } else if status.ask.is_some() == status.log.is_some() {
+                self.note(&path, "needs exactly one of `ask` and `log`");
+            }
         }
         let is_inferred = matches!(leader, Leader::Inferred);
         if is_inferred {
@@ -157,7 +161,7 @@ impl Lint<'_> {
         }
         for (name, fault) in &file.faults {
             let is_role = fault.target.as_ref().is_some_and(|target| {
-                target.contains("leader") || ["follower", "behind"].contains(&&**target)
+                target.contains("leader") || matches!(target.split(':').next(), Some("follower" | "behind"))
             });
             if !is_word(name) {
                 self.note(&["faults", name], "cannot have this name (hint: letters, digits and `-`)");
@@ -168,12 +172,12 @@ impl Lint<'_> {
                 );
             }
         }
-        for (path, probe) in file.probes() {
+        for (Place { key, path }, probe) in file.probes() {
             let has_receiver = matches!(
-                path,
+                key,
                 ["commands" | "faults", _] | ["start", "after-cluster" | "after-node" | "after-each-start"]
             );
-            if probe.condition.is_some() && !is_step(path) {
+            if probe.condition.is_some() && !is_step(key) {
                 self.note(&path, "cannot have `if` (hint: a step of `[start]` can)");
             } else if probe.at.is_some() && !has_receiver {
                 self.note(&path, "cannot have `at` (hint: remove it)");
@@ -245,7 +249,16 @@ impl Lint<'_> {
                 );
             }
         }
-        for (path, probe) in file.probes() {
+        for (name, kind) in &file.kinds.0 {
+            for (value, _) in kind
+                .values
+                .iter()
+                .filter(|(one, _)| !is_free(one) || *one == "kind" || file.options.contains_key(*one))
+            {
+                self.note(&["kinds", name, "values", value], "cannot have this name (hint: another one)");
+            }
+        }
+        for (Place { path, .. }, probe) in file.probes() {
             if let Some(name) =
                 probe.keep.keys().find(|name| !is_free(name) || file.options.contains_key(*name))
             {
@@ -257,9 +270,8 @@ impl Lint<'_> {
     /// A value must be kept before it is needed.
     fn kept_values(&mut self, file: &Description) {
         let mut known = BTreeSet::new();
-        for (path, probe) in file.probes() {
-            // `probes` has the steps in the order in which they run.
-            let is_step = is_step(path);
+        for (Place { key, path }, probe) in file.probes() {
+            let is_step = is_step(key);
             let is_early = |name: &&String| {
                 !known.contains(name) && probe.texts().iter().any(|text| has_value(text, name))
             };
@@ -272,7 +284,7 @@ impl Lint<'_> {
             if !is_step && path[0] != "faults" && !probe.keep.is_empty() {
                 self.note(&path, "cannot have `keep` (hint: a step of `[start]` can)");
             }
-            let member = file.node.member.iter().filter(|_| file.texts().any(|text| names_others(text)));
+            let member = file.node.member.iter().filter(|_| file.texts().any(|text| file.names_others(text)));
             let is_in_node =
                 |name: &&String| file.texts().chain(member.clone()).any(|text| has_value(text, name));
             if let Some(name) = probe.keep.keys().find(is_in_node) {
@@ -335,6 +347,9 @@ impl Lint<'_> {
         let texts: Vec<String> = texts
             .cloned()
             .chain(of_probes)
+            .chain(file.setups().flat_map(|setup| {
+                setup.values().map(|(_, value)| shown(&value)).chain([setup.member.into()])
+            }))
             .chain(self.document.values().flat_map(|value| expressions(value.get_ref())))
             .collect();
         let is_used = |name: &str| texts.iter().any(|text| has_value(text, name));
@@ -347,7 +362,17 @@ impl Lint<'_> {
                 self.unused(&["options", name], "", &format!("use `{{{name}}}` in `[node]` or in a request"));
             }
         }
-        for (path, probe) in file.probes() {
+        for (name, kind) in &file.kinds.0 {
+            let decides = |value| {
+                file.conditions()
+                    .chain(file.probe_conditions())
+                    .any(|one| one.variables().contains(&variable(value)))
+            };
+            for value in kind.values.keys().filter(|value| !is_used(value) && !decides(value)) {
+                self.unused(&["kinds", name, "values", value], "", &format!("use `{{{value}}}` in `[node]`"));
+            }
+        }
+        for (Place { path, .. }, probe) in file.probes() {
             for name in probe.keep.keys().filter(|name| !is_used(name)) {
                 self.unused(
                     &path,
@@ -382,7 +407,7 @@ impl Lint<'_> {
         if file.timing.take_if(|timing| timing.is_variable() && !has_timing).is_some() {
             self.unused(&["timing"], "", "use `{timing-value}` in `[node]`");
         }
-        if !texts.iter().chain(&file.exec).chain(&file.local_exec).any(|text| names_others(text)) {
+        if !texts.iter().chain(&file.exec).chain(&file.local_exec).any(|text| file.names_others(text)) {
             for key in ["member", "separator"] {
                 self.needless(&["node", key], ", because no text has `{members}` or `{others}`");
             }
@@ -523,7 +548,7 @@ fn is_step([table, key]: [&str; 2]) -> bool {
     table == "start" && key != "ready"
 }
 
-fn is_word(name: &str) -> bool {
+pub(super) fn is_word(name: &str) -> bool {
     name.starts_with(char::is_alphabetic)
         && name.chars().all(|letter| letter.is_alphanumeric() || "-_".contains(letter))
 }

@@ -9,12 +9,15 @@ mod launch;
 mod lint;
 pub(super) mod logs;
 mod package;
+mod parts_lint;
 mod placeholders;
 mod schemas;
 
 use std::mem::take;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+
+use rafture_checker::samples::{Promise, Promises};
 
 use super::file::expression::Pattern;
 use super::file::probe::{At, Probe};
@@ -24,6 +27,7 @@ use crate::systems::client_process::Processes;
 use crate::systems::package::Package;
 use crate::systems::rafture::Dialect;
 use crate::systems::{System, etcd, galera, nats, postgres, sql, zookeeper};
+pub(super) use launch::variable;
 use lint::located;
 
 #[derive(Debug)]
@@ -31,7 +35,8 @@ pub(crate) struct Plan {
     /// The keys that mean something by themselves. The keys for clients have moved from it into `clients`.
     pub(crate) file: Description,
     pub(crate) clients: Clients,
-    pub(crate) status: Option<StatusSource>,
+    /// The packages of the kinds, if the system has a version.
+    pub(crate) packages: Vec<Package>,
     /// A node is ready if it passes all of them, in this order.
     pub(crate) readiness: Vec<Readiness>,
     pub(crate) leader: Leader,
@@ -96,16 +101,15 @@ impl BuiltIn {
 }
 
 /// Where the status of a node comes from.
-#[derive(Debug)]
-pub(crate) enum StatusSource {
-    Probe(Box<Probe>),
-    Log(Pattern),
+pub(crate) enum StatusSource<'p> {
+    Probe(&'p Probe),
+    Log(&'p Pattern),
 }
 
 /// A sign that a node is ready.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Readiness {
-    /// It responds to the probe of [`Plan::status`].
+    /// It responds to the probe of [`Plan::status_source`].
     Status,
     /// It responds with success to the path `ready`. Without that key, any response in HTTP is enough.
     Http,
@@ -113,12 +117,14 @@ pub(crate) enum Readiness {
     BuiltIn(BuiltIn),
     /// It accepts a connection.
     Tcp,
+    /// The same for a node without clients, which may listen only for other nodes.
+    AnyPort,
 }
 
 /// How the leader is known.
 #[derive(Debug)]
 pub(crate) enum Leader {
-    /// From `status.role`.
+    /// From `role` in `[status]`, or in the groups that have the data.
     Role,
     Page(LeaderPage),
     /// From the response to [`Readiness::BuiltIn`].
@@ -142,6 +148,7 @@ impl Plan {
         if file.client == Some(Speaks::Grpc) {
             file.http = take(&mut file.grpc);
         }
+        file.combine_kinds();
         file.proto.iter_mut().for_each(|path| *path = folder.join(&*path));
         let speaks = required(&file).map_err(|problem| located(text, 0, problem))?;
         // A node makes its own snapshots. Everything else is up to the leader.
@@ -149,13 +156,17 @@ impl Plan {
         for probe in [remove, add, transfer].into_iter().flatten() {
             probe.at.get_or_insert(At::Leader);
         }
-        for step in file.start.before_cluster.iter_mut().chain(&mut file.start.after_cluster) {
+        let of_kinds = file.kinds.0.iter_mut().flat_map(|(_, kind)| &mut kind.after_cluster);
+        for step in file.start.before_cluster.iter_mut().chain(&mut file.start.after_cluster).chain(of_kinds)
+        {
             step.keeps_for_all = true;
         }
         let leader = match file.leader.take() {
-            _ if file.status.as_ref().is_some_and(|status| status.role.is_some()) => Leader::Role,
+            _ if file.status_of(file.data_table()).is_some_and(|status| status.role.is_some()) => {
+                Leader::Role
+            }
             Some(page) => Leader::Page(page),
-            None if BuiltIn::of(speaks).is_some() => Leader::BuiltIn,
+            None if BuiltIn::of(speaks).is_some() && file.groups.0.is_empty() => Leader::BuiltIn,
             None => Leader::Inferred,
         };
         let warnings = lint::check(&mut file, &leader, text)?;
@@ -168,7 +179,11 @@ impl Plan {
                 *word = path.display().to_string();
             }
         }
-        package::use_programs(&mut file, package.as_ref());
+        let packages =
+            package::use_programs(&mut file, package.as_ref()).map_err(|error| located(text, 0, &error))?;
+        if let Some((size, _)) = file.sizes.first().filter(|_| !file.flags.contains("--nodes")) {
+            file.flags += &format!(" --nodes {size}");
+        }
         let clients = match speaks {
             Speaks::Http | Speaks::Grpc => Clients::Http(take(&mut file.http).into()),
             Speaks::Resp => {
@@ -188,13 +203,11 @@ impl Plan {
                 Clients::BuiltIn(BuiltIn::of(speaks).expect("it is one"))
             }
         };
-        let log = file.status.as_ref().and_then(|status| status.log.clone()).map(StatusSource::Log);
-        let status = file.status_probe().map(|probe| StatusSource::Probe(probe.clone().into())).or(log);
         let readiness = readiness(&file, speaks, &leader);
         Ok(Plan {
             file,
             clients,
-            status,
+            packages,
             readiness,
             leader,
             warnings,
@@ -212,8 +225,46 @@ impl Plan {
         !matches!(self.leader, Leader::Inferred)
     }
 
-    pub(crate) fn has_status_in_log(&self) -> bool {
-        matches!(self.status, Some(StatusSource::Log(_)))
+    /// That of `[status]`, or of the table of groups at this place.
+    pub(crate) fn status_source(&self, table: Option<usize>) -> Option<StatusSource<'_>> {
+        let Some(status) = self.file.status_of(table) else {
+            return self.file.status_probe().map(StatusSource::Probe);
+        };
+        status.ask.as_ref().map(StatusSource::Probe).or(status.log.as_ref().map(StatusSource::Log))
+    }
+
+    pub(crate) fn has_status_in_log(&self, table: Option<usize>) -> bool {
+        matches!(self.status_source(table), Some(StatusSource::Log(_)))
+    }
+
+    /// What the system promises, or the groups of the table at this place.
+    pub(crate) fn promises(&self, table: Option<usize>) -> Promises {
+        use Promise::{
+            AtomicStatus, Calm, CatchUp, CheckQuorum, Commit, Durable, Members, PreVote, State, Term, Vote,
+        };
+        let status = self.file.status_of(table);
+        let mut promises =
+            status.and_then(|own| own.promises.clone()).unwrap_or_else(|| self.file.promises.clone());
+        if status.is_some_and(|own| own.raft == Some(false)) {
+            promises = promises.without(&[
+                Term,
+                Vote,
+                Commit,
+                Durable,
+                State,
+                Members,
+                CatchUp,
+                Calm,
+                PreVote,
+                CheckQuorum,
+            ]);
+        }
+        if self.has_status_in_log(table) {
+            // A line is from one moment, but that moment may be long ago. These checks need to know how a node is now.
+            promises =
+                promises.without(&[Durable, Members, CatchUp, PreVote, CheckQuorum]).with(&[AtomicStatus]);
+        }
+        promises
     }
 
     /// The command of a client process. It is empty if clients need none.
@@ -225,7 +276,7 @@ impl Plan {
 /// What clients speak, if the file has the keys without which nothing can run.
 fn required(file: &Description) -> Result<Speaks, &'static str> {
     match file.client.ok_or("missing field `client` (hint: client = \"http\")")? {
-        _ if file.program().is_none() => Err(
+        _ if file.kinds.0.is_empty() && file.setup(0).program().is_none() => Err(
             "`node.command` is empty, or does not begin with a program (hint: [\"my-server\", \"--listen\", \"{client}\"])",
         ),
         Speaks::Http if file.http.is_empty() => Err("no request is described (hint: [http.read])"),

@@ -5,13 +5,18 @@
 use std::net::SocketAddr;
 
 use super::{Plan, certificates};
+use crate::systems::described::file::Description;
+use crate::systems::described::file::expression::shown;
 use crate::systems::described::file::probe::Probe;
 use crate::systems::described::file::values::filled;
 use crate::systems::{Layout, NodeLayout};
 
-/// Whether a string has a placeholder for other nodes.
-pub(super) fn names_others(text: &str) -> bool {
-    text.contains("{members}") || text.contains("{others}")
+impl Description {
+    /// Whether a string has a placeholder for other nodes.
+    pub(super) fn names_others(&self, text: &str) -> bool {
+        let mut of_kinds = self.kinds.0.iter().map(|(name, _)| format!("{{{name}-members}}"));
+        text.contains("{members}") || text.contains("{others}") || of_kinds.any(|name| text.contains(&name))
+    }
 }
 
 impl Plan {
@@ -25,8 +30,8 @@ impl Plan {
         let start = &self.file.start;
         let steps = start.before_cluster.iter().chain(&start.after_cluster).chain(&start.after_each_start);
         let mut texts = self.file.texts().cloned().chain(steps.flat_map(Probe::texts));
-        let is_named = texts.any(|text| names_others(&text) || text.contains("{first-"));
-        is_named || start.founders.is_some() || !start.after_node.is_empty()
+        let is_named = texts.any(|text| self.file.names_others(&text) || text.contains("{first-"));
+        is_named || !self.file.kinds.0.is_empty() || start.founders.is_some() || !start.after_node.is_empty()
     }
 
     /// Replaces the placeholders in a text for a node.
@@ -39,18 +44,32 @@ impl Plan {
         let seen =
             layout.nodes.iter().zip(&own.peers).map(|(other, &peer)| NodeLayout { peer, ..other.clone() });
         let seen: Vec<NodeLayout> = seen.collect();
-        let member = self.file.node.member.as_deref().unwrap_or("{name}={peer}");
-        let members = |includes_own: bool| {
-            let chosen = seen.iter().filter(|other| includes_own || other.name != own.name);
-            let named = chosen.map(|other| self.fill_node(member, "", other));
-            named.collect::<Vec<_>>().join(self.file.node.separator.as_deref().unwrap_or(","))
+        let listed = |nodes: &mut dyn Iterator<Item = &NodeLayout>, separator| {
+            Vec::from_iter(nodes.map(|other| self.member(other))).join(separator)
         };
-        let text = filled(text, &self.launched.lock().expect("no panic with the lock"))
-            .replace("{members}", &members(true))
-            .replace("{others}", &members(false))
-            .replace("{node-count}", &layout.nodes.len().to_string());
+        // The values of a kind can have placeholders themselves.
+        let (setup, size) = (self.file.setup_of(own), layout.nodes.len());
+        let text = filled(text, &Vec::from_iter(setup.values().map(|(name, value)| (name, shown(&value)))));
+        let mut text = filled(&text, &self.launched.lock().expect("no panic with the lock"))
+            .replace("{members}", &listed(&mut seen.iter(), setup.separator))
+            .replace(
+                "{others}",
+                &listed(&mut seen.iter().filter(|other| other.name != own.name), setup.separator),
+            )
+            .replace("{node-count}", &size.to_string());
+        for kind in self.file.setups().filter(|setup| setup.kind.is_some()) {
+            let (name, nodes) =
+                (kind.name, seen.get(self.file.nodes_of(kind.number, size)).unwrap_or_default());
+            text = text.replace(&format!("{{{name}-members}}"), &listed(&mut nodes.iter(), kind.separator));
+            text = text.replace(&format!("{{{name}-count}}"), &nodes.len().to_string());
+        }
         let text = self.fill_node(&text, "first-", seen.first().unwrap_or(own));
         self.fill_node(&text, "", own)
+    }
+
+    /// How a node appears in `{members}`.
+    pub(crate) fn member(&self, node: &NodeLayout) -> String {
+        self.fill_node(self.file.setup_of(node).member, "", node)
     }
 
     /// Replaces the placeholders that are about one node, and whose names begin with `prefix`.
@@ -71,6 +90,14 @@ impl Plan {
             values.push((format!("{prefix}{name}"), address.to_string()));
             values.push((format!("{prefix}{name}-host"), address.ip().to_string()));
             values.push((format!("{prefix}{name}-port"), address.port().to_string()));
+        }
+        if !self.file.kinds.0.is_empty() {
+            let of_kind = self
+                .file
+                .setup_of(node)
+                .values()
+                .map(|(name, value)| (format!("{prefix}{name}"), shown(&value)));
+            values.splice(..0, of_kind);
         }
         if self.file.tls.is_some() {
             let files = certificates::PLACEHOLDERS.into_iter().zip(certificates::files(node));

@@ -1,10 +1,13 @@
-"""The client process of kafka.toml. It uses confluent-kafka, the Python binding of librdkafka.
+"""The client process of kafka.toml and kafka-cluster.toml. It uses confluent-kafka, the Python binding of librdkafka.
 
 The workload begins new logs all the time, and a new topic would need the controller. So all logs
 share the partitions of one topic, and the key of a record names its log.
 """
 
+import io
 import json
+import socket
+import struct
 import sys
 import time
 from functools import cache
@@ -118,11 +121,53 @@ def ready(_: Body) -> Body:
     return error(UNAVAILABLE, topic.error or "some replicas are not in sync")
 
 
+def partitions(_: Body) -> Body:
+    """What this broker knows of each partition. The driver does not return leader epochs."""
+    host, port = ADDRESS.rsplit(":", 1)
+    # `Metadata` in version 7, for one topic, which it must not create.
+    request = struct.pack(">hhihih", 3, 7, 0, -1, 1, len(TOPIC)) + f"{TOPIC}\0".encode()
+    try:
+        with socket.create_connection((host, int(port)), TIMEOUT_S) as connection:
+            connection.sendall(struct.pack(">i", len(request)) + request)
+            stream = connection.makefile("rb")
+            response = io.BytesIO(stream.read(struct.unpack(">i", stream.read(4))[0]))
+    except (OSError, struct.error) as failure:
+        return error(UNAVAILABLE, failure)
+
+    def number(size: int = 4) -> int:
+        return int.from_bytes(response.read(size), signed=True)
+
+    def text() -> bytes:
+        return response.read(max(0, number(2)))
+
+    def numbers() -> list[int]:
+        return [number() for _ in range(number())]
+
+    # The head, the brokers, the cluster, its controller, and the head of the topic.
+    response.read(8)
+    for _broker in range(number()):
+        number(), text(), number(), text()
+    text(), number(), number(), number(2), text(), number(1)
+    found = {}
+    for _partition in range(number()):
+        number(2)
+        index, leader, epoch = number(), number(), number()
+        replicas, isr, _offline = numbers(), numbers(), numbers()
+        found[index] = {
+            "leader": leader,
+            "epoch": epoch,
+            "replicas": replicas,
+            "isr": isr,
+        }
+    return {"type": "partitions_ok", "partitions": found}
+
+
 def answer(body: Body) -> Body:
     if body["type"] == "init":
         return {"type": "init_ok"}
     try:
-        return {"send": send, "poll": poll, "ready": ready}[body["type"]](body)
+        kinds = {"send": send, "poll": poll, "ready": ready, "partitions": partitions}
+        return kinds[body["type"]](body)
     except KafkaException as failure:
         # An idempotent producer is of no use after a fatal error.
         producer.cache_clear()

@@ -132,8 +132,12 @@ impl Trial {
 
     /// A follower answers in another way than the leader. If its refusal passed for a success, a run would report lost writes.
     async fn write_elsewhere(&self, layout: &Layout, client: &mut dyn Client) -> Finding {
-        let (node, write, read) =
-            ((client.node() + 1) % layout.nodes.len(), Operation::write("k0", 3008), Operation::read("k0"));
+        let serving = self.0.plan.file.client_nodes(layout.nodes.len());
+        let (node, write, read) = (
+            serving.iter().copied().find(|&node| node > client.node()).unwrap_or(serving[0]),
+            Operation::write("k0", 3008),
+            Operation::read("k0"),
+        );
         let (attempt, transcript) = transcript::of(client.attempt_at(node, &write, self.deadline())).await;
         let mut is_stored =
             async || client.invoke(&read, self.deadline()).await.0 == Completion::Ok(json!(3008));

@@ -1,0 +1,91 @@
+//! The figures of each group of a cluster, as `results.json` has them. They are details of the checker `groups`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::wording::{counted, duration_or_dash};
+
+/// The name of the checker, and of its detail with these figures.
+pub const GROUPS: &str = "groups";
+/// So many groups have their leaders in the results, and a row in the timeline.
+pub const DRAWN_MAX: usize = 100;
+
+/// All groups of a run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupFigures {
+    /// The name of each kind, and the names of its nodes.
+    pub kinds: Vec<(String, Vec<String>)>,
+    /// The one with the longest recovery time comes first.
+    pub each: Vec<Group>,
+    /// When the load ended.
+    pub end_ms: f64,
+}
+
+/// One group. Times are since the start of the run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Group {
+    pub name: String,
+    /// At the end. A group that has vanished has none.
+    pub members: Vec<String>,
+    /// `None` if it has no keys, or if it is not known which.
+    pub requests: Option<u64>,
+    /// How often it did not serve.
+    pub outages: usize,
+    /// Its outage with the longest recovery time.
+    pub worst: Option<Outage>,
+    /// Each leader, with the first and the last time at which it said that it leads.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leaders: Vec<(String, u64, u64)>,
+}
+
+/// One time in which a group did not serve.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Outage {
+    pub from_ms: f64,
+    /// Its length without the forced time.
+    pub recovery_ms: f64,
+    /// The part in which the group lacked what it needs.
+    pub forced_ms: f64,
+    /// The load ended before it did.
+    pub at_least: bool,
+    /// The latest fault that had begun by then.
+    pub fault: Option<String>,
+}
+
+impl GroupFigures {
+    /// How many groups got no request. `None` if it is not known which group has a key.
+    pub fn without_request(&self) -> Option<usize> {
+        let counts = Vec::from_iter(self.each.iter().filter_map(|group| group.requests));
+        counts.first().map(|_| counts.iter().filter(|&&count| count == 0).count())
+    }
+
+    /// How many were disturbed, and which one took longest to recover.
+    pub fn headline(&self) -> String {
+        let (all, disturbed) = (
+            counted(self.each.len() as u64, "group"),
+            self.each.iter().filter(|one| one.outages > 0).count(),
+        );
+        match self.each.first().and_then(|group| Some((&group.name, group.worst.as_ref()?))) {
+            Some((name, worst)) if self.each.len() == 1 => {
+                format!("the group `{name}` needed up to {} to recover", worst.recovery())
+            }
+            Some((name, worst)) => format!(
+                "{disturbed} of {all} had an outage, and `{name}` needed longest to recover: {}",
+                worst.recovery()
+            ),
+            None => format!("none of {all} had an outage"),
+        }
+    }
+}
+
+impl Outage {
+    pub(crate) fn recovery(&self) -> String {
+        format!(
+            "{}{}",
+            if self.at_least { "at least " } else { "" },
+            duration_or_dash(Some(self.recovery_ms))
+        )
+    }
+}
