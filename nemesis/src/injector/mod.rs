@@ -303,6 +303,8 @@ impl<'a> Injector<'a> {
             let line = LedgerLine::of(self.clock.now(), id, State::Declined, fault);
             return self.write(&LedgerLine { error: Some("no node reports such a group".into()), ..line });
         };
+        // A later attempt is outside of the situation, where the same number may mean a node of another kind.
+        let aimed = self.context.admin.parts().map(|_| PlannedFault { fault, ..planned.clone() });
         let roles = self.roles(planned, fault, found).await;
         if self.may_drop_roles && roles.leader.is_none() {
             fault = fault.without_role();
@@ -350,14 +352,14 @@ impl<'a> Injector<'a> {
         };
         if let Some((state, reason)) = refusal {
             if missing_role.is_some() {
-                self.note_missing(planned);
+                self.note_missing(aimed.as_ref().unwrap_or(planned));
             }
             let line = LedgerLine::of(self.clock.now(), id, state, fault);
             return self.write(&LedgerLine { error: Some(reason.into()), ..line });
         }
 
         // It is missing until it is proven.
-        self.note_missing(planned);
+        self.note_missing(aimed.as_ref().unwrap_or(planned));
         let active = Active {
             injection,
             effect,

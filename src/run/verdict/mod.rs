@@ -156,7 +156,7 @@ impl Evidence<'_> {
             Some(parts) => {
                 healthy.len() == self.nodes.len() || parts.groups.can_serve(None, &healthy) == Ok(true)
             }
-            None => self.topology.can_serve(|node| healthy.contains(&node)),
+            None => self.nodes.len() - healthy.len() <= self.topology.tolerated_failures(),
         }
     }
 

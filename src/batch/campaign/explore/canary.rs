@@ -28,6 +28,8 @@ const FAULTS: [(&str, &str); 2] = [
 const TRIES: usize = 3;
 /// The load of a try lasts this long, and the time of a restart.
 const LOAD_S: f64 = 4.0;
+/// A client process gets this long for its first writes.
+const FIRST_WRITES_MS: u64 = 15_000;
 
 /// Why the canary has given no answer.
 pub(super) enum NoAnswer {
@@ -96,6 +98,23 @@ impl Explorer<'_> {
         (self.space.system.client_command().is_empty() && self.space.plan(&run).is_ok()).then_some(run)
     }
 
+    /// A try whose fault waits for the first writes of a client process. After a slow restart, the next fault would come before them too.
+    /// `None` if the usual try is enough.
+    fn patient_run(&self, fault: &str, number: usize) -> Option<Settings> {
+        let restart_s = self.state().measured.restart_s;
+        let steps = [
+            ListedFault::during(FaultSpec::recorded("wait:writes=10ops"), 0..FIRST_WRITES_MS),
+            ListedFault::during(
+                FaultSpec::recorded(&self.at_data(fault)),
+                FIRST_WRITES_MS..FIRST_WRITES_MS + 2000,
+            ),
+        ];
+        let limit = time(FIRST_WRITES_MS as f64 / 1e3 + LOAD_S + restart_s);
+        let run = self.canary_run(fault).with_faults(FaultList::from_iter(steps)).with("time-limit", limit);
+        let is_needed = !self.space.system.client_command().is_empty() && (number > 1 || restart_s > LOAD_S);
+        (is_needed && self.space.plan(&run).is_ok()).then_some(run)
+    }
+
     /// A run waits for a lost write until `--serve-within`, and the canary always has one. `None` for the usual limit.
     fn short_wait_s(&self) -> Option<f64> {
         let (state, usual) = (self.state(), &self.space.usual);
@@ -121,7 +140,8 @@ impl Explorer<'_> {
         let Some((fault, effect)) = faults.pop_front().filter(|_| self.has_time_for_canary()) else {
             return Ok(None);
         };
-        let run = self.brief_run(fault).filter(|_| number == 1).unwrap_or_else(|| self.canary_run(fault));
+        let run = self.brief_run(fault).filter(|_| number == 1).or_else(|| self.patient_run(fault, number));
+        let run = run.unwrap_or_else(|| self.canary_run(fault));
         let (mut settings, wait_s) = (run.with_seed(self.seed(number)), self.short_wait_s());
         wait_s.into_iter().for_each(|wait_s| settings.set("serve-within", time(wait_s)));
         let mut made = self.make(&settings, Purpose::Canary)?;
