@@ -1,4 +1,4 @@
-//! A program of the user that answers each line with one line: a model, or an adaptor. It cannot hang, flood or outlive its caller.
+//! A program of the user that answers each line with one line: a model, or an adaptor. A check program answers all lines at once. It cannot hang, flood or outlive its caller.
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::AsFd;
@@ -66,7 +66,8 @@ impl Drop for Process {
 /// The three pipes of a program. None of them blocks.
 pub(crate) struct Pipes {
     id: Pid,
-    input: PipeWriter,
+    /// `None` once it is closed.
+    input: Option<PipeWriter>,
     /// While this end is open, a question to a program that has ended does not raise `SIGPIPE`.
     _other_end: PipeReader,
     output: ChildStdout,
@@ -91,7 +92,7 @@ impl Pipes {
         }
         Ok(Pipes {
             id: process.id(),
-            input,
+            input: Some(input),
             _other_end: other_end,
             output,
             errors: Some(errors),
@@ -112,26 +113,43 @@ impl Pipes {
 
     /// Sends a line with its line break, and returns the answer. An error is what the program did instead, and its last words or a hint.
     pub(crate) fn ask(&mut self, question: &[u8], time: Duration) -> Result<String, (String, String)> {
-        self.exchange(question, time).map_err(|(what, hint)| {
-            self.read_errors();
-            let said = String::from_utf8_lossy(&self.said);
-            let said = plain(&said.split_whitespace().collect::<Vec<_>>().join(" "));
-            (what, if said.is_empty() { format!(" (hint: {hint})") } else { format!("; it wrote: {said}") })
-        })
+        self.exchange(question, time, false).map_err(|error| self.explained(error))
     }
 
-    /// Writes the question and reads one line. An error is what happened instead, and a hint.
-    fn exchange(&mut self, mut question: &[u8], time: Duration) -> Result<String, (String, &'static str)> {
+    /// Sends all of its input, and returns all of its output. The program must end with success.
+    pub(crate) fn ask_all(&mut self, input: &[u8], time: Duration) -> Result<String, (String, String)> {
+        self.exchange(input, time, true).map_err(|error| self.explained(error))
+    }
+
+    fn explained(&mut self, (what, hint): (String, &str)) -> (String, String) {
+        self.read_errors();
+        let said = String::from_utf8_lossy(&self.said);
+        let said = plain(&said.split_whitespace().collect::<Vec<_>>().join(" "));
+        (what, if said.is_empty() { format!(" (hint: {hint})") } else { format!("; it wrote: {said}") })
+    }
+
+    /// Writes the question and reads one line, or all output if the question `is_last`. An error is what happened instead, and a hint.
+    fn exchange(
+        &mut self,
+        mut question: &[u8],
+        time: Duration,
+        is_last: bool,
+    ) -> Result<String, (String, &'static str)> {
         let (began, mut answer, mut piece) = (Instant::now(), Vec::new(), [0; 4096]);
         let mut deadline = began + time;
         loop {
             if !question.is_empty()
-                && let Ok(written) = self.input.write(question)
+                && let Some(Ok(written)) = self.input.as_mut().map(|input| input.write(question))
             {
                 question = &question[written..];
             }
+            self.input.take_if(|_| is_last && question.is_empty());
             let Some(left) = deadline.checked_duration_since(Instant::now()) else {
-                let hint = "end each answer with a line break, and flush the output";
+                let hint = if is_last {
+                    "it must end when it has printed its answer"
+                } else {
+                    "end each answer with a line break, and flush the output"
+                };
                 return Err((format!("did not answer within {time:?}"), hint));
             };
             if self.stop.as_ref().is_some_and(|stop| *stop.borrow()) {
@@ -143,12 +161,21 @@ impl Pipes {
                 deadline = (Instant::now() + time).min(began + PROGRESS_TIME_MAX);
             }
             let new = match self.output.read(&mut piece) {
-                Ok(0) => return Err((self.end(), "it must answer lines until its input ends")),
+                Ok(0) if is_last => {
+                    let answer = String::from_utf8_lossy(answer.trim_ascii_end()).into_owned();
+                    let hint = "it must end with the exit code 0, also if it has found violations";
+                    // A runtime may take long to free a large history.
+                    return self.end(left).map(|()| answer).map_err(|end| (end, hint));
+                }
+                Ok(0) => {
+                    let end = self.end(EXIT_TIME).err().unwrap_or_else(|| "ended with exit code 0".into());
+                    return Err((end, "it must answer lines until its input ends"));
+                }
                 Ok(length) => &piece[..length],
                 Err(_) => continue,
             };
             answer.extend_from_slice(new);
-            if new.ends_with(b"\n") {
+            if !is_last && new.ends_with(b"\n") {
                 self.progress_left = 0;
                 return Ok(String::from_utf8_lossy(answer.trim_ascii_end()).into_owned());
             }
@@ -166,9 +193,8 @@ impl Pipes {
         let mut pipes = Vec::with_capacity(3);
         pipes.extend(self.errors.as_ref().map(|errors| PollFd::new(errors.as_fd(), PollFlags::POLLIN)));
         pipes.push(PollFd::new(self.output.as_fd(), PollFlags::POLLIN));
-        if has_input {
-            pipes.push(PollFd::new(self.input.as_fd(), PollFlags::POLLOUT));
-        }
+        let input = self.input.as_ref().filter(|_| has_input);
+        pipes.extend(input.map(|input| PollFd::new(input.as_fd(), PollFlags::POLLOUT)));
         // After an interruption, the caller tries again.
         let _ = poll(&mut pipes, u16::try_from(time.as_millis() + 1).unwrap_or(u16::MAX));
         if pipes[0].any() == Some(true) {
@@ -199,18 +225,19 @@ impl Pipes {
         }
     }
 
-    /// How a program ended that has closed its output. It stays a zombie, so that its id is not used again before it is killed.
-    fn end(&mut self) -> String {
-        let deadline = Instant::now() + EXIT_TIME;
+    /// How a program ended that has closed its output, unless that was a success. It stays a zombie, so that its id is not used again before it is killed.
+    fn end(&mut self, time: Duration) -> Result<(), String> {
+        let deadline = Instant::now() + time;
         while Instant::now() < deadline {
             self.read_errors();
             match waitid(Id::Pid(self.id), WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT)
             {
-                Ok(WaitStatus::Exited(_, code)) => return format!("ended with exit code {code}"),
-                Ok(WaitStatus::Signaled(_, signal, _)) => return format!("was killed by {signal}"),
+                Ok(WaitStatus::Exited(_, 0)) => return Ok(()),
+                Ok(WaitStatus::Exited(_, code)) => return Err(format!("ended with exit code {code}")),
+                Ok(WaitStatus::Signaled(_, signal, _)) => return Err(format!("was killed by {signal}")),
                 _ => std::thread::sleep(Duration::from_millis(5)),
             }
         }
-        "closed its output".to_owned()
+        Err("closed its output".to_owned())
     }
 }

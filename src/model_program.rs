@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use rafture_checker::models::{ModelKind, ProgramModel};
 use rafture_reports::text_drawing::plain;
+use rafture_workloads::systems::described::own::Program;
 
 use crate::error::Error;
-use crate::line_program::Process;
+use crate::line_program::{Pipes, Process};
 
 /// A program may take half the time limit of the check for an answer, but within these bounds. So one that hangs is an error, and not a
 /// check that took too long.
@@ -44,8 +45,24 @@ impl SharedModel {
 impl RunningModel {
     /// Starts the program with this path, for checks with this time limit.
     pub(crate) fn start(program: &str, time_limit: Duration) -> Result<RunningModel, Error> {
-        let command = Command::new(Path::new(".").join(program));
-        let (process, mut pipes) = Process::start(command).map_err(|error| unstartable(program, &error))?;
+        let started = Process::start(Command::new(Path::new(".").join(program)));
+        RunningModel::ask_first(
+            program,
+            started.map_err(|error| unstartable("model", program, &error))?,
+            time_limit,
+        )
+    }
+
+    /// The same for a model in a description.
+    pub(crate) fn of(program: &Program, time_limit: Duration) -> Result<RunningModel, Error> {
+        RunningModel::ask_first(&program.name, start("model", program)?, time_limit)
+    }
+
+    fn ask_first(
+        program: &str,
+        (process, mut pipes): (Process, Pipes),
+        time_limit: Duration,
+    ) -> Result<RunningModel, Error> {
         let answer_time = (time_limit / 2).clamp(ANSWER_MIN, ANSWER_MAX);
         let mut factor = START_FACTOR;
         let ask = move |question: &str| {
@@ -57,13 +74,23 @@ impl RunningModel {
     }
 }
 
-fn unstartable(program: &str, error: &io::Error) -> Error {
+/// Starts a program of a description. `role` is the key that names it.
+pub(crate) fn start(role: &str, program: &Program) -> Result<(Process, Pipes), Error> {
+    let mut command = Command::new(&program.command[0]);
+    command.args(&program.command[1..]);
+    Process::start(command).map_err(|error| unstartable(role, &program.command[0], &error))
+}
+
+fn unstartable(role: &str, program: &str, error: &io::Error) -> Error {
     let hint = match error.kind() {
         ErrorKind::PermissionDenied if Path::new(program).is_file() => format!("chmod +x {program}"),
         _ if Path::new(program).is_file() => {
             "a script begins with a line such as `#!/usr/bin/env python3`; Go must be built first".to_owned()
         }
+        _ if role != "model" => {
+            "a path from the folder of the description, or a command as a list".to_owned()
+        }
         _ => "the path of an executable file, without arguments, or the name of a built-in model".to_owned(),
     };
-    Error::Argument(plain(&format!("cannot start the model `{program}`: {error} (hint: {hint})")))
+    Error::Argument(plain(&format!("cannot start the {role} `{program}`: {error} (hint: {hint})")))
 }

@@ -110,6 +110,19 @@ pub struct FailureOperation {
     pub node: Option<String>,
 }
 
+impl Failure {
+    /// A violation that a rule or a program of the user has named. The last of its operations is the culprit.
+    #[doc(hidden)]
+    pub fn named(anomaly: &str, sentence: String, history: &History, operations: &[&Operation]) -> Failure {
+        let key = operations.first().filter(|first| operations.iter().all(|one| one.key == first.key));
+        let mut shown = Vec::from_iter(operations.iter().map(|one| FailureOperation::of(history, one)));
+        shown.iter_mut().last().into_iter().for_each(|last| last.culprit = true);
+        shown.sort_by_key(|one| one.index);
+        let key = key.and_then(|first| history.key(first));
+        Failure { key, anomaly: anomaly.into(), sentence, operations: shown, ..Failure::default() }
+    }
+}
+
 impl FailureOperation {
     /// Converts an operation. It is not marked as the culprit and has no position in an order.
     pub fn of(history: &History, operation: &Operation) -> FailureOperation {

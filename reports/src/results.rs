@@ -231,6 +231,12 @@ impl Results {
         asked.or(model.map(Consistency::strongest)).unwrap_or(Consistency::Linearizable)
     }
 
+    /// Whether an operation may change a stored value. An own workload says so itself.
+    pub(crate) fn writes(&self, f: &str) -> bool {
+        let mut reads = self.all_details().filter_map(Details::reads).flatten();
+        rafture_checker::effect::Effect::named(f).writes() && !reads.any(|read| read == f)
+    }
+
     /// Whether the machine was overloaded, so that recovery times and latencies are not those of the system.
     pub(crate) fn is_overloaded(&self) -> bool {
         let is_starved = self.details_of("machine").and_then(Details::overloaded);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
-use rafture_workloads::systems::described::kits::{DESCRIPTION, KITS};
+use rafture_workloads::systems::described::kits::{DESCRIPTION, KITS, OWN_WORKLOAD};
 use rafture_workloads::systems::described::{EXAMPLE, SHIPPED, Shipped};
 
 use crate::adaptor::template::{self, Language};
@@ -52,14 +52,15 @@ pub(crate) fn init(
     if let Some(kit) = KITS.iter().find(|kit| client.as_deref() == Some(kit.language)) {
         let folder = file.unwrap_or("client".into());
         bundle::write_folder(&folder, kit.files())?;
-        let [source, description] =
-            [kit.source.0, DESCRIPTION].map(|name| quoted(&folder.join(name).to_string_lossy()));
+        let [source, description, own] = [kit.source.0, DESCRIPTION, OWN_WORKLOAD]
+            .map(|name| quoted(&folder.join(name).to_string_lossy()));
         let build = kit
             .build
             .map(|build| format!("(cd {} && {build}) && ", quoted(&folder.to_string_lossy())))
             .unwrap_or_default();
         println!("{source}: a client of the built-in node; put your driver into its first part");
         println!("{description}: put the command of your server there");
+        println!("{own}: the same with a workload of its own, if your API is no key-value store");
         println!("next: {build}{}", as_started(&format!("rafture doctor {description}")));
         return Ok(Verdict::Valid);
     }

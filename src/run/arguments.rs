@@ -219,7 +219,9 @@ impl Arguments {
     }
 
     pub(super) fn workloads(&self) -> Result<Vec<Box<dyn Workload>>, Error> {
-        workload::named(&self.workload).map_err(Error::Argument)
+        // A night makes thousands of plans, so the description is read only if it is needed.
+        let own = |_| systems::workloads(&*systems::named(&self.system)?, &self.workload);
+        workload::named(&self.workload).or_else(own).map_err(Error::Argument)
     }
 
     pub(super) fn has_default_interval(&self) -> bool {

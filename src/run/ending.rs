@@ -50,7 +50,7 @@ pub(super) fn writes_once(
     system: &dyn System,
     workloads: &[Box<dyn Workload>],
 ) -> bool {
-    let models = || workloads.iter().map(|workload| workload.model());
+    let models = || workloads.iter().filter(|one| one.as_own().is_none()).map(|one| one.model());
     // The workloads of etcd's API must know each revision, and they turn on authentication.
     let is_strict =
         |model| model != ModelKind::Etcd && arguments.consistency_of(model) == Consistency::strongest(model);

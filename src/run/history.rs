@@ -5,7 +5,7 @@ use std::io::{BufReader, ErrorKind, Read};
 use std::path::Path;
 
 use rafture_checker::ParseError;
-use rafture_checker::history::{Format, History, Reader};
+use rafture_checker::history::{Format, History, ParsedHistory, Reader};
 use rafture_reports::Results;
 use rafture_reports::measure::RunHistory;
 use rafture_workloads::recorder::lines_of;
@@ -32,15 +32,21 @@ pub(crate) fn read_history(path: &Path) -> Result<RunHistory, Error> {
     read.map_err(|error| Error::InvalidFile(path.to_owned(), error))
 }
 
-/// Reads all operations with their values: those of one workload, or all.
-pub(crate) fn read_values(path: &Path, workload: Option<&str>) -> Result<History, Error> {
-    let Some(workload) = workload else {
-        return history_reader::read(path, None, Reader::new).map(|parsed| parsed.history);
+/// Reads all operations with their values: those of one workload, or all. Those of an own workload keep their names.
+pub(crate) fn read_values(path: &Path, workload: Option<&str>, is_own: bool) -> Result<History, Error> {
+    let parsed = match workload {
+        Some(workload) => read_part(path, workload, is_own),
+        None => history_reader::read(path, None, if is_own { Reader::verbatim } else { Reader::new }),
     };
+    parsed.map(|parsed| parsed.history)
+}
+
+/// Reads one of several workloads.
+pub(crate) fn read_part(path: &Path, workload: &str, is_own: bool) -> Result<ParsedHistory, Error> {
     let invalid = |error: ParseError| Error::InvalidFile(path.to_owned(), error.into());
     let unreadable = |source| Error::UnreadableFile(path.to_owned(), source, "");
     let mut file = File::open(path).map_err(unreadable)?;
-    let mut reader = Reader::new(Some(Format::Jsonl));
+    let mut reader = if is_own { Reader::verbatim } else { Reader::new }(Some(Format::Jsonl));
     let mut lines = Vec::new();
     loop {
         let read = file.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut lines).map_err(unreadable)?;
@@ -49,7 +55,7 @@ pub(crate) fn read_values(path: &Path, workload: Option<&str>) -> Result<History
         reader.feed(&lines_of(workload, &lines[..complete])).map_err(invalid)?;
         lines.drain(..complete);
         if read == 0 {
-            return reader.finish().map(|parsed| parsed.history).map_err(invalid);
+            return reader.finish().map_err(invalid);
         }
     }
 }
@@ -64,5 +70,6 @@ pub(crate) fn read_checked(path: &Path, results: &Results) -> Option<History> {
     // A history of another version may be unreadable. The rest of the report is still useful.
     let failures = results.failures();
     let (checker, _) = failures.first()?;
-    read_values(path, checker.strip_prefix(&check_name(Some("")))).ok()
+    let is_own = results.checkers.get(*checker)?.typed().reads().is_some();
+    read_values(path, checker.strip_prefix(&check_name(Some(""))), is_own).ok()
 }

@@ -17,6 +17,7 @@ use rafture_workloads::observer::Observer;
 use rafture_workloads::recorder::Recorder;
 use rafture_workloads::systems::described::groups::Groups;
 use rafture_workloads::systems::described::operator;
+use rafture_workloads::systems::described::own::OwnWorkload;
 use rafture_workloads::systems::{Layout, System};
 use rafture_workloads::workload::Workload;
 use tokio::sync::watch;
@@ -239,7 +240,9 @@ fn online_checks(plan: &RunPlan, workloads: &[Box<dyn Workload>]) -> OnlineCheck
         let model = workload.model();
         // Weaker consistency and a model of the user are checked at the end.
         let is_strongest = plan.arguments.consistency_of(model) == Consistency::strongest(model);
-        let is_online = is_strongest && plan.arguments.model.is_none();
+        let is_online = is_strongest
+            && plan.arguments.model.is_none()
+            && workload.as_own().is_none_or(OwnWorkload::has_only_built_in_model);
         (workload.name(), OnlineChecker::for_model(model).filter(|_| is_online))
     });
     checks.collect()

@@ -109,6 +109,7 @@ pub(crate) use system_name::SystemName;
 
 use crate::error::Error;
 use crate::model_program::RunningModel;
+use crate::own_checker::OwnChecker;
 use cluster::TestCluster;
 use cluster_admin::control_runtime;
 use history::{read_checked, read_values};
@@ -181,6 +182,10 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
     if let Some(program) = plan.arguments.model.as_deref() {
         // A model that does not even start should not cost a whole run.
         RunningModel::start(program, plan.arguments.check_time_limit.0)?;
+    } else {
+        for own in plan.arguments.workloads()?.iter().filter_map(|workload| workload.as_own()) {
+            OwnChecker::start(own, plan.arguments.check_time_limit.0)?;
+        }
     }
     let place = match plan.arguments.exact {
         true => Place::Machine(exact::prepare(plan, &*system, &rafture)?),
@@ -269,7 +274,8 @@ fn record(
     collector: Option<&RunCollector>,
     stop: watch::Receiver<bool>,
 ) -> Result<Record, Error> {
-    let workloads = plan.arguments.workloads()?;
+    // An own workload must share the state of this system.
+    let workloads = systems::workloads(&*system, &plan.arguments.workload).map_err(Error::Argument)?;
     let control = control_runtime(&hosts)?;
     let cluster = TestCluster::new(plan, folder, hosts, system.into(), rafture, control.handle().clone());
     let record = match cluster {
@@ -432,7 +438,12 @@ fn conclude(
         history: &record.history,
         topology: plan.topology(),
         parts: parts.as_ref(),
-        read_values: &|workload| read_values(&history_file, workload).map_err(|error| error.to_string()),
+        read_values: &|part| {
+            let is_own = workloads
+                .iter()
+                .any(|one| part.is_none_or(|name| name == one.name()) && one.as_own().is_some());
+            read_values(&history_file, part, is_own).map_err(|error| error.to_string())
+        },
         online: &record.online,
         workloads: &workloads,
         is_described: plan.arguments.system.is_description(),

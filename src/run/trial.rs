@@ -1,6 +1,7 @@
 //! `rafture doctor FILE.toml`: starts the cluster of a description, and tries each part of it by itself. It injects only the faults
 //! that the description defines.
 
+mod own_workloads;
 mod parts;
 
 use std::panic::resume_unwind;
@@ -14,8 +15,10 @@ use rafture_nemesis::clock::RunClock;
 use rafture_reports::text_drawing::plain;
 use rafture_workloads::systems::described::groups::Groups;
 use rafture_workloads::systems::described::operator::{self, Operator};
+use rafture_workloads::systems::described::own::{self, OwnWorkload};
 use rafture_workloads::systems::described::trial::{Finding, HEARD_TIME, Trial};
 use rafture_workloads::systems::{self, AdminCommand, Layout, Leadership, System};
+use rafture_workloads::workload::Workload;
 use tokio::time::sleep;
 
 use super::cluster::TestCluster;
@@ -42,7 +45,9 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     let trial = Trial::new(name).map_err(Error::Argument)?;
     super::warn(trial.system().warnings());
     let folder = tempfile::Builder::new().prefix("rafture-doctor-").tempdir()?;
-    let plan = plan(&*trial.system(), workload, folder.path())?;
+    let plan = plan(&*trial.system(), workload, folder.path(), &[])?;
+    let mut own = own::all(&*trial.system());
+    own.retain(|one| workload.is_none_or(|names| names.split(',').any(|name| name == one.name())));
     process::prepare_run(plan.arguments.local_network()?);
     let mut stop = interrupt::watch("the cluster is stopped")?;
     let mut examination =
@@ -57,7 +62,7 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
         let monitor = MachineMonitor::start(nodes, folder.path(), RunClock::start())?;
         let examined = runtime.block_on(async {
             tokio::select! {
-                examined = examination.try_all(&mut cluster, folder.path()) => examined,
+                examined = examination.try_all(&mut cluster, &own, folder.path()) => examined,
                 Ok(_) = stop.wait_for(|stop| *stop) => Err(Error::Interrupted),
             }
         });
@@ -68,6 +73,11 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
     // A thread of its own, because the hosts may move it to another network namespace.
     let machine =
         std::thread::scope(|scope| scope.spawn(examine).join().unwrap_or_else(|panic| resume_unwind(panic)))?;
+    for workload in &own {
+        if examination.first_failure.is_none() {
+            examination.try_workload(workload, &folder.path().join("runs"), &stop)?;
+        }
+    }
     // After a failed start, this list would only hide the reason.
     let missing = if examination.operator.is_some() { trial.missing() } else { Vec::new() };
     if !missing.is_empty() {
@@ -117,13 +127,18 @@ pub(crate) fn fitting_flags(system: &dyn System, workload: Option<&str>) -> Vec<
     flags
 }
 
-fn plan(system: &dyn System, workload: Option<&str>, store: &Path) -> Result<RunPlan, Error> {
+fn plan(
+    system: &dyn System,
+    workload: Option<&str>,
+    store: &Path,
+    further: &[Flag],
+) -> Result<RunPlan, Error> {
     let mut typed = vec![
         Flag::new("system", system.name()),
         Flag::new("faults", "none"),
         Flag::new("store", store.display()),
     ];
-    typed.extend(fitting_flags(system, workload));
+    typed.extend(fitting_flags(system, workload).into_iter().chain(further.iter().cloned()));
     let refused = |error: clap::Error| {
         Error::Argument(error.to_string().trim_start_matches("error: ").trim_end().into())
     };
@@ -153,7 +168,12 @@ impl Examination<'_> {
         }
     }
 
-    async fn try_all(&mut self, cluster: &mut TestCluster, folder: &Path) -> Result<(), Error> {
+    async fn try_all(
+        &mut self,
+        cluster: &mut TestCluster,
+        own: &[OwnWorkload],
+        folder: &Path,
+    ) -> Result<(), Error> {
         let (trial, layout, began) = (self.trial, Arc::clone(&cluster.layout), Instant::now());
         trial.version().into_iter().for_each(|finding| self.show(finding));
         trial
@@ -177,8 +197,20 @@ impl Examination<'_> {
             self.show(trial.status(&layout, node).await);
         }
         self.try_parts(cluster, folder).await?;
-        for workload in self.plan.arguments.workloads()? {
-            trial.operations(&layout, &*workload, |finding| self.show(finding)).await;
+        let built_in =
+            Vec::from_iter(self.plan.arguments.workloads()?.into_iter().filter(|one| one.as_own().is_none()));
+        for workload in &built_in {
+            trial.operations(&layout, &**workload, |finding| self.show(finding)).await;
+        }
+        // The built-in workloads have the first keys.
+        let has_others = !built_in.is_empty()
+            || systems::supported_workloads(&*cluster.system).len() > own::all(&*cluster.system).len();
+        for (place, workload) in (usize::from(has_others)..).zip(own) {
+            trial
+                .own_operations(&layout, workload, place)
+                .await
+                .into_iter()
+                .for_each(|finding| self.show(finding));
         }
         // Wrong requests would fail here too.
         if layout.nodes.len() > 1 && self.first_failure.is_none() {

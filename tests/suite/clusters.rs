@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use regex::Regex;
+use regex::bytes::RegexBuilder;
 use serde_json::Value;
 
 use crate::command::{Folder, Load, Run, at_once, has_disk_faults, has_python, in_repository, reserve};
@@ -51,7 +51,8 @@ fn each_case_gets_its_verdict() {
         let Some(run) = Run::in_folder(folder, lines[0]) else { return };
         let reasons = run.assert_ends(lines[1].parse().expect("an exit code"), "")["reasons"].to_string();
         for pattern in lines.iter().filter_map(|line| line.strip_prefix("must: ")) {
-            assert!(Regex::new(pattern).expect("a pattern").is_match(&reasons), "{name}: {reasons}");
+            let pattern = RegexBuilder::new(pattern).unicode(false).build().expect("a pattern");
+            assert!(pattern.is_match(reasons.as_bytes()), "{name}: {reasons}");
         }
     });
 }

@@ -224,6 +224,21 @@ fn stored(reply: &Reply) -> Option<Value> {
     }
 }
 
+/// A reply that is no error, as the result of an operation of an own workload.
+pub(crate) fn own_result(reply: &Reply) -> Attempt {
+    fn json(reply: &Reply) -> Option<Value> {
+        match reply {
+            Reply::Array(items) => items.iter().map(json).collect(),
+            Reply::Simple(text) => Some(value(text.as_bytes())),
+            other => stored(other),
+        }
+    }
+    json(reply).map_or_else(
+        || outcome::misfit(reply, "a part of it is an error"),
+        |result| Attempt::Completed(Completion::Ok(result)),
+    )
+}
+
 /// What an error means, whichever command it answers. An error that is not known leaves the outcome open.
 pub fn interpret_error(text: &str, node_at: impl Fn(&str) -> Option<usize>) -> Attempt {
     known_error(text, node_at).unwrap_or_else(|| Attempt::Unknown(text.to_owned().into()))

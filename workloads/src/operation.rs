@@ -98,6 +98,10 @@ pub const WRONG_ANSWER: &str = "wrong answer: ";
 /// What the reason of a [`Completion`] begins with if the answer was an error, and no list says that this error has no effect.
 pub const UNKNOWN_ERROR: &str = "unknown error: ";
 
+/// What the reason of a failure begins with if the server has decided against an operation of an own workload.
+#[doc(hidden)]
+pub const DECLINED: &str = "declined: ";
+
 /// What a client knows when it stops waiting.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Completion {

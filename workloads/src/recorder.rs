@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use crate::footprint::Footprint;
 use crate::load::Gaps;
-use crate::operation::{Completion, Operation};
+use crate::operation::{Completion, DECLINED, Operation};
 use crate::service::{Account, Streak};
 use crate::systems::described::groups::Groups;
 
@@ -165,7 +165,12 @@ impl Recorder {
                     inner.latest_success_started_ns = inner.latest_success_started_ns.max(Some(started_ns));
                 }
             }
-            Completion::Fail(_) => inner.counts.fail += 1,
+            Completion::Fail(reason) => {
+                inner.counts.fail += 1;
+                // An own workload may have nothing but locks, and all of them may be held.
+                let started_ns = reason.starts_with(DECLINED).then_some(started_ns);
+                inner.latest_success_started_ns = inner.latest_success_started_ns.max(started_ns);
+            }
             Completion::Info(_) => inner.counts.info += 1,
         }
         inner.service.note(self.workload, operation, completion, started_ns..time_ns);

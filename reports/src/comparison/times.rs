@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use rafture_checker::effect::Effect;
 use rafture_checker::sorting::SharedSort;
 use serde::Serialize;
 
@@ -107,11 +106,16 @@ impl Samples {
             }
         }
         let calm_ns = results.recovery.each.iter().map(|fault| fault.applied_ns).min().unwrap_or(u64::MAX);
+        let mut writes = BTreeMap::new();
         for request in history
             .requests()
             .filter(|one| one.is_ok && WARM_UP_NS < one.invoked_ns && one.completed_ns < calm_ns)
         {
-            let measure = if Effect::named(request.f).writes() { Measure::Write } else { Measure::Read };
+            let measure = if *writes.entry(request.f).or_insert_with(|| results.writes(request.f)) {
+                Measure::Write
+            } else {
+                Measure::Read
+            };
             all.entry(measure)
                 .or_default()
                 .push((request.completed_ns - request.invoked_ns).max(1) as f64 / 1e6);

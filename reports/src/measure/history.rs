@@ -24,6 +24,8 @@ const NAMES_MAX: usize = 1000;
 const VALUES_BYTES_MAX: usize = 1 << 20;
 /// The error with which a history marks a [`Request::is_mismatch`].
 const MISMATCH: &str = "another value is stored";
+/// The same for an operation of an own workload. The reason follows it.
+const DECLINED: &str = "declined: ";
 
 /// The operations of a run.
 #[derive(Debug, Clone, Default)]
@@ -250,8 +252,11 @@ impl Reader {
         if let Some((at, invocation)) = self.open.remove(&process) {
             let operation = &mut history.operations[at];
             operation.complete(event.time, outcome);
-            operation.is_mismatch =
-                outcome == Outcome::Fail && self.values.as_text(event.error) == Some(MISMATCH);
+            operation.is_mismatch = outcome == Outcome::Fail
+                && self
+                    .values
+                    .as_text(event.error)
+                    .is_some_and(|error| error == MISMATCH || error.starts_with(DECLINED));
             operation.node = node.or(operation.node);
             let rank = (operation.latency_ns().unwrap_or(0), Reverse(at));
             self.note_slow(rank, invocation, line);

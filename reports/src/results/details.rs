@@ -50,6 +50,8 @@ details! {
     pub model: &'c str,
     /// Of a history: the consistency model that the run has asked for.
     pub consistency: &'c str,
+    /// Of the history of an own workload: the operations that change nothing. Other workloads do not have this key.
+    pub reads: Vec<&'c str>,
     /// Of a history: the number of its operations.
     pub operations: u64,
     /// Of a history: the number of its keys.

@@ -126,7 +126,8 @@ impl Violation {
     }
 
     /// The earliest violation of each name among the counterexamples of one history. `names` has one for each.
-    pub(crate) fn of_failures(failures: &[Failure], names: &[&str]) -> Vec<Violation> {
+    #[doc(hidden)]
+    pub fn of_failures(failures: &[Failure], names: &[&str]) -> Vec<Violation> {
         let mut all = Vec::<Violation>::new();
         for (failure, &name) in failures.iter().zip(names) {
             let culprit = failure.operations.iter().find(|one| one.culprit).or(failure.operations.last());

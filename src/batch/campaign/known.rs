@@ -80,7 +80,7 @@ pub(super) fn accept(arguments: &AcceptArguments) -> Result<Verdict, Error> {
     )?;
     let new = KnownLine::all(&line, &[]).next().map_or(Err(NO_SIGNATURE), |line| accepted(&line));
     let new = new.map_err(|why| Error::Argument(why.into()))?;
-    warn(spelling::warnings(&new, &spelling::described_faults));
+    warn(spelling::warnings(&new, &spelling::described));
     let text = if known.exists() { read_text(known, "")? } else { String::new() };
     if Accepted::find(&parse(known, &text)?, &new.signature, &[], &new.with).is_some() {
         println!("`{}` accepts {signature} already", known.display());

@@ -17,21 +17,30 @@ use crate::run::features;
 /// Descriptions are sought this many folders below the current one.
 const DEPTH_MAX: usize = 2;
 
-/// One warning for each wrong name in a line. `own_faults` returns those that the user's descriptions define.
-pub(super) fn warnings(line: &Accepted, own_faults: &dyn Fn() -> BTreeSet<String>) -> Vec<String> {
-    let signature = nearest(&line.signature, names::candidates(&line.signature)).map(|right| {
-        format!("no failure can have the signature `{}` (hint: the nearest is `{right}`)", line.signature)
-    });
-    signature.into_iter().chain(line.with.iter().filter_map(|one| of_feature(one, own_faults))).collect()
+/// Returns the names that the user's descriptions define in a table, such as `faults`.
+type Described<'a> = &'a dyn Fn(&str) -> BTreeSet<String>;
+
+/// One warning for each wrong name in a line.
+pub(super) fn warnings(line: &Accepted, described: Described<'_>) -> Vec<String> {
+    // The checker of an own workload chooses its names freely.
+    let is_own = || line.signature.starts_with("history/") && !described("workloads").is_empty();
+    let signature =
+        nearest(&line.signature, names::candidates(&line.signature)).filter(|_| !is_own()).map(|right| {
+            format!("no failure can have the signature `{}` (hint: the nearest is `{right}`)", line.signature)
+        });
+    signature.into_iter().chain(line.with.iter().filter_map(|one| of_feature(one, described))).collect()
 }
 
 /// Each system has other options, so any other `NAME=VALUE` can exist.
-fn of_feature(feature: &str, own_faults: &dyn Fn() -> BTreeSet<String>) -> Option<String> {
+fn of_feature(feature: &str, described: Described<'_>) -> Option<String> {
     let hint = match feature.split_once('=') {
         Some(("workload", name)) => {
             let own = workload::all().into_iter().map(|one| one.name().to_owned());
             let others = workload::OTHER_NAMES.iter().map(|(other, _)| (*other).to_owned());
-            format!("the nearest is `workload={}`", nearest(name, own.chain(others).collect())?)
+            format!(
+                "the nearest is `workload={}`",
+                nearest(name, own.chain(others).chain(described("workloads")).collect())?
+            )
         }
         Some(("nodes", count)) if count.parse().is_ok_and(|nodes: usize| nodes > 0) => return None,
         Some(("nodes", _)) => "a number, as in `nodes=3`".into(),
@@ -45,7 +54,7 @@ fn of_feature(feature: &str, own_faults: &dyn Fn() -> BTreeSet<String>) -> Optio
             let right = kind
                 .parse::<FaultKind>()
                 .err()
-                .and_then(|_| nearest(kind, built_in.chain(own_faults()).collect()));
+                .and_then(|_| nearest(kind, built_in.chain(described("faults")).collect()));
             match right {
                 Some(right) => {
                     format!("the nearest fault is `{right}`; no description in this folder defines `{kind}`")
@@ -69,22 +78,22 @@ fn nearest(text: &str, all: Vec<String>) -> Option<String> {
     all.into_iter().filter(|_| !is_right).min_by_key(distance)
 }
 
-/// The names in the tables `[faults.NAME]` of the descriptions in the current folder.
-pub(super) fn described_faults() -> BTreeSet<String> {
-    faults_below(Path::new("."), DEPTH_MAX)
+/// The names in a table, such as `[faults.NAME]`, of the descriptions in the current folder.
+pub(super) fn described(table: &str) -> BTreeSet<String> {
+    names_below(Path::new("."), table, DEPTH_MAX)
 }
 
-fn faults_below(folder: &Path, depth: usize) -> BTreeSet<String> {
+fn names_below(folder: &Path, table: &str, depth: usize) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for name in journal::names(folder).into_iter().filter(|name| !name.starts_with('.')) {
         let path = folder.join(&name);
         if name.ends_with(".toml") && path.is_file() {
             let text = fs::read_to_string(&path).unwrap_or_default();
             let Ok(file) = toml_file::parse(&text) else { continue };
-            let faults = file.get_ref().get("faults").and_then(|faults| faults.get_ref().as_table());
-            all.extend(faults.into_iter().flatten().map(|(name, _)| name.get_ref().to_string()));
+            let names = file.get_ref().get(table).and_then(|names| names.get_ref().as_table());
+            all.extend(names.into_iter().flatten().map(|(name, _)| name.get_ref().to_string()));
         } else if depth > 0 {
-            all.extend(faults_below(&path, depth - 1));
+            all.extend(names_below(&path, table, depth - 1));
         }
     }
     all
@@ -101,7 +110,7 @@ mod tests {
             with: words.collect(),
             reason: "why".into(),
         };
-        warnings(&line, &|| ["seal".into()].into()).join("\n")
+        warnings(&line, &|table| (table == "faults").then(|| "seal".into()).into_iter().collect()).join("\n")
     }
 
     #[test]
@@ -145,6 +154,6 @@ mod tests {
         {
             fs::write(folder.path().join(file), text).expect("a file");
         }
-        assert_eq!(Vec::from_iter(faults_below(folder.path(), DEPTH_MAX)), ["seal"]);
+        assert_eq!(Vec::from_iter(names_below(folder.path(), "faults", DEPTH_MAX)), ["seal"]);
     }
 }

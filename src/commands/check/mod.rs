@@ -4,6 +4,7 @@
 pub(crate) mod budget;
 mod doubts;
 mod own_model;
+mod own_workload;
 mod promise;
 mod trace_files;
 mod traces;
@@ -32,8 +33,10 @@ use crate::run::{self, flags};
 use crate::screen::screen;
 use budget::{Budget, Worker};
 use own_model::OwnModel;
+use own_workload::OwnWorkloads;
 use promise::Promise;
 
+const NO_SUCCESS: &str = "no operation succeeded, so the history proves nothing";
 const NAMES: &str = "\
 Formats:
   jsonl, edn, json-array, jepsen-log (also for csv and other tables), porcupine-kv,
@@ -71,6 +74,12 @@ pub struct CheckArguments {
     /// Model that must explain the history (`--help` lists them)
     #[arg(long, default_value = "auto", value_name = "NAME|PROGRAM")]
     model: String,
+    /// Description whose own workload has the checker [default: that of the run]
+    #[arg(long, value_name = "FILE", conflicts_with = "model")]
+    system: Option<String>,
+    /// Name of that workload [default: that of the run, or the only one]
+    #[arg(long, value_name = "NAME", conflicts_with = "model")]
+    workload: Option<String>,
     /// Consistency model (`--help` lists them) [default: that of the run, or the strongest possible]
     #[arg(long, value_name = "NAME", value_parser = |name: &str| name.parse().map(|level: Consistency| (level, name.to_owned())))]
     consistency: Option<(Consistency, String)>,
@@ -201,6 +210,8 @@ struct Answer {
     /// The first value of every register. `None`: each key may have held something else.
     initial: Option<Datum>,
     outcome: Outcome,
+    /// The flags that choose the checker, if a description has it.
+    flags: Option<String>,
 }
 
 fn check_file(
@@ -252,6 +263,9 @@ fn read_and_check(
     arguments: &CheckArguments,
     budget: &Budget,
 ) -> Result<Result<Answer, Stopped>, Error> {
+    if let Some(own) = OwnWorkloads::of(file, arguments)? {
+        return own.check(file, question, arguments, budget);
+    }
     let name = shown(file);
     let out_of_time = || budget.is_spent();
     let memory_bytes = memory_bytes(arguments);
@@ -377,13 +391,13 @@ fn read_and_check(
     let history = &recorded.history;
     if outcome.verdict != Verdict::Invalid && !history.operations.iter().any(has_succeeded) {
         outcome.verdict = Verdict::Vacuous;
-        outcome.reason = Some("no operation succeeded, so the history proves nothing".into());
+        outcome.reason = Some(NO_SUCCESS.into());
     }
     doubts::gaps(&mut outcome, history, model.is_some());
     if let Some((_, name)) = &arguments.consistency {
         outcome.consistency.clone_from(name);
     }
-    let answer = Answer { recorded, model, consistency, initial, outcome };
+    let answer = Answer { recorded, model, consistency, initial, outcome, flags: None };
     if question.initial.is_none()
         && answer.outcome.verdict == Verdict::Valid
         && let Some(value) = initial_value(&answer)
@@ -554,8 +568,8 @@ fn write_page(path: &Path, file: &Path, answer: &Answer, arguments: &CheckArgume
     ];
     let title = shown(file);
     let map = arguments.map.as_ref().map(|map| format!(" --map {map}")).unwrap_or_default();
-    let command =
-        format!("rafture check {title}{map} --model {} --consistency {}", outcome.model, outcome.consistency);
+    let flags = format!("--model {} --consistency {}", outcome.model, outcome.consistency);
+    let command = format!("rafture check {title}{map} {}", answer.flags.as_ref().unwrap_or(&flags));
     let page = counterexample_html(&Counterexample {
         title: &title,
         verdict: outcome.verdict,

@@ -29,6 +29,8 @@ pub(super) fn check(arguments: &CheckArguments) -> Result<Verdict, Error> {
     for (flag, is_given) in [
         ("--map", arguments.map.is_some()),
         ("--model", arguments.model != "auto"),
+        ("--system", arguments.system.is_some()),
+        ("--workload", arguments.workload.is_some()),
         ("--consistency", arguments.consistency.is_some()),
         ("--initial", arguments.initial.is_some()),
         ("--witness", arguments.witness.is_some()),

@@ -42,6 +42,9 @@ impl RunPlan {
         for workload in arguments.workloads()? {
             checkers.push(match arguments.model.as_deref() {
                 Some(program) => format!("linearizable ({program})"),
+                None if let Some(own) = workload.as_own() => {
+                    format!("{} ({})", own.judges(), workload.name())
+                }
                 None => format!("{} ({})", arguments.consistency_of(workload.model()), workload.name()),
             });
         }

@@ -55,6 +55,19 @@ impl Check {
         self
     }
 
+    /// The same with an obstacle, unless it has one already.
+    pub(super) fn hindered(mut self, obstacle: Option<Obstacle>) -> Check {
+        match (&mut self.finding, obstacle) {
+            (Finding::Proved(seen), Some(obstacle)) => {
+                self.seen = Some(std::mem::take(seen));
+                self.finding = Finding::Unjudged(obstacle);
+            }
+            (Finding::Violated { rest: rest @ None, .. }, obstacle) => *rest = obstacle,
+            _ => {}
+        }
+        self
+    }
+
     pub(super) fn having_seen(self, seen: impl Into<String>) -> Check {
         Check { seen: Some(seen.into()), ..self }
     }

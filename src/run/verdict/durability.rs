@@ -50,10 +50,9 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
             Some(violation(name, write, &fate))
         });
     // Another workload may allow late reads, and then the registers of its system need not be linearizable.
-    let has_registers = evidence
-        .workloads
-        .iter()
-        .any(|one| matches!(one.model(), ModelKind::Register | ModelKind::CasRegister));
+    let has_registers = evidence.workloads.iter().any(|one| {
+        one.as_own().is_none() && matches!(one.model(), ModelKind::Register | ModelKind::CasRegister)
+    });
     let (found, noted): (Vec<_>, Vec<_>) = wrong_reads.partition(|_| has_registers);
     let remarks = noted.into_iter().map(|one| one.evidence);
     let figures =

@@ -12,12 +12,15 @@ use rafture_reports::counted;
 use rafture_reports::results::findings::{Finding, Hindrance};
 use rafture_reports::results::missed_writes::{self, Circumstances};
 use rafture_reports::results::violations::{Kind, LOST_WRITE, STALE_READ, Violation};
+use rafture_workloads::systems::described::own::{OwnModel, OwnWorkload};
 use rafture_workloads::workload::Workload;
 use serde_json::json;
 
 use super::check::FAILURE;
 use super::{Check, Evidence, rounded};
+use crate::error::Error;
 use crate::model_program::RunningModel;
+use crate::own_checker::{Named, without_model};
 use crate::run::history::check_name;
 
 /// Memory that the check of the history may use.
@@ -28,13 +31,15 @@ const FURTHER_TIME: Duration = Duration::from_secs(5);
 /// Uses the result of the online check if it decided the history. After a violation the whole history is checked again,
 /// because only that check explains what is wrong.
 pub(super) fn linearizability(evidence: &Evidence<'_>, workload: &dyn Workload) -> (String, Check) {
-    let (name, model) = (workload.name(), workload.model());
-    let part = (evidence.workloads.len() > 1).then_some(name);
-    (check_name(part), check_workload(evidence, part, name, model))
+    let part = (evidence.workloads.len() > 1).then_some(workload.name());
+    let mut check = check_workload(evidence, part, workload);
+    workload.as_own().into_iter().for_each(|own| check.set("reads", own.reads()));
+    (check_name(part), check)
 }
 
-fn check_workload(evidence: &Evidence<'_>, part: Option<&str>, workload: &str, model: ModelKind) -> Check {
-    let online = evidence.online.iter().find(|(name, _)| *name == workload);
+fn check_workload(evidence: &Evidence<'_>, part: Option<&str>, workload: &dyn Workload) -> Check {
+    let (online, model) =
+        (evidence.online.iter().find(|(name, _)| *name == workload.name()), workload.model());
     let violation_ns = match online.and_then(|(_, online)| online.as_ref()) {
         Some(online) if online.violation().is_some() => online.violation_ns(),
         Some(online) if online.is_conclusive() => {
@@ -50,7 +55,13 @@ fn check_workload(evidence: &Evidence<'_>, part: Option<&str>, workload: &str, m
         _ => None,
     };
     let mut checked = match (evidence.read_values)(part) {
-        Ok(history) => check_whole(evidence, model, &history),
+        Ok(history) => match (evidence.model_program, workload.as_own()) {
+            (None, Some(own)) => check_own(evidence, own, &history),
+            (program, _) => {
+                let program = program.map(|program| RunningModel::start(program, evidence.time_limit));
+                check_whole(evidence, (model, Hindrance::GaveUp), program, &history)
+            }
+        },
         Err(error) => {
             let reason = format!("the recorded events are not a history: {error}: this is a bug in rafture");
             return Check::unjudged(Hindrance::GaveUp, reason);
@@ -69,7 +80,38 @@ fn seen(operations: u64, keys: u64) -> String {
     format!("{} on {}", counted(operations, "operation"), counted(keys, "key"))
 }
 
-fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> Check {
+/// The model of an own workload, and then its rules and its check program.
+fn check_own(evidence: &Evidence<'_>, workload: &OwnWorkload, history: &History) -> Check {
+    let modelled = |program| check_whole(evidence, (workload.model(), Hindrance::Harness), program, history);
+    let mut check = match workload.own_model() {
+        Some(OwnModel::BuiltIn(_)) => modelled(None),
+        Some(OwnModel::Program(program)) => modelled(Some(RunningModel::of(program, evidence.time_limit))),
+        None => {
+            let check::Outcome { operations, keys, engine, consistency, .. } = without_model(history);
+            let details = json!({ "model": workload.judges(), "consistency": consistency, "engine": engine, "operations": operations, "keys": keys });
+            let seen = format!("{}, judged by {}", seen(operations as u64, keys as u64), workload.judges());
+            Check::proved(seen).with(details)
+        }
+    };
+    let Named { mut failures, obstacle } = Named::of(workload, history, evidence.time_limit);
+    failures.iter_mut().flat_map(|failure| &mut failure.operations).for_each(|one| one.line = None);
+    if let Some(first) =
+        failures.first().filter(|first| check.finding.violations().is_empty() && !first.operations.is_empty())
+    {
+        check.set(FAILURE, first);
+    }
+    // The user has chosen these names, so no evidence changes them.
+    let names = Vec::from_iter(failures.iter().map(|failure| &*failure.anomaly));
+    check.hindered(obstacle).unless(Violation::of_failures(&failures, &names))
+}
+
+/// `misfit` says whose fault it is if an operation does not fit the built-in model. A `program` replaces that model.
+fn check_whole(
+    evidence: &Evidence<'_>,
+    (model, misfit): (ModelKind, Hindrance),
+    program: Option<Result<RunningModel, Error>>,
+    history: &History,
+) -> Check {
     let start = Instant::now();
     let out_of_time = || start.elapsed() > evidence.time_limit;
     let limits = Limits {
@@ -80,15 +122,14 @@ fn check_whole(evidence: &Evidence<'_>, model: ModelKind, history: &History) -> 
     };
     let question = Question { consistency: (evidence.consistency_of)(model), ..Question::strongest(model) };
     let check = if evidence.maelstrom.is_some() { check::check_as_elle } else { check::check };
-    let program =
-        match evidence.model_program.map(|program| RunningModel::start(program, evidence.time_limit)) {
-            Some(Err(error)) => return Check::unjudged(Hindrance::Harness, error.to_string()),
-            started => started.and_then(Result::ok),
-        };
+    let program = match program.transpose() {
+        Ok(program) => program,
+        Err(error) => return Check::unjudged(Hindrance::Harness, error.to_string()),
+    };
     let checked = match &program {
         Some(program) => check::check_program(history, &mut program.model.lock(), &limits)
             .map_err(|error| (Hindrance::Harness, error.to_string())),
-        None => check(history, &question, &limits).map_err(|error| (Hindrance::GaveUp, error.to_string())),
+        None => check(history, &question, &limits).map_err(|error| (misfit, error.to_string())),
     };
     let outcome = match checked {
         Ok(outcome) => outcome,

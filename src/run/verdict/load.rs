@@ -52,7 +52,7 @@ pub(super) fn work(evidence: &Evidence<'_>) -> f64 {
 /// The operations before `end_ns` that got an answer. A condition that does not hold is an answer, too.
 fn answered(evidence: &Evidence<'_>, end_ns: u64) -> usize {
     let early = evidence.history.requests().filter(|one| one.invoked_ns < end_ns);
-    early.filter(|one| one.is_ok || one.is_fail && CONDITIONAL.contains(&one.f)).count()
+    early.filter(|one| one.is_ok || one.is_mismatch || one.is_fail && CONDITIONAL.contains(&one.f)).count()
 }
 
 /// What the load has left out. `None` if nothing.

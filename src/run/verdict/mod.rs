@@ -40,7 +40,7 @@ use rafture_reports::results::{CheckerResult, INTERRUPTION};
 use rafture_topology::Topology;
 use rafture_workloads::history_writer::OnlineChecks;
 use rafture_workloads::load::{Durability, Gaps, Replicas, ServiceProof};
-use rafture_workloads::operation::{Completion, Unexpected};
+use rafture_workloads::operation::{Completion, DECLINED, Unexpected};
 use rafture_workloads::service::Streak;
 use rafture_workloads::systems::maelstrom::MaelstromOptions;
 use rafture_workloads::workload::Workload;
@@ -362,8 +362,23 @@ fn operations(evidence: &Evidence<'_>) -> Check {
     if let (Some(acquires), Completion::Fail(held)) = (counts.get_mut("acquire"), Unexpected.into()) {
         acquires.invoked = acquires.invoked.saturating_sub(evidence.history.error_count("acquire", &held));
     }
-    let asked = evidence.workloads.iter().flat_map(|workload| workload.operations()).copied();
-    let asked: BTreeSet<&str> = asked.collect();
+    let all =
+        counts.values().map(|counts| counts.invoked).sum::<u64>() / evidence.workloads.len().max(1) as u64;
+    let (mut asked, mut rare) = (BTreeSet::new(), Vec::new());
+    for (workload, &f) in
+        evidence.workloads.iter().flat_map(|one| one.operations().iter().map(move |f| (one, f)))
+    {
+        let own = counts.entry(f.into()).or_default();
+        let declined = evidence.history.labelled_errors(f, DECLINED).map_or(0, |errors| errors.count);
+        own.invoked = own.invoked.saturating_sub(declined).max(own.ok);
+        if own.invoked == 0 && all > 0 && workload.as_own().is_some_and(|own| own.is_rare(f, all)) {
+            rare.push(format!(
+                "no `{f}` operation succeeded, but its weight is too small to expect one in so short a run"
+            ));
+        } else {
+            asked.insert(f);
+        }
+    }
     let untested = statistics::untested(&counts, &Vec::from_iter(asked));
     let sentences = untested.iter().map(|(f, Counts { ok, invoked, .. })| {
         let reason = evidence.history.usual_error(f).map(|error| format!(" (usual reason: {error})"));
@@ -374,7 +389,7 @@ fn operations(evidence: &Evidence<'_>) -> Check {
         }
     });
     match untested.is_empty() {
-        true => Check::proved(load::seen(evidence)),
+        true => Check::proved(load::seen(evidence)).remarking(rare),
         false => Check::unjudged(Hindrance::TooLittle, sentences.collect::<Vec<_>>().join(", and "))
             .having_seen(load::seen(evidence)),
     }

@@ -133,7 +133,14 @@ fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
     let kinds = operation_counts(history).into_keys().filter(|f| shows_service(f));
     // After the load, clients ask only for what is still missing. That says nothing about the pace of the cluster.
     let end_ns = evidence.service.map_or(u64::MAX, |proof| proof.time.start);
-    let of_load = |f: &str| history.attempts(f).filter(|&(invoked_ns, _)| invoked_ns < end_ns).collect();
+    let of_load = |f: &str| {
+        if !evidence.workloads.iter().any(|one| one.as_own().is_some() && one.operations().contains(&f)) {
+            return history.attempts(f).filter(|&(invoked_ns, _)| invoked_ns < end_ns).collect();
+        }
+        // An own workload may have nothing but locks, and all of them may be held.
+        let own = history.requests().filter(|one| one.f == f && one.invoked_ns < end_ns);
+        own.map(|one| (one.invoked_ns, (one.is_ok || one.is_mismatch).then_some(one.completed_ns))).collect()
+    };
     Service {
         attempts: kinds.map(|f| (f.clone(), of_load(&f))).collect(),
         end_ns: history.last_event_ns(),

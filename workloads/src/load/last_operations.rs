@@ -1,7 +1,7 @@
 //! The last operations of a run, when all faults are healed. Every node is asked.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::recorders;
 use crate::operation::{Completion, Operation};
 use crate::recorder::Recorder;
 use crate::systems::described::groups::Outline;
-use crate::systems::{Client, Layout, Route, System};
+use crate::systems::{Client, Layout, Route, System, client_for};
 use crate::workload::{Workload, last_operations};
 
 /// How long an operation may take before it is sent again. Later attempts may take twice as long each.
@@ -74,7 +74,7 @@ pub async fn finish(
                 None => recorder.note_gap(|gaps| gaps.silent_nodes.extend([name])),
             }
         }
-        ending.share(&mut *system.client(Arc::clone(layout), Route::Leader(node))).await;
+        ending.share(|workload| client_for(system, workload, layout, Route::Leader(node))).await;
     };
     join_all(nodes.into_iter().map(of_node)).await;
     recorder.note_gap(|gaps| gaps.unfinished = ending.shared.borrow().len() as u64);
@@ -120,7 +120,9 @@ impl Ending<'_> {
     }
 
     /// Takes shared operations until all are done.
-    async fn share(&self, client: &mut dyn Client) {
+    async fn share(&self, new_client: impl Fn(&dyn Workload) -> Box<dyn Client>) {
+        // The built-in workloads share one, because a client may have to start a process.
+        let mut clients = BTreeMap::new();
         let mut patience = PATIENCE + self.start_time / 2;
         while self.has_time() {
             let Some(task) = self.shared.borrow_mut().pop_front() else {
@@ -134,7 +136,11 @@ impl Ending<'_> {
             if task.due > Instant::now() {
                 sleep_until(task.due).await;
             }
-            let done = self.attempt(client, &task, &mut patience).await;
+            let workload = &*self.workloads[task.workload];
+            let client = clients
+                .entry(workload.as_own().map(|_| task.workload))
+                .or_insert_with(|| new_client(workload));
+            let done = self.attempt(&mut **client, &task, &mut patience).await;
             self.open.update(|open| open - 1);
             let Some((completion, _)) = done else {
                 // A key without service must not keep the others from being read.

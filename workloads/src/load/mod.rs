@@ -31,7 +31,8 @@ use crate::operation::{Completion, Operation};
 use crate::operation_timeout::OperationTimeout;
 use crate::recorder::Recorder;
 use crate::systems::described::groups::Outline;
-use crate::systems::{Boxed, Client, Layout, Route, System};
+use crate::systems::described::own::OwnWorkload;
+use crate::systems::{Boxed, Client, Layout, Route, System, client_for};
 use crate::workload::{Age, Chooser, Generator, Pin, Workload};
 #[doc(hidden)]
 pub use filler::fill_log;
@@ -127,8 +128,11 @@ pub async fn drive_clients(
     let serving = Outline::of(system, layout.nodes.len()).client_nodes;
     let clients_min = CLIENTS_MAX.min(2 * serving.len() * workloads.len());
     // Many clients would only overload the system with attempts to get the same few leases, or with their watches.
-    let needs_few = |model| matches!(model, ModelKind::Lease | ModelKind::Etcd);
-    let are_few = system.needs_few_clients() || workloads.iter().any(|one| needs_few(one.model()));
+    let needs_few = |one: &dyn Workload| {
+        matches!(one.model(), ModelKind::Lease | ModelKind::Etcd)
+            || one.as_own().is_some_and(OwnWorkload::has_sequences)
+    };
+    let are_few = system.needs_few_clients() || workloads.iter().any(|one| needs_few(&**one));
     let clients_max = if are_few { load.concurrency.max(clients_min) } else { CLIENTS_MAX };
     let usual_clients = load.concurrency.max(clients_min).div_ceil(workloads.len());
     let ages = Vec::from_iter(workloads.iter().map(|_| Age::for_clients(usual_clients)));
@@ -145,7 +149,7 @@ pub async fn drive_clients(
             // of clients. That load alone can keep a correct system from recovering.
             choose.share_collections(&ages[workload]);
         }
-        let mut client = system.client(Arc::clone(layout), route);
+        let mut client = client_for(system, &*workloads[workload], layout, route);
         // One writer and one reader see the end of an outage at once. The retries of hundreds would starve the nodes that recover.
         if number >= 2 || load.rate >= Some(FREQUENT_RATE) {
             client.allow_backoff();

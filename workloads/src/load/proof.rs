@@ -155,7 +155,7 @@ impl<'a> Part<'a> {
             place: (name, key),
             kinds: kinds.iter().map(|&kind| (kind, DRAWS)).collect(),
             asked: BTreeMap::new(),
-            needs_read: overwrites,
+            needs_read: overwrites || workload.as_own().is_some(),
             patience: Duration::ZERO,
         };
         let open = RefCell::new(keys.into_iter().map(target).collect());
@@ -186,7 +186,7 @@ impl<'a> Part<'a> {
         let key = &target.place.1;
         // A write would hide that the one before it is lost.
         let read = std::mem::take(&mut target.needs_read)
-            .then(|| self.workload.last(vec![key.clone()]).pop())
+            .then(|| self.workload.last(vec![key.clone()]).pop().filter(Operation::is_read))
             .flatten();
         let operation = read.unwrap_or_else(|| self.draw(worker, target));
         let completion = worker.send(&operation, None, target.patience).await;

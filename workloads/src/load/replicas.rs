@@ -58,7 +58,10 @@ pub fn compare_replicas<'a>(
         // Reads of other models have no fixed order, or change by themselves.
         let is_plain =
             |model| matches!(model, ModelKind::Register | ModelKind::CasRegister | ModelKind::Counter);
-        for (workload, keys) in workloads.iter().zip(keys).filter(|(workload, _)| is_plain(workload.model()))
+        for (workload, keys) in workloads
+            .iter()
+            .zip(keys)
+            .filter(|(workload, _)| is_plain(workload.model()) && workload.as_own().is_none())
         {
             let reads = last_operations(&**workload, keys).into_iter().filter(Operation::is_read);
             open.extend(reads.take(KEYS_MAX).map(|read| (read, None, Instant::now())));

@@ -72,7 +72,11 @@ pub fn too_old(version: &str, workload: &str) -> Option<String> {
 /// The workloads that a system supports, each with the number of different requests that it sends.
 pub fn workloads_by_variety(system: &dyn System) -> Vec<(&'static str, usize)> {
     let variety = |name: &'static str| {
-        let sample = workload::sample(&*workload::find(name).ok()?);
+        let workload = super::workloads(system, name).ok()?.pop()?;
+        if workload.as_own().is_some() {
+            return Some((name, workload.operations().len()));
+        }
+        let sample = workload::sample(&*workload);
         Some((name, BTreeSet::from_iter(sample.iter().map(|operation| operation.f)).len()))
     };
     supported_workloads(system).into_iter().filter_map(variety).collect()

@@ -547,17 +547,39 @@ pub fn check_support(system: &dyn System, workload: &dyn Workload) -> Result<(),
     Err(format!("`{system}` does not support `{operation}` of the workload `{workload}` (hint: {hint})"))
 }
 
-/// The names of all workloads that a system supports.
+/// The names of all workloads that a system supports. Those that its description defines come first.
 pub fn supported_workloads(system: &dyn System) -> Vec<&'static str> {
-    let all = workload::all().into_iter();
-    all.filter(|workload| unsupported(system, &**workload).is_none())
-        .map(|workload| workload.name())
-        .collect()
+    let offered = workload::all().into_iter().filter(|workload| described::own::offers(system, &**workload));
+    let built_in = offered.filter(|workload| unsupported(system, &**workload).is_none());
+    let own = described::own::all(system).into_iter().map(|workload| workload.name());
+    own.chain(built_in.map(|workload| workload.name())).collect()
+}
+
+/// The workloads that a user names for a system, separated by commas.
+///
+/// # Errors
+/// A message that lists all names.
+#[doc(hidden)]
+pub fn workloads(system: &dyn System, names: &str) -> Result<Vec<Box<dyn Workload>>, String> {
+    workload::named_beside(names, &described::own::all(system))
+}
+
+/// A client for the operations of a workload.
+pub(crate) fn client_for(
+    system: &dyn System,
+    workload: &dyn Workload,
+    layout: &Arc<Layout>,
+    route: Route,
+) -> Box<dyn Client> {
+    match workload.as_own() {
+        Some(own) => own.client(Arc::clone(layout), route),
+        None => system.client(Arc::clone(layout), route),
+    }
 }
 
 /// An operation of a workload that a system does not support.
 fn unsupported(system: &dyn System, workload: &dyn Workload) -> Option<&'static str> {
-    let sample = workload::sample(workload);
+    let sample = workload.as_own().is_none().then(|| workload::sample(workload))?;
     sample.into_iter().find(|operation| !system.supports(operation)).map(|operation| operation.f)
 }
 

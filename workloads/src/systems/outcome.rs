@@ -15,7 +15,7 @@ use std::fmt::Display;
 use serde_json::Value;
 
 use super::client::{Attempt, Refusal};
-use crate::operation::{Access, Completion, Operation, UNKNOWN_ERROR, WRONG_ANSWER};
+use crate::operation::{Access, Completion, DECLINED, Operation, UNKNOWN_ERROR, WRONG_ANSWER};
 
 /// A reason has at most this many characters of an answer.
 const ANSWER_MAX: usize = 200;
@@ -55,6 +55,11 @@ pub(crate) fn unknown_error(operation: &Operation, reason: &str) -> Attempt {
         return Attempt::Refused(Refusal::new(excerpt(reason)));
     }
     Attempt::Unknown(format!("{UNKNOWN_ERROR}{}", excerpt(reason)).into())
+}
+
+/// The server has decided against an operation of an own workload, for example because a lock is held. That is service, too.
+pub(crate) fn declined(reason: &str) -> Completion {
+    Completion::Fail(format!("{DECLINED}{}", excerpt(reason)).into())
 }
 
 /// An answer that does not fit the request. `problem` says what is wrong with it, and may end with a hint.

@@ -394,11 +394,22 @@ impl Session {
 /// Where a node listens, and the command that authenticates a connection to it.
 type Login = Box<dyn Fn(&NodeLayout) -> (Endpoint, Vec<String>) + Send + Sync>;
 
+/// The command for an operation of an own workload.
+pub(super) struct OwnCommand {
+    pub(super) words: Vec<String>,
+    /// Whether a null reply says that nothing was set, as that of `SET … NX` does.
+    pub(super) is_null_false: bool,
+}
+
+type OwnCommands = Box<dyn Fn(&Operation) -> OwnCommand + Send + Sync>;
+
 /// How a client speaks RESP.
 pub(super) struct RespProtocol {
     layout: Arc<Layout>,
     dialect: Arc<Dialect>,
     pub(super) login: Login,
+    /// The commands, if the operations are those of an own workload.
+    pub(super) own: Option<OwnCommands>,
     /// The first command after that.
     greeting: Vec<String>,
     /// The session of this client, once an operation has needed one.
@@ -417,6 +428,7 @@ impl RespProtocol {
             layout,
             dialect: Arc::clone(dialect),
             login: Box::new(|node| (node.client.into(), Vec::new())),
+            own: None,
             greeting,
             session: None,
             serial: 0,
@@ -490,7 +502,11 @@ impl Protocol for RespProtocol {
     }
 
     async fn execute(&mut self, connection: &mut Connection, operation: &Operation) -> Attempt {
-        let replies = if operation.is_repeatable {
+        let own = self.own.as_ref().map(|command| command(operation));
+        let replies = if let Some(OwnCommand { words, .. }) = &own {
+            transcript::sent(|| words.join(" "));
+            connection.call(words).await.map(|reply| vec![reply])
+        } else if operation.is_repeatable {
             self.call_in_session(connection, operation).await.map(|reply| vec![reply])
         } else {
             let commands = node_commands::commands(operation);
@@ -500,6 +516,13 @@ impl Protocol for RespProtocol {
         let last = replies.as_ref().ok().and_then(|replies| replies.last());
         transcript::received(|| last.map(Reply::to_string).unwrap_or_default());
         let error = if let Some(Reply::Error(text)) = last { text.clone() } else { String::new() };
+        match own.as_ref().zip(last) {
+            None | Some((_, Reply::Error(_))) => {}
+            Some((own, Reply::Null)) if own.is_null_false => {
+                return Attempt::Completed(Completion::Ok(false.into()));
+            }
+            Some((_, reply)) => return node_commands::own_result(reply),
+        }
         let session = self.dialect.session.as_ref().filter(|_| operation.is_repeatable && !error.is_empty());
         if session.is_some_and(|session| error.starts_with(&session.expired)) {
             // In another session, the operation could be applied again.
@@ -526,6 +549,11 @@ impl Protocol for RespProtocol {
                     leader: words.find_map(|word| node_at(word.trim_matches(['.', ':']))),
                     ..refusal
                 })
+            }
+            Attempt::Completed(Completion::Fail(_))
+                if own.is_some() && listed.failures.iter().any(|start| error.starts_with(start)) =>
+            {
+                Attempt::Completed(super::outcome::declined(&error))
             }
             attempt => attempt,
         }

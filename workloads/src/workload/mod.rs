@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use crate::operation::{Access, Completion, Operation, Step};
 use crate::systems::described::groups::Groups;
+use crate::systems::described::own::OwnWorkload;
 pub(crate) use kafka::{COMMIT, LIST};
 
 registry!(
@@ -69,6 +70,11 @@ pub trait Workload: Send + Sync {
         let _ = (operation, completion);
         None
     }
+    /// Itself, if a description defines it. Then it has its own clients and its own checker.
+    #[doc(hidden)]
+    fn as_own(&self) -> Option<&OwnWorkload> {
+        None
+    }
 }
 
 /// The workloads that a user names, separated by commas. They use one cluster at the same time, with different keys.
@@ -76,8 +82,22 @@ pub trait Workload: Send + Sync {
 /// # Errors
 /// A message that lists all names.
 pub fn named(names: &str) -> Result<Vec<Box<dyn Workload>>, String> {
-    let find =
-        |name: &str| find(OTHER_NAMES.iter().find(|(other, _)| *other == name).map_or(name, |(_, own)| own));
+    named_beside(names, &[])
+}
+
+/// The same for a system that has these workloads of its own.
+#[doc(hidden)]
+pub fn named_beside(names: &str, own: &[OwnWorkload]) -> Result<Vec<Box<dyn Workload>>, String> {
+    let find = |name: &str| {
+        if let Some(found) = own.iter().find(|one| one.name() == name) {
+            return Ok(Box::new(found.clone()) as Box<dyn Workload>);
+        }
+        let built_in = OTHER_NAMES.iter().find(|(other, _)| *other == name).map_or(name, |(_, usual)| usual);
+        find(built_in).map_err(|_| {
+            let all = own.iter().map(Workload::name).chain(all().into_iter().map(|one| one.name()));
+            format!("unknown workload `{built_in}` (hint: one of {})", Vec::from_iter(all).join(", "))
+        })
+    };
     let workloads: Vec<_> = names.split(',').map(|name| find(name.trim())).collect::<Result<_, _>>()?;
     let known: BTreeSet<&str> = workloads.iter().map(|workload| workload.name()).collect();
     if workloads.len() > 1 && workloads.iter().any(|workload| workload.model() == ModelKind::Etcd) {
@@ -222,6 +242,12 @@ impl Chooser {
     pub fn key(&mut self) -> String {
         self.given_key(false)
             .unwrap_or_else(|| format!("k{}", self.first_key + self.random.random_range(0..KEYS)))
+    }
+
+    /// One of exactly so many keys, also in a cluster with many groups.
+    pub(crate) fn key_among(&mut self, count: u64) -> String {
+        let number = self.random.random_range(0..count) as usize;
+        self.pin.get().unwrap_or_else(|| format!("k{}-{}", self.first_key + number % KEYS, number / KEYS))
     }
 
     fn given_key(&mut self, is_collection: bool) -> Option<String> {

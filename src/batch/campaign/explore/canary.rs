@@ -1,5 +1,7 @@
 //! The canary: a fault that takes acknowledged writes from all nodes. No system survives it, so it needs no planted code.
 //! If such a run is valid, the data is elsewhere, or the clients do not read it.
+//!
+//! The checker of an own workload may promise nothing about lost data. Then it must reject a changed result instead.
 
 use std::collections::VecDeque;
 
@@ -11,12 +13,16 @@ use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::campaign::verdict::PlannedCanary;
 use rafture_reports::results::violations::{Kind, LOST_OR_STALE, LOST_WRITE, STALE_READ, Violation};
+use rafture_workloads::systems;
 use rafture_workloads::systems::described::groups::Outline;
 
 use super::draw::time;
 use super::settings::Settings;
 use super::{Explorer, Made, Purpose};
+use crate::command_line::quoted;
 use crate::error::Error;
+use crate::own_checker::OwnChecker;
+use crate::run::history::read_values;
 use crate::run::{FaultList, KEEP_GOING, ListedFault};
 
 /// Each with what it does. They take turns. An empty cluster shows its loss most surely, but may lack the tables that its first start has
@@ -25,6 +31,8 @@ const FAULTS: [(&str, &str); 2] = [
     ("rollback@all", "removes the latest writes from all nodes"),
     ("amnesia@all", "erases the data of all nodes"),
 ];
+/// The name of the canary that changes results.
+const CHANGED: &str = "changed result";
 const TRIES: usize = 3;
 /// The load of a try lasts this long, and the time of a restart.
 const LOAD_S: f64 = 4.0;
@@ -41,7 +49,7 @@ pub(super) enum NoAnswer {
 
 /// The canary of a night that draws its runs.
 pub(in crate::batch::campaign) fn own_canary() -> PlannedCanary {
-    PlannedCanary::new(&FAULTS.map(|(fault, _)| fault))
+    PlannedCanary::new(&[FAULTS[0].0, FAULTS[1].0, CHANGED])
 }
 
 impl Explorer<'_> {
@@ -149,7 +157,12 @@ impl Explorer<'_> {
         let reason =
             made.stored.facts.proof.as_ref().and_then(|proof| Some(proof.obstacle()?.reason.clone()));
         let is_found = self.judge_canary(&mut made, wait_s.is_some())?;
+        let changed = if verdict == Verdict::Valid { self.change_results(&made)? } else { None };
         self.end_trial(made)?;
+        if changed.is_some() {
+            faults.clear();
+            return Ok(changed);
+        }
         if !is_found && verdict != Verdict::Valid {
             let why = reason.filter(|_| verdict != Verdict::Invalid).unwrap_or(entry.sentence);
             self.state().canary_obstacle =
@@ -161,6 +174,27 @@ impl Explorer<'_> {
         faults.push_back((fault, effect));
         let sentence = format!("This fault {effect}, so a working set-up must report a lost write.");
         Ok(Some(Canary { defect: fault.into(), is_found, tries: 1, sentence, command: entry.command }))
+    }
+
+    /// Tests the checker of an own workload with the history of a valid run. `None` if it could have seen lost data.
+    fn change_results(&self, made: &Made) -> Result<Option<Canary>, Error> {
+        let names = made.results.as_ref().map_or("", |results| &results.workload);
+        let workloads = systems::workloads(&*self.space.system, names).unwrap_or_default();
+        let ([workload], Some(folder)) = (&workloads[..], self.folder(&made.stored)?) else {
+            return Ok(None);
+        };
+        let (Some(own), Ok(history)) =
+            (workload.as_own(), read_values(&folder.path().join("history.jsonl"), None, true))
+        else {
+            return Ok(None);
+        };
+        let checker = OwnChecker::start(own, self.space.usual.check_time_limit.0)?;
+        let sentence = "The checker of this workload cannot see lost data. So it got a history with a changed result, which it must reject.";
+        let command = format!("rafture doctor {} --workload {names}", quoted(&self.space.usual.system));
+        Ok((!checker.sees_lost_data(&history)).then(|| {
+            let is_found = !checker.sight(&history).rejected.is_empty();
+            Canary { defect: CHANGED.into(), is_found, tries: 1, sentence: sentence.into(), command }
+        }))
     }
 
     /// Returns whether the run has seen the loss, and leaves it only the violations that are not the canary's doing.

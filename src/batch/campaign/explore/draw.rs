@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use rafture_nemesis::fault::{FaultSpec, Strength, Target};
-use rafture_workloads::workload;
+use rafture_workloads::systems;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -174,7 +174,8 @@ impl<'a> Draw<'a> {
         let mut names = vec![self.settings.get("workload").unwrap_or_default().to_owned()];
         while names.len() < count {
             let fits = |name: &&String| {
-                !names.contains(name) && workload::named(&format!("{},{name}", names[0])).is_ok()
+                !names.contains(name)
+                    && systems::workloads(&*self.space.system, &format!("{},{name}", names[0])).is_ok()
             };
             let others = Vec::from_iter(self.space.workloads.iter().map(|(name, _)| name).filter(fits));
             // A lock or a queue alone would miss a stale read, so each mix has the usual workload.

@@ -103,7 +103,8 @@ impl Space {
             .or(self.guarantees.workload);
         let consistency: Option<Consistency> = usual.consistency.as_ref().and_then(|name| name.parse().ok());
         let fits = |name: &str| {
-            workload::find(name).is_ok_and(|one| consistency.is_none_or(|asked| asked.fits(one.model())))
+            // An own workload has its own checker.
+            workload::find(name).map_or(true, |one| consistency.is_none_or(|asked| asked.fits(one.model())))
         };
         let mut all = guarantees::workloads_by_variety(&*self.system);
         all.retain(|(name, _)| only.is_none() && !WEAK_WORKLOADS.contains(name) && fits(name));

@@ -2,6 +2,8 @@
 
 /// The name of the description beside a kit.
 pub const DESCRIPTION: &str = "store.toml";
+/// That of a second one, which defines its own workload.
+pub const OWN_WORKLOAD: &str = "tickets.toml";
 
 /// A client process in one language.
 #[derive(Debug)]
@@ -69,9 +71,9 @@ impl Kit {
             .build
             .map(|build| format!("\ninstall = \"build the server; for the client: {build}\""))
             .unwrap_or_default();
-        let description =
-            include_str!("kits/store.toml").replace("exec = []", &format!("exec = {:?}{hint}", self.exec));
-        [self.source, (DESCRIPTION, &description)]
+        let [store, tickets] = [include_str!("kits/store.toml"), include_str!("kits/tickets.toml")]
+            .map(|text| text.replace("exec = []", &format!("exec = {:?}{hint}", self.exec)));
+        [self.source, (DESCRIPTION, &store), (OWN_WORKLOAD, &tickets)]
             .into_iter()
             .chain(self.manifest)
             .map(|(name, text)| (name.into(), text.into()))

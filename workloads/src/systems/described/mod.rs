@@ -9,6 +9,7 @@
 //! | `clients` | the clients of workloads, and probes: all other requests to a node |
 //! | `health` | whether a node is ready, and whether it leads |
 //! | `groups` | the kinds and groups of a running cluster: members, leaders, keys, and when each must serve |
+//! | `own` | the workloads that the file defines: their operations and their rules |
 //! | `admin` | the steps around the start, and commands such as `snapshot` |
 //! | `system` | these capabilities behind the trait `System` |
 //! | `operator` | those for which the trait has no method: steps after a restart, and faults |
@@ -26,6 +27,8 @@ mod health;
 pub mod kits;
 #[doc(hidden)]
 pub mod operator;
+#[doc(hidden)]
+pub mod own;
 mod plan;
 mod shipped;
 mod system;

@@ -116,18 +116,19 @@ pub fn harmless(system: &dyn System, texts: &[&str]) -> Option<String> {
     all.iter().find(|one| texts.iter().any(|text| one.pattern.0.is_match(text))).map(|one| one.reason.clone())
 }
 
-/// How the shared client process of a system has failed, if it has.
+/// How the shared client process of a system has failed, or an expression of an own workload.
 pub fn client_failure(system: &dyn System) -> Option<String> {
-    plan_of(system)?.processes.failure()
+    let plan = plan_of(system)?;
+    plan.processes.failure().or_else(|| plan.mistake.get().cloned())
 }
 
 /// Waits for such a failure.
 pub async fn await_client_failure(system: &dyn System) -> String {
-    let Some(plan) = plan_of(system).filter(|plan| plan.file.one_process) else {
+    if plan_of(system).is_none_or(|plan| !plan.file.one_process && plan.file.workloads.0.is_empty()) {
         return std::future::pending().await;
-    };
+    }
     loop {
-        match plan.processes.failure() {
+        match client_failure(system) {
             Some(failure) => return failure,
             None => sleep(INTERVAL).await,
         }

@@ -40,7 +40,7 @@ pub(super) fn plan_of(system: &dyn System) -> Option<Arc<Plan>> {
 }
 
 /// The trait wants texts that live for ever. Each is kept once, however often its file is read.
-fn leaked(text: &str) -> &'static str {
+pub(super) fn leaked(text: &str) -> &'static str {
     static KEPT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     let mut kept = KEPT.lock().expect("no panic with the lock");
     let text = kept.get(text).copied().unwrap_or_else(|| text.to_owned().leak());
@@ -168,7 +168,7 @@ impl System for Described {
     }
 
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
-        clients::new(&self.plan, layout, route, &self.health.accepting)
+        clients::new(&self.plan, layout, route, &self.health.accepting, None)
     }
 
     fn supports(&self, operation: &Operation) -> bool {

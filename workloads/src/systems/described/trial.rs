@@ -2,6 +2,7 @@
 
 mod one_cluster;
 mod operations;
+mod own_operations;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -236,6 +236,11 @@ pub(in crate::systems) fn is_definite(error: &Value) -> bool {
     ERRORS.find(|&listed| error["code"] == listed, "").is_some()
 }
 
+/// Whether a definite error is a decision of the server. The other two say that the request is not supported, or malformed.
+pub(super) fn is_decision(error: &Value) -> bool {
+    error["code"] != 10 && error["code"] != 12
+}
+
 fn interpret_error(operation: &Operation, answer: &Value) -> Attempt {
     let Some(code) = answer["code"].as_u64() else {
         return outcome::misfit(answer, "expected a number as the `code` of an error");

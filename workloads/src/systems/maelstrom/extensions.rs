@@ -14,6 +14,9 @@ use crate::workload::{COMMIT, LIST};
 /// The type of a transaction that must take effect once, however often it is sent. A client that knows only `txn` must not accept it.
 pub(in crate::systems) const TXN_ONCE: &str = "txn-once";
 
+/// The type of every operation of an own workload.
+const OWN: &str = "operation";
+
 /// The fields of an answer that have its result. Only a checker judges them.
 const RESULTS: [&str; 8] = ["value", "txn", "msgs", "messages", "offsets", "log", "id", "echo"];
 
@@ -47,8 +50,28 @@ pub(in crate::systems) fn request(operation: &Operation) -> Option<Value> {
     })
 }
 
+/// The same for an operation of an own workload.
+pub(in crate::systems) fn own_request(Operation { f, key, value, .. }: &Operation) -> Value {
+    json!({ "type": OWN, "f": f, "key": key.as_deref().map(number), "value": value })
+}
+
+/// The user's function has chosen the result, so only the user's checker judges it.
+fn interpret_own(operation: &Operation, request: &Value, answer: &Value) -> Attempt {
+    let result =
+        || Ok(Attempt::Completed(Completion::Ok(answer.get("value").ok_or("there is no `value`")?.clone())));
+    match bodies::interpret_with(operation, request, answer, result) {
+        Attempt::Completed(Completion::Fail(reason)) if bodies::is_decision(answer) => {
+            Attempt::Completed(outcome::declined(&reason))
+        }
+        other => other,
+    }
+}
+
 /// What the body of an answer to `request` means.
 pub(in crate::systems) fn interpret(operation: &Operation, request: &Value, answer: &Value) -> Attempt {
+    if request["type"] == OWN {
+        return interpret_own(operation, request, answer);
+    }
     bodies::interpret_with(operation, request, answer, || {
         // A process may pass on the reply of its driver without a look at it.
         let complaints = Reader { operation, is_protobuf: false }.complaints(answer);

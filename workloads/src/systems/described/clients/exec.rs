@@ -47,6 +47,8 @@ pub(crate) struct ExecProtocol {
     session: u64,
     /// The number of the present operation in the session.
     serial: u64,
+    /// Whether the operations are those of an own workload.
+    is_own: bool,
 }
 
 impl Drop for ExecProtocol {
@@ -75,7 +77,13 @@ impl ExecProtocol {
             starting: BTreeMap::new(),
             session,
             serial: 0,
+            is_own: false,
         }
+    }
+
+    pub(super) fn for_own(mut self, is_own: bool) -> ExecProtocol {
+        self.is_own = is_own;
+        self
     }
 
     /// Starts the shared process of this command, unless it runs or needs a value that no step has kept yet.
@@ -182,6 +190,9 @@ impl Protocol for ExecProtocol {
     }
 
     async fn execute(&mut self, node: &mut usize, operation: &Operation) -> Attempt {
+        if self.is_own {
+            return self.attempt(*node, operation, &extensions::own_request(operation)).await;
+        }
         let mut body = extensions::request(operation).expect("the workload was checked");
         if operation.is_repeatable {
             body["session"] = self.session.into();

@@ -14,10 +14,11 @@ use crate::systems::described::file::LeaderPage;
 use crate::systems::described::file::expression::{Fill, shown};
 use crate::systems::described::file::request::{Request, Requests, has_result};
 use crate::systems::described::file::values::filled;
+use crate::systems::described::own;
 use crate::systems::described::plan::Plan;
 use crate::systems::grpc::GrpcClient;
 use crate::systems::http_client::{self, CallError, HttpClient, Response};
-use crate::systems::outcome::{excerpt, misfit};
+use crate::systems::outcome::{declined, excerpt, misfit};
 use crate::systems::{Layout, NodeLayout, value_sizes};
 
 pub(super) struct HttpProtocol {
@@ -26,6 +27,8 @@ pub(super) struct HttpProtocol {
     requests: Arc<Requests>,
     /// Whether it reads the copy of a node, with `local-path`.
     is_local: bool,
+    /// Whether the operations are those of an own workload.
+    is_own: bool,
 }
 
 /// The connection for operations, and what sends the probes of `before` to the same node.
@@ -99,7 +102,17 @@ impl Protocol for HttpProtocol {
 
 impl HttpProtocol {
     pub(super) fn new(layout: Arc<Layout>, plan: &Arc<Plan>, requests: &Arc<Requests>) -> HttpProtocol {
-        HttpProtocol { layout, plan: Arc::clone(plan), requests: Arc::clone(requests), is_local: false }
+        HttpProtocol {
+            layout,
+            plan: Arc::clone(plan),
+            requests: Arc::clone(requests),
+            is_local: false,
+            is_own: false,
+        }
+    }
+
+    pub(super) fn for_own(self, is_own: bool) -> HttpProtocol {
+        HttpProtocol { is_own, ..self }
     }
 
     pub(super) fn local(self) -> HttpProtocol {
@@ -137,9 +150,14 @@ impl HttpProtocol {
             }
         };
         match called {
-            Ok(response) => {
-                Ok(Exchange { described, operation, response, node: &self.layout.nodes[prober.number], fill })
-            }
+            Ok(response) => Ok(Exchange {
+                described,
+                operation,
+                response,
+                node: &self.layout.nodes[prober.number],
+                fill,
+                is_own: self.is_own,
+            }),
             Err(CallError::Invalid(error)) => Err(failed(error)),
             Err(CallError::NotSent(error)) => Err(Attempt::Refused(Refusal::no_connection(error))),
             Err(CallError::NoResponse(error)) if operation.is_read() => Err(refused(error)),
@@ -159,7 +177,7 @@ impl HttpProtocol {
         // An empty body would say that nothing is stored, or that a condition holds. A node that still answers has meant that.
         if response.may_be_cut
             && response.is_success()
-            && (has_result(operation) || is_conditional(operation))
+            && (self.is_own || has_result(operation) || is_conditional(operation))
         {
             let cut = |_| CallError::NoResponse("the response has ended after its headers".into());
             Box::pin(check_ready(http, &self.plan, node)).await.map_err(cut)?;
@@ -169,8 +187,12 @@ impl HttpProtocol {
 
     fn placeholders(&self, node: usize, operation: Operation, version: String) -> Fill {
         let (plan, layout) = (Arc::clone(&self.plan), Arc::clone(&self.layout));
-        let padding = plan.value_sizes().padding(&operation);
+        let (padding, is_own) = (plan.value_sizes().padding(&operation), self.is_own);
         Arc::new(move |text| {
+            if is_own {
+                let text = plan.fill_values(text, "", &layout.nodes[node]).replace("{version}", &version);
+                return own::requests::fill(&text.replace(value_sizes::PLACEHOLDER, &padding), &operation);
+            }
             let text = fill(text, &operation).replace("{version}", &version);
             plan.fill_values(&text, "", &layout.nodes[node]).replace(value_sizes::PLACEHOLDER, &padding)
         })
@@ -180,6 +202,9 @@ impl HttpProtocol {
         let mut attempt = responses::interpret(exchange);
         if let Attempt::Refused(refusal) = &mut attempt {
             refusal.leader = self.leader(exchange);
+        } else if self.is_own && attempt == Attempt::Completed(Unexpected.into()) {
+            let response = &exchange.response;
+            attempt = Attempt::Completed(declined(&format!("{} {}", response.label(), response.body)));
         }
         attempt
     }

@@ -11,12 +11,13 @@ use std::sync::Arc;
 
 use self::http::HttpProtocol;
 use super::file::request::{Request, is_transaction};
+use super::own::{OwnWorkload, requests};
 use super::plan::{Clients, Plan};
 use crate::node_commands;
 use crate::operation::Operation;
 use crate::systems::client::{self, Protocol, only_at};
 use crate::systems::maelstrom::extensions;
-use crate::systems::rafture::{Dialect, RespProtocol};
+use crate::systems::rafture::{Dialect, OwnCommand, RespProtocol};
 use crate::systems::sql::{Session, SqlProtocol};
 use crate::systems::{Client, Layout, Route, System, postgres};
 use exec::ExecProtocol;
@@ -49,17 +50,38 @@ impl Clients {
     }
 }
 
-/// A client for a workload. If the leader is inferred, it reports what it sees to `seen`.
-pub(super) fn new(plan: &Arc<Plan>, layout: Arc<Layout>, route: Route, seen: &Accepting) -> Box<dyn Client> {
+/// A client for the built-in workloads, or for an `own` one. If the leader is inferred, it reports what it sees to `seen`.
+pub(super) fn new(
+    plan: &Arc<Plan>,
+    layout: Arc<Layout>,
+    route: Route,
+    seen: &Accepting,
+    own: Option<&OwnWorkload>,
+) -> Box<dyn Client> {
     let nodes = plan.file.client_nodes(layout.nodes.len());
     let seen = (!plan.reports_leader()).then(|| seen.clone());
     match &plan.clients {
-        Clients::Http(requests) => start(HttpProtocol::new(layout, plan, requests), nodes, route, seen),
+        Clients::Http(requests) => {
+            start(HttpProtocol::new(layout, plan, requests).for_own(own.is_some()), nodes, route, seen)
+        }
         Clients::Resp(dialect) => {
             let greeting = if matches!(route, Route::Fixed(_)) { &dialect.follower_reads[..] } else { &[] };
-            start(resp(plan, layout, dialect, greeting), nodes, route, seen)
+            let mut protocol = resp(plan, Arc::clone(&layout), dialect, greeting);
+            protocol.own = own.cloned().map(|own| {
+                let plan = Arc::clone(plan);
+                Box::new(move |operation: &Operation| {
+                    let fill = |word: &String| {
+                        requests::fill(&plan.fill_values(word, "", &layout.nodes[0]), operation)
+                    };
+                    let words = own.action(operation).resp.iter().map(fill).collect();
+                    OwnCommand { words, is_null_false: own.ignores_result(operation) }
+                }) as _
+            });
+            start(protocol, nodes, route, seen)
         }
-        Clients::Exec { command, .. } => start(ExecProtocol::new(&layout, plan, command), nodes, route, seen),
+        Clients::Exec { command, .. } => {
+            start(ExecProtocol::new(&layout, plan, command).for_own(own.is_some()), nodes, route, seen)
+        }
         Clients::BuiltIn(built_in) if nodes.len() == layout.nodes.len() => {
             built_in.system().client(layout, route)
         }

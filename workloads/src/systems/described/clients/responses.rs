@@ -67,6 +67,8 @@ pub(super) struct Exchange<'a> {
     pub(super) response: Response,
     pub(super) node: &'a NodeLayout,
     pub(super) fill: Fill,
+    /// Whether the operation is one of an own workload. Then any result is possible, and each write may have a condition.
+    pub(super) is_own: bool,
 }
 
 /// What the response means.
@@ -99,7 +101,7 @@ pub(super) fn interpret(exchange: &Exchange<'_>) -> Attempt {
             objection = unexplained(exchange.reader().complaints(&answer), says_absent, needs);
         }
         if objection.is_none() {
-            return missing(operation, &shown);
+            return missing(exchange, &shown);
         }
     }
     if !described.refused.iter().any(has) && described.mismatch.iter().any(has) {
@@ -172,17 +174,22 @@ fn interpret_success(exchange: &Exchange<'_>, answer: &Value, shown: String, is_
     }
     let result = match found {
         Some(result) => decoded(result, described.decode),
-        None if described.missing_without_result => return missing(operation, &shown),
+        None if described.missing_without_result => return missing(exchange, &shown),
         None => {
             let hint = "hint: correct `result`; if this says that the key does not exist, set `missing-without-result = true`";
             return misfit(shown, format!("there is no `{pointer}` in it ({hint})"));
         }
     };
-    if !is_confirmed && !has_result(operation) && !says_yes(described, operation, &result) {
+    let is_selected = described.result.is_some() || described.value.is_some();
+    let has_result = if exchange.is_own { operation.is_read() || is_selected } else { has_result(operation) };
+    if !is_confirmed && !has_result && !says_yes(described, operation, &result) {
         return misfit(
             shown,
             format!("it does not say clearly that the operation took effect ({LIST_IT}, or set `result`)"),
         );
+    }
+    if exchange.is_own {
+        return Attempt::Completed(Completion::Ok(result));
     }
     match results(described, operation, result) {
         Ok(results) => outcome::success(operation, results, shown),
@@ -213,6 +220,10 @@ impl Exchange<'_> {
         Reader { operation: self.operation, is_protobuf: self.response.grpc.is_some() }
     }
 
+    fn may_mismatch(&self) -> bool {
+        self.is_own || is_conditional(self.operation)
+    }
+
     fn pointer(&self) -> String {
         self.described.result.as_deref().map(&*self.fill).unwrap_or_default()
     }
@@ -226,9 +237,9 @@ impl Exchange<'_> {
     /// Tells a condition that does not hold from other failures, unless `mismatch` does that. Only the first shows that a node serves.
     /// The operation has failed in both cases.
     fn or_mismatch(&self, attempt: Attempt, answer: &Value, is_listed: bool) -> Attempt {
-        let Exchange { described, operation, response, .. } = self;
+        let Exchange { described, response, .. } = self;
         let has_failed = matches!(attempt, Attempt::Completed(Completion::Fail(_)));
-        if !has_failed || !is_conditional(operation) || !described.mismatch.is_empty() {
+        if !has_failed || !self.may_mismatch() || !described.mismatch.is_empty() {
             return attempt;
         }
         // The names of fields that are not set say nothing.
@@ -296,7 +307,8 @@ pub(crate) fn parse(body: &str) -> Value {
 }
 
 /// The key does not exist. So a read finds nothing, and nothing was changed.
-fn missing(operation: &Operation, shown: &str) -> Attempt {
+fn missing(exchange: &Exchange<'_>, shown: &str) -> Attempt {
+    let operation = exchange.operation;
     let nothing = |step: &Step| match step.access {
         Access::Read | Access::Pop => Some(Value::Null),
         Access::Members | Access::Elements(_) => Some(json!([])),
@@ -306,7 +318,7 @@ fn missing(operation: &Operation, shown: &str) -> Attempt {
     };
     match operation.steps.iter().map(nothing).collect() {
         Some(results) => outcome::success(operation, results, shown),
-        None if is_conditional(operation) => Attempt::Completed(Unexpected.into()),
+        None if exchange.may_mismatch() => Attempt::Completed(Unexpected.into()),
         None => Attempt::Completed(Completion::Fail(outcome::excerpt(shown).into())),
     }
 }
@@ -432,6 +444,7 @@ mod tests {
                 response,
                 node: &layout(1).nodes[0],
                 fill,
+                is_own: false,
             }) {
                 Attempt::Completed(Completion::Ok(value)) if operation.is_read() => value.to_string(),
                 Attempt::Completed(Completion::Ok(_)) => "ok".into(),

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 use regex::Regex;
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -73,6 +76,20 @@ pub(crate) struct Context<'a> {
 impl Variables {
     pub(crate) fn new(values: impl IntoIterator<Item = (String, Json)>) -> Variables {
         Variables(Value::from_pairs(values.into_iter().map(|(name, value)| (name, to_value(&value)))))
+    }
+
+    /// The same with the functions `random` and `choice`. The seed decides what they return.
+    pub(crate) fn with_chance(values: impl IntoIterator<Item = (String, Json)>, seed: u64) -> Variables {
+        let seed = Arc::new(AtomicU64::new(seed));
+        let below = move |count: u64| match count {
+            0 => Err(Error::new(ErrorKind::InvalidOperation, "there is nothing to choose from")),
+            _ => Ok(ChaCha8Rng::seed_from_u64(seed.fetch_add(1, Relaxed)).random_range(0..count)),
+        };
+        let random = Value::from_function(below.clone());
+        let choice = move |items: Vec<Value>| below(items.len() as u64).map(|at| items[at as usize].clone());
+        let functions = [("random".to_owned(), random), ("choice".to_owned(), Value::from_function(choice))];
+        let values = values.into_iter().map(|(name, value)| (name, to_value(&value)));
+        Variables(Value::from_pairs(values.chain(functions)))
     }
 
     /// The same with a function that counts nodes. It has one or two arguments.
@@ -184,6 +201,11 @@ impl Expression {
     /// Whether it is true. An expression without a value is not.
     pub(crate) fn holds(&self, variables: &Variables) -> bool {
         self.compiled.eval(variables.0.clone()).is_ok_and(|value| value.is_true())
+    }
+
+    /// The same, but an expression without a value is an error.
+    pub(crate) fn truth(&self, variables: &Variables) -> Result<bool, String> {
+        self.value(variables).map(|value| to_value(&value).is_true())
     }
 
     /// Whether it has no value because a field does not exist.

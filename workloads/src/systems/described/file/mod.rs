@@ -11,6 +11,7 @@ pub(super) mod start;
 pub(super) mod status;
 pub(super) mod timing;
 pub(super) mod values;
+pub(super) mod workload;
 
 use std::collections::BTreeMap;
 
@@ -31,6 +32,7 @@ use start::{Choices, Node, Preparation, Start, Words};
 use status::StatusDescription;
 use timing::TimingDescription;
 use values::{InOrder, Texts, Time};
+use workload::WorkloadDescription;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -95,6 +97,7 @@ pub(crate) struct Description {
     pub(crate) faults: BTreeMap<String, FaultDescription>,
     pub(crate) kinds: InOrder<Kind>,
     pub(crate) groups: InOrder<StatusDescription>,
+    pub(crate) workloads: InOrder<WorkloadDescription>,
     /// The sizes of a cluster that the kinds allow, each with the count of each kind. The first is the usual one.
     #[serde(skip)]
     pub(crate) sizes: Vec<(usize, Vec<usize>)>,

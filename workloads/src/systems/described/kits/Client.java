@@ -32,6 +32,10 @@ public class Client implements Kit.Connection {
         return call("SET " + key + " " + next + " IFEQ " + old).equals("+OK");
     }
 
+    public Object operation(String name, String key, Object value) throws Exception {
+        return name.equals("take") ? Long.valueOf(call("INCRBY " + key + " " + value).substring(1)) : read(key);
+    }
+
     public void close() throws IOException { socket.close(); }
 
     private String call(String command) throws Exception {

@@ -56,6 +56,19 @@ func (c *Connection) Cas(ctx context.Context, key string, old, next int64) (bool
 	return reply == "+OK", err
 }
 
+// Operation is optional. It carries out an operation of `[workloads]`, and returns its result. The value is JSON.
+func (c *Connection) Operation(ctx context.Context, name, key string, value json.RawMessage) (any, error) {
+	if name == "take" {
+		reply, err := c.call(ctx, "INCRBY", key, string(value))
+		return json.Number(strings.TrimPrefix(reply, ":")), err
+	}
+	latest, found, err := c.Read(ctx, key)
+	if !found {
+		return nil, err
+	}
+	return latest, err
+}
+
 // Request is optional. It answers a `message` of the description, such as `status`.
 func (c *Connection) Request(ctx context.Context, kind, argument string) (map[string]any, error) {
 	return nil, fmt.Errorf("%w: the client does not know `%s`", ErrFailed, kind)
@@ -95,9 +108,10 @@ const timeout = 10 * time.Second
 type message struct {
 	Src, Dest string
 	Body      struct {
-		Type, Address, Argument string
-		Key, Value, From, To    int64
-		ID                      int64 `json:"msg_id"`
+		Type, Address, Argument, F string
+		Key, From, To              int64
+		Value                      json.RawMessage
+		ID                         int64 `json:"msg_id"`
 	}
 }
 
@@ -137,7 +151,21 @@ func carryOut(ctx context.Context, c *Connection, m message) (fields map[string]
 		}
 		return map[string]any{"value": value}, err
 	case "write":
-		return nil, c.Write(ctx, key, m.Body.Value)
+		var value int64
+		if err := json.Unmarshal(m.Body.Value, &value); err != nil {
+			return nil, err
+		}
+		return nil, c.Write(ctx, key, value)
+	case "operation":
+		result, err := c.Operation(ctx, m.Body.F, key, m.Body.Value)
+		if cause, isError := result.(error); isError && err == nil {
+			err = fmt.Errorf("the result is an error: %v", cause)
+		}
+		if err != nil {
+			return nil, err
+		}
+		text, err := json.Marshal(result)
+		return map[string]any{"value": json.RawMessage(text)}, err
 	case "cas":
 		written, err := c.Cas(ctx, key, m.Body.From, m.Body.To)
 		if !written {

@@ -41,6 +41,12 @@ class Connection:
         """Writes `new` if the key has `old`. Returns whether it did."""
         return self.call(f"SET {key} {new} IFEQ {old}") == "+OK"
 
+    def operation(self, name: str, key: str, value: Any) -> Any:
+        """Optional: carries out an operation of `[workloads]`, and returns its result."""
+        if name == "take":
+            return int(self.call(f"INCRBY {key} {value}").lstrip(":"))
+        return self.read(key)
+
     def request(self, kind: str, argument: str) -> dict[str, Any]:
         """Optional: answers a `message` of the description, such as `status`."""
         raise Failed(f"the client does not know `{kind}`")
@@ -158,6 +164,10 @@ def carry_out(connection: Any, node: str, body: Message) -> Message:
         expect(is_written in (True, False), kind, is_written, "True or False")
         if not is_written:
             return {"type": "error", "code": 22, "text": "the key has another value"}
+    elif kind == "operation":
+        result = settled(connection.operation(body["f"], key, body["value"]))
+        # An object of the driver may be an error, or a request that is not sent yet.
+        return {"value": json.loads(json.dumps(result, allow_nan=False))}
     else:
         fields = settled(connection.request(kind, body.get("argument", "")))
         expect(isinstance(fields, dict), "request", fields, "a dict")

@@ -44,6 +44,16 @@ impl Connection {
         Ok(self.call(format!("SET {key} {new} IFEQ {old}"))? == "+OK")
     }
 
+    /// Optional: carries out an operation of `[workloads]`, and returns its result.
+    fn operation(&mut self, name: &str, key: &str, value: &Value) -> Result<Value> {
+        Ok(match name {
+            "take" => {
+                self.call(format!("INCRBY {key} {value}"))?.trim_start_matches(':').parse::<u64>()?.into()
+            }
+            _ => self.read(key)?.into(),
+        })
+    }
+
     /// Optional: answers a `message` of the description, such as `status`, with an object.
     fn request(&mut self, kind: &str, _argument: &str) -> Result<Value> {
         Err(Definite::Failed(format!("the client does not know `{kind}`")).into())
@@ -102,6 +112,9 @@ fn carry_out(connection: &mut Option<Connection>, message: &Value) -> Result<Val
         }
         ("read", Some(open)) => answer["value"] = open.read(&key)?.into(),
         ("write", Some(open)) => open.write(&key, number("value")?)?,
+        ("operation", Some(open)) => {
+            answer["value"] = open.operation(text(&body["f"]), &key, &body["value"])?
+        }
         ("cas", Some(open)) => {
             if !open.cas(&key, number("from")?, number("to")?)? {
                 return Ok(json!({"type": "error", "code": 22, "text": "the key has another value"}));

@@ -28,6 +28,7 @@ pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Resu
     let document = DeTable::parse(text).expect("it was parsed before").into_inner();
     let mut lint = Lint { document, requests: file.table(), found: Vec::new() };
     lint.parts(file, leader);
+    lint.workloads(file);
     lint.conflicts(file, leader);
     lint.names(file);
     lint.value_names(file);
@@ -83,6 +84,11 @@ impl Lint<'_> {
             (table, at) = (value.get_ref().as_table(), key.span().start);
         }
         self.found.push((at, format!("`{}` {rest}", path.join("."))));
+    }
+
+    /// The number of sentences so far.
+    pub(super) fn count(&self) -> usize {
+        self.found.len()
     }
 
     fn unused(&mut self, path: &[&str], why: &str, hint: &str) {
@@ -469,18 +475,35 @@ impl Lint<'_> {
         let known: BTreeSet<&str> = sample.iter().map(|operation| operation.f).collect();
         let is_unknown =
             |f: &&String| !known.contains(f.as_str()) && *f != TXN_ONCE && Method::named(f).is_none();
-        if let Some(f) = file.operations.iter().flatten().find(is_unknown) {
-            self.unused(&["operations"], &format!(" for `{f}`: no workload has this operation"), "\"read\"");
+        let is_own = |f: &str| file.workloads.0.iter().any(|(_, own)| own.action(f).is_some());
+        match file.operations.iter().flatten().find(is_unknown) {
+            Some(f) if is_own(f) => {
+                self.needless(&["operations"], &format!(" for `{f}`: it lists only built-in operations"))
+            }
+            Some(f) => self.unused(
+                &["operations"],
+                &format!(" for `{f}`: no workload has this operation"),
+                "\"read\"",
+            ),
+            None => {}
         }
         for (f, request) in &mut file.http {
-            if !known.contains(f.as_str()) {
+            if is_own(f) {
+                self.unused(&["grpc", f, "method"], "", "`call` names the method");
+                request
+                    .result
+                    .iter()
+                    .for_each(|pointer| self.pointer(&[self.requests, f, "result"], pointer));
+                self.unused_signs(f, request);
+                continue;
+            } else if !known.contains(f.as_str()) {
                 let hint = format!("one of {}", Vec::from_iter(known.clone()).join(", "));
                 self.unused(&[self.requests, f], ": no workload has this operation", &hint);
             }
             self.unused_in_request(f, request, &sample);
             self.unused_signs(f, request);
         }
-        file.http.retain(|f, _| known.contains(f.as_str()));
+        file.http.retain(|f, _| known.contains(f.as_str()) || is_own(f));
     }
 
     fn unused_in_request(&mut self, f: &str, request: &mut Request, sample: &[Operation]) {

@@ -12,10 +12,11 @@ mod package;
 mod parts_lint;
 mod placeholders;
 mod schemas;
+mod workloads_lint;
 
 use std::mem::take;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use rafture_checker::samples::{Promise, Promises};
 
@@ -47,6 +48,8 @@ pub(crate) struct Plan {
     /// Other files that come with rafture, each with its name. A run writes them into `{cluster-folder}`.
     pub(crate) sources: &'static [(&'static str, &'static str)],
     pub(crate) processes: Arc<Processes>,
+    /// The first expression of an own workload that had no value during the run.
+    pub(crate) mistake: OnceLock<String>,
     schemas: schemas::Schemas,
     /// The placeholders for the timing with which the nodes were launched. Steps after the start need them too.
     launched: Mutex<Vec<(String, String)>>,
@@ -184,6 +187,12 @@ impl Plan {
         if let Some((size, _)) = file.sizes.first().filter(|_| !file.flags.contains("--nodes")) {
             file.flags += &format!(" --nodes {size}");
         }
+        if let Some((name, _)) = file.workloads.0.first().filter(|_| !file.flags.contains("--workload")) {
+            file.flags += &format!(" --workload {name}");
+        }
+        for (_, workload) in &mut file.workloads.0 {
+            workload.model.iter_mut().chain(&mut workload.check).for_each(|program| program.resolve(folder));
+        }
         let clients = match speaks {
             Speaks::Http | Speaks::Grpc => Clients::Http(take(&mut file.http).into()),
             Speaks::Resp => {
@@ -214,6 +223,7 @@ impl Plan {
             script: None,
             sources: &[],
             processes: Arc::default(),
+            mistake: OnceLock::new(),
             schemas: schemas::Schemas::default(),
             launched: Mutex::default(),
             access: Mutex::default(),

@@ -15,7 +15,8 @@ impl Trial {
     /// Proves that the nodes form one cluster: they have one leader, and a write at one node can be read through each other one.
     #[doc(hidden)]
     pub async fn cluster(&self, layout: &Arc<Layout>, workload: &dyn Workload) -> Finding {
-        let sample = workload::sample(workload);
+        // Only the checker of an own workload knows what its reads must return.
+        let sample = if workload.as_own().is_some() { Vec::new() } else { workload::sample(workload) };
         let pair = sample.iter().filter(|one| !one.is_read() && one.f != "cas").find_map(|write| {
             Some((write, sample.iter().find(|read| read.f == "read" && read.key == write.key)?))
         });

@@ -110,16 +110,19 @@ impl Trial {
         done: &[Box<dyn Workload>],
         mut show: impl FnMut(Finding),
     ) {
-        let mut tried =
-            BTreeSet::from_iter(done.iter().flat_map(|one| kinds(&**one)).map(|operation| operation.f));
+        let mut tried = BTreeSet::from_iter(
+            done.iter()
+                .filter(|one| one.as_own().is_none())
+                .flat_map(|one| kinds(&**one))
+                .map(|operation| operation.f),
+        );
         // `operations` has added it.
         tried.extend(done.iter().any(|one| one.name() == "register").then_some("cas"));
         let leader = crate::systems::leader(&*self.0, layout, ATTEMPT).await.map_or(0, |(node, _)| node);
         let mut client = self.0.client(Arc::clone(layout), Route::Leader(leader));
-        for name in supported_workloads(&*self.0).into_iter().filter(|_| self.lists_operations()) {
-            for operation in
-                kinds(&*workload::find(name).expect("it was listed")).iter().filter(|one| tried.insert(one.f))
-            {
+        let built_in = supported_workloads(&*self.0).into_iter().flat_map(workload::find);
+        for workload in built_in.filter(|_| self.lists_operations()) {
+            for operation in kinds(&*workload).iter().filter(|one| tried.insert(one.f)) {
                 show(self.invoke(&mut *client, operation.f, operation, None).await);
             }
         }

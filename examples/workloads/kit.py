@@ -1,0 +1,1 @@
+../../workloads/src/systems/described/kits/client.py

@@ -1,0 +1,197 @@
+//! The workloads that a description defines in `[workloads.NAME]`.
+//!
+//! | module | content |
+//! |---|---|
+//! | `generator` | draws the operations of one client, and remembers results |
+//! | `requests` | the placeholders of an operation, and what its result means |
+//! | `rules` | judges a history by the expressions in `rules` |
+//!
+//! Such an operation has one step, which says only its key and whether it writes. Its name may be that of a built-in operation, so it
+//! needs a client that knows its workload.
+
+mod generator;
+pub(super) mod requests;
+mod rules;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use rafture_checker::models::ModelKind;
+
+use super::clients::inferred_leader::Accepting;
+pub use super::file::workload::Program;
+use super::file::workload::{Action, WorkloadDescription};
+use super::plan::{Clients, Plan};
+use super::system::leaked;
+use crate::operation::{Completion, Operation};
+use crate::service::is_service;
+use crate::systems::{Client, Layout, Route, System};
+use crate::workload::{self, Chooser, Generator, Workload};
+pub(super) use generator::{OF_DRAW, OF_RESULT, is_drawn_first};
+pub(super) use rules::OF_RULE;
+pub use rules::Ruling;
+
+/// If a run would draw an operation less often than this, it may lack a success by chance.
+const DRAWS_MIN: f64 = 30.0;
+
+/// One workload of a description.
+#[derive(Clone)]
+pub struct OwnWorkload {
+    plan: Arc<Plan>,
+    /// Its place among the workloads of the file.
+    number: usize,
+    name: &'static str,
+    /// The names of its operations, in the order of the file.
+    names: &'static [&'static str],
+    accepting: Accepting,
+}
+
+/// The model of such a workload.
+#[derive(Debug, Clone, Copy)]
+pub enum OwnModel<'a> {
+    /// One that `rafture check --model` knows by its name.
+    BuiltIn(ModelKind),
+    /// One of the user.
+    Program(&'a Program),
+}
+
+/// Those of a system, in the order of its file.
+pub fn all(system: &dyn System) -> Vec<OwnWorkload> {
+    static KEPT: Mutex<BTreeMap<Vec<&str>, &[&str]>> = Mutex::new(BTreeMap::new());
+    let Some(super::Description(plan, health)) = system.as_description() else { return Vec::new() };
+    let workloads = plan.file.workloads.0.iter().enumerate().map(|(number, (name, own))| {
+        let names = Vec::from_iter(own.operations.0.iter().map(|(name, _)| leaked(name)));
+        let mut kept = KEPT.lock().expect("no panic with the lock");
+        let names = *kept.entry(names.clone()).or_insert_with(|| names.leak());
+        let (plan, accepting) = (Arc::clone(&plan), health.accepting.clone());
+        OwnWorkload { plan, number, name: leaked(name), names, accepting }
+    });
+    workloads.collect()
+}
+
+/// Whether a built-in workload may run without being asked for by name. Beside own workloads, the description must offer it: a request
+/// of theirs may mean something else, and a client process may know nothing but them.
+pub(in crate::systems) fn offers(system: &dyn System, built_in: &dyn Workload) -> bool {
+    let Some(plan) = super::system::plan_of(system).filter(|plan| !plan.file.workloads.0.is_empty()) else {
+        return true;
+    };
+    let is_own = |f: &&str| plan.file.workloads.0.iter().any(|(_, own)| own.action(f).is_some());
+    let is_usual = plan.file.flags.split([' ', ',', '=']).any(|word| word == built_in.name());
+    is_usual
+        || match &plan.clients {
+            Clients::Http(_) => !built_in.operations().iter().any(is_own),
+            Clients::Exec { operations, .. } => operations.is_some(),
+            Clients::Resp(_) | Clients::BuiltIn(_) | Clients::Sql(_) => true,
+        }
+}
+
+impl OwnWorkload {
+    fn described(&self) -> &WorkloadDescription {
+        &self.plan.file.workloads.0[self.number].1
+    }
+
+    fn actions(&self) -> impl Iterator<Item = (&'static str, &Action)> + Clone {
+        self.names.iter().copied().zip(self.described().operations.0.iter().map(|(_, action)| action))
+    }
+
+    /// The kind of an operation that this workload has drawn.
+    pub(super) fn action(&self, operation: &Operation) -> &Action {
+        self.described().action(operation.f).expect("the workload has drawn it")
+    }
+
+    /// What `model` names.
+    pub fn own_model(&self) -> Option<OwnModel<'_>> {
+        let model = self.described().model.as_ref()?;
+        Some(model.built_in().map_or(OwnModel::Program(model), OwnModel::BuiltIn))
+    }
+
+    /// Whether nothing else judges it. Then the history can be checked while it grows.
+    pub fn has_only_built_in_model(&self) -> bool {
+        let is_alone = self.check().is_none() && self.described().rules.0.is_empty();
+        is_alone && matches!(self.own_model(), Some(OwnModel::BuiltIn(_)))
+    }
+
+    /// The program that reads the whole history.
+    pub fn check(&self) -> Option<&Program> {
+        self.described().check.as_ref()
+    }
+
+    /// All that judges it, in a few words.
+    pub fn judges(&self) -> String {
+        let WorkloadDescription { rules, model, check, .. } = self.described();
+        let programs = model.iter().chain(check).map(|program| &*program.name);
+        Vec::from_iter(programs.chain(rules.0.iter().map(|(name, _)| &**name))).join(", ")
+    }
+
+    /// The operations that change nothing.
+    pub fn reads(&self) -> Vec<&'static str> {
+        self.actions().filter(|(_, action)| !action.writes).map(|(name, _)| name).collect()
+    }
+
+    /// Whether an operation has so small a weight that a run of this many operations may lack it by chance.
+    pub fn is_rare(&self, f: &str, operations: u64) -> bool {
+        let all: f64 = self.actions().map(|(_, action)| f64::from(action.weight)).sum();
+        let action = self.described().action(f).filter(|action| !action.is_final);
+        action.is_some_and(|action| operations as f64 * f64::from(action.weight) / all < DRAWS_MIN)
+    }
+
+    /// Whether its operations follow from earlier ones. A client that an outage has added would then rest with a lock in its hands.
+    pub(crate) fn has_sequences(&self) -> bool {
+        self.actions().any(|(_, action)| !action.keep.is_empty())
+    }
+
+    pub(in crate::systems) fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
+        let client = super::clients::new(&self.plan, layout, route, &self.accepting, Some(self));
+        Box::new(requests::OwnClient { client, workload: self.clone() })
+    }
+
+    /// Notes that an expression of an operation has no value. That ends the run, and no further operation is sent.
+    fn note_mistake(&self, f: &str, key: &str, error: &str) {
+        let place = format!("workloads.{}.operations.{f}.{key}", self.name);
+        self.plan
+            .mistake
+            .get_or_init(|| format!("`{place}` is wrong: {error} (hint: see docs/own-workload.md)"));
+    }
+}
+
+impl Workload for OwnWorkload {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn summary(&self) -> &'static str {
+        "operations that a description defines"
+    }
+
+    /// Without a built-in model it is `echo`, which says nothing about stored values.
+    fn model(&self) -> ModelKind {
+        self.described().model.as_ref().and_then(Program::built_in).unwrap_or(ModelKind::Echo)
+    }
+
+    fn operations(&self) -> &'static [&'static str] {
+        self.names
+    }
+
+    fn generator(&self, chooser: Chooser) -> Box<dyn Generator> {
+        Box::new(generator::OwnGenerator::new(self.clone(), chooser))
+    }
+
+    fn last(&self, keys: Vec<String>) -> Vec<Operation> {
+        let finals = || self.actions().filter(|(_, action)| action.is_final);
+        let of_key = |key| finals().map(move |(f, action)| generator::last_operation(self, f, action, key));
+        keys.iter().flat_map(|key| of_key(key)).collect()
+    }
+
+    fn is_done(&self, completion: &Completion) -> bool {
+        is_service(completion)
+    }
+
+    fn as_own(&self) -> Option<&OwnWorkload> {
+        Some(self)
+    }
+}
+
+/// Whether a built-in workload has this name.
+pub(super) fn is_taken(name: &str) -> bool {
+    workload::named(name).is_ok()
+}

@@ -1,0 +1,163 @@
+//! Judges a history by the expressions in `[workloads.NAME.rules]`. Only successful operations count.
+
+use std::cmp::Ordering;
+use std::collections::HashMap;
+
+use rafture_checker::failure::{Failure, FailureOperation, Relation, shortened};
+use rafture_checker::history::{Datum, History, Operation, Outcome};
+use serde_json::{Number, Value};
+
+use super::OwnWorkload;
+use crate::systems::described::file::expression::{Expression, Variables};
+use crate::systems::described::file::workload::Rule;
+
+/// The variables of a rule.
+pub(in crate::systems::described) const OF_RULE: [&str; 4] = ["f", "key", "value", "result"];
+
+/// What one rule says about a history.
+#[derive(Debug)]
+pub enum Ruling {
+    /// It has applied to some operations, and all keep it.
+    Kept,
+    /// Its first violation.
+    Broken(Box<Failure>),
+    /// It has applied to no operation, or to no two that it could compare. The sentence says so.
+    Unused(String),
+    /// One of its expressions has no value. The sentence says where.
+    Wrong(String),
+}
+
+/// A value in a sentence.
+pub(super) fn shown(value: &Value) -> String {
+    format!("`{}`", shortened(value.to_string()))
+}
+
+impl OwnWorkload {
+    /// One for each rule.
+    pub fn rulings(&self, history: &History) -> Vec<Ruling> {
+        let rulings = self.described().rules.0.iter().map(|(name, rule)| {
+            let judge = Judge { name, rule, history };
+            let ruling = match (&rule.always, rule.grows.as_ref().or(rule.never_falls.as_ref())) {
+                (Some(condition), _) => judge.always(condition),
+                (None, number) => judge.in_order(number.expect("the plan has checked it")),
+            };
+            ruling.unwrap_or_else(Ruling::Wrong)
+        });
+        rulings.collect()
+    }
+}
+
+struct Judge<'a> {
+    name: &'a str,
+    rule: &'a Rule,
+    history: &'a History,
+}
+
+impl<'a> Judge<'a> {
+    /// The operations to which the rule applies, each with what `evaluate` makes of its variables.
+    fn applied<T>(
+        &self,
+        evaluate: impl Fn(&Variables) -> Result<T, String>,
+    ) -> impl Iterator<Item = Result<(&'a Operation, T), String>> {
+        let Judge { name, rule, history } = *self;
+        let is_named = move |one: &&Operation| rule.of.0.iter().any(|f| f == history.f(one));
+        let named = history.operations.iter().filter(|one| one.outcome == Outcome::Ok).filter(is_named);
+        named.filter_map(move |one| {
+            let [key, value, result] =
+                [one.key, one.argument, one.result].map(|part| history.values.to_json(part));
+            let values = [history.f(one).into(), key, value, result];
+            let variables = Variables::new(OF_RULE.map(str::to_owned).into_iter().zip(values));
+            let applies = rule.condition.as_ref().map_or(Ok(true), |condition| condition.truth(&variables));
+            let found = applies.and_then(|applies| applies.then(|| evaluate(&variables)).transpose());
+            let wrong = |error| {
+                format!(
+                    "the rule `{name}` cannot judge `{}`: {error}",
+                    FailureOperation::of(history, one).label
+                )
+            };
+            Some(found.map_err(wrong).transpose()?.map(|found| (one, found)))
+        })
+    }
+
+    fn always(&self, condition: &Expression) -> Result<Ruling, String> {
+        let mut ruling = Ruling::Unused(format!("the rule `{}` has applied to no operation", self.name));
+        for found in self.applied(|variables| condition.truth(variables)) {
+            let (operation, holds) = found?;
+            if !holds {
+                let sentence = format!("{}, but `{condition}` does not hold for it", self.told(operation));
+                return Ok(Ruling::Broken(self.failure(&[operation], sentence).into()));
+            }
+            ruling = Ruling::Kept;
+        }
+        Ok(ruling)
+    }
+
+    /// Compares each number with the greatest one of the operations that had ended before it began.
+    fn in_order(&self, number: &Expression) -> Result<Ruling, String> {
+        let evaluate = |variables: &Variables| match number.value(variables)? {
+            Value::Number(found) => Ok(Some(found)),
+            Value::Null => Ok(None),
+            other => {
+                Err(format!("`{number}` is {}, and no number (hint: `| int` reads a text)", shown(&other)))
+            }
+        };
+        let begun = self.applied(evaluate).collect::<Result<Vec<_>, String>>()?;
+        let mut ended = Vec::from_iter(begun.iter().filter_map(|(one, found)| Some((*one, found.as_ref()?))));
+        ended.sort_by_key(|(one, _)| one.completed_at());
+        let (mut ended, mut greatest) = (ended.into_iter().peekable(), HashMap::new());
+        let object = |one: &Operation| if self.rule.across_keys { Datum::NULL } else { one.key };
+        let mut ruling =
+            Ruling::Unused(format!("the rule `{}` has found no two operations to compare", self.name));
+        for (later, found) in &begun {
+            while let Some(next) = ended.next_if(|(one, _)| one.completed_at() < Some(later.invoked_at)) {
+                let known = greatest.entry(object(next.0)).or_insert(next);
+                *known = if compared(next.1, known.1).is_ge() { next } else { *known };
+            }
+            let Some(&(earlier, bound)) = greatest.get(&object(later)) else { continue };
+            // Nothing is less than every number, so a value that is lost has fallen.
+            let order = found.as_ref().map_or(Ordering::Less, |found| compared(found, bound));
+            if order.is_lt() || order.is_eq() && self.rule.grows.is_some() {
+                let found = found.as_ref().map_or_else(|| "none".into(), Number::to_string);
+                let demand = if self.rule.grows.is_some() { "must grow" } else { "must not fall" };
+                let (first, second) = (self.told(earlier), self.told(later));
+                let sentence = format!(
+                    "`{number}` {demand}, but it went from {bound} to {found}: {first}. After that, {second}"
+                );
+                return Ok(Ruling::Broken(self.failure(&[earlier, later], sentence).into()));
+            }
+            ruling = Ruling::Kept;
+        }
+        Ok(ruling)
+    }
+
+    /// ``client 3 completed `take → 7` on k1 at 1.204 s``.
+    fn told(&self, operation: &Operation) -> String {
+        let FailureOperation { process, label, completed_ns, .. } =
+            FailureOperation::of(self.history, operation);
+        let key =
+            self.history.values.as_text(operation.key).map(|key| format!(" on {key}")).unwrap_or_default();
+        let time = completed_ns
+            .filter(|_| self.history.has_times())
+            .map(|ns| format!(" at {:.3} s", ns as f64 / 1e9));
+        format!("{} completed `{label}`{key}{}", process.client(), time.unwrap_or_default())
+    }
+
+    fn failure(&self, operations: &[&Operation], sentence: String) -> Failure {
+        let order = Relation {
+            from: 0,
+            to: 1,
+            kind: "realtime".into(),
+            sentence: "the first operation had ended before the second one began".into(),
+        };
+        let relations = Vec::from_iter((operations.len() == 2).then_some(order));
+        Failure { relations, ..Failure::named(self.name, sentence, self.history, operations) }
+    }
+}
+
+/// Integers are compared exactly, because tokens often have more than 53 bits.
+fn compared(one: &Number, other: &Number) -> Ordering {
+    match (one.as_i128(), other.as_i128()) {
+        (Some(one), Some(other)) => one.cmp(&other),
+        _ => one.as_f64().partial_cmp(&other.as_f64()).unwrap_or(Ordering::Equal),
+    }
+}
