@@ -32,6 +32,7 @@ var values sync.Map
 func (Connection) Connect(X, string, string) error { return nil }
 func (Connection) Close() {}
 func (Connection) Request(X, string, string) (map[string]any, error) { return nil, nil }
+func (Connection) Operation(X, string, string, []byte) (any, error) { return nil, nil }
 func (Connection) Read(_ X, key string) (int64, bool, error) {
     stored, _ := values.Load(key); value, found := stored.(int64); return value, found, nil }
 func (Connection) Write(_ X, key string, value int64) error { values.Store(key, value); return nil }
@@ -55,6 +56,7 @@ struct Connection;
 impl Connection {
     fn connect(_: &str, _: SocketAddr) -> Result<Connection> { Ok(Connection) }
     fn request(&self, _: &str, _: &str) -> Result<Value> { Ok(json!({})) }
+    fn operation(&self, _: &str, _: &str, _: &Value) -> Result<Value> { Ok(json!(0)) }
     fn read(&self, key: &str) -> Result<Option<u64>> { Ok(VALUES.lock()?.get(key).copied()) }
     fn write(&self, key: &str, value: u64) -> Result<()> { VALUES.lock()?.insert(key.into(), value); Ok(()) }
     fn cas(&self, key: &str, old: u64, new: u64) -> Result<bool> {

@@ -203,8 +203,7 @@ impl Examination<'_> {
             trial.operations(&layout, &**workload, |finding| self.show(finding)).await;
         }
         // The built-in workloads have the first keys.
-        let has_others = !built_in.is_empty()
-            || systems::supported_workloads(&*cluster.system).len() > own::all(&*cluster.system).len();
+        let has_others = !built_in.is_empty() || own::has_built_in(&*cluster.system);
         for (place, workload) in (usize::from(has_others)..).zip(own) {
             trial
                 .own_operations(&layout, workload, place)

@@ -80,6 +80,9 @@ fn the_python_kit_reports_only_what_has_happened() {
         ("read", "async def f(*_): return 7", "read_ok"),
         ("read", "def f(*_): later()", "13"),
         ("read", "def f(*_): return OSError()", "13"),
+        ("operation", "async def f(*_): return [await later()]", "operation_ok sent"),
+        ("operation", "def f(*_): return [OSError()]", "13"),
+        ("operation", "def f(*_): return {'token': send}", "13"),
         ("cas", "async def f(*_): return False", "22"),
         ("cas", "async def f(*_): return await later() is None", "cas_ok sent"),
         ("cas", "def f(*_): return later()", "13 sent"),
@@ -93,7 +96,7 @@ class Connection:
     async def connect(self, node, *_):
         sent.clear()
         exec(node, globals())
-        self.read = self.write = self.cas = f
+        self.read = self.write = self.cas = self.operation = f
 reply = client.reply
 client.reply = lambda message, fields: reply(message, {**fields, "sent": bool(sent)})
 client.Connection = Connection
@@ -107,7 +110,7 @@ client.main()"#;
     let mut output = BufReader::new(process.stdout.take().expect("a pipe")).lines();
     for (kind, form, expected) in forms {
         let [_, answer] = ["connect", kind].map(|kind| {
-            let body = json!({"type": kind, "msg_id": 1, "address": "n1:1", "key": 1, "value": 5, "from": 5, "to": 6});
+            let body = json!({"type": kind, "msg_id": 1, "address": "n1:1", "f": "take", "key": 1, "value": 5, "from": 5, "to": 6});
             writeln!(input, "{}", json!({"src": form, "dest": form, "body": body})).expect("a pipe");
             let line = output.next().expect("an answer").expect("a pipe");
             serde_json::from_str::<Value>(&line).expect("JSON")["body"].take()
@@ -143,6 +146,12 @@ fn each_kit_works_under_faults() {
         assert_eq!(code, 0, "{}: {}", shipped.language, results["reasons"]);
         assert!(results["operations"]["cas"]["ok"].as_u64() > Some(0), "{results:#}");
         assert_eq!(kit.read("runs/latest/clients.log"), "", "{}", shipped.language);
+        // A kit that cannot read this value would end.
+        let value = r#"value = "1" }
+nested = { writes = false, value = '''[none, true, -2, 1.5, {'a"\\': ['], é\u0001', {}]}]''' }"#;
+        let kit = kit.with("tickets.toml", r#"value = "1 + random(3)" }"#, value);
+        kit.command("doctor client/tickets.toml")
+            .assert_says(0, "rejects a changed result of `take`, `latest`");
     }
 }
 

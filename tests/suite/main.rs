@@ -35,6 +35,7 @@ mod open_questions;
 mod outcomes;
 mod own_model;
 mod own_system;
+mod own_workloads;
 mod packages;
 mod programs;
 mod protocols;

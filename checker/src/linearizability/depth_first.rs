@@ -6,7 +6,8 @@
 //!
 //! - A read that is possible in the current state is linearized immediately. It changes nothing, so it can be moved to
 //!   the front of any later order.
-//! - Calls with unknown outcome are tried last. Of equal ones, the first to be invoked is linearized first.
+//! - Calls with unknown outcome are tried last, and the model sees them only then. They stay open for ever, so a step of each in each
+//!   state would take quadratic time. Of equal ones, the first to be invoked is linearized first.
 //! - A configuration is skipped if it was also reached without its latest calls with unknown outcome. Such calls need not
 //!   take effect, so the configuration with fewer of them dominates.
 //!
@@ -29,6 +30,9 @@ const ORDER_CALLS_MAX: usize = 1000;
 
 /// How many of the latest calls with unknown outcome may have been needless: a call, and the call that undoes it.
 const DETOUR_MAX: usize = 2;
+
+/// The choice that stands for all calls with unknown outcome.
+const UNCERTAIN: u32 = u32::MAX;
 
 /// Everything that the future depends on.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -110,14 +114,19 @@ fn search_with<T: Clone + Eq + Hash, const N: usize>(
             search.leave();
             continue;
         }
+        let base = frame.at.base;
+        search.undo_to(order);
+        let choice = search.choices.pop().expect("it is longer");
+        if choice == UNCERTAIN {
+            search.push_uncertain(base);
+            continue;
+        }
+        let Some(next) = search.chosen(choice) else { continue };
         steps += 1;
         if let Some((reason, hint)) = bounds.exceeded(steps, || search.bytes()) {
             let rank = search.deepest;
             return (SearchEnd::GaveUp { reason, hint, rank }, steps);
         }
-        search.undo_to(order);
-        let choice = search.choices.pop().expect("it is longer");
-        let next = search.chosen(choice);
         if search.enter(next) {
             return (SearchEnd::Linearized(search.origins(&search.order)), steps);
         }
@@ -199,14 +208,7 @@ impl<'p, T: Clone + Eq + Hash, const N: usize> Search<'p, T, N> {
     /// Pushes the possible next calls. The one with the earliest deadline is on top.
     fn push_choices(&mut self, at: &Configuration<T, N>) {
         let layout = self.layout;
-        let completed = self.call(at.base).completed;
-        for (class, number) in self.classes.iter().zip(0..) {
-            let next = class.members.get(self.class_taken[number as usize] as usize);
-            let is_invoked = next.is_some_and(|&(invoked, _)| invoked < completed);
-            if is_invoked && (self.model.step)(&at.state, class.call).is_some() {
-                self.choices.push(layout.calls.len() as u32 + number);
-            }
-        }
+        self.choices.extend((!self.classes.is_empty()).then_some(UNCERTAIN));
         let start = self.choices.len();
         for rank in open(layout, at.base, at.placed) {
             let call = self.call(rank);
@@ -217,24 +219,35 @@ impl<'p, T: Clone + Eq + Hash, const N: usize> Search<'p, T, N> {
         self.choices[start..].reverse();
     }
 
-    fn chosen(&mut self, choice: u32) -> Configuration<T, N> {
-        let frame = self.frames.last().expect("a frame made the choice");
-        let mut at = frame.at.clone();
+    /// Pushes the classes whose next call was invoked before the call `base` completed.
+    fn push_uncertain(&mut self, base: u32) {
+        let completed = self.call(base).completed;
+        for (class, number) in self.classes.iter().zip(0..) {
+            let next = class.members.get(self.class_taken[number as usize] as usize);
+            if next.is_some_and(|&(invoked, _)| invoked < completed) {
+                self.choices.push(self.layout.calls.len() as u32 + number);
+            }
+        }
+    }
+
+    /// `None` if the model does not allow the choice.
+    fn chosen(&mut self, choice: u32) -> Option<Configuration<T, N>> {
+        let at = &self.frames.last().expect("a frame made the choice").at;
+        let (mut placed, mut taken) = (at.placed, at.taken);
         let call = match self.layout.calls.get(choice as usize) {
             Some(ranked) => {
-                at.placed = at.placed.with(ranked.bit);
+                placed = placed.with(ranked.bit);
                 ranked.call
             }
             None => {
                 let class = choice as usize - self.layout.calls.len();
-                at.taken = at.taken.wrapping_add(weight(class as u64));
+                taken = taken.wrapping_add(weight(class as u64));
                 self.classes[class].call
             }
         };
-        let next = (self.model.step)(&at.state, call);
-        at.state = next.expect("a choice is a step that the model allows");
+        let next = Configuration { base: at.base, placed, state: (self.model.step)(&at.state, call)?, taken };
         self.place(choice);
-        at
+        Some(next)
     }
 
     fn place(&mut self, choice: u32) {

@@ -286,7 +286,9 @@ impl Trial {
             }
             None => self.0.administer(command, node, layout).await.map(|_| "accepted".into()),
         };
-        let mut finding = Finding::of(part, attempt).await;
+        let stated = self.0.plan.file.commands.get(command).and_then(|probe| probe.timeout);
+        let mut finding =
+            Finding::within(stated.map_or(ATTEMPT, |time| time.0.max(ATTEMPT)), part, attempt).await;
         // The others have asked who leads.
         finding.transcript.drain(..finding.transcript.len().saturating_sub(2));
         finding
@@ -331,9 +333,13 @@ impl Trial {
             Clients::Resp(_) => "resp.local-reads",
             Clients::Exec { .. } | Clients::BuiltIn(_) | Clients::Sql(_) => "local-exec",
         };
-        let has_local =
-            matches!(plan.clients, Clients::BuiltIn(_) | Clients::Sql(_)) || plan.clients.has_local_reads();
-        let lacks_cas = matches!(&plan.clients, Clients::Http(requests) if !requests.contains_key("cas"));
+        // Local reads and `cas` add nothing to own workloads.
+        let has_built_in = description.workloads.0.is_empty() || super::own::has_built_in(system);
+        let has_local = !has_built_in
+            || matches!(plan.clients, Clients::BuiltIn(_) | Clients::Sql(_))
+            || plan.clients.has_local_reads();
+        let lacks_cas =
+            has_built_in && matches!(&plan.clients, Clients::Http(requests) if !requests.contains_key("cas"));
         let has_timeout = system.election_timeout(ATTEMPT).is_some();
         let has_settings = description.settings.lists().next().is_some();
         let has_traces = system.writes_traces();

@@ -85,6 +85,11 @@ pub(in crate::systems) fn offers(system: &dyn System, built_in: &dyn Workload) -
         }
 }
 
+/// Whether a system also has built-in workloads.
+pub fn has_built_in(system: &dyn System) -> bool {
+    crate::systems::supported_workloads(system).len() > all(system).len()
+}
+
 impl OwnWorkload {
     fn described(&self) -> &WorkloadDescription {
         &self.plan.file.workloads.0[self.number].1
