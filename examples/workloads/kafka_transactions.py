@@ -64,13 +64,15 @@ class Connection:
             _, end = everything.get_watermark_offsets(place, TIMEOUT_S)
             consumer.assign([place])
             deadline = time.monotonic() + TIMEOUT_S
-            while (record := consumer.poll(max(0, deadline - time.monotonic()))) is not None:
+            while (left := deadline - time.monotonic()) > 0:
+                if (record := consumer.poll(left)) is None:
+                    break
                 error = record.error()
+                is_at_end = error and error.code() == KafkaError._PARTITION_EOF
                 if error is None and record.key() == key.encode():
                     found.append(int(record.value() or 0))
-                elif error and error.code() == KafkaError._PARTITION_EOF:
-                    if (record.offset() or 0) >= end:
-                        return found
+                elif is_at_end and (record.offset() or 0) >= end:
+                    return found
             raise kit.Refused("the end of the partition was not reached in time")
         finally:
             everything.close()
@@ -88,5 +90,4 @@ class Connection:
         self.producer = None
 
 
-kit.Connection = Connection
-kit.main()
+kit.main(Connection)

@@ -74,5 +74,4 @@ async def call(client: Any, to: str, body: Any) -> Any:
     return json.loads((await client.request(f"$JS.API.{to}", data, timeout=2.5)).data)
 
 
-kit.Connection = Connection
-kit.main()
+kit.main(Connection)

@@ -231,6 +231,16 @@ impl Results {
         asked.or(model.map(Consistency::strongest)).unwrap_or(Consistency::Linearizable)
     }
 
+    /// Whether this checker has judged a workload that a description defines.
+    pub(crate) fn is_own(&self, checker: &str) -> bool {
+        self.details_of(checker).and_then(Details::reads).is_some()
+    }
+
+    /// What has found the violation of this checker, for a reader.
+    pub(crate) fn finder<'a>(&self, checker: &'a str) -> &'a str {
+        if self.is_own(checker) { "the workload's own checker" } else { checker }
+    }
+
     /// Whether an operation may change a stored value. An own workload says so itself.
     pub(crate) fn writes(&self, f: &str) -> bool {
         let mut reads = self.all_details().filter_map(Details::reads).flatten();

@@ -101,11 +101,13 @@ fn counterexample(run: &RunView<'_>) -> Option<String> {
     let facts = [
         ("system", results.system.clone()),
         ("workload", results.workload.clone()),
-        ("found by", (*checker).to_owned()),
+        ("found by", results.finder(checker).to_owned()),
         ("operations", history.operations.len().to_string()),
         ("seed", results.seed.to_string()),
     ];
-    Some(page::counterexample_html(&Counterexample {
+    let html =
+        if results.is_own(checker) { page::own_counterexample_html } else { page::counterexample_html };
+    Some(html(&Counterexample {
         title: &format!("{} · {}", results.name, results.run),
         verdict: results.verdict,
         facts: &facts,

@@ -46,6 +46,7 @@ mod reproducers;
 mod runs;
 mod samplers;
 mod schedules;
+mod shipped_clusters;
 mod situations;
 mod slurm;
 mod store;

@@ -127,7 +127,7 @@ fn a_mistake_in_a_workload_gets_one_line_with_its_place() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn own_and_built_in_workloads_share_a_run_and_its_history_is_judged_again() {
-    let (folder, faults) = (own(&[]), "--faults kill@leader+500ms..1s");
+    let (folder, faults) = (own(&[]), "--faults kill@leader+500ms..1s --interval 200ms");
     let line = format!(
         "run --system own.toml --workload tickets,built-in,modelled,checked,register {SHORT} {faults}"
     );
@@ -157,7 +157,9 @@ fn each_kind_of_checker_finds_lost_data() {
         let found =
             run.assert_ends(1, name)["checkers"]["linearizability"]["found"].as_array().expect("violations");
         assert!(found.iter().all(|one| one["kind"] == "history"), "{found:?}");
-        assert!(run.file("report.html").contains(name));
+        let page = run.file("report.html");
+        assert!(page.to_lowercase().contains(name) && page.contains("own checker"));
+        assert!(!page.contains("The violated guarantee"), "only the user knows it");
     });
 }
 
@@ -227,9 +229,7 @@ fn the_canary_of_a_checker_that_cannot_see_lost_data_is_a_changed_result() {
     need!(has_disk_faults());
     for (condition, is_found) in [("result > 0", true), ("result is defined", false)] {
         let folder = weak(condition);
-        let Some(ended) =
-            folder.end("campaign --system own.toml --workload tickets --time-budget 20s").if_possible()
-        else {
+        let Some(ended) = folder.end("campaign --system own.toml --time-budget 20s").if_possible() else {
             return;
         };
         assert!(

@@ -47,9 +47,19 @@ pub struct Counterexample<'a> {
 
 /// The page.
 pub fn counterexample_html(of: &Counterexample<'_>) -> String {
+    page(of, Some(of.consistency))
+}
+
+/// The page for a workload that a description defines. It names no guarantee, because only the user knows it.
+#[doc(hidden)]
+pub fn own_counterexample_html(of: &Counterexample<'_>) -> String {
+    page(of, None)
+}
+
+fn page(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> String {
     let timeline = Timeline::of(of.history, of.failure, of.faults);
     let main = html! {
-        (header(of))
+        (header(of, guarantee))
         @if let Some(failure) = of.failure {
             section {
                 h2 { "The violation" }
@@ -67,7 +77,7 @@ pub fn counterexample_html(of: &Counterexample<'_>) -> String {
     document(&title, &[STYLE, board::STYLE, OWN_STYLE], &main, &data, &[COMMON_SCRIPT, SCRIPT])
 }
 
-fn header(of: &Counterexample<'_>) -> Markup {
+fn header(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> Markup {
     html! {
         header class=(of.verdict) {
             p.eyebrow { (of.title) }
@@ -75,7 +85,7 @@ fn header(of: &Counterexample<'_>) -> Markup {
             @if let Some(failure) = of.failure {
                 p.anomaly { (capitalized(&failure.anomaly)) @if let Some(key) = &failure.key { " of key " code { (key) } } }
                 p.why { (prose(&ended(&capitalized(&failure.sentence)))) }
-                (evidence::background(of.answer, of.consistency))
+                (evidence::background(of.answer, guarantee))
             }
             @if let Some(reason) = of.reason { p.why { (prose(&capitalized(reason))) } }
         }

@@ -25,7 +25,7 @@ pub(super) fn section(results: &Results, span: Option<ViolationSpan>) -> Markup 
                 @for (number, (checker, failure)) in failures.iter().enumerate() {
                     h3 {
                         (capitalized(&failure.anomaly)) " "
-                        span.note { @if let Some(key) = &failure.key { "of key " code { (key) } ", " } "found by " (checker) }
+                        span.note { @if let Some(key) = &failure.key { "of key " code { (key) } ", " } "found by " (results.finder(checker)) }
                     }
                     // The top of the page has the sentence of the first violation.
                     @if number > 0 { p.lead { (prose(&capitalized(&failure.sentence))) } (operations(failure)) }
@@ -50,10 +50,10 @@ pub(super) fn section(results: &Results, span: Option<ViolationSpan>) -> Markup 
 }
 
 /// Which node answered, and what the system has promised. For the top of a page, below the sentence of the violation.
-pub(super) fn background(answer: Option<&str>, consistency: Consistency) -> Markup {
+pub(super) fn background(answer: Option<&str>, guarantee: Option<Consistency>) -> Markup {
     html! {
         @if let Some(answer) = answer { p.answer { (prose(answer)) "." } }
-        @if let Some(promise) = wording::promise(consistency) { p.note { (promise) } }
+        @if let Some(promise) = guarantee.and_then(wording::promise) { p.note { (promise) } }
     }
 }
 

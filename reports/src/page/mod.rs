@@ -18,7 +18,7 @@ mod series;
 mod tables;
 mod timeline;
 
-pub use counterexample::{Counterexample, counterexample_html};
+pub use counterexample::{Counterexample, counterexample_html, own_counterexample_html};
 pub(crate) use document::{Column, command, document, facts, figures, folded, frame, picture, prose, table};
 pub(crate) use markdown::summary_markdown;
 pub(crate) use recovery::recovery_cells;

@@ -84,7 +84,9 @@ fn verdict(results: &Results, times: &RecoveryTimes) -> Markup {
             p.eyebrow { (results.name) " · " (results.run) }
             h1 { (capitalized(&results.verdict.to_string())) " " span { (wording::verdict_meaning(results.verdict)) } }
             p.why { (prose(&wording::ended(&wording::verdict_sentence(results)))) }
-            @if !results.failures().is_empty() { (evidence::background(results.answer.as_deref(), results.consistency())) }
+            @if let Some((checker, _)) = results.failures().first() {
+                (evidence::background(results.answer.as_deref(), (!results.is_own(checker)).then(|| results.consistency())))
+            }
             @if let Some(headline) = figures::recovery_headline(times).filter(|_| results.failures().is_empty()) { p { (headline) } }
             @if !further.is_empty() {
                 ul { @for reason in further { li { (prose(reason)) } } }

@@ -21,7 +21,7 @@ use rafture_checker::history::{self, Datum, FieldMap, Format, History, Operation
 use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::{drawing, plain};
-use rafture_reports::{Counterexample, counterexample_html};
+use rafture_reports::{Counterexample, counterexample_html, own_counterexample_html};
 use serde_json::json;
 
 use super::history::witness_file;
@@ -570,7 +570,8 @@ fn write_page(path: &Path, file: &Path, answer: &Answer, arguments: &CheckArgume
     let map = arguments.map.as_ref().map(|map| format!(" --map {map}")).unwrap_or_default();
     let flags = format!("--model {} --consistency {}", outcome.model, outcome.consistency);
     let command = format!("rafture check {title}{map} {}", answer.flags.as_ref().unwrap_or(&flags));
-    let page = counterexample_html(&Counterexample {
+    let html = if answer.flags.is_some() { own_counterexample_html } else { counterexample_html };
+    let page = html(&Counterexample {
         title: &title,
         verdict: outcome.verdict,
         facts: &facts,

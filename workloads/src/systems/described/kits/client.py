@@ -192,7 +192,7 @@ def serve(connection: Any, inbox: SimpleQueue[Message]) -> None:
         local.loop.close()
 
 
-def main() -> None:
+def main(connection_class: type = Connection) -> None:
     socket.setdefaulttimeout(TIMEOUT)
     warnings.filterwarnings("error", "coroutine .* was never awaited")
     sys.unraisablehook = note_forgotten
@@ -204,7 +204,7 @@ def main() -> None:
             continue
         if kind == "connect":
             inboxes[name] = SimpleQueue()
-            arguments = (Connection(), inboxes[name])
+            arguments = (connection_class(), inboxes[name])
             threading.Thread(target=serve, args=arguments, daemon=True).start()
         (inboxes.pop(name) if kind == "close" else inboxes[name]).put(message)
     # The threads of a driver must not outlive the run.

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
-use rafture_checker::failure::{Failure, FailureOperation, Relation, shortened};
+use rafture_checker::failure::{Failure, FailureOperation, shortened};
 use rafture_checker::history::{Datum, History, Operation, Outcome};
 use serde_json::{Number, Value};
 
@@ -143,14 +143,7 @@ impl<'a> Judge<'a> {
     }
 
     fn failure(&self, operations: &[&Operation], sentence: String) -> Failure {
-        let order = Relation {
-            from: 0,
-            to: 1,
-            kind: "realtime".into(),
-            sentence: "the first operation had ended before the second one began".into(),
-        };
-        let relations = Vec::from_iter((operations.len() == 2).then_some(order));
-        Failure { relations, ..Failure::named(self.name, sentence, self.history, operations) }
+        Failure::named(self.name, sentence, self.history, operations)
     }
 }
 

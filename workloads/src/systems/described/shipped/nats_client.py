@@ -171,5 +171,4 @@ def replicas(address: str, server: str) -> dict[str, Any]:
     return found
 
 
-kit.Connection = Connection
-kit.main()
+kit.main(Connection)

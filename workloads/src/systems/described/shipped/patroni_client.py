@@ -102,5 +102,4 @@ def standbys(address: str, status: Any) -> list[str]:
     return [name for name in names if name in known]
 
 
-kit.Connection = Connection
-kit.main()
+kit.main(Connection)

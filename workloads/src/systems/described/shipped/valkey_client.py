@@ -143,5 +143,4 @@ def move_keys(slot: int, source: Node, target: Node) -> None:
         source.call(f"MIGRATE {to} REPLACE KEYS {' '.join(keys)}")
 
 
-kit.Connection = Connection
-kit.main()
+kit.main(Connection)

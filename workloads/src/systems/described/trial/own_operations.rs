@@ -28,9 +28,10 @@ impl Trial {
         let leader = crate::systems::leader(&*self.0, layout, ATTEMPT).await.map_or(0, |(node, _)| node);
         let mut client = workload.client(Arc::clone(layout), Route::Leader(leader));
         let mut generator = workload.generator(Chooser::new(0, false, 1).of_workload(place));
-        let (mut findings, mut deadline) = (BTreeMap::<&str, Finding>::new(), self.deadline() + PATIENCE);
-        for _ in 0..STEPS_MAX {
-            let is_missing = |f: &str| findings.get(f).is_none_or(|finding| finding.understood.is_err());
+        let (mut findings, mut deadline) =
+            (BTreeMap::<&str, (usize, Finding)>::new(), self.deadline() + PATIENCE);
+        for step in 0..STEPS_MAX {
+            let is_missing = |f: &str| findings.get(f).is_none_or(|(_, finding)| finding.understood.is_err());
             let is_over = Instant::now() > deadline || self.0.plan.mistake.get().is_some();
             if is_over || !workload.operations().iter().any(|f| is_missing(f)) {
                 break;
@@ -54,7 +55,7 @@ impl Trial {
             };
             if is_missing(operation.f) {
                 deadline = if understood.is_ok() { self.deadline() + PATIENCE } else { deadline };
-                findings.insert(operation.f, Finding::with(operation.f, understood, transcript));
+                findings.insert(operation.f, (step, Finding::with(operation.f, understood, transcript)));
             }
             if matches!(&completion, Completion::Info(reason) if reason.starts_with(WRONG_ANSWER)) {
                 break;
@@ -64,11 +65,16 @@ impl Trial {
         }
         let mistake =
             self.0.plan.mistake.get().map(|mistake| Finding::new(workload.name(), Err(mistake.clone())));
-        let has_cause = mistake.is_some() || findings.values().any(|finding| finding.understood.is_err());
+        let has_cause =
+            mistake.is_some() || findings.values().any(|(_, finding)| finding.understood.is_err());
         let never = "it was never drawn (hint: its `if` needs a value that no operation keeps, or its weight is very small)";
-        let shown = workload.operations().iter().filter_map(|f| {
-            findings.remove(f).or_else(|| (!has_cause).then(|| Finding::new(*f, Err(never.into()))))
-        });
-        mistake.into_iter().chain(shown).collect()
+        let mut shown = Vec::from_iter(workload.operations().iter().filter_map(|f| {
+            findings
+                .remove(f)
+                .or_else(|| (!has_cause).then(|| (STEPS_MAX, Finding::new(*f, Err(never.into())))))
+        }));
+        // In another order, a result could seem to contradict the one above it.
+        shown.sort_by_key(|(step, _)| *step);
+        mistake.into_iter().chain(shown.into_iter().map(|(_, finding)| finding)).collect()
     }
 }
