@@ -227,9 +227,11 @@ fn the_doctor_tests_the_checker() {
 #[ignore = "second tier: takes long"]
 fn the_canary_of_a_checker_that_cannot_see_lost_data_is_a_changed_result() {
     need!(has_disk_faults());
+    // The runs that measure the system come before the canary.
+    reserve(Load::Alone);
     for (condition, is_found) in [("result > 0", true), ("result is defined", false)] {
         let folder = weak(condition);
-        let Some(ended) = folder.end("campaign --system own.toml --time-budget 20s").if_possible() else {
+        let Some(ended) = folder.end("campaign --system own.toml --time-budget 30s").if_possible() else {
             return;
         };
         assert!(

@@ -192,7 +192,7 @@ def serve(connection: Any, inbox: SimpleQueue[Message]) -> None:
         local.loop.close()
 
 
-def main(connection_class: type = Connection) -> None:
+def main(connection_class: Any = None) -> None:
     socket.setdefaulttimeout(TIMEOUT)
     warnings.filterwarnings("error", "coroutine .* was never awaited")
     sys.unraisablehook = note_forgotten
@@ -204,7 +204,7 @@ def main(connection_class: type = Connection) -> None:
             continue
         if kind == "connect":
             inboxes[name] = SimpleQueue()
-            arguments = (connection_class(), inboxes[name])
+            arguments = ((connection_class or Connection)(), inboxes[name])
             threading.Thread(target=serve, args=arguments, daemon=True).start()
         (inboxes.pop(name) if kind == "close" else inboxes[name]).put(message)
     # The threads of a driver must not outlive the run.
