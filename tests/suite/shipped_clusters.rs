@@ -11,7 +11,7 @@ fn assert_works(system: &str, texts: &[&str]) {
     let Some(ended) = end(command.current_dir(in_repository("examples/workloads"))).if_possible() else {
         return;
     };
-    texts.iter().for_each(|text| _ = ended.assert_says(0, text));
+    texts.iter().for_each(|text| ended.assert_says(0, text));
 }
 
 #[test]

@@ -146,6 +146,7 @@ fn interpret_success(exchange: &Exchange<'_>, answer: &Value, shown: String, is_
         let rest = edited(answer, place, None);
         exchange.result(&rest, || exchange.variables_of(&rest.to_string())).ok().flatten().as_ref() != found
     };
+    let is_selected = described.result.is_some() || described.value.is_some();
     let is_keep_alive = matches!(&operation.steps[..], [Step { access: Access::KeepAlive(_), .. }]);
     // As in the key-value API of Consul, `false` says that the condition did not hold. Beside an error, it may say anything.
     let objection =
@@ -165,8 +166,15 @@ fn interpret_success(exchange: &Exchange<'_>, answer: &Value, shown: String, is_
                     || !value.is_boolean()
                         && exchange.holds(described.errors(), &edited(answer, place, Some(odd)))
             };
-            let of_result = found.into_iter().flat_map(|found| exchange.reader().complaints(found));
-            let of_answer = complaints.into_iter().filter(|one| one.is_clear || !is_described(one));
+            // For an own operation, a `false` that the description selects is a result like any other.
+            let is_own_truth = exchange.is_own && is_selected && found.is_some_and(Value::is_boolean);
+            let of_result = found.filter(|_| !is_own_truth).into_iter();
+            let of_result = of_result.flat_map(|found| exchange.reader().complaints(found));
+            let is_result = |one: &Complaint<'_>| {
+                is_own_truth && one.value.is_boolean() && (one.place.is_empty() || needs(&one.place))
+            };
+            let of_answer =
+                complaints.into_iter().filter(|one| (one.is_clear || !is_described(one)) && !is_result(one));
             of_answer.chain(of_result.filter(|one| one.is_clear)).next()
         };
     if let Some(complaint) = objection {
@@ -180,7 +188,6 @@ fn interpret_success(exchange: &Exchange<'_>, answer: &Value, shown: String, is_
             return misfit(shown, format!("there is no `{pointer}` in it ({hint})"));
         }
     };
-    let is_selected = described.result.is_some() || described.value.is_some();
     let has_result = if exchange.is_own { operation.is_read() || is_selected } else { has_result(operation) };
     if !is_confirmed && !has_result && !says_yes(described, operation, &result) {
         return misfit(
@@ -422,6 +429,19 @@ mod tests {
     use crate::systems::described::tests::layout;
     use crate::workload;
 
+    /// The name of an operation of an own workload.
+    const OWN: &str = "own";
+
+    #[test]
+    fn an_own_operation_can_have_the_result_false() {
+        let own = Operation::of(OWN, "k", Value::Null, Access::Write(0));
+        check(&own, "value = 'answer.won is defined'", &[("200 {}", "false"), ("200 {\"won\": 1}", "true")]);
+        check(&own, "value = 'answer'", &[("200 false", "false"), ("200 true", "true")]);
+        let beside_an_error = ("200 {\"ok\": false, \"error\": \"timeout\"}", "misfit");
+        check(&own, "result = '/ok'", &[("200 {\"ok\": false}", "false"), beside_an_error]);
+        check(&own, "", &[("200 false", "misfit")]);
+    }
+
     /// Checks what answers mean, if the request has these keys. A response is its status code and its body.
     #[track_caller]
     fn check(operation: &Operation, keys: &str, answers: &[(&str, &str)]) {
@@ -444,9 +464,11 @@ mod tests {
                 response,
                 node: &layout(1).nodes[0],
                 fill,
-                is_own: false,
+                is_own: operation.f == OWN,
             }) {
-                Attempt::Completed(Completion::Ok(value)) if operation.is_read() => value.to_string(),
+                Attempt::Completed(Completion::Ok(value)) if operation.is_read() || operation.f == OWN => {
+                    value.to_string()
+                }
                 Attempt::Completed(Completion::Ok(_)) => "ok".into(),
                 Attempt::Completed(end) if end == Unexpected.into() => "mismatch".into(),
                 Attempt::Completed(Completion::Fail(_)) => "fail".into(),

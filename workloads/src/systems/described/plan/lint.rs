@@ -478,7 +478,7 @@ impl Lint<'_> {
         let is_own = |f: &str| file.workloads.0.iter().any(|(_, own)| own.action(f).is_some());
         match file.operations.iter().flatten().find(is_unknown) {
             Some(f) if is_own(f) => {
-                self.needless(&["operations"], &format!(" for `{f}`: it lists only built-in operations"))
+                self.needless(&["operations"], &format!(" for `{f}`: it lists only built-in operations"));
             }
             Some(f) => self.unused(
                 &["operations"],
