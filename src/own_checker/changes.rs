@@ -67,7 +67,9 @@ impl OwnChecker<'_> {
         sight
     }
 
-    /// Whether it rejects a server that forgets everything, and then gives the same answers again. `history` must be valid.
+    /// Whether it rejects a server that forgets everything. `history` must be valid.
+    ///
+    /// Such a server may give the same answers again. Or its final reads return what the first reads have returned.
     pub(crate) fn sees_lost_data(&self, history: &History) -> bool {
         let history = self.shortened(history);
         let end_ns = history.operations.iter().map(|one| one.completed_ns().unwrap_or(one.invoked_ns)).max();
@@ -81,8 +83,16 @@ impl OwnChecker<'_> {
             ..event
         });
         let twice = History::of(&Vec::from_iter(events(&history).into_iter().chain(again)));
+        let mut reverted = history.clone();
+        let done = || history.operations.iter().filter(|one| one.outcome == Outcome::Ok);
+        for last in reverted.operations.iter_mut().filter(|one| one.is_final && one.outcome == Outcome::Ok) {
+            let first = done().find(|one| one.key == last.key && history.f(one) == history.f(last));
+            last.result = first.map_or(last.result, |first| first.result);
+        }
         // Only a clear acceptance excuses the checker.
-        twice.ok().and_then(|twice| self.verdict(&twice)) != Some(Verdict::Valid)
+        [twice.ok(), Some(reverted)]
+            .iter()
+            .any(|lost| lost.as_ref().and_then(|lost| self.verdict(lost)) != Some(Verdict::Valid))
     }
 
     /// `None` if the checker could not judge. A change of a type often causes that, and it is no rejection.
@@ -173,5 +183,54 @@ fn shorter(value: &Value) -> Value {
         Value::Array(items) => items[items.len().div_ceil(2)..].into(),
         Value::Object(fields) => fields.iter().map(|(name, field)| (name.clone(), shorter(field))).collect(),
         leaf => leaf.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rafture_checker::history::Reader;
+    use rafture_workloads::systems::{self, described::own};
+
+    use super::*;
+
+    /// A client reads a list, adds to it, and reads it at the end.
+    const HISTORY: &str = r#"
+{"process":0,"type":"invoke","f":"members","key":"k0","value":null,"time":1}
+{"process":0,"type":"ok","f":"members","key":"k0","value":[],"time":2}
+{"process":0,"type":"invoke","f":"add","key":"k0","value":5,"time":3}
+{"process":0,"type":"ok","f":"add","key":"k0","value":1,"time":4}
+{"process":0,"type":"invoke","f":"members","key":"k0","value":null,"time":5,"final?":true}
+{"process":0,"type":"ok","f":"members","key":"k0","value":[5],"time":6,"final?":true}
+"#;
+
+    #[test]
+    fn a_checker_sees_lost_data_also_if_it_judges_only_the_final_reads() {
+        let mut reader = Reader::verbatim(None);
+        let history =
+            reader.feed(HISTORY.as_bytes()).and_then(|()| reader.finish()).expect("a history").history;
+        let check = |pattern| {
+            let lost = r#"{"name": "lost", "text": ""}"#;
+            format!(
+                r#"check = ["sh", "-c", """tail -n 1 | grep -q '{pattern}' || lost='{lost}'; echo '{{"violations": [' $lost ']}}' """]"#
+            )
+        };
+        for (judge, sees) in [
+            (check("result.:.5"), true),
+            (check("result"), false),
+            ("rules.size = { of = 'members', never-falls = 'result | length' }".into(), true),
+            ("rules.small = { of = 'members', always = 'result | length < 9' }".into(), false),
+        ] {
+            let folder = tempfile::tempdir().expect("a folder");
+            let file = folder.path().join("own.toml");
+            let text = include_str!("../../tests/programs/own_workloads.toml");
+            std::fs::write(&file, text.replace(r#"check = ["python3", "check.py"]"#, &judge))
+                .expect("a file");
+            let workloads = own::all(&*systems::named(&file.to_string_lossy()).expect("a description"));
+            let workload = workloads.iter().find(|one| one.name() == "checked").expect("a workload");
+            let checker = OwnChecker::start(workload, Duration::from_secs(60)).expect("a checker");
+            assert_eq!(checker.sees_lost_data(&history), sees, "{judge}");
+        }
     }
 }

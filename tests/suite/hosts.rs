@@ -145,6 +145,16 @@ fn nodes_run_on_other_machines_and_nothing_is_left_there() {
     assert!(log.exists(), "the logs are here");
     assert_eq!(nodes_left(), Vec::<PathBuf>::new());
 
+    // One machine has the kind `meta`, and two have the kind `data`.
+    folder.write("two.toml", include_str!("../programs/two_rafts.toml"));
+    for (old, new) in [("count = 3, ", "count = 1, "), ("count = 3 }", "count = 2 }"), ("<= 3", "<= 1")] {
+        folder.edit("two.toml", old, new);
+    }
+    let flags = format!("--system {} --faults kill@leader:data", folder.join("two.toml").display());
+    let results = run(folder.path(), &flags).with_code(0).json();
+    assert_eq!(results["checkers"]["groups"]["groups"]["each"].as_array().map(Vec::len), Some(2));
+    assert!(results["faults"]["kill"]["proven"].as_u64() > Some(0), "{results:#}");
+
     // Without a partition there is no packet filter, and the healing must not ask for one.
 
     end(&mut command_of(folder.path(), "--faults none --time-limit 1s --rate 100")).with_code(0);
