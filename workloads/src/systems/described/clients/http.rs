@@ -191,7 +191,11 @@ impl HttpProtocol {
         Arc::new(move |text| {
             if is_own {
                 let text = plan.fill_values(text, "", &layout.nodes[node]).replace("{version}", &version);
-                return own::requests::fill(&text.replace(value_sizes::PLACEHOLDER, &padding), &operation);
+                return own::requests::fill(
+                    &text.replace(value_sizes::PLACEHOLDER, &padding),
+                    &operation,
+                    str::to_owned,
+                );
             }
             let text = fill(text, &operation).replace("{version}", &version);
             plan.fill_values(&text, "", &layout.nodes[node]).replace(value_sizes::PLACEHOLDER, &padding)

@@ -71,7 +71,7 @@ pub(super) fn new(
                 let plan = Arc::clone(plan);
                 Box::new(move |operation: &Operation| {
                     let fill = |word: &String| {
-                        requests::fill(&plan.fill_values(word, "", &layout.nodes[0]), operation)
+                        requests::fill(word, operation, |other| plan.fill_values(other, "", &layout.nodes[0]))
                     };
                     let words = own.action(operation).resp.iter().map(fill).collect();
                     OwnCommand { words, is_null_false: own.ignores_result(operation) }

@@ -1,5 +1,6 @@
 //! Draws the operations of one client: first a key, and then one of the operations whose condition holds there.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use rand::RngExt;
@@ -46,12 +47,12 @@ pub(in crate::systems::described) fn is_drawn_first(workload: &WorkloadDescripti
         let numbers = [("client".into(), (seed / 10).into()), ("unique".into(), 1000.into())];
         let variables =
             Variables::with_chance(of_key(&format!("k{}", seed % 10)).into_iter().chain(numbers), seed);
-        workload.operations.0.iter().any(|(_, action)| is_possible(action, &variables))
+        workload.operations.0.iter().any(|(_, action)| is_possible(action, || &variables))
     })
 }
 
-fn is_possible(action: &Action, variables: &Variables) -> bool {
-    action.weight > 0 && action.condition.as_ref().is_none_or(|condition| condition.holds(variables))
+fn is_possible<'v>(action: &Action, variables: impl FnOnce() -> &'v Variables) -> bool {
+    action.weight > 0 && action.condition.as_ref().is_none_or(|condition| condition.holds(variables()))
 }
 
 /// A final operation. No client has drawn it, so only its key is known.
@@ -61,18 +62,25 @@ pub(super) fn last_operation(
     action: &Action,
     key: &str,
 ) -> Operation {
-    operation(workload, (f, action), key, &Variables::new(of_key(key)))
+    let variables = Variables::new(of_key(key));
+    operation(workload, (f, action), key, || &variables)
 }
 
-fn operation(
+fn operation<'v>(
     workload: &OwnWorkload,
     (f, action): (&'static str, &Action),
     key: &str,
-    variables: &Variables,
+    variables: impl FnOnce() -> &'v Variables,
 ) -> Operation {
-    let value = action.value.as_ref().map_or(Ok(Value::Null), |value| value.value(variables));
+    let value = action.value.as_ref().map_or(Ok(Value::Null), |value| value.value(variables()));
     let value = value.inspect_err(|error| workload.note_mistake(f, "value", error)).unwrap_or_default();
     Operation::of(f, key, value, if action.writes { Access::Write(0) } else { Access::Read })
+}
+
+/// The variables that a client has for a key.
+fn known(memory: Option<&(u64, Memory)>, key: &str, client: Value) -> impl Iterator<Item = (String, Value)> {
+    let memory = memory.into_iter().flat_map(|(_, memory)| memory.clone());
+    memory.chain(of_key(key)).chain([("client".into(), client)])
 }
 
 impl OwnGenerator {
@@ -90,18 +98,19 @@ impl OwnGenerator {
         format!("k{}", bodies::number(&key))
     }
 
-    fn known(&self, key: &str) -> impl Iterator<Item = (String, Value)> {
-        let memory = self.memories.get(key).into_iter().flat_map(|(_, memory)| memory.clone());
-        memory.chain(of_key(key)).chain([("client".into(), self.choose.client().into())])
-    }
-
     /// `None` if no condition holds on this key.
     fn draw(&mut self, key: &str, unique: u64) -> Option<Operation> {
-        let seed = self.choose.random.random();
-        let variables =
-            Variables::with_chance(self.known(key).chain([("unique".into(), unique.into())]), seed);
+        let (seed, client, memory) =
+            (self.choose.random.random(), self.choose.client(), self.memories.get(key));
+        // Most operations have no expression.
+        let variables = LazyCell::new(|| {
+            Variables::with_chance(
+                known(memory, key, client.into()).chain([("unique".into(), unique.into())]),
+                seed,
+            )
+        });
         let mut possible =
-            Vec::from_iter(self.workload.actions().filter(|(_, action)| is_possible(action, &variables)));
+            Vec::from_iter(self.workload.actions().filter(|(_, action)| is_possible(action, || &variables)));
         // A read that leads to a write is a part of a sequence. Such a client would never get further.
         let is_plain_read = |(_, action): &(_, &Action)| !action.writes && action.condition.is_none();
         if self.choose.reads_only && possible.iter().any(is_plain_read) {
@@ -109,7 +118,7 @@ impl OwnGenerator {
         }
         let chosen =
             possible.choose_weighted(&mut self.choose.random, |(_, action)| u64::from(action.weight));
-        Some(operation(&self.workload, *chosen.ok()?, key, &variables))
+        Some(operation(&self.workload, *chosen.ok()?, key, || &variables))
     }
 }
 
@@ -140,7 +149,8 @@ impl Generator for OwnGenerator {
         let mut changes = Vec::from_iter(action.forget.0.iter().map(|name| (name, Value::Null)));
         if let Completion::Ok(result) = completion {
             let own = [("value".into(), operation.value.clone()), ("result".into(), result.clone())];
-            let variables = Variables::new(self.known(key).chain(own));
+            let variables =
+                Variables::new(known(self.memories.get(key), key, self.choose.client().into()).chain(own));
             for (name, kept) in &action.keep {
                 let note = |error: &String| {
                     let error = format!("{error}; the result was {}", super::rules::shown(result));

@@ -1,10 +1,7 @@
 //! What the clients of all protocols have in common for an own operation: its placeholders, and what its result means.
 
-use std::sync::LazyLock;
-
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use regex::{Captures, Regex};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -19,29 +16,43 @@ use crate::systems::{Boxed, Client};
 const WITHOUT_RESULT: [&str; 9] =
     ["write", "cas", "put", "append", "enqueue", "push", "remove", "release", "transfer"];
 
-/// Replaces the placeholders of an operation. It takes one pass, so that a value from the server is never read as a placeholder.
-pub(in crate::systems::described) fn fill(text: &str, operation: &Operation) -> String {
-    static PLACEHOLDER: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"\{([\w-]+?)(-base64)?\}").expect("a pattern"));
-    let value = &operation.value;
-    let replaced = PLACEHOLDER.replace_all(text, |found: &Captures<'_>| {
-        let text = match &found[1] {
-            "key" => operation.key.clone(),
-            "value" => Some(shown(value)),
-            "old" if value.is_array() => value.get(0).map(shown),
-            "new" if value.is_array() => value.get(1).map(shown),
-            name => match name.strip_prefix("value-").and_then(|place| place.parse::<usize>().ok()) {
-                Some(place) => value.get(place).map(shown),
-                None => value.get(name).map(shown),
-            },
-        };
-        match text {
-            Some(text) if found.get(2).is_some() => BASE64_STANDARD.encode(text),
-            Some(text) => text,
-            None => found[0].to_owned(),
+/// Replaces the placeholders of an operation, and gives all others to `other`. It takes one pass, so that a value from the server is
+/// never read as a placeholder.
+pub(in crate::systems::described) fn fill(
+    text: &str,
+    operation: &Operation,
+    other: impl Fn(&str) -> String,
+) -> String {
+    let mut parts = text.split('{');
+    let mut filled = parts.next().unwrap_or_default().to_owned();
+    let is_name = |name: &str| name.chars().all(|letter| letter.is_alphanumeric() || "-_".contains(letter));
+    for part in parts {
+        match part.split_once('}').filter(|(name, _)| is_name(name)) {
+            Some((name, rest)) => {
+                let found = match name.strip_suffix("-base64") {
+                    Some(name) => part_of(operation, name).map(|text| BASE64_STANDARD.encode(text)),
+                    None => part_of(operation, name),
+                };
+                filled.extend([&found.unwrap_or_else(|| other(&format!("{{{name}}}"))), rest]);
+            }
+            None => filled.extend(["{", part]),
         }
-    });
-    replaced.into_owned()
+    }
+    filled
+}
+
+fn part_of(operation: &Operation, name: &str) -> Option<String> {
+    let value = &operation.value;
+    match name {
+        "key" => operation.key.clone(),
+        "value" => Some(shown(value)),
+        "old" if value.is_array() => value.get(0).map(shown),
+        "new" if value.is_array() => value.get(1).map(shown),
+        name => match name.strip_prefix("value-").and_then(|place| place.parse::<usize>().ok()) {
+            Some(place) => value.get(place).map(shown),
+            None => value.get(name).map(shown),
+        },
+    }
 }
 
 /// The client of an own workload. `client` carries the requests.
@@ -123,7 +134,7 @@ mod tests {
             (json!({"token": "{key}", "old": 3}), r#"{"a":{old},"b":"{token}"}"#, r#"{"a":3,"b":"{key}"}"#),
             (json!({"n": 6}), "{key-base64} {n-base64} {other}", "azE= Ng== {other}"),
         ] {
-            assert_eq!(fill(text, &Operation::of("f", "k1", value, Access::Read)), expected);
+            assert_eq!(fill(text, &Operation::of("f", "k1", value, Access::Read), str::to_owned), expected);
         }
     }
 }
