@@ -152,6 +152,10 @@ pub struct Chooser {
     pub(crate) groups: Option<Groups>,
 }
 
+// Releases promise both. `Groups` hides them, because it holds the compiled expressions of a description, which never change.
+impl std::panic::UnwindSafe for Chooser {}
+impl std::panic::RefUnwindSafe for Chooser {}
+
 /// The key that a client must use, if any. The generator owns the [`Chooser`], so the client keeps a clone of this.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Pin(Arc<Mutex<Option<String>>>);
