@@ -164,8 +164,9 @@ fn a_store_that_keeps_each_key_on_one_node_is_valid_and_has_recovery_times() {
             "faults.toml",
             format!("[[fault]]\nfault = '{fault}'\nat = '1s'\nfor = '3s'\n[end]\nat = '5s'"),
         );
+        // The gap of a key begins with its first failed write. At a low rate, that can come more than a second after the fault.
         let ended = server.end(
-            "run --system store.toml --nodes 3 --schedule faults.toml --serve-within 2s --recovery-time 500ms --seed 1 --json",
+            "run --system store.toml --nodes 3 --schedule faults.toml --rate 300 --serve-within 2s --recovery-time 500ms --seed 1 --json",
         );
         let Some(results) = ended.if_possible().map(|ended| ended.json()) else { return };
         assert_eq!(results["verdict"], "valid", "{fault}: {}", results["reasons"]);
