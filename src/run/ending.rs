@@ -50,7 +50,11 @@ pub(super) fn writes_once(
     system: &dyn System,
     workloads: &[Box<dyn Workload>],
 ) -> bool {
-    let models = || workloads.iter().filter(|one| one.as_own().is_none()).map(|one| one.model());
+    // The keys of an own workload are numbered in the same range.
+    if workloads.iter().any(|one| one.as_own().is_some()) {
+        return false;
+    }
+    let models = || workloads.iter().map(|one| one.model());
     // The workloads of etcd's API must know each revision, and they turn on authentication.
     let is_strict =
         |model| model != ModelKind::Etcd && arguments.consistency_of(model) == Consistency::strongest(model);

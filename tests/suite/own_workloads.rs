@@ -134,6 +134,7 @@ fn own_and_built_in_workloads_share_a_run_and_its_history_is_judged_again() {
     let Some(run) = Run::in_folder(&folder, &line) else { return };
     let results = run.assert_survives("kill");
     assert_eq!(results["checkers"]["linearizability: modelled"]["keys"], 7);
+    assert!(results["checkers"]["durability"].is_null(), "its keys could be those of an own workload");
     assert!(
         run.file("history.jsonl").contains("declined: the result is false"),
         "a `cas` has found another value"
