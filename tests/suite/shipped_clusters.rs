@@ -18,7 +18,7 @@ fn assert_works(system: &str, texts: &[&str]) {
 #[ignore = "second tier: another system"]
 fn nats_has_its_streams_and_its_consumers() {
     need!(has("go", &["version"]));
-    assert_works("nats-streams@2.15.1", &["stream/7 on", "yes fault move", "yes fault in stream/"]);
+    assert_works("nats-streams@2.15.1", &["8 groups: stream/0 on", "yes fault move", "yes fault in stream/"]);
     assert_works("nats-consumers.toml@2.15.1", &["rejects a changed result of `list-consumers`"]);
 }
 
