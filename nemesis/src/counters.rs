@@ -18,7 +18,8 @@ use crate::node_spec::NodeSpec;
 /// A collector listens at this loopback address. The fault `reset` spares its connections.
 pub const COLLECTOR_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 67, 79, 86);
 /// A signal is sent after this time in any case. A node that waits for a hanging disk may never give its counters.
-const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A JVM usually answers in milliseconds, but a busy machine can stall it for more than a second.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Collects the counters of all nodes of a cluster.
 pub trait Collector: Debug + Send + Sync {

@@ -55,7 +55,8 @@ fn assert_counts_survive(build: &str, source: &str) {
         lines["starts"].as_u64() >= Some(4)
             && lines["lost"] == 0
             && lines["only_under_faults"].as_u64() >= Some(2),
-        "{lines}"
+        "{lines}\n{}",
+        folder.read("runs/latest/faults.jsonl")
     );
     assert!(folder.read("runs/latest/coverage/index.html").contains("// never"));
     assert!(folder.read("runs/latest/summary.md").contains("### Line coverage"));
