@@ -45,6 +45,15 @@ macro_rules! cases {
     )+};
 }
 
+// Further cases, by their subject. These modules come after the macro, because they use it.
+mod causes;
+mod checker;
+mod evidence;
+mod groups;
+mod ownership;
+mod rules;
+mod shards;
+
 const VALID: (&str, &str, &str) = ("case.txt", "\n1\n", "\n0\n");
 const FOLLOWED: (&str, &str, &str) = ("case.txt", "\n0 4\n", "\n0\n");
 

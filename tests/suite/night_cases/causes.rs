@@ -1,0 +1,1 @@
+//! Two causes never share a signature.

@@ -1,0 +1,1 @@
+//! `check` claims only what it has checked.

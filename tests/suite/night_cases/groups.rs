@@ -1,0 +1,1 @@
+//! The proof of service reaches each group and each own operation.

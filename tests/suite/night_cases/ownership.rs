@@ -1,0 +1,1 @@
+//! rafture deletes, replaces and publishes only what it has made.

@@ -1,0 +1,1 @@
+//! Rules of own workloads, and input beyond a limit.
