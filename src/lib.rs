@@ -30,6 +30,7 @@ mod model_program;
 #[doc(hidden)]
 pub mod node;
 mod old_names;
+mod output_file;
 mod own_checker;
 pub mod run;
 mod screen;

@@ -181,6 +181,7 @@ impl MeasureArguments {
 fn measure(arguments: &MeasureArguments, is_json: bool) -> Result<Verdict, Error> {
     let (defects, method, budget) = (arguments.defects()?, arguments.method(), arguments.budget);
     require((1..=10_000).contains(&arguments.seeds), "`--seeds` must be 1 to 10000 (hint: --seeds 3)")?;
+    table::PAGE.require_replaceable(arguments.output.as_deref())?;
     let task = |defect: &Defect, seed| Task { id: defect.id.into(), method, budget, seed };
     let round = |seed| defects.iter().map(move |defect| (defect, task(defect, seed)));
     // One search of every bug before the second of any.

@@ -14,6 +14,13 @@ use super::CORRECT;
 use super::trial::{Found, Trial};
 use crate::command_line::as_started;
 use crate::duration::Span;
+use crate::output_file::OutputKind;
+
+pub(super) const PAGE: OutputKind = OutputKind {
+    flag: "--output",
+    starts: &["# How soon planted bugs are found\n"],
+    is_own: |page| page.contains("`rafture defects"),
+};
 
 const INTRODUCTION: &str = "\
 # How soon planted bugs are found

@@ -17,10 +17,16 @@ use crate::batch::journal::{BUILD, check_build, unwritable};
 use crate::batch::runner::{Done, Runner, child};
 use crate::error::Error;
 use crate::git::commit_before;
+use crate::output_file::OutputKind;
 
 const FINDINGS: &str = include_str!("findings.toml");
 /// The folder for drawings, beside the page.
 const IMAGES: &str = "images";
+const DRAWING: OutputKind = OutputKind {
+    flag: "--output",
+    starts: &[r#"<svg xmlns="http://www.w3.org/2000/svg" width=""#],
+    is_own: |drawing| drawing.contains(r#"><rect width="100%" height="100%" fill=""#),
+};
 /// The folders of the runs are the journal here, so each names its build in a label.
 const BUILD_LABEL: &str = "build";
 
@@ -185,6 +191,7 @@ pub(super) fn record(arguments: &RecordArguments, store: &Store) -> Result<Part,
         let (Some(output), Some(drawing)) = (&arguments.output, finding.drawing(store)) else { continue };
         let images = output.with_file_name(IMAGES);
         let file = images.join(format!("{}.svg", finding.id));
+        DRAWING.require_replaceable(Some(&file))?;
         fs::create_dir_all(&images).and_then(|()| fs::copy(drawing, &file)).map_err(unwritable(&file))?;
     }
     Ok(page(&findings, store))

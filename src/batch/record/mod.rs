@@ -30,10 +30,10 @@ use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::Store;
 
-use super::journal::write;
 use super::runner::Shard;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require};
+use crate::output_file::OutputKind;
 use bugs::Row;
 
 /// The folder with the attempts to find each bug, below that of the benchmark in the store.
@@ -49,6 +49,12 @@ const HEADINGS: [&str; 5] = [
 ];
 /// The heading of the first part in a page that release 0.2.0 wrote.
 const OLD_HEADING: &str = "## Bugs that a general search finds";
+const PAGE: OutputKind = OutputKind {
+    flag: "--output",
+    // People write the title and the method.
+    starts: &[""],
+    is_own: |page| page.lines().any(|line| line == OLD_HEADING || HEADINGS.contains(&line)) || page == TITLE,
+};
 /// The name that chooses all bugs of the benchmark.
 const ALL_BUGS: &str = "bugs";
 /// The name that chooses all regressions.
@@ -145,6 +151,7 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
         "nights search only for bugs of servers that aimed runs find (hint: leave out --nights)",
     )?;
 
+    PAGE.require_replaceable(arguments.output.as_deref())?;
     let store = Store::open(&arguments.store)?;
     let has_findings =
         !arguments.nights && !arguments.marks && findings.iter().any(|id| arguments.has(&[id]));
@@ -163,7 +170,13 @@ pub(crate) fn record(arguments: &RecordArguments) -> Result<Verdict, Error> {
     let parts = parts.map(|part| part.map(|(text, _)| text));
     match &arguments.output {
         None => print!("{}", page(&parts, "")),
-        Some(file) => write(file, &page(&parts, &fs::read_to_string(file).unwrap_or_default()))?,
+        Some(file) => {
+            let earlier = file.is_file().then(|| fs::read_to_string(file).ok()).flatten();
+            // No rename: that would replace a link or a device.
+            rafture_reports::store::create_folders(file.parent().unwrap_or(file))
+                .and_then(|()| fs::write(file, page(&parts, &earlier.unwrap_or_default())))
+                .map_err(|source| Error::UnwritableFile(file.clone(), source))?;
+        }
     }
     Ok(verdict)
 }

@@ -29,6 +29,7 @@ use crate::duration::{Span, time_limit};
 use crate::error::{Error, require, shown};
 use crate::history_reader::{self, ReadingLimits, Stopped};
 use crate::model_program::{SharedModel, is_program};
+use crate::output_file::OutputKind;
 use crate::run::{self, flags};
 use crate::screen::screen;
 use budget::{Budget, Worker};
@@ -37,6 +38,13 @@ use own_workload::OwnWorkloads;
 use promise::Promise;
 
 const NO_SUCCESS: &str = "no operation succeeded, so the history proves nothing";
+const PAGE: OutputKind = OutputKind {
+    flag: "--html",
+    starts: &["<!DOCTYPE html>"],
+    is_own: |page| {
+        page.contains(r#"<script type="application/json" id="history">"#) && page.contains("rafture check ")
+    },
+};
 const NAMES: &str = "\
 Formats:
   jsonl, edn, json-array, jepsen-log (also for csv and other tables), porcupine-kv,
@@ -123,6 +131,8 @@ pub(crate) fn check(arguments: &CheckArguments) -> Result<Verdict, Error> {
         let message = format!("`{flag}` needs a single history (hint: check the files one by one)");
         require(file.is_none() || arguments.files.len() == 1, &message)?;
     }
+    PAGE.require_replaceable(arguments.html.as_deref())?;
+    witness_file::OUTPUT.require_replaceable(arguments.witness.as_deref())?;
     let mut question = Question::new(arguments)?;
     let mut own_model = OwnModel::start(arguments)?;
     let (mut verdicts, mut failed) = (Vec::new(), 0);

@@ -17,6 +17,7 @@ use rafture_reports::text_drawing::plain;
 use crate::error::{Error, require, shown};
 use crate::history_reader;
 use crate::model_program::RunningModel;
+use crate::output_file::OutputKind;
 
 /// Show, convert, cut and verify history files
 #[derive(Debug, Args)]
@@ -63,6 +64,15 @@ enum HistoryCommand {
     },
 }
 
+/// A written history looks like a recorded one, which must never be replaced. So the last line of a file has this white space at its end,
+/// which readers of JSON and EDN skip.
+const FILE_END: &str = " \t\n";
+const OUTPUT: OutputKind = OutputKind {
+    flag: "--output",
+    starts: &[r#"{"index":0,"#, "{:index 0,"],
+    is_own: |text| text.ends_with(FILE_END),
+};
+
 /// Where to write, and in which format.
 #[derive(Debug, Args)]
 struct Output {
@@ -92,10 +102,12 @@ pub(crate) fn history(arguments: &HistoryArguments) -> Result<Verdict, Error> {
             Ok(Verdict::Valid)
         }
         HistoryCommand::Convert { file, output } => {
+            OUTPUT.require_replaceable(output.output.as_deref())?;
             let recorded = read(file, map)?;
             write(&recorded, &recorded.events, output)
         }
         HistoryCommand::Cut { file, part, output } => {
+            OUTPUT.require_replaceable(output.output.as_deref())?;
             let recorded = read(file, map)?;
             let tape = cut::cut(&recorded, part)?;
             write(&recorded, &tape, output)
@@ -210,10 +222,12 @@ fn write(recorded: &ParsedHistory, tape: &[RecordedEvent], output: &Output) -> R
         let mut out = BufWriter::new(out);
         let values = &recorded.history.values;
         for (event, index) in tape.iter().zip(0..) {
-            match output.to {
-                OutputFormat::Jsonl => writeln!(out, "{}", event.to_jsonl(values, index))?,
-                OutputFormat::Edn => writeln!(out, "{}", event.to_edn(values, index))?,
-            }
+            let line = match output.to {
+                OutputFormat::Jsonl => event.to_jsonl(values, index),
+                OutputFormat::Edn => event.to_edn(values, index),
+            };
+            let ends_file = output.output.is_some() && std::ptr::eq(event, &tape[tape.len() - 1]);
+            write!(out, "{line}{}", if ends_file { FILE_END } else { "\n" })?;
         }
         out.flush()
     };

@@ -15,6 +15,17 @@ use serde_json::Value;
 
 use crate::error::Error;
 use crate::model_program::is_program;
+use crate::output_file::OutputKind;
+
+pub(crate) const OUTPUT: OutputKind = OutputKind {
+    flag: "--witness",
+    starts: &[r#"{"model":"#],
+    is_own: |text| {
+        let mut lines = text.lines();
+        lines.next().is_some_and(|line| serde_json::from_str::<Head>(line).is_ok())
+            && lines.all(|line| serde_json::from_str::<Order>(line).is_ok())
+    },
+};
 
 #[derive(Serialize, Deserialize)]
 struct Head {
