@@ -32,6 +32,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Start a cluster, inject faults while clients use it, and check the history
     #[command(args = flags::short_forms())]
     Run {
         #[command(flatten)]
@@ -147,7 +148,7 @@ fn parse(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<
 /// Prints what the libraries report through `tracing` to standard error. In the log of a server, each message has its time.
 fn show_messages(is_server: bool) {
     let messages = tracing_subscriber::fmt()
-        .with_writer(std::io::stderr)
+        .with_writer(|| crate::console::Messages)
         .with_level(false)
         .with_target(false)
         .with_ansi(false)

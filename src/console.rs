@@ -1,10 +1,13 @@
 //! Printing that cannot panic. A full disk or a closed pipe for the console must not end a run before its results are stored.
 //!
-//! These macros replace those of the standard library in this crate.
+//! These macros replace those of the standard library in this crate. They mask the passwords of descriptions, because CI jobs and
+//! nights store what is printed.
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, Write};
 use std::sync::OnceLock;
+
+use rafture_workloads::systems::described::Secrets;
 
 macro_rules! print {
     ($($part:tt)+) => { $crate::console::write(format_args!($($part)+)) };
@@ -16,17 +19,34 @@ macro_rules! println {
 }
 
 macro_rules! eprintln {
-    ($($part:tt)+) => { _ = std::io::Write::write_fmt(&mut std::io::stderr(), format_args!("{}\n", format_args!($($part)+))) };
+    ($($part:tt)+) => { _ = std::io::Write::write_all(&mut $crate::console::Messages, format!("{}\n", format_args!($($part)+)).as_bytes()) };
 }
 
 static LOSS: OnceLock<io::Error> = OnceLock::new();
 
 pub(crate) fn write(text: Arguments<'_>) {
+    let text = text.to_string();
     // A reader that has closed its pipe wants no more.
-    if let Some(error) =
-        io::stdout().write_fmt(text).err().filter(|error| error.kind() != ErrorKind::BrokenPipe)
+    if let Some(error) = io::stdout()
+        .write_all(Secrets::known().mask(&text).as_bytes())
+        .err()
+        .filter(|error| error.kind() != ErrorKind::BrokenPipe)
     {
         LOSS.get_or_init(|| error);
+    }
+}
+
+/// The standard error. Each write must be a whole message.
+pub(crate) struct Messages;
+
+impl Write for Messages {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(Secrets::known().mask(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

@@ -80,7 +80,7 @@ fn is_orphan(process: &Process) -> bool {
 }
 
 /// Runs that did not finish, and whose controller is dead.
-fn unfinished_runs(store: &Path) -> Vec<PathBuf> {
+pub fn unfinished_runs(store: &Path) -> Vec<PathBuf> {
     let folders = |path: &Path| -> Vec<PathBuf> {
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
         // Links such as `latest` lead to runs that are found anyway.
@@ -99,7 +99,8 @@ fn is_unfinished(run: &Path) -> bool {
     }
     let plan = fs::read(run.join("plan.json")).unwrap_or_default();
     let plan: Value = serde_json::from_slice(&plan).unwrap_or_default();
-    plan["controller"].as_str().is_some_and(|controller| !is_alive(controller))
+    // Another program can have a `plan.json` too.
+    plan["rafture"].is_string() && plan["controller"].as_str().is_some_and(|controller| !is_alive(controller))
 }
 
 /// Adds `undone` for every fault that is active according to the ledger, because it ended with its controller. Returns whether there was any.

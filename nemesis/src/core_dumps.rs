@@ -1,8 +1,12 @@
 //! The core dump of a node that has crashed. The machine's `kernel.core_pattern` is never changed, so this works only if that pattern is a
 //! plain name: the kernel then writes into the working directory of the node.
+//!
+//! A dump has the node's environment, and so the secrets of a CI job, which uploads the whole store. So it is moved to a private folder
+//! outside of the store. A note beside the folder of the node has its path, and the dump is deleted when that note is gone.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -15,8 +19,13 @@ use nix::unistd::{Pid, Whence, lseek};
 use crate::family::living;
 use crate::node_spec::unmounted_data;
 
-/// The name of a kept dump, in the folder of its node.
+/// The name of a kept dump.
 pub const CORE: &str = "core";
+/// Each kept dump has a folder there. Unlike `/tmp`, it is on a disk, and unlike the user's cache, no CI job saves it.
+const OUTSIDE: &str = "/var/tmp";
+const FOLDER_PREFIX: &str = "rafture-core-dump-";
+/// The link from that folder back to the note.
+const NOTE_LINK: &str = "note";
 /// The kernel cuts a dump off at this size.
 const BYTES_MAX: u64 = 512 << 20;
 /// Faults wait this long for a dump. On a disk that hangs, it would never end.
@@ -61,26 +70,75 @@ pub(crate) fn await_written(mut processes: Vec<u32>) {
     }
 }
 
-/// The dumps in a folder. A program's own file may have such a name too, so the header decides.
+/// The dumps in a folder.
 pub(crate) fn find(folder: &Path) -> Vec<PathBuf> {
-    let is_dump = |path: &PathBuf| {
-        let mut header = [0; 18];
-        File::open(path).and_then(|mut file| file.read_exact(&mut header)).is_ok()
-            && header.starts_with(b"\x7fELF")
-            && header.ends_with(&libc::ET_CORE.to_ne_bytes())
-    };
     let all = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    all.filter(|path| has_name(path) && path.is_file()).filter(is_dump).collect()
+    all.filter(|path| has_name(path) && path.is_file() && is_dump(path)).collect()
 }
 
-/// Moves a dump out of the data of its node.
-pub(crate) fn keep(dump: &Path, kept: &Path) -> io::Result<()> {
+/// Whether a regular file is a dump. A program's own file may have such a name too, so the header decides.
+pub fn is_dump(file: &Path) -> bool {
+    let mut header = [0; 18];
+    File::open(file).and_then(|mut file| file.read_exact(&mut header)).is_ok()
+        && header.starts_with(b"\x7fELF")
+        && header.ends_with(&libc::ET_CORE.to_ne_bytes())
+}
+
+/// The file with the path of the dump of the node that has this folder: `nodes/n1.core-dump.txt`.
+pub fn note(node: &Path) -> PathBuf {
+    node.with_added_extension("core-dump.txt")
+}
+
+/// The dump of the node that has this folder, if one is kept.
+pub fn kept(node: &Path) -> Option<PathBuf> {
+    let dump = PathBuf::from(fs::read_to_string(note(node)).ok()?.trim_end());
+    // Nodes can write beside their folders, so the note alone proves nothing.
+    let back = fs::read_link(dump.with_file_name(NOTE_LINK)).ok()?;
+    (is_own_folder(dump.parent()?) && back == note(node).canonicalize().ok()?).then_some(dump)
+}
+
+/// Moves a dump out of the data of the running node that has this folder.
+pub(crate) fn keep(dump: &Path, node: &Path) -> io::Result<()> {
     // Under disk faults, the data is another file system, which does not say where a file has holes. The folder behind it does.
-    let copy = |_| {
-        let data = unmounted_data(kept.parent().unwrap_or(kept));
-        copy_sparse(&File::open(data.join(dump.file_name().unwrap_or_default()))?, &File::create(kept)?)
-    };
-    fs::rename(dump, kept).or_else(copy).inspect_err(|_| drop(fs::remove_file(kept)))
+    let behind = unmounted_data(node).join(dump.file_name().unwrap_or_default());
+    // An emulated machine has no place outside. Its host moves the dump on, when it has the folder of the node.
+    copy_out(&behind, node).or_else(|_| copy_sparse(&File::open(&behind)?, &File::create(node.join(CORE))?))
+}
+
+/// Copies a dump out of the store, and writes the note for the node that has this folder. The caller deletes `dump`.
+///
+/// # Errors
+/// If that node has a dump already, or there is no room.
+pub fn copy_out(dump: &Path, node: &Path) -> io::Result<()> {
+    let note = note(&node.canonicalize()?);
+    if note.exists() {
+        return Err(io::ErrorKind::AlreadyExists.into());
+    }
+    let private = Permissions::from_mode(0o700);
+    let folder = tempfile::Builder::new().prefix(FOLDER_PREFIX).permissions(private).tempdir_in(OUTSIDE)?;
+    let kept = folder.path().join(CORE);
+    copy_sparse(&File::open(dump)?, &File::create(&kept)?)?;
+    // In this order, so that no other process finds a link without a note.
+    fs::write(&note, format!("{}\n", kept.display()))?;
+    symlink(note, folder.keep().join(NOTE_LINK))
+}
+
+/// Deletes the kept dumps whose notes are gone, because their runs or the data of their nodes were deleted.
+pub fn remove_unused() {
+    for entry in fs::read_dir(OUTSIDE).into_iter().flatten().flatten() {
+        let link = entry.path().join(NOTE_LINK);
+        if is_own_folder(&entry.path()) && link.is_symlink() && link.try_exists().is_ok_and(|exists| !exists)
+        {
+            // It may belong to another user.
+            let _ = fs::remove_dir_all(entry.path());
+        }
+    }
+}
+
+fn is_own_folder(folder: &Path) -> bool {
+    folder.parent() == Some(Path::new(OUTSIDE))
+        && folder.file_name().is_some_and(|name| name.to_string_lossy().starts_with(FOLDER_PREFIX))
+        && !folder.is_symlink()
 }
 
 /// The holes of a dump can be terabytes, and the stack of the main thread comes after them. Like the kernel, this counts only the data.

@@ -26,7 +26,7 @@ pub mod clock;
 pub mod clocks;
 pub mod cluster;
 mod controller;
-mod core_dumps;
+pub mod core_dumps;
 #[doc(hidden)]
 pub mod counters;
 pub mod disk;

@@ -20,9 +20,8 @@ use nix::unistd::{Pid, getppid};
 
 use crate::clocks::ProcessClocks;
 use crate::controller::{CONTROLLER_VARIABLE, controller};
-use crate::core_dumps;
+use crate::core_dumps::{self, CORE};
 #[doc(hidden)]
-pub use crate::core_dumps::CORE;
 use crate::counters::Counters;
 use crate::family::{Ancestry, Family, MARK_VARIABLE};
 use crate::hosts::{RemoteShell, names, remote};
@@ -175,7 +174,8 @@ impl Process {
             && shell.is_none()
             && prefix.is_empty()
             && core_dumps::are_possible()
-            && !spec.folder.join(CORE).exists();
+            && !spec.folder.join(CORE).exists()
+            && !core_dumps::note(&spec.folder).exists();
         command
             .env(CONTROLLER_VARIABLE, controller())
             .env(MARK_VARIABLE, &ancestry.mark)
@@ -412,11 +412,11 @@ impl Process {
         self.child.wait().ok()
     }
 
-    /// Takes the core dumps of a process that has ended out of the node's data. One is moved to `kept`, if that is given.
-    pub(crate) fn take_dumps(&self, mut kept: Option<PathBuf>) {
+    /// Takes the core dumps of a process that has ended out of the node's data. One is kept for the node with this folder, if that is given.
+    pub(crate) fn take_dumps(&self, mut node: Option<&Path>) {
         for dump in self.dump_folder.iter().flat_map(|folder| core_dumps::find(folder)) {
             // A fault of the disk can prevent both. The crash counts all the same.
-            let _ = kept.take().map(|kept| core_dumps::keep(&dump, &kept));
+            let _ = node.take().map(|node| core_dumps::keep(&dump, node));
             let _ = fs::remove_file(dump);
         }
     }

@@ -130,7 +130,7 @@ pub(crate) fn doctor(arguments: &DoctorArguments) -> Result<Verdict, Error> {
 
 /// Kills processes and closes ledgers of runs whose controller is dead.
 pub(crate) fn clean(arguments: &StoreArguments) -> Result<Verdict, Error> {
-    let cleaned = clean::clean(&arguments.store).map_err(Error::CleanUp)?;
+    let cleaned = crate::run::clean_up(&arguments.store)?;
     rafture_exact::clean(&exact::machines(&arguments.store)).map_err(Error::CleanUp)?;
     if cleaned == clean::Cleaned::default() {
         println!("nothing to clean up");

@@ -14,7 +14,8 @@ use crate::error::{Error, require};
 
 /// Delete old runs
 ///
-/// A run is deleted if it exceeds any of the limits. Runs that are still active are kept, and so are the summaries of campaigns.
+/// A run is deleted if it exceeds any of the limits. Active runs are kept, and so are the summaries of campaigns and all
+/// folders that rafture has not made.
 #[derive(Debug, Args)]
 pub(crate) struct PruneArguments {
     /// Delete runs that are older than this, such as `14d`
@@ -81,6 +82,7 @@ pub(crate) fn prune(arguments: &PruneArguments) -> Result<Verdict, Error> {
     if !arguments.dry_run {
         let runs: Vec<RunFolder> = deleted.iter().map(|candidate| candidate.run.clone()).collect();
         store.delete_runs(&runs)?;
+        rafture_nemesis::core_dumps::remove_unused();
     }
     print(arguments, &deleted, left);
     Ok(Verdict::Valid)

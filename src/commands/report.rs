@@ -38,5 +38,8 @@ pub(crate) fn report(arguments: &ReportArguments) -> Result<Verdict, Error> {
         &folder,
         &RunView { results: &results, history, checked, faults: &faults, leaders: &leaders },
     )?;
+    if let Some(summary) = rafture_coverage::stored_summary(path) {
+        crate::coverage::add_to_summary(&folder, &summary);
+    }
     Ok(print_results(path, results, false))
 }

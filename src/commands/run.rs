@@ -23,7 +23,7 @@ pub(crate) fn plan(arguments: &Arguments, typed: &[Flag]) -> Result<RunPlan, Err
     Ok(plan)
 }
 
-/// The flags of the command that are no part of a plan.
+// The flags of the command that are no part of a plan. clap would show a doc comment as the description of the command.
 #[derive(Debug, Args)]
 pub(crate) struct CommandFlags {
     /// Print the plan; start nothing and write nothing

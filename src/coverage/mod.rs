@@ -184,13 +184,16 @@ impl Prepared {
             sum.remove();
             summary
         }))??;
-        if let Ok(text) = run.read("summary.md") {
-            only_warning(
-                run.write_atomic("summary.md", (text + &summary.markdown()).as_bytes())
-                    .map_err(|error| error.to_string()),
-            );
-        }
+        add_to_summary(run, &summary);
         Some(summary)
+    }
+}
+
+/// Appends the coverage to the `summary.md` of a run, if it has one.
+pub(crate) fn add_to_summary(run: &RunFolder, summary: &LineCoverage) {
+    if let Ok(text) = run.read("summary.md") {
+        let written = run.write_atomic("summary.md", (text + &summary.markdown()).as_bytes());
+        only_warning(written.map_err(|error| error.to_string()));
     }
 }
 

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{DeadThread, REPLACED};
 use rafture_nemesis::logs::Cause;
-use rafture_nemesis::process::CORE;
 use rafture_reports::campaign::earlier;
 use rafture_reports::results::violations::{Kind, Violation};
 use rafture_workloads::systems::System;
@@ -73,11 +72,6 @@ impl Deaths {
             ));
         }
         for (node, folder) in cluster.folders().iter().enumerate() {
-            if folder.join(CORE).is_file() {
-                deaths
-                    .remarks
-                    .push(format!("`nodes/{}/{CORE}` is the core dump of that node", cluster.name(node)));
-            }
             let replaced = (1..).map(|number| folder.join(format!("{REPLACED}{number}")));
             let folders = replaced.take_while(|folder| Path::exists(folder)).chain([folder.clone()]);
             for lines in folders.flat_map(|folder| operator::fatal_lines(&**system, &folder)) {

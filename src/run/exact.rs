@@ -69,7 +69,9 @@ pub(crate) fn pack(run: &Path) -> Result<(), Error> {
     let unwritable = |source| Error::UnwritableFile(path.clone(), source);
     let recorded = Recorded::open(run)?;
     let write = || {
-        let mut archive = tar::Builder::new(GzEncoder::new(File::create(&path)?, Compression::fast()));
+        let mut archive = tar::Builder::new(GzEncoder::new(File::create_new(&path)?, Compression::fast()));
+        // A link of a node can lead to any file of this machine.
+        archive.follow_symlinks(false);
         archive.append_dir_all("run", run)?;
         archive.append_path_with_name(
             recorded.machine.states(),
@@ -100,7 +102,8 @@ pub(crate) fn machines(store: &Path) -> PathBuf {
 pub(crate) fn prepare(plan: &RunPlan, system: &dyn System, rafture: &Path) -> Result<Booted, Error> {
     let Arguments { store, kernel, .. } = &plan.arguments;
     let cache = machines(store);
-    fs::create_dir_all(&cache).map_err(|source| Error::UnwritableFile(cache.clone(), source))?;
+    rafture_reports::store::create_folders(&cache)
+        .map_err(|source| Error::UnwritableFile(cache.clone(), source))?;
     let kernel = kernel::find(kernel.as_deref(), &cache)?;
     let mut files = machine::base_files(&kernel)?;
     files.add_stripped(rafture)?;

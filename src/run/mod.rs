@@ -32,6 +32,7 @@
 //! | `process` | a run as a process of its own |
 //! | `reached` | the crash points and situations of a run in its results |
 //! | `deaths` | crashes, dead threads and fatal lines as violations |
+//! | `sensitive` | keeps core dumps and passwords out of its folder |
 //! | `retention` | which files of a valid run are kept |
 //! | `verdict`, `traces` | the checkers, and the node traces that they need |
 
@@ -67,6 +68,7 @@ mod released;
 pub(crate) mod retention;
 mod roll_call;
 pub(crate) mod seen_leaders;
+mod sensitive;
 mod starvation;
 mod system_name;
 pub(crate) mod traces;
@@ -85,7 +87,6 @@ use rafture_checker::samples::Promise;
 use rafture_checker::verdict::Verdict;
 use rafture_coverage::RunCollector;
 use rafture_exact::machine::Booted;
-use rafture_nemesis::clean;
 use rafture_nemesis::fault::Available;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::machine::Reserve;
@@ -105,6 +106,7 @@ pub(crate) use plan::{RunPlan, SCHEDULE_FILE, SHRUNK_FILE};
 #[expect(deprecated, reason = "programs for the first release use it")]
 pub use released::old_names::judge;
 pub use released::{Plan, RunArguments, assert_valid, run};
+pub(crate) use sensitive::clean_up;
 pub(crate) use system_name::SystemName;
 
 use crate::error::Error;
@@ -193,9 +195,10 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
     };
     plan.arguments.checks.as_deref().map(own_checks::warn_of_others).transpose()?;
     let store = Store::open(&plan.arguments.store)?;
-    clean::clean(store.path()).map_err(Error::CleanUp)?;
+    clean_up(store.path())?;
     let name = plan.arguments.run_name();
     let folder = store.create_run(&name, plan.arguments.seed, started)?;
+    sensitive::hide(folder.path())?;
     let plan = &plan.in_folder(folder.path());
     plan.write(&folder)?;
     folder.write_atomic(SCHEDULE_FILE, plan.recorded(folder.path()).as_bytes())?;
@@ -216,13 +219,14 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
     tracing::info!("{name}: {nodes} of {system_name} on {network}, seed {seed}");
     let collector =
         plan.coverage.clone().map(|setup| RunCollector::start(setup, folder.path())).transpose()?;
-    let record = match place {
+    let mut record = match place {
         Place::Machine(machine) => match exact::record(plan, &machine, folder.path(), &stop) {
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             recorded => recorded.unwrap_or_else(|error| Record { failure: Some(error), ..Record::new() }),
         },
         Place::Here(hosts) => record(plan, folder.path(), *hosts, system, rafture, collector.as_ref(), stop)?,
     };
+    sensitive::remove(folder.path(), &mut record)?;
     let results = conclude(plan, &folder, &record, network, started, began)?;
     // After the verdict, which it must neither change nor delay.
     warn(collector.and_then(|collector| collector.finish().err()));
@@ -233,6 +237,7 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
     if results.verdict == Verdict::Valid {
         retention::apply(&store, &folder, &name, plan.arguments.keep)?;
     }
+    sensitive::hand_over_dumps(&store, folder.path());
     hand_over(&store, folder.path());
     Ok(Finished { results, folder })
 }
@@ -576,6 +581,7 @@ fn conclude(
     };
     // A bug in a story or a report must not lose the verdict, so the results are written in any case.
     let told = catch_unwind(AssertUnwindSafe(|| story::add_stories(&mut results, &sources)));
+    let results = sensitive::masked(results)?;
     let view = RunView {
         results: &results,
         history: &record.history,

@@ -6,10 +6,11 @@
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use nix::fcntl::{FallocateFlags, fallocate};
 use rafture_checker::verdict::Verdict;
+use rafture_nemesis::core_dumps;
 use rafture_reports::store::{RunFolder, Store, StoreError};
 use rafture_workloads::observer::SAMPLES;
 
@@ -19,8 +20,8 @@ use super::plan::RunPlan;
 /// The number of valid runs with the same name that keep their history under [`Keep::Recent`].
 const RECENT_RUNS: usize = 3;
 
-/// What is large in the folder of a node: its data, the messages of a program for Maelstrom, and a core dump.
-const NODE_DATA: [&str; 3] = ["data", "messages.jsonl", rafture_nemesis::process::CORE];
+/// What is large in the folder of a node: its data, the messages of a program for Maelstrom, and the core dump of an earlier release.
+const NODE_DATA: [&str; 3] = ["data", "messages.jsonl", core_dumps::CORE];
 /// What reports are made of.
 const RAW_DATA: [&str; 3] = ["history.jsonl", "nodes", SAMPLES];
 const REPORTS: [&str; 4] = ["report.html", "plots", "summary.md", "junit.xml"];
@@ -49,7 +50,7 @@ fn is_recent(run: &RunFolder) -> bool {
 }
 
 pub(crate) fn keep_reports(run: &RunFolder) -> Result<(), StoreError> {
-    delete(run, &RAW_DATA)
+    delete_node_data(run).and_then(|()| delete(run, &RAW_DATA))
 }
 
 pub(crate) fn keep_results(run: &RunFolder) -> Result<(), StoreError> {
@@ -60,7 +61,11 @@ pub(crate) fn delete_node_data(run: &RunFolder) -> Result<(), StoreError> {
     let nodes = fs::read_dir(run.path().join("nodes")).into_iter().flatten().flatten();
     // Steps of a description may leave files and links beside the folders of the nodes.
     let nodes = nodes.filter(|node| node.file_type().is_ok_and(|kind| kind.is_dir()));
-    nodes.flat_map(|node| NODE_DATA.map(|name| node.path().join(name))).try_for_each(|data| remove(&data))
+    let data =
+        |node: PathBuf| NODE_DATA.map(|name| node.join(name)).into_iter().chain([core_dumps::note(&node)]);
+    nodes.flat_map(|node| data(node.path())).try_for_each(|data| remove(&data))?;
+    core_dumps::remove_unused();
+    Ok(())
 }
 
 /// Frees the preallocated space of the files below a folder. Their content stays the same, so a failure costs only space.
@@ -68,8 +73,8 @@ pub(crate) fn make_sparse(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         match entry.metadata() {
             Ok(own) if own.is_dir() => make_sparse(&entry.path()),
-            // A file that is sparse already can have any length.
-            Ok(own) if own.is_file() && own.len() <= 1024 * own.blocks() => {
+            // A file that is sparse already can have any length. One with a second name can be a file of the user.
+            Ok(own) if own.is_file() && own.nlink() == 1 && own.len() <= 1024 * own.blocks() => {
                 _ = punch_holes(&entry.path(), &own);
             }
             _ => {}

@@ -87,6 +87,7 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
         println!("    {key:<30} {adds}");
     }
     if let Some(part) = examination.first_failure {
+        super::sensitive::remove_from_files(folder.path(), &systems::described::Secrets::known())?;
         println!(
             "\nsome parts do not work; the logs of the nodes are in {}",
             folder.keep().join("nodes").display()

@@ -232,9 +232,9 @@ fn a_core_dump_is_kept_if_the_machine_writes_it_into_the_working_directory() {
         let ended = folder
             .end(&format!("run --system store.toml --nodes 1 --faults {faults} --time-limit 5s --fail-fast"));
         assert!(ended.code == 1 && ended.out.contains("signal 6"), "{ended}");
-        let has = |file: &str| folder.join("runs/latest/nodes/n1").join(file).exists();
+        let has = |file: &str| folder.join("runs/latest/nodes").join(file).exists();
         assert_eq!(
-            (has("core"), ended.out.contains("core dump"), has("data/core")),
+            (has("n1.core-dump.txt"), ended.out.contains("core dump"), has("n1/core") || has("n1/data/core")),
             (is_possible, is_possible, false),
             "{ended}"
         );

@@ -59,7 +59,11 @@ fn old_runs_are_pruned() {
         [("0:0", "0"), (&*rafture_nemesis::clean::controller(), "1")].map(|(controller, name)| {
             let run = store.join("other").join(format!("20200101T00000{name}-1"));
             fs::create_dir_all(&run).expect("a folder");
-            fs::write(run.join("plan.json"), format!("{{\"controller\":\"{controller}\"}}")).expect("a plan");
+            fs::write(
+                run.join("plan.json"),
+                format!("{{\"rafture\":\"0.1.0\",\"controller\":\"{controller}\"}}"),
+            )
+            .expect("a plan");
             run
         });
     let prune = |flags: &str| store.end(&format!("prune --json --store . {flags}")).with_code(0).json();

@@ -37,6 +37,9 @@ trap stop INT TERM
 while [ -e "/proc/$campaign" ]; do wait "$campaign" || true; done
 status=0
 wait "$campaign" || status=$?
+# A run that was killed has not removed core dumps and passwords from its folder, which is about to be uploaded.
+# shellcheck disable=SC2016
+"${as_root[@]}" bash -c '. "$0/environment" 2>/dev/null; exec rafture clean' "$work" >/dev/null || true
 
 # A night without a summary leaves the memory as it was.
 for folder in runs/*/nights/"$night"; do

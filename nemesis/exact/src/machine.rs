@@ -97,8 +97,9 @@ pub fn boot(files: &FileSystem, kernel: &Kernel, cache: &Path) -> Result<Booted,
 /// Removes machines that were not used lately. They can boot again.
 fn remove_old(cache: &Path) {
     let used = |folder: PathBuf| {
-        let is_work = folder.file_name()?.to_str()?.starts_with(WorkFolder::PREFIX);
-        Some((folder.join("states").metadata().ok()?.modified().ok()?, folder)).filter(|_| !is_work)
+        let name = folder.file_name()?.to_str()?;
+        let is_machine = name.len() == 16 && u64::from_str_radix(name, 16).is_ok();
+        Some((folder.join("states").metadata().ok()?.modified().ok()?, folder)).filter(|_| is_machine)
     };
     let folders = fs::read_dir(cache).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut machines: Vec<_> = folders.filter_map(used).collect();

@@ -47,8 +47,10 @@ impl Drop for WorkFolder {
 pub fn clean(cache: &Path) -> io::Result<()> {
     for entry in fs::read_dir(cache).into_iter().flatten().flatten() {
         let name = entry.file_name();
-        let owner = name.to_str().and_then(|name| name.strip_prefix(WorkFolder::PREFIX)?.split('-').next());
-        if owner.is_some_and(|process| !Path::new("/proc").join(process).exists()) {
+        let numbers = name.to_str().and_then(|name| name.strip_prefix(WorkFolder::PREFIX)?.split_once('-'));
+        let numbers =
+            numbers.filter(|(process, count)| process.parse::<u32>().and(count.parse::<u32>()).is_ok());
+        if numbers.is_some_and(|(process, _)| !Path::new("/proc").join(process).exists()) {
             match fs::remove_dir_all(entry.path()) {
                 // Another process cleans up too.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}

@@ -240,9 +240,7 @@ impl Cluster {
                     || status.code() > Some(128)
                     || process.is_daemon
                 {
-                    process.take_dumps(
-                        has_crashed.then(|| self.nodes[node].launch.spec.folder.join(process::CORE)),
-                    );
+                    process.take_dumps(has_crashed.then_some(&self.nodes[node].launch.spec.folder));
                 }
                 if !has_crashed {
                     self.quorum.stop(&[node]);

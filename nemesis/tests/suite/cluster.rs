@@ -322,7 +322,7 @@ fn only_what_a_killed_controller_left_is_cleaned() {
 
     let run = store.path().join("name/run");
     fs::create_dir_all(&run).expect("a folder");
-    fs::write(run.join("plan.json"), r#"{"controller":"1:0"}"#).expect("a plan");
+    fs::write(run.join("plan.json"), r#"{"rafture":"0.1.0","controller":"1:0"}"#).expect("a plan");
     let line = r#"{"time":5,"id":0,"state":"applied","kind":"pause","target":"one"}"#;
     fs::write(run.join("faults.jsonl"), format!("{line}\n{}", &line[..20])).expect("a ledger");
 

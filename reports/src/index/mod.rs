@@ -1,6 +1,7 @@
 //! `index.sqlite`: one row for each run of a store, for lists, trends and your own queries.
 //!
 //! The index is only a cache. If it is damaged or from another version, it is deleted and built again from the run folders.
+//! If a file of that name is not provably an index of rafture, it stays as it is, and the index is kept in memory.
 //! Several processes may write at the same time; each run is one transaction.
 //!
 //! `schema.sql` defines the tables, `facts` fills them from one folder, and `query` has the queries.
@@ -10,6 +11,7 @@ mod query;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,7 +21,7 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior};
 pub(crate) use facts::State;
 pub(crate) use query::{Filter, Listing, Row, Sample, Setting};
 
-use crate::store::{is_run, subfolders};
+use crate::store::{is_run, note_created, subfolders};
 use facts::{Facts, fingerprint};
 
 const FILE: &str = "index.sqlite";
@@ -69,7 +71,7 @@ impl Index {
     pub fn open(store: impl AsRef<Path>) -> Result<Index, IndexError> {
         let store = store.as_ref().to_path_buf();
         let path = store.join(FILE);
-        let connection = match connect(&path) {
+        let connection = match connect(if is_foreign(&path) { Path::new(":memory:") } else { &path }) {
             Err(error) if is_damage(&error) => discard(&path).and_then(|()| connect(&path)),
             done => done,
         };
@@ -85,6 +87,9 @@ impl Index {
         let names = run.file_name().zip(run.parent().and_then(Path::file_name));
         let store = run.parent().and_then(Path::parent).filter(|store| !store.as_os_str().is_empty());
         let (Some((run, name)), store) = (names, store.unwrap_or(Path::new("."))) else { return Ok(()) };
+        if is_foreign(&store.join(FILE)) {
+            return Ok(());
+        }
         let mut index = Index::open(store)?;
         let path = format!("{}/{}", name.to_string_lossy(), run.to_string_lossy());
         index.repaired(|index| {
@@ -182,9 +187,21 @@ fn inode(path: &Path) -> Option<u64> {
     fs::metadata(path).ok().map(|metadata| metadata.ino())
 }
 
+/// Whether a file has content, but not the tables of any release. SQLite stores their definitions as text in its first pages, where they can
+/// be found even if the file is damaged.
+fn is_foreign(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read = fs::File::open(path).and_then(|file| file.take(1 << 16).read_to_end(&mut start));
+    read.is_ok_and(|length| length > 0) && !String::from_utf8_lossy(&start).contains("results_mtime_ns")
+}
+
 /// Opens the file and creates the tables if they are missing.
 fn connect(path: &Path) -> rusqlite::Result<Connection> {
+    let is_new = !path.exists();
     let mut connection = Connection::open(path)?;
+    if is_new {
+        note_created(path);
+    }
     connection.busy_timeout(BUSY_TIMEOUT)?;
     // A power loss may lose the last rows. The next synchronization adds them again.
     connection.pragma_update(None, "synchronous", "NORMAL")?;
@@ -232,6 +249,9 @@ fn is_damage(error: &rusqlite::Error) -> bool {
 
 /// Deletes the damaged file. Its journal must go first, because SQLite would apply it to the new file.
 fn discard(path: &Path) -> rusqlite::Result<()> {
+    if is_foreign(path) {
+        return Ok(());
+    }
     for suffix in ["-journal", "-wal", "-shm", ""] {
         let mut file = path.as_os_str().to_owned();
         file.push(suffix);

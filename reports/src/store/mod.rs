@@ -9,6 +9,7 @@
 //! This module knows names and atomic writes, but not the content of the files.
 
 mod disk;
+mod ownership;
 mod run_folder;
 mod timestamp;
 
@@ -17,6 +18,9 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 pub use disk::disk_bytes;
+pub use ownership::create_folders;
+pub(crate) use ownership::note_created;
+use ownership::{is_own_link, is_own_name, is_own_run};
 pub use run_folder::{RunFolder, replace};
 pub(crate) use run_folder::{is_run, subfolders};
 pub use timestamp::UtcTime;
@@ -33,6 +37,9 @@ pub enum StoreError {
     /// The store cannot be created or written.
     #[error("cannot write the store `{path}`: {1} (hint: choose another folder with `--store`)", path = .0.display())]
     NotWritable(PathBuf, #[source] io::Error),
+    /// The name of one of the store's links is taken.
+    #[error("`{path}` is not a link that rafture has made (hint: rename it, or choose another folder with `--store`)", path = .0.display())]
+    ForeignLink(PathBuf),
     /// A run cannot have this name.
     #[error("`{0}` cannot name a run (hint: use letters, digits, `-`, `_` and `.`, and not `latest`)")]
     BadName(String),
@@ -52,7 +59,7 @@ impl Store {
     /// fail only at its end.
     pub fn open(path: impl AsRef<Path>) -> Result<Store, StoreError> {
         let path = path.as_ref().to_path_buf();
-        std::fs::create_dir_all(&path)
+        create_folders(&path)
             .and_then(|()| tempfile::tempfile_in(&path))
             .map_err(|source| StoreError::NotWritable(path.clone(), source))?;
         Ok(Store { path })
@@ -68,18 +75,19 @@ impl Store {
     /// If two runs have the same name, second and seed, the folder of the later one ends in `-2`, `-3`, …
     pub fn create_run(&self, name: &str, seed: u64, started: SystemTime) -> Result<RunFolder, StoreError> {
         check_name(name)?;
+        let link = own_link(&self.path)?;
         let folder = self.create_folder(name, seed, started)?;
-        point(&self.path.join("latest"), &Path::new(name).join(folder.name()))?;
+        point(&link, &Path::new(name).join(folder.name()))?;
         Ok(folder)
     }
 
-    /// All runs with this name, the oldest first. None if there is no such name.
+    /// All runs with this name that rafture has provably made, the oldest first. None if there is no such name.
     pub fn runs_of(&self, name: &str) -> Vec<RunFolder> {
         let folder = self.path.join(name);
         let mut runs = subfolders(&folder).unwrap_or_default();
         // Their names begin with the time.
         runs.sort();
-        runs.iter().map(|run| folder.join(run)).filter(|run| is_run(run)).map(RunFolder::at).collect()
+        runs.iter().map(|run| RunFolder::at(folder.join(run))).filter(is_own_run).collect()
     }
 
     /// The names under which runs are stored, in alphabetical order.
@@ -108,7 +116,7 @@ impl Store {
         for name in self.names()? {
             let folder = self.path.join(&name);
             for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
-                if entry.file_name().to_string_lossy().starts_with(DELETED) {
+                if entry.file_name().to_string_lossy().strip_prefix(DELETED).is_some_and(is_own_name) {
                     std::fs::remove_dir_all(entry.path())
                         .map_err(|source| StoreError::Write(entry.path(), source))?;
                 }
@@ -127,7 +135,7 @@ impl Store {
     /// If the folder cannot be created.
     pub fn tunings(&self) -> Result<PathBuf, StoreError> {
         let path = self.path.join(TUNINGS);
-        match std::fs::create_dir_all(&path) {
+        match create_folders(&path) {
             Ok(()) => Ok(path),
             Err(source) => Err(StoreError::NotWritable(path, source)),
         }
@@ -149,18 +157,20 @@ impl Store {
     pub fn create_comparison(&self, name: &str, started: SystemTime) -> Result<PathBuf, StoreError> {
         check_name(name)?;
         let parent = self.path.join(name).join("comparisons");
+        let link = own_link(&parent)?;
         let folder = create_unique(&parent, &UtcTime::from(started).compact())
             .map_err(|source| StoreError::NotWritable(parent.clone(), source))?;
-        point(&parent.join("latest"), Path::new(&folder))?;
+        point(&link, Path::new(&folder))?;
         Ok(parent.join(folder))
     }
 
     fn create_folder(&self, name: &str, seed: u64, started: SystemTime) -> Result<RunFolder, StoreError> {
         let parent = self.path.join(name);
+        let link = own_link(&parent)?;
         let stamp = UtcTime::from(started).compact();
         let folder = create_unique(&parent, &format!("{stamp}-{seed}"))
             .map_err(|source| StoreError::NotWritable(parent.clone(), source))?;
-        point(&parent.join("latest"), Path::new(&folder))?;
+        point(&link, Path::new(&folder))?;
         Ok(RunFolder::at(parent.join(folder)))
     }
 }
@@ -190,7 +200,7 @@ pub fn check_name(name: &str) -> Result<(), StoreError> {
 
 /// Creates `parent/wanted`. If it exists, creates `parent/wanted-2`, and so on. Returns the name.
 fn create_unique(parent: &Path, wanted: &str) -> io::Result<String> {
-    std::fs::create_dir_all(parent)?;
+    create_folders(parent)?;
     let mut folder = wanted.to_owned();
     for number in 2.. {
         match std::fs::create_dir(parent.join(&folder)) {
@@ -203,10 +213,17 @@ fn create_unique(parent: &Path, wanted: &str) -> io::Result<String> {
     unreachable!("an endless range ended");
 }
 
-/// If `link` leads nowhere, makes it point at `target`, or deletes it if there is no target.
+/// The path of the link `latest` in a folder, unless somebody else has put something there.
+fn own_link(folder: &Path) -> Result<PathBuf, StoreError> {
+    let link = folder.join("latest");
+    let is_free = link.symlink_metadata().is_err() || is_own_link(&link);
+    if is_free { Ok(link) } else { Err(StoreError::ForeignLink(link)) }
+}
+
+/// If `link` is ours and leads nowhere, makes it point at `target`, or deletes it if there is no target.
 fn mend(link: &Path, target: Option<PathBuf>) -> Result<(), StoreError> {
     match target {
-        _ if link.exists() || !link.is_symlink() => Ok(()),
+        _ if link.exists() || !is_own_link(link) => Ok(()),
         Some(target) => point(link, &target),
         None => std::fs::remove_file(link).map_err(|source| StoreError::Write(link.to_path_buf(), source)),
     }
@@ -219,6 +236,7 @@ fn point(link: &Path, target: &Path) -> Result<(), StoreError> {
         .prefix(".latest-")
         .make_in(parent, |path| std::os::unix::fs::symlink(target, path))
         .and_then(|new| new.into_temp_path().persist(link).map_err(io::Error::from))
+        .map(|()| note_created(link))
         .map_err(|source| StoreError::Write(link.to_path_buf(), source))
 }
 
@@ -265,12 +283,12 @@ mod tests {
         let run = |name: &str, seed: u64| {
             let started = noon() + Duration::from_secs(seed);
             let run = store.create_run(name, seed, started).expect("a run");
-            run.write_atomic("plan.json", b"{}").expect("a plan");
+            run.write_atomic("plan.json", br#"{"rafture": "0.1.0"}"#).expect("a plan");
             run
         };
         let [first, second, other] = [run("a", 1), run("a", 2), run("b", 3)];
         // A process was killed while it deleted a run.
-        std::fs::create_dir(folder.path().join("a/.deleted-x")).expect("a folder");
+        std::fs::create_dir(folder.path().join("a/.deleted-20260724T110000-1")).expect("a folder");
         store.delete_runs(&[second, other]).expect("a deletion");
         for link in ["latest", "a/latest"] {
             let run = RunFolder::open(folder.path().join(link)).expect("the run of the link");

@@ -56,6 +56,7 @@ fn paths(query: &[(String, String)]) -> Option<[String; 2]> {
 
 fn read(server: &Server, path: &str) -> Result<Results, Box<Response>> {
     let folder = path.split_once('/').and_then(|(name, run)| server.folder(name, run));
+    let folder = folder.filter(|folder| server.access.allows_pages(folder));
     let folder = folder.ok_or_else(|| Box::new(missing(path)))?;
     let results = RunFolder::open(folder).and_then(|folder| folder.results());
     results.map_err(|error| {

@@ -6,6 +6,7 @@
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Write};
 use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use axum::body::{Body, Bytes};
@@ -19,7 +20,7 @@ use tokio::sync::mpsc::{Sender, channel};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::frame::failure;
-use super::{Names, Shared, of_run};
+use super::{Access, Names, Shared, of_run};
 
 /// Files are read in pieces of this size. At most [`PIECES_WAITING`] of them wait for the network.
 const PIECE: usize = 64 * 1024;
@@ -38,16 +39,21 @@ pub(super) async fn file(
     State(server): Shared,
     extract::Path((name, run, file)): extract::Path<(String, String, String)>,
 ) -> Response {
-    of_run(server, name, run, move |_, _, folder| {
-        let sent = send(folder, &file);
-        Ok(sent.unwrap_or_else(|| failure(StatusCode::NOT_FOUND, &format!("The run has no file {file}."))))
+    of_run(server, name, run, move |server, _, folder| {
+        let sent = send(&server.access, folder, &file);
+        Ok(sent.unwrap_or_else(|| {
+            failure(
+                StatusCode::NOT_FOUND,
+                &format!("The run has no file {file}, or it is private and needs `--token`."),
+            )
+        }))
     })
     .await
 }
 
 /// A regular file inside a folder. `None` if there is no such file.
-pub(super) fn send(folder: &Path, file: &str) -> Option<Response> {
-    let (opened, size) = open(folder, file)?;
+pub(super) fn send(access: &Access, folder: &Path, file: &str) -> Option<Response> {
+    let (opened, size) = open(access, folder, file)?;
     let policy = if PAGES.contains(&file) { REPORT_POLICY } else { FILE_POLICY };
     let headers = [
         (header::CONTENT_TYPE, content_type(file).to_owned()),
@@ -59,21 +65,21 @@ pub(super) fn send(folder: &Path, file: &str) -> Option<Response> {
 }
 
 pub(super) async fn archive(State(server): Shared, extract::Path((name, run)): Names) -> Response {
-    of_run(server, name.clone(), run.clone(), move |_, _, folder| {
-        let folder = folder.to_path_buf();
+    of_run(server, name.clone(), run.clone(), move |server, _, folder| {
+        let (access, folder) = (server.access.clone(), folder.to_path_buf());
         let plain =
             |text: &str| text.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "_");
         let file = format!("attachment; filename=\"{}-{}.tar.gz\"", plain(&name), plain(&run));
         let headers =
             [(header::CONTENT_TYPE, "application/gzip".to_owned()), (header::CONTENT_DISPOSITION, file)];
-        let body = streamed(move |out| write_archive(&folder, &run, out));
+        let body = streamed(move |out| write_archive(&access, &folder, &run, out));
         Ok((headers, body).into_response())
     })
     .await
 }
 
-/// Opens `file` and returns it with its size, if it is a regular file inside the folder.
-fn open(folder: &Path, file: &str) -> Option<(File, u64)> {
+/// Opens `file` and returns it with its size, if it is a regular file inside the folder that may be shown.
+fn open(access: &Access, folder: &Path, file: &str) -> Option<(File, u64)> {
     let is_hidden = file.split('/').any(|part| part.is_empty() || part.starts_with('.'));
     let path = folder.join(file);
     // Opening a pipe would block until another process writes.
@@ -83,7 +89,17 @@ fn open(folder: &Path, file: &str) -> Option<(File, u64)> {
     let opened = File::open(&path).ok()?;
     let real = fs::read_link(format!("/proc/self/fd/{}", opened.as_raw_fd())).ok()?;
     let metadata = opened.metadata().ok()?;
-    (real.starts_with(folder) && metadata.is_file()).then_some((opened, metadata.len()))
+    let is_allowed = access.allows(&real) && (access.has_token || !is_core_dump(&opened));
+    (real.starts_with(folder) && metadata.is_file() && is_allowed).then_some((opened, metadata.len()))
+}
+
+/// A dump has the environment of its process. Earlier releases kept dumps in their runs, and not all of them are private.
+fn is_core_dump(file: &File) -> bool {
+    const ET_CORE: u16 = 4;
+    let mut header = [0; 18];
+    file.read_exact_at(&mut header, 0).is_ok()
+        && header.starts_with(b"\x7fELF")
+        && header.ends_with(&ET_CORE.to_ne_bytes())
 }
 
 fn content_type(file: &str) -> &'static str {
@@ -132,14 +148,21 @@ impl Write for Pieces {
 type Archive<'a> = tar::Builder<GzEncoder<&'a mut dyn Write>>;
 
 /// Writes the run's folder as a gzipped tar archive: regular files and folders, sorted by name, below the name of the run.
-fn write_archive(folder: &Path, run: &str, out: &mut dyn Write) -> io::Result<()> {
+/// A core dump is sent only to a request for that file.
+fn write_archive(access: &Access, folder: &Path, run: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut archive = tar::Builder::new(GzEncoder::new(out, Compression::fast()));
-    append(&mut archive, folder, folder, Path::new(run))?;
+    append(&mut archive, access, folder, folder, Path::new(run))?;
     archive.into_inner()?.finish()?;
     Ok(())
 }
 
-fn append(archive: &mut Archive<'_>, run: &Path, folder: &Path, below: &Path) -> io::Result<()> {
+fn append(
+    archive: &mut Archive<'_>,
+    access: &Access,
+    run: &Path,
+    folder: &Path,
+    below: &Path,
+) -> io::Result<()> {
     let mut entries: Vec<fs::DirEntry> = fs::read_dir(folder)?.flatten().collect();
     entries.order_by_key(fs::DirEntry::file_name);
     for entry in entries {
@@ -149,9 +172,10 @@ fn append(archive: &mut Archive<'_>, run: &Path, folder: &Path, below: &Path) ->
             continue;
         }
         if kind.is_dir() {
-            append(archive, run, &entry.path(), &inside)?;
+            append(archive, access, run, &entry.path(), &inside)?;
         } else if let Some((opened, size)) =
-            entry.path().strip_prefix(run).ok().and_then(|file| open(run, file.to_str()?))
+            entry.path().strip_prefix(run).ok().and_then(|file| open(access, run, file.to_str()?))
+            && !is_core_dump(&opened)
         {
             append_file(archive, &inside, &opened, size)?;
         }

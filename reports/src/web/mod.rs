@@ -21,6 +21,7 @@ mod tunings;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -50,7 +51,7 @@ pub struct Settings {
     pub store: PathBuf,
     /// The address to listen on. Any address except loopback needs a token.
     pub listen: SocketAddr,
-    /// The token that a browser must send. Without a token, every user of this machine has access.
+    /// The token that a browser must send. Without a token, every user of this machine has access, but only to files that are not private.
     pub token: Option<String>,
 }
 
@@ -63,6 +64,9 @@ pub enum ServeError {
     /// Without a token, everyone on the network could read the store.
     #[error("`{0}` can be reached from other machines (hint: set a `--token`, or listen on 127.0.0.1)")]
     NeedsToken(SocketAddr),
+    /// Without a token, every user of this machine could read a store that is private.
+    #[error("other users may not read `{path}` (hint: set a `--token`, or `chmod o+rX` it)", path = .0.display())]
+    Private(PathBuf),
     /// The token is too short, or has characters that a cookie cannot contain.
     #[error(
         "this token cannot be used (hint: use {TOKEN_MIN} or more letters, digits, `-`, `_`, `.` and `~`)"
@@ -156,20 +160,53 @@ type Names = extract::Path<(String, String)>;
 struct Server {
     /// The real path without links, to test whether a file is inside the store.
     store: PathBuf,
+    access: Access,
     index: Mutex<(Index, Instant)>,
     lives: Mutex<BTreeMap<String, Live>>,
     token: Option<String>,
     is_loopback: bool,
 }
 
+/// Which files may be read. Each local user can connect to loopback, so without a token the server shows only what each may read anyway.
+#[derive(Clone)]
+struct Access {
+    store: PathBuf,
+    has_token: bool,
+}
+
+impl Access {
+    /// Whether this file or folder may be shown. The folders above the store do not count: to serve a store is to share it.
+    fn allows(&self, path: &Path) -> bool {
+        let is_private = |path: &Path| {
+            path.metadata().is_ok_and(|found| {
+                let needed = if found.is_dir() { 0o005 } else { 0o004 };
+                found.mode() & needed != needed
+            })
+        };
+        self.has_token || !path.ancestors().take_while(|path| path.starts_with(&self.store)).any(is_private)
+    }
+
+    /// The same for the files of a run from which pages are made.
+    fn allows_pages(&self, run: &Path) -> bool {
+        ["plan.json", "results.json", "history.jsonl", "faults.jsonl"]
+            .iter()
+            .all(|file| self.allows(&run.join(file)))
+    }
+}
+
 impl Server {
     fn open(settings: &Settings) -> Result<Server, ServeError> {
         let no_store = |source| ServeError::NoStore(settings.store.clone(), source);
         let store = settings.store.canonicalize().map_err(no_store)?;
+        let access = Access { store: store.clone(), has_token: settings.token.is_some() };
+        if !access.allows(&store) {
+            return Err(ServeError::Private(settings.store.clone()));
+        }
         let mut index = Index::open(&store)?;
         index.sync()?;
         Ok(Server {
             store,
+            access,
             index: Mutex::new((index, Instant::now())),
             lives: Mutex::default(),
             token: settings.token.clone(),
@@ -188,11 +225,11 @@ impl Server {
         question(index)
     }
 
-    /// The folder of a run. `None` for links, hidden folders and anything outside the store.
+    /// The folder of a run. `None` for links, hidden and private folders, and anything outside the store.
     fn folder(&self, name: &str, run: &str) -> Option<PathBuf> {
         let path = (is_folder_name(name) && is_folder_name(run)).then(|| self.store.join(name).join(run))?;
         let is_itself = path.canonicalize().is_ok_and(|real| real == path);
-        (is_itself && path.is_dir()).then_some(path)
+        (is_itself && path.is_dir() && self.access.allows(&path)).then_some(path)
     }
 }
 
@@ -222,7 +259,7 @@ async fn of_run(
 ) -> Response {
     blocking(move || {
         let path = format!("{name}/{run}");
-        match server.folder(&name, &run) {
+        match server.folder(&name, &run).filter(|folder| server.access.allows_pages(folder)) {
             Some(folder) => work(&server, &path, &folder),
             None => Ok(run_page::missing(&path)),
         }
@@ -243,10 +280,10 @@ fn exists(folder: &Path, file: &str) -> bool {
     folder.join(file).is_file()
 }
 
-/// Parses a JSON file of a folder in the store. `None` if it is missing, damaged or a link.
-fn read_json<T: serde::de::DeserializeOwned>(folder: &Path, file: &str) -> Option<T> {
+/// Parses a JSON file of a folder in the store. `None` if it is missing, damaged, private or a link.
+fn read_json<T: serde::de::DeserializeOwned>(access: &Access, folder: &Path, file: &str) -> Option<T> {
     let path = folder.join(file);
-    if !path.canonicalize().is_ok_and(|real| real == path) || !path.is_file() {
+    if !path.canonicalize().is_ok_and(|real| real == path) || !path.is_file() || !access.allows(&path) {
         return None;
     }
     let mut text = Vec::new();

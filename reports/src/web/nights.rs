@@ -64,8 +64,9 @@ pub(super) async fn coverage(
     blocking(move || {
         let nights =
             server.folder(&name, "nights").filter(|_| is_folder_name(&night) && is_folder_name(&file));
-        let sent =
-            nights.and_then(|nights| super::files::send(&nights.join(night), &format!("coverage/{file}")));
+        let sent = nights.and_then(|nights| {
+            super::files::send(&server.access, &nights.join(night), &format!("coverage/{file}"))
+        });
         Ok(sent.unwrap_or_else(|| frame::failure(StatusCode::NOT_FOUND, "The night has no such file.")))
     })
     .await
@@ -113,5 +114,5 @@ fn nights(server: &Server) -> Vec<Listed> {
 
 fn summary(server: &Server, name: &str, night: &str) -> Option<StoredNight> {
     let folder = server.folder(name, "nights").filter(|_| is_folder_name(night))?;
-    read_json(&folder.join(night), "summary.json")
+    read_json(&server.access, &folder.join(night), "summary.json")
 }

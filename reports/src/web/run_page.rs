@@ -32,7 +32,7 @@ pub(super) async fn with_slash(State(server): Shared, extract::Path((name, run))
 pub(super) async fn page(State(server): Shared, extract::Path((name, run)): Names) -> Response {
     of_run(server, name, run, |server, path, folder| {
         let Some(row) = server.ask(|index| index.run(path))? else { return Ok(missing(path)) };
-        let plan: Option<Value> = read_json(folder, "plan.json");
+        let plan: Option<Value> = read_json(&server.access, folder, "plan.json");
         let command = plan.as_ref().and_then(|plan| plan["command"].as_str());
         let content = html! {
             @let is_running = row.state == RunState::Unfinished && live::is_running(folder);
@@ -50,7 +50,9 @@ pub(super) async fn page(State(server): Shared, extract::Path((name, run)): Name
 
 /// The answer if a run does not exist, or does not exist any more.
 pub(super) fn missing(path: &str) -> Response {
-    let why = format!("The store has no run {path}. It may have been deleted.");
+    let why = format!(
+        "The store has no run {path}. It may have been deleted, or it is private and needs `--token`."
+    );
     frame::failure(StatusCode::NOT_FOUND, &why)
 }
 

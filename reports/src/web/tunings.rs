@@ -54,7 +54,8 @@ pub(super) async fn report(extract::Path(name): extract::Path<String>) -> Respon
 
 pub(super) async fn file(State(server): Shared, extract::Path((name, file)): Names) -> Response {
     blocking(move || {
-        let sent = server.folder(TUNINGS, &name).and_then(|folder| files::send(&folder, &file));
+        let sent =
+            server.folder(TUNINGS, &name).and_then(|folder| files::send(&server.access, &folder, &file));
         Ok(sent.unwrap_or_else(|| {
             let why = format!("There is no file {file} of a tuning {name}.");
             frame::failure(StatusCode::NOT_FOUND, &why)
@@ -121,7 +122,7 @@ fn tunings(server: &Server) -> Vec<Listed> {
     names.truncate(LISTED_MAX);
     let listed = |name: String| {
         let folder = server.folder(TUNINGS, &name)?;
-        Some(Listed { record: read_json(&folder, RECORD), name })
+        Some(Listed { record: read_json(&server.access, &folder, RECORD), name })
     };
     names.into_iter().filter_map(listed).collect()
 }

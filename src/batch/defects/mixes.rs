@@ -97,7 +97,7 @@ impl MixArguments {
     }
 
     fn run(&self, mix: &str, defect: &Defect, seed: u64, stop: &watch::Receiver<bool>) -> Done<Results> {
-        let scratch = self.store.join(format!(".defects-{}", std::process::id()));
+        let scratch = self.store.join(format!(".rafture-defects-{}", std::process::id()));
         let plan = self.plan(mix, defect, seed, if self.keep { &self.store } else { &scratch })?;
         let finished = run::make(&plan, std::env::current_exe()?, stop.clone());
         // With `--keep` it does not exist.

@@ -30,8 +30,9 @@ impl Search {
     pub(crate) fn run_next(&self, longest: Duration) -> Result<(Box<Results>, RunFolder), Error> {
         let (store, arguments) = (&self.arguments.store, self.choose(longest)?);
         // If the search is killed, it uses and removes the same folder when it is started again.
-        let scratch = store.join(format!(".search-{}-{}", arguments.run_name(), arguments.seed));
-        std::fs::create_dir_all(&scratch).map_err(|source| Error::UnwritableFile(store.clone(), source))?;
+        let scratch = store.join(format!(".rafture-search-{}-{}", arguments.run_name(), arguments.seed));
+        rafture_reports::store::create_folders(&scratch)
+            .map_err(|source| Error::UnwritableFile(store.clone(), source))?;
         let ended = child("run", flags::words(&flags::of(&arguments)), scratch.join("log"))?.run();
         let _ = std::fs::remove_dir_all(scratch);
         let results = ended?.0.map_err(Error::Cluster)?;

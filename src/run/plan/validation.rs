@@ -28,6 +28,10 @@ pub(super) fn check_flags(arguments: &Arguments, system: &dyn System) -> Result<
         "`--exact` and `--hosts` exclude each other (hint: leave one of them out)",
     )?;
     require(
+        !arguments.exact || rafture_workloads::systems::described::Secrets::known().is_empty(),
+        "`--exact` does not work with `{env-NAME}`, because a recording would keep the value (hint: leave out --exact)",
+    )?;
+    require(
         !arguments.exact || !Outline::of(system, arguments.nodes).has_parts(),
         "`--exact` does not work with `[kinds]` or `[groups]`, because a recording does not keep what the groups have reported (hint: leave it out)",
     )?;

@@ -4,6 +4,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `secrets` | the values that a file takes from the environment |
 //! | `file` | the keys, as the file has them |
 //! | `plan` | what they mean together, checked once; the command of a node |
 //! | `clients` | the clients of workloads, and probes: all other requests to a node |
@@ -30,6 +31,7 @@ pub mod operator;
 #[doc(hidden)]
 pub mod own;
 mod plan;
+mod secrets;
 mod shipped;
 mod system;
 pub mod trial;
@@ -38,6 +40,7 @@ use std::path::Path;
 
 use super::package::{self, Package, Recipe};
 use plan::Plan;
+pub use secrets::Secrets;
 pub use shipped::{SHIPPED, Shipped};
 use system::Described;
 #[doc(hidden)]

@@ -19,11 +19,13 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use rafture_checker::samples::{Promise, Promises};
+use serde::Deserialize;
 
 use super::file::expression::Pattern;
 use super::file::probe::{At, Probe};
 use super::file::request::Requests;
 use super::file::{Commands, Description, LeaderPage, Speaks};
+use super::secrets;
 use crate::systems::client_process::Processes;
 use crate::systems::package::Package;
 use crate::systems::rafture::Dialect;
@@ -144,10 +146,10 @@ impl Plan {
 
     /// Parses a description. Programs and scripts in commands can be relative to `folder`. An error begins with `line:column`.
     pub(crate) fn parse_with(text: &str, folder: &Path, package: Option<Package>) -> Result<Plan, String> {
-        let mut file: Description = toml::from_str(text).map_err(|error| {
-            let message = Vec::from_iter(error.message().lines()).join(", ");
-            located(text, error.span().map_or(0, |span| span.start), &message)
-        })?;
+        let at_offset = |(offset, message): (usize, String)| located(text, offset, &message);
+        let (tables, _) = secrets::parse(text).map_err(at_offset)?;
+        let mut file = Description::deserialize(toml::de::Deserializer::from(tables))
+            .map_err(|error| at_offset(secrets::problem(&error)))?;
         if file.client == Some(Speaks::Grpc) {
             file.http = take(&mut file.grpc);
         }
