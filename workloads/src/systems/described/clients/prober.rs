@@ -34,6 +34,8 @@ pub(crate) struct Response {
 pub(crate) enum Failure {
     NoResponse(String),
     Refused(String),
+    /// The response is JSON with more than [`Prober::values_max`] values, and was not parsed.
+    TooLarge,
 }
 
 /// What a protocol returns.
@@ -61,8 +63,11 @@ impl fmt::Display for Response {
 }
 
 impl From<Failure> for String {
-    fn from((Failure::NoResponse(sentence) | Failure::Refused(sentence)): Failure) -> String {
-        sentence
+    fn from(failure: Failure) -> String {
+        match failure {
+            Failure::NoResponse(sentence) | Failure::Refused(sentence) => sentence,
+            Failure::TooLarge => "the response has too many values".into(),
+        }
     }
 }
 
@@ -75,6 +80,7 @@ pub(crate) struct Prober {
     pub(super) number: usize,
     /// Further placeholders: `{group}` and `{key}`.
     pub(crate) values: Vec<(&'static str, String)>,
+    pub(super) values_max: Option<usize>,
     http: Option<HttpClient>,
     grpc: Option<GrpcClient>,
     /// With the command that has authenticated it.
@@ -85,7 +91,17 @@ pub(crate) struct Prober {
 impl Prober {
     pub(crate) fn new(plan: &Arc<Plan>, layout: &Arc<Layout>, number: usize) -> Prober {
         let (plan, layout) = (Arc::clone(plan), Arc::clone(layout));
-        Prober { plan, layout, number, values: Vec::new(), http: None, grpc: None, resp: None, process: None }
+        Prober {
+            plan,
+            layout,
+            number,
+            values: Vec::new(),
+            values_max: None,
+            http: None,
+            grpc: None,
+            resp: None,
+            process: None,
+        }
     }
 
     pub(crate) fn node(&self) -> &NodeLayout {
@@ -132,6 +148,12 @@ impl Prober {
                 .map_err(|error| {
                     Failure::NoResponse(format!("`{}` got no answer: {error}", excerpt(&request)))
                 })?;
+        // Parsed JSON needs about 50 times the memory of its text. A comma stands between any two of its values.
+        let has_more =
+            |most| text.trim_start().starts_with(['{', '[']) && text.matches(',').nth(most).is_some();
+        if self.values_max.is_some_and(has_more) {
+            return Err(Failure::TooLarge);
+        }
         let context = Context { headers: Some(&headers), key: None, fill: Some(Arc::clone(fill)) };
         let variables =
             Variables::of_response(&content(&text), text.trim(), code, &self.layout.nodes[subject], context);

@@ -7,9 +7,9 @@ use rafture_checker::samples::Sample;
 use rafture_checker::trace::Role;
 use tokio::time::{Instant, timeout};
 
-use super::prober::Prober;
+use super::prober::{Failure, Prober};
 use crate::systems::described::file::probe::Transport;
-use crate::systems::described::file::status::Replica;
+use crate::systems::described::file::status::{GROUPS_MAX, Replica};
 use crate::systems::described::file::values::Time;
 use crate::systems::described::plan::StatusSource;
 use crate::systems::described::plan::logs::LogReader;
@@ -24,6 +24,9 @@ const COSTLY_TIMEOUT: Duration = Duration::from_secs(2);
 const GROUPS_PER_INTERVAL: usize = 10;
 /// but at least this often.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+/// The most values in a status with `each`. That is plenty for each group, and they need less than 1 GB of memory.
+const VALUES_MAX: usize = 250 * GROUPS_MAX;
 
 /// What a node says about each of its groups. `[status]` gives exactly one.
 pub(crate) type Replicas = Arc<[Replica]>;
@@ -45,7 +48,10 @@ pub(crate) struct StatusSampler {
 }
 
 impl StatusSampler {
-    pub(crate) fn new(prober: Prober, table: Option<usize>, latest: Latest) -> StatusSampler {
+    pub(crate) fn new(mut prober: Prober, table: Option<usize>, latest: Latest) -> StatusSampler {
+        if prober.plan.file.status_of(table).is_some_and(|status| status.each.is_some()) {
+            prober.values_max = Some(VALUES_MAX);
+        }
         let serves = prober.plan.file.status_of(table).and_then(|status| status.serves.as_ref());
         let fields = serves.map(|serves| serves.fields_of("answer")).unwrap_or_default();
         StatusSampler { prober, table, fields, groups: 0, log: LogReader::default(), latest }
@@ -60,15 +66,31 @@ impl StatusSampler {
     async fn ask(&mut self) -> Result<Replicas, String> {
         let plan = Arc::clone(&self.prober.plan);
         let (parts, fields) = (plan.file.status_of(self.table), &self.fields);
+        let node = self.prober.node().name.clone();
+        // No later status would be smaller, so the run ends at once.
+        let refuse = |what: String| {
+            let hint = "hint: start the cluster with fewer groups";
+            plan.mistake
+                .get_or_init(|| format!("the status of {node} has {what}, which is the limit ({hint})"))
+                .clone()
+        };
         let sample = |variables: &_| {
-            parts
-                .map_or(Ok(vec![Replica::default()]), |parts| parts.replicas(variables, fields))
-                .map(Replicas::from)
+            let replicas =
+                parts.map_or(Ok(vec![Replica::default()]), |parts| parts.replicas(variables, fields))?;
+            match replicas.len() > GROUPS_MAX {
+                true => Err(refuse(format!("more than {GROUPS_MAX} groups"))),
+                false => Ok(Replicas::from(replicas)),
+            }
         };
         match plan.status_source(self.table).ok_or("the description has no status")? {
             StatusSource::Log(pattern) => sample(&self.log.read(&pattern.0, self.prober.node())?),
             StatusSource::Probe(probe) => {
-                let response = self.prober.send(probe, self.prober.number).await?;
+                let response = match self.prober.send(probe, self.prober.number).await {
+                    Err(Failure::TooLarge) => {
+                        return Err(refuse(format!("more than {GROUPS_MAX} groups or {VALUES_MAX} values")));
+                    }
+                    other => other?,
+                };
                 sample(&response.variables).map_err(|error| format!("{error}: {response}"))
             }
         }

@@ -159,7 +159,7 @@ impl Expression {
         to_json(&value).ok_or_else(|| format!("`{self}` has no value: there is no such field"))
     }
 
-    /// For each entry of its map or list: the name in the map, and the same variables with that entry as `answer`.
+    /// For the first entries of its map or list: the name in the map, and the same variables with that entry as `answer`.
     pub(crate) fn entries(
         &self,
         variables: &Variables,
@@ -167,7 +167,7 @@ impl Expression {
     ) -> Result<Vec<(Option<String>, Variables)>, String> {
         let all = self.compiled.eval(variables.0.clone());
         let all = all.map_err(|error| format!("`{self}` has no value: {}", reason(&error)))?;
-        let items = Vec::from_iter(all.try_iter().into_iter().flatten().take(most + 1));
+        let items = Vec::from_iter(all.try_iter().into_iter().flatten().take(most));
         let entry = |item: Value| match all.kind() {
             ValueKind::Map => {
                 (Some(item.to_string()), variables.with("answer", all.get_item(&item).unwrap_or_default()))
@@ -178,9 +178,6 @@ impl Expression {
             _ if all.is_undefined() => Err(format!("`{self}` has no value: there is no such field")),
             // Go writes an empty list or map as `null`.
             ValueKind::None => Ok(Vec::new()),
-            ValueKind::Map | ValueKind::Seq | ValueKind::Iterable if items.len() > most => Err(format!(
-                "`{self}` has more than {most} groups, which is the limit (hint: start the cluster with fewer)"
-            )),
             ValueKind::Map | ValueKind::Seq | ValueKind::Iterable => {
                 Ok(items.into_iter().map(entry).collect())
             }

@@ -77,6 +77,7 @@ impl StatusDescription {
     }
 
     /// What a response says about each group. `fields` are those that `serves` needs, as [`Expression::fields_of`] gives them.
+    /// It stops at the first group beyond [`GROUPS_MAX`].
     pub(crate) fn replicas(
         &self,
         response: &Variables,
@@ -86,7 +87,7 @@ impl StatusDescription {
             Ok(Replica { id, sample: self.sample(status)?, answer: status.answer(fields) })
         };
         let Some(each) = &self.each else { return Ok(vec![replica(None, response)?]) };
-        let statuses = each.entries(response, GROUPS_MAX)?.into_iter().map(|(name_in_map, status)| {
+        let statuses = each.entries(response, GROUPS_MAX + 1)?.into_iter().map(|(name_in_map, status)| {
             let id = read(&self.id, &status, "a text or a number", name)?.or(name_in_map);
             let hint = "hint: `id` says where a status has the id of its group";
             let id =
