@@ -36,6 +36,7 @@ pub(super) struct Known {
     pub(super) members: Vec<usize>,
     /// The last node that has led.
     pub(super) leader: Option<usize>,
+    /// The status with the highest term. Within one term, that of the leader.
     pub(super) answer: Value,
 }
 
@@ -49,6 +50,8 @@ pub(super) struct Group {
     pub(super) reigns: Vec<Reign>,
     /// The life of the last leader, until it says that it does not lead.
     leading_life: Option<u64>,
+    /// The term and the last status of the last leader.
+    led: Option<(Option<u64>, Value)>,
     /// The members that the status names. They replace the nodes that report the group.
     named: Option<Vec<usize>>,
     /// The members of a group without `each`, unless the status names others.
@@ -63,6 +66,8 @@ pub(super) struct Group {
 #[derive(Default)]
 struct Node {
     latest: Answer,
+    /// The fields of that status that `serves` needs.
+    fields: Value,
     interval_ns: u64,
     has_left: bool,
     /// How often it has returned. Its replica is a new one then.
@@ -79,6 +84,7 @@ impl Group {
             history: vec![Known { time_ns: 0, members: fixed.clone(), leader: None, answer: Value::Null }],
             reigns: Vec::new(),
             leading_life: None,
+            led: None,
             named: None,
             fixed,
             nodes: BTreeMap::new(),
@@ -112,6 +118,7 @@ impl Group {
         node.returns += u64::from(std::mem::take(&mut node.has_left));
         (answer.life, answer.disk) = (answer.life + node.returns, answer.disk + node.returns);
         answer.sample = replica.sample.clone();
+        node.fields.clone_from(&replica.answer);
         let before = std::mem::replace(&mut node.latest, answer.clone());
         (node.interval_ns, node.absent) = ((answer.time - before.time).min(INTERVAL_NS_MAX), None);
         let before = (before.time > 0 && before.life == answer.life).then_some(before.sample);
@@ -124,17 +131,33 @@ impl Group {
             let named =
                 named.map(|all| all.iter().map(|name| names.node(name)).collect::<Option<Vec<usize>>>());
             self.named = named.unwrap_or(self.named.take());
-            known.answer = replica.answer.clone();
         }
         if leads {
-            known.leader = Some(number);
+            (known.leader, self.led) = (Some(number), Some((answer.sample.term, replica.answer.clone())));
             let progress = answer.sample.progress().unwrap_or(0);
             if answer.time >= self.marks[1].0 + MARK_NS {
                 self.marks = [self.marks[1], (answer.time, progress)];
             }
         }
-        self.record(Known { time_ns: answer.time, ..known });
+        self.record(Known { time_ns: answer.time, answer: self.newest_status().clone(), ..known });
         (answer, before)
+    }
+
+    /// A group without a leader can change, as when Kafka takes replicas out of its lists. Then only the other members say so.
+    fn newest_status(&self) -> &Value {
+        let is_newer = |node: &&Node| {
+            self.led.as_ref().is_none_or(|(term, fields)| {
+                // A candidate may lack the fields that only a leader has.
+                let has = |(name, value): (&String, &Value)| value.is_null() || !node.fields[name].is_null();
+                node.latest.sample.term > *term && fields.as_object().into_iter().flatten().all(has)
+            })
+        };
+        let newer = self.nodes.values().filter(|node| !node.has_left).filter(is_newer);
+        let newest = newer.max_by_key(|node| (node.latest.sample.term, node.latest.time));
+        newest
+            .map(|node| &node.fields)
+            .or(self.led.as_ref().map(|(_, fields)| fields))
+            .unwrap_or(&Value::Null)
     }
 
     /// Returns whether the node is the latest leader, and says so.
@@ -194,7 +217,7 @@ impl Group {
         let present =
             Vec::from_iter(self.nodes.iter().filter(|(_, node)| !node.has_left).map(|(&number, _)| number));
         if present.is_empty() {
-            (self.named, known.leader, known.answer) = (None, None, Value::Null);
+            (self.named, self.led, known.leader, known.answer) = (None, None, None, Value::Null);
             self.monitor = Monitor::for_any_members(self.promises.clone());
         }
         known.members =
@@ -281,6 +304,26 @@ mod tests {
         assert!(has_passed);
         assert_eq!(Vec::from_iter(group.history.iter().map(|known| known.members.len())), [0, 1, 0, 1]);
         assert_eq!(group.leader(4 * SECOND), Some(1));
+    }
+
+    #[test]
+    fn serves_gets_the_status_with_the_highest_term_and_within_a_term_that_of_the_leader() {
+        let mut group = Group::new(0, Some("a".into()), Promises::default(), Vec::new());
+        for (second, (node, term, leads, isr, expected)) in (1..).zip([
+            (0, 1, true, Some(1), 1),
+            (1, 1, false, Some(2), 1),
+            (1, 2, false, Some(3), 3),
+            (0, 1, true, Some(4), 3),
+            (2, 2, false, Some(5), 5),
+            (2, 3, true, Some(6), 6),
+            (1, 4, false, None, 6),
+        ]) {
+            let (mut response, mut replica) = (Answer::default(), Replica::default());
+            (response.time, replica.answer) = (second * SECOND, serde_json::json!({ "isr": isr }));
+            (replica.sample.term, replica.sample.role) = (Some(term), leads.then_some(Role::Leader));
+            group.hear(node, response, &replica, &Names(BTreeMap::new()));
+            assert_eq!(group.now().answer["isr"], expected, "second {second}");
+        }
     }
 
     #[test]
