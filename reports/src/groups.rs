@@ -61,21 +61,23 @@ impl GroupFigures {
         counts.first().map(|_| counts.iter().filter(|&&count| count == 0).count())
     }
 
+    /// How many needed time to recover. An outage that the faults have forced from its start to its end needs none.
+    pub fn disturbed(&self) -> usize {
+        self.each.iter().flat_map(|group| &group.worst).filter(|worst| worst.recovery_ms > 0.0).count()
+    }
+
     /// How many were disturbed, and which one took longest to recover.
     pub fn headline(&self) -> String {
-        let (all, disturbed) = (
-            counted(self.each.len() as u64, "group"),
-            self.each.iter().filter(|one| one.outages > 0).count(),
-        );
+        let (all, disturbed) = (counted(self.each.len() as u64, "group"), self.disturbed());
         match self.each.first().and_then(|group| Some((&group.name, group.worst.as_ref()?))) {
-            Some((name, worst)) if self.each.len() == 1 => {
-                format!("the group `{name}` needed up to {} to recover", worst.recovery())
-            }
+            None => format!("none of {all} had an outage"),
+            Some(_) if disturbed == 0 => format!("none of {all} was out for longer than the faults forced"),
+            // The recovery times of the run are those of its only group.
+            Some((name, _)) if self.each.len() == 1 => format!("the group `{name}` had an outage"),
             Some((name, worst)) => format!(
                 "{disturbed} of {all} had an outage, and `{name}` needed longest to recover: {}",
                 worst.recovery()
             ),
-            None => format!("none of {all} had an outage"),
         }
     }
 }
@@ -87,5 +89,29 @@ impl Outage {
             if self.at_least { "at least " } else { "" },
             duration_or_dash(Some(self.recovery_ms))
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_headline_counts_only_outages_that_the_faults_have_not_forced() {
+        for (recoveries_ms, expected) in [
+            (&[0.0, 0.0][..], "none of 2 groups was out for longer than the faults forced"),
+            (&[1500.0, 0.0], "1 of 2 groups had an outage, and `a` needed longest to recover: 1.50 s"),
+            (&[1500.0], "the group `a` had an outage"),
+        ] {
+            let group = |&recovery_ms: &f64| Group {
+                name: "a".into(),
+                outages: 1,
+                worst: Some(Outage { recovery_ms, forced_ms: 200.0, ..Outage::default() }),
+                ..Group::default()
+            };
+            let figures =
+                GroupFigures { each: recoveries_ms.iter().map(group).collect(), ..GroupFigures::default() };
+            assert_eq!(figures.headline(), expected);
+        }
     }
 }

@@ -50,11 +50,14 @@ pub(super) fn section(results: &Results, faults: &[FaultSpan]) -> Markup {
                         None => { "The description has no " code { "of-key" } ", so it is not known which groups got requests." }
                     }
                 }
-                (table("The groups that needed longest to recover", &columns, &rows(worst)))
-                @if !others.is_empty() { (folded(&format!("The other {}", counted(others.len() as u64, "group")), &columns, &rows(others))) }
-                p.note {
-                    b { "Outage: " } "a time in which the group had no leader that could serve, or in which its writes waited. "
-                    b { "Forced: " } "the part of it in which the group lacked what it needs. That part does not count as recovery."
+                // The recovery times of the run are those of its only group.
+                @if worst.len() > 1 {
+                    (table("The groups that needed longest to recover", &columns, &rows(worst)))
+                    @if !others.is_empty() { (folded(&format!("The other {}", counted(others.len() as u64, "group")), &columns, &rows(others))) }
+                    p.note {
+                        b { "Outage: " } "a time in which the group had no leader that could serve, or in which its writes waited. "
+                        b { "Forced: " } "the part of it in which the group lacked what it needs. That part does not count as recovery."
+                    }
                 }
                 (timeline(&figures, results.nodes, faults))
             }
