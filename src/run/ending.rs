@@ -26,15 +26,15 @@ use super::{Arguments, RunPlan, observation, recovery};
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The same if a key has used up that limit already.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The sweep over the keys of all groups ends after this time, or after `--serve-within` if that is longer.
-const SWEEP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The sweep over the keys of all groups ends if none gets service for this long, or for `--serve-within` if that is longer.
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What the last steps have shown. A part is missing if the run ended before its step.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Ending {
     pub(super) service: Option<ServiceProof>,
-    /// The further keys of a cluster with groups for which the time was too short.
+    /// The further keys of a cluster with groups that still lacked service after the last sweep.
     pub(super) unasked_keys: usize,
     /// The nodes that did not answer.
     pub(super) absent: Option<Vec<Absent>>,
@@ -102,6 +102,17 @@ impl Live<'_> {
         progress.phase.set("asking for service on each key");
         ending.unasked_keys = self.sweep(&mut clients, healed_ns).await;
         let proof = ending.service.insert(self.prove_service(&mut clients, healed_ns).await);
+        // The proof waits for only a few keys. If those have returned, the other keys that the sweep has missed get their turn.
+        while ending.unasked_keys > 0 && proof.unserved.is_empty() {
+            let left = self.sweep(&mut clients, healed_ns).await;
+            if left > 0 {
+                *proof = self.prove_service(&mut clients, healed_ns).await;
+            }
+            if left >= std::mem::replace(&mut ending.unasked_keys, left) {
+                break;
+            }
+        }
+        clients.read_other_groups(system, layout, healed_ns, plan.arguments.longest_outage()).await;
         let keys = clients.into_keys();
         progress.phase.set("waiting for all nodes");
         if !self.roll_call.is_blind(proof) {
@@ -153,15 +164,15 @@ impl Live<'_> {
             self.looking_after(nodes, unless(halt.by_user.clone(), reading)).await.flatten();
     }
 
-    /// Returns the number of keys that it has not asked.
+    /// Returns the number of keys that still lack service.
     async fn sweep(&self, clients: &mut Clients, healed_ns: u64) -> usize {
         let is_over = AtomicBool::new(false);
         let mut sweeping = clients.sweep(self.workloads, healed_ns, &is_over);
-        match timeout(SWEEP_TIMEOUT.max(self.plan.arguments.longest_outage()), &mut sweeping).await {
-            Ok(unasked) => unasked,
-            Err(_) => {
-                is_over.store(true, Relaxed);
-                sweeping.await
+        loop {
+            let since_ns = self.clock.now();
+            match timeout(SWEEP_TIMEOUT.max(self.plan.arguments.longest_outage()), &mut sweeping).await {
+                Ok(left) => return left,
+                Err(_) => is_over.store(!self.recorder.has_served(since_ns), Relaxed),
             }
         }
     }

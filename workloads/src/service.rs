@@ -3,7 +3,7 @@
 //! An operation gets *service* if the system has carried it out, or has answered that the stored value does not allow it: a comparison
 //! did not match, or a lock is held. A refusal, an error and a timeout are no service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use rafture_checker::effect::Effect;
@@ -61,6 +61,8 @@ pub(crate) struct Account {
 struct Keys {
     /// When each kind has last got service on any key.
     served_ns: BTreeMap<Kind, u64>,
+    /// The kinds that were carried out at least once.
+    succeeded: BTreeSet<Kind>,
     keys: BTreeMap<String, Key>,
 }
 
@@ -120,6 +122,7 @@ impl Account {
         if failure.is_none() {
             own.served_ns.insert(kind, time.end);
         }
+        own.succeeded.extend(matches!(completion, Completion::Ok(_)).then_some(kind));
         for key in footprint.keys() {
             if !own.keys.contains_key(key) {
                 own.add(key);
@@ -160,6 +163,25 @@ impl Account {
     /// The kinds that have ever got service.
     pub(crate) fn kinds(&self, workload: Option<&'static str>) -> Vec<Kind> {
         self.workloads.get(&workload).iter().flat_map(|own| own.served_ns.keys().copied()).collect()
+    }
+
+    /// Each kind whose latest request on any key got no service, with what that request got.
+    pub(crate) fn failing_kinds(&self, workload: Option<&'static str>) -> BTreeMap<Kind, String> {
+        let Some(own) = self.workloads.get(&workload) else { return BTreeMap::new() };
+        let failing = own.keys.values().flat_map(|key| &key.kinds).filter_map(|(kind, requests)| {
+            let (streak, &served_ns) = requests.streak.as_ref().zip(own.served_ns.get(kind))?;
+            (streak.time().end > served_ns).then(|| (*kind, streak.reason.clone()))
+        });
+        failing.collect()
+    }
+
+    pub(crate) fn has_succeeded(&self, workload: Option<&'static str>, kind: Kind) -> bool {
+        self.workloads.get(&workload).is_some_and(|own| own.succeeded.contains(&kind))
+    }
+
+    /// Whether a kind has got service on any key since this time.
+    pub(crate) fn has_served_kind(&self, workload: Option<&'static str>, kind: Kind, since_ns: u64) -> bool {
+        self.workloads.get(&workload).and_then(|own| own.served_ns.get(&kind)) >= Some(&since_ns)
     }
 
     /// The latest keys whose last request of some kind got no service, and the latest other keys. At most `most` of each.
@@ -249,6 +271,13 @@ mod tests {
         assert!(account.has_served(&place, cas, 6 * TENTH) && !account.has_served(&place, cas, 7 * TENTH));
         assert_eq!(account.kinds(None), [cas]);
         assert_eq!(account.streak(&place, write).map(|streak| &*streak.reason), Some("503"));
+    }
+
+    #[test]
+    fn a_kind_is_failing_until_it_gets_service_on_any_key() {
+        for (requests, expected) in [("xXc", 1), ("xXy", 0), ("xyXYy", 0), ("XY", 0)] {
+            assert_eq!(account(requests).failing_kinds(None).len(), expected, "{requests}");
+        }
     }
 
     #[test]

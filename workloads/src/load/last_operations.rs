@@ -28,8 +28,8 @@ const LIMITS_MAX: u32 = 12;
 /// Carries out the last operations of the workloads (see [`Workload::last`]), one client for each node. If none gets done for `limit`,
 /// the rest is left out. [`Recorder::gaps`] says what is missing then.
 ///
-/// If replicas may differ, each node gets all operations. Otherwise the nodes share them, and each gets at least one. Each operation
-/// has a process of its own: it does not continue what another client did.
+/// If replicas may differ, each node gets all operations. Otherwise the nodes share them, and reads are repeated until each node has one.
+/// Each operation has a process of its own: it does not continue what another client did.
 pub async fn finish(
     system: &dyn System,
     layout: &Arc<Layout>,
@@ -40,18 +40,29 @@ pub async fn finish(
 ) {
     sleep(workloads.iter().map(|workload| workload.quiet_time()).max().unwrap_or_default()).await;
     let (nodes, start) = (Outline::of(system, layout.nodes.len()).client_nodes, Instant::now());
-    let (mut for_each_node, mut shared) = (Vec::new(), VecDeque::new());
+    let (mut for_each_node, mut shared, mut repeatable) = (Vec::new(), VecDeque::new(), Vec::new());
     for (workload, keys) in keys.into_iter().enumerate() {
         let operations = last_operations(&*workloads[workload], keys).into_iter();
-        let tasks = operations.map(|operation| Task { workload, operation, due: start });
+        let tasks = Vec::from_iter(operations.map(|operation| Task {
+            workload,
+            operation,
+            due: start,
+            is_needed: true,
+        }));
         if workloads[workload].quiet_time().is_zero() {
+            // A read that is repeated after a final write would see what that write has done.
+            if !tasks.iter().any(|task| task.is_single(workloads)) {
+                repeatable.extend(
+                    tasks.iter().take(nodes.len()).map(|task| Task { is_needed: false, ..task.clone() }),
+                );
+            }
             shared.extend(tasks);
         } else {
             for_each_node.extend(tasks);
         }
     }
     for_each_node.dedup_by(|one, other| one.operation.steps == other.operation.steps);
-    let count = shared.len().max(nodes.len());
+    shared.extend(repeatable.into_iter().cycle().take(nodes.len().saturating_sub(shared.len())));
     let start_time = if system.client_command().is_empty() { Duration::ZERO } else { PROCESS_START };
     let ending = Ending {
         layout,
@@ -61,8 +72,9 @@ pub async fn finish(
         start_time,
         deadline: Cell::new(start + start_time + limit),
         latest_deadline: start + LIMITS_MAX * limit,
-        shared: RefCell::new(shared.into_iter().cycle().take(count).collect()),
+        shared: RefCell::new(shared),
         open: Cell::new(0),
+        unknown: Cell::new(0),
     };
     let of_node = async |node: usize| {
         for task in &for_each_node {
@@ -74,10 +86,14 @@ pub async fn finish(
                 None => recorder.note_gap(|gaps| gaps.silent_nodes.extend([name])),
             }
         }
-        ending.share(|workload| client_for(system, workload, layout, Route::Leader(node))).await;
+        // A write that has only one attempt goes to a node that is known to take writes.
+        let taking = [node].into_iter().chain(nodes.iter().copied()).find(|&one| system.accepts_writes(one));
+        let route = |is_single| Route::Leader(taking.filter(|_| is_single).unwrap_or(node));
+        ending.share(|workload, is_single| client_for(system, workload, layout, route(is_single))).await;
     };
-    join_all(nodes.into_iter().map(of_node)).await;
-    recorder.note_gap(|gaps| gaps.unfinished = ending.shared.borrow().len() as u64);
+    join_all(nodes.iter().copied().map(of_node)).await;
+    let left = ending.shared.borrow().iter().filter(|task| task.is_needed).count();
+    recorder.note_gap(|gaps| gaps.unfinished = left as u64 + ending.unknown.get());
 }
 
 /// One of the last operations.
@@ -88,6 +104,15 @@ struct Task {
     operation: Operation,
     /// It does not start earlier.
     due: Instant,
+    /// `false` if it only repeats another task, so that one more node is asked.
+    is_needed: bool,
+}
+
+impl Task {
+    /// Whether it may take effect only once. The checkers of the built-in workloads expect that a queue is emptied step by step.
+    fn is_single(&self, workloads: &[Box<dyn Workload>]) -> bool {
+        workloads[self.workload].as_own().is_some() && !self.operation.is_read()
+    }
 }
 
 /// What the clients of all nodes have in common.
@@ -105,6 +130,8 @@ struct Ending<'a> {
     shared: RefCell<VecDeque<Task>>,
     /// How many of them are under way. Others may follow from these.
     open: Cell<usize>,
+    /// The writes with an unknown outcome. They are not sent again.
+    unknown: Cell<u64>,
 }
 
 impl Ending<'_> {
@@ -112,7 +139,8 @@ impl Ending<'_> {
     async fn insist(&self, client: &mut dyn Client, task: &Task) -> Option<usize> {
         let mut patience = PATIENCE + self.start_time / 2;
         while self.has_time() {
-            if let Some((_, node)) = self.attempt(client, task, &mut patience).await {
+            let (completion, node) = self.attempt(client, task, &mut patience).await;
+            if self.workloads[task.workload].is_done(&completion) {
                 return Some(node);
             }
         }
@@ -120,7 +148,7 @@ impl Ending<'_> {
     }
 
     /// Takes shared operations until all are done.
-    async fn share(&self, new_client: impl Fn(&dyn Workload) -> Box<dyn Client>) {
+    async fn share(&self, new_client: impl Fn(&dyn Workload, bool) -> Box<dyn Client>) {
         // The built-in workloads share one, because a client may have to start a process.
         let mut clients = BTreeMap::new();
         let mut patience = PATIENCE + self.start_time / 2;
@@ -136,47 +164,46 @@ impl Ending<'_> {
             if task.due > Instant::now() {
                 sleep_until(task.due).await;
             }
-            let workload = &*self.workloads[task.workload];
+            let (workload, is_single) = (&*self.workloads[task.workload], task.is_single(self.workloads));
             let client = clients
-                .entry(workload.as_own().map(|_| task.workload))
-                .or_insert_with(|| new_client(workload));
-            let done = self.attempt(&mut **client, &task, &mut patience).await;
+                .entry(workload.as_own().map(|_| (task.workload, is_single)))
+                .or_insert_with(|| new_client(workload, is_single));
+            let (completion, _) = self.attempt(&mut **client, &task, &mut patience).await;
             self.open.update(|open| open - 1);
-            let Some((completion, _)) = done else {
+            if is_single && matches!(completion, Completion::Info(_)) {
+                self.unknown.update(|count| count + 1);
+            } else if !workload.is_done(&completion) {
                 // A key without service must not keep the others from being read.
                 self.shared.borrow_mut().push_back(task);
-                continue;
-            };
-            if let Some((operation, pause)) =
-                self.workloads[task.workload].follow_up(&task.operation, &completion)
-            {
+            } else if let Some((operation, pause)) = workload.follow_up(&task.operation, &completion) {
                 self.shared.borrow_mut().push_back(Task { operation, due: Instant::now() + pause, ..task });
             }
         }
     }
 
-    /// Sends an operation once. If it is done, returns its completion and the node that answered.
+    /// Sends an operation once. Returns its completion and the node that answered.
     async fn attempt(
         &self,
         client: &mut dyn Client,
-        Task { workload, operation, .. }: &Task,
+        task @ Task { workload, operation, .. }: &Task,
         patience: &mut Duration,
-    ) -> Option<(Completion, usize)> {
+    ) -> (Completion, usize) {
         let (recorder, nodes) = (&self.recorders[*workload], &self.layout.nodes);
         let open = recorder.invoke(recorder.new_process(), operation, &nodes[client.node()].name, None);
-        // The node may be silent, and another one answers.
-        let deadline = self.deadline.get().min(Instant::now() + *patience);
+        let deadline = match task.is_single(self.workloads) {
+            true => Instant::now() + self.start_time + self.limit,
+            // The node may be silent, and another one answers.
+            false => self.deadline.get().min(Instant::now() + *patience),
+        };
         let (completion, node) = client.invoke(operation, deadline).await;
         recorder.complete(open, &completion, &nodes[node].name);
         if self.workloads[*workload].is_done(&completion) {
             self.deadline.set(self.latest_deadline.min(Instant::now() + self.limit));
-            return Some((completion, node));
-        }
-        if !matches!(completion, Completion::Ok(_)) {
+        } else if !matches!(completion, Completion::Ok(_)) {
             *patience = self.limit.min(2 * *patience);
             sleep(PAUSE).await;
         }
-        None
+        (completion, node)
     }
 
     fn has_time(&self) -> bool {

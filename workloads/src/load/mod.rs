@@ -262,12 +262,6 @@ impl Worker {
         self.send(&operation, intended_ns, Duration::ZERO).await;
     }
 
-    /// The next operation, on this key if the generator chooses its keys freely.
-    fn next_on(&mut self, key: &str) -> Operation {
-        self.pin.set(key);
-        self.generator.next()
-    }
-
     fn timeout(&self) -> Duration {
         self.timeout.at(self.recorder.now())
     }

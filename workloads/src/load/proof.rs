@@ -2,25 +2,30 @@
 //!
 //! The load itself has usually given that proof already. For the rest, some clients go on, with their generators pinned to one key.
 //! So no workload needs code for the proof, and an operation that needs an earlier one is asked only when its generator can ask it.
+//! But a kind is never left out if its latest request has failed, or if it is an own one that has not succeeded yet. Then the proof goes
+//! on, also on unused keys, until a client can ask it.
 //! In a cluster with many groups, a sweep over its further keys comes first. Those that get no service in it are then part of the proof.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, join_all};
 use rafture_checker::models::ModelKind;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{Clients, Worker};
 use crate::footprint::{Footprint, Kind};
 use crate::operation::{Completion, Operation};
 use crate::recorder::Recorder;
 use crate::service::{Place, Streak, is_service};
-use crate::workload::Workload;
+use crate::systems::described::own::OwnWorkload;
+use crate::systems::{Layout, Route, System};
+use crate::workload::{Workload, spare_key};
 
 /// The proof takes this many keys whose last request got no service, and as many other keys.
 const KEYS_MAX: usize = 16;
@@ -35,6 +40,9 @@ const FUTILE_DRAW: u32 = 8;
 const CHOICES: usize = 8;
 /// The pause after a request without service.
 const PAUSE: Duration = Duration::from_millis(20);
+/// The pause between two rounds that look for a kind which no client could ask, and the number of unused keys that take turns in them.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+const SPARE_KEYS: usize = 16;
 /// The timeout of the load follows the usual latency. One key may be slower, so each miss doubles its timeout, up to this time.
 const PATIENCE_MAX: Duration = Duration::from_secs(2);
 
@@ -47,6 +55,9 @@ pub struct ServiceProof {
     pub keys: usize,
     /// What has got no service until the end.
     pub unserved: Vec<Streak>,
+    /// The kinds whose latest request has failed, and that got no service on any key afterwards. Each comes with what that request got.
+    #[serde(default)]
+    pub failing: Vec<(String, String)>,
     /// How long it has taken, in nanoseconds since the start of the run.
     pub time: Range<u64>,
 }
@@ -70,12 +81,15 @@ struct Part<'a> {
     since_ns: u64,
     /// In a sweep, a key is given up at its first request without service.
     is_sweep: bool,
+    given_up: Cell<usize>,
+    /// The kinds whose latest request had failed when the proof began, each with what it got.
+    failing: BTreeMap<Kind, String>,
     open: RefCell<VecDeque<Target>>,
     done: RefCell<Vec<Target>>,
 }
 
 impl Clients {
-    /// Asks for service on each of the further keys that reach all groups, until `is_over`. Returns the number of keys that it has not asked.
+    /// Asks for service on each of the further keys that reach all groups, until `is_over`. Returns the number of keys that still lack it.
     pub fn sweep<'a>(
         &'a mut self,
         workloads: &'a [Box<dyn Workload>],
@@ -85,16 +99,48 @@ impl Clients {
         Box::pin(async move {
             let parts =
                 workloads.iter().zip(&self.recorders).enumerate().map(|(number, (workload, recorder))| {
+                    let used =
+                        || recorder.service(|account| account.keys_in_use(recorder.workload(), usize::MAX));
                     let keys = recorder
                         .groups
-                        .as_ref()
-                        .map(|groups| groups.further_keys(number))
-                        .unwrap_or_default();
+                        .iter()
+                        .flat_map(|groups| groups.keys_for_all(number, used().concat()));
+                    let keys = keys.collect();
                     Part { is_sweep: true, ..Part::on_keys(&**workload, recorder, healed_ns, keys) }
                 });
             let parts = Vec::from_iter(parts);
             work_on(&mut self.workers, &parts, SWEEPING_CLIENTS_MAX, is_over).await;
-            parts.iter().map(|part| part.open.borrow().len()).sum()
+            parts.iter().map(|part| part.open.borrow().len() + part.given_up.get()).sum()
+        })
+    }
+
+    /// A workload with fixed keys cannot reach all groups. Then each other group gets a plain read, which is not in the history.
+    /// After reads have failed for `patience`, the rest is left out.
+    pub fn read_other_groups<'a>(
+        &'a self,
+        system: &'a dyn System,
+        layout: &'a Arc<Layout>,
+        healed_ns: u64,
+        patience: Duration,
+    ) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            let recorder = &self.recorders[0];
+            let Some(groups) = &recorder.groups else { return };
+            let reads = groups.keys_beside_workloads(healed_ns).into_iter().map(Operation::read);
+            let mut reads = VecDeque::from_iter(reads.filter(|read| system.supports(read)));
+            let (mut client, mut answered) =
+                (system.client(Arc::clone(layout), Route::Leader(0)), Instant::now());
+            while let Some(read) = reads.pop_front().filter(|_| answered.elapsed() < patience) {
+                let began_ns = recorder.now();
+                let (completion, _) = client.invoke(&read, Instant::now() + PATIENCE_MAX).await;
+                groups.note_operation(&read, &completion, began_ns..recorder.now());
+                if is_service(&completion) {
+                    answered = Instant::now();
+                } else {
+                    reads.push_back(read);
+                    sleep(PAUSE).await;
+                }
+            }
         })
     }
 
@@ -111,6 +157,12 @@ impl Clients {
             let parts = workloads.iter().zip(&self.recorders);
             let parts = Vec::from_iter(parts.map(|(one, recorder)| Part::new(&**one, recorder, healed_ns)));
             work_on(&mut self.workers, &parts, CLIENTS_MAX, is_over).await;
+            let is_lacking = || parts.iter().any(|part| !part.lacking().is_empty());
+            for round in (0..).take_while(|_| is_lacking() && !is_over.load(Relaxed)) {
+                let again = parts.iter().enumerate().map(|(number, part)| part.again(number, round));
+                work_on(&mut self.workers, &Vec::from_iter(again), CLIENTS_MAX, is_over).await;
+                sleep(ROUND_PAUSE).await;
+            }
             let time = began_ns..self.recorders[0].now();
             let mut proof = ServiceProof { time, ..ServiceProof::default() };
             parts.into_iter().for_each(|part| part.add_to(&mut proof));
@@ -131,12 +183,44 @@ async fn work_on(workers: &mut [Worker], parts: &[Part<'_>], most: usize, is_ove
 
 impl<'a> Part<'a> {
     fn new(workload: &'a dyn Workload, recorder: &'a Recorder, healed_ns: u64) -> Part<'a> {
-        let [mut failing, others] =
+        let [failing, others] =
             recorder.service(|account| account.keys_in_use(recorder.workload(), KEYS_MAX));
-        failing.retain(|key| recorder.groups.as_ref().is_none_or(|groups| !groups.has_vanished(key)));
         // If one key has just stopped, the others may have stopped too, before the load could notice that.
         let since_ns = if failing.is_empty() { healed_ns } else { recorder.now() };
-        Part::on_keys(workload, recorder, since_ns, [failing, others].concat())
+        let mut kinds = recorder.service(|account| account.failing_kinds(recorder.workload()));
+        // An error can be the right answer to a request of etcd's API.
+        kinds
+            .retain(|kind, _| workload.model() != ModelKind::Etcd && workload.operations().contains(&kind.f));
+        Part { failing: kinds, ..Part::on_keys(workload, recorder, since_ns, [failing, others].concat()) }
+    }
+
+    fn still_failing(&self) -> impl Iterator<Item = (&Kind, &String)> {
+        let (name, since_ns) = (self.recorder.workload(), self.since_ns);
+        let has_served =
+            move |kind| self.recorder.service(|account| account.has_served_kind(name, kind, since_ns));
+        self.failing.iter().filter(move |&(&kind, _)| !has_served(kind))
+    }
+
+    /// The kinds that need another round.
+    fn lacking(&self) -> BTreeMap<Kind, u32> {
+        let is_untested = |&kind: &Kind| {
+            !self.recorder.service(|account| account.has_succeeded(self.recorder.workload(), kind))
+        };
+        let untested =
+            self.workload.as_own().into_iter().flat_map(OwnWorkload::drawn_kinds).filter(is_untested);
+        self.still_failing().map(|(&kind, _)| kind).chain(untested).map(|kind| (kind, DRAWS)).collect()
+    }
+
+    /// Another round for those kinds. A lock may expire meanwhile. If it never does, only an unused key has a free one.
+    fn again(&self, workload: usize, round: usize) -> Part<'a> {
+        let has_spare = !self.workload.as_own().is_some_and(OwnWorkload::has_counted_keys);
+        let mut keys = Vec::from_iter(self.done.borrow().iter().map(|target| target.place.1.clone()));
+        keys.extend(has_spare.then(|| spare_key(workload, round % SPARE_KEYS)));
+        let part =
+            Part { is_sweep: true, ..Part::on_keys(self.workload, self.recorder, self.recorder.now(), keys) };
+        let lacking = self.lacking();
+        part.open.borrow_mut().iter_mut().for_each(|target| target.kinds.clone_from(&lacking));
+        part
     }
 
     fn on_keys(
@@ -159,7 +243,8 @@ impl<'a> Part<'a> {
             patience: Duration::ZERO,
         };
         let open = RefCell::new(keys.into_iter().map(target).collect());
-        Part { workload, recorder, since_ns, is_sweep: false, open, done: RefCell::default() }
+        let (is_sweep, given_up, failing, done) = Default::default();
+        Part { workload, recorder, since_ns, is_sweep, given_up, failing, open, done }
     }
 
     /// The keys take turns, so one without service does not hold up the others.
@@ -170,7 +255,9 @@ impl<'a> Part<'a> {
                 self.done.borrow_mut().push(target);
             } else if self.ask(worker, &mut target).await {
                 self.open.borrow_mut().push_front(target);
-            } else if !self.is_sweep {
+            } else if self.is_sweep {
+                self.given_up.update(|count| count + 1);
+            } else {
                 sleep(PAUSE).await;
                 self.open.borrow_mut().push_back(target);
             }
@@ -210,11 +297,16 @@ impl<'a> Part<'a> {
         let missing =
             target.kinds.iter().filter(|&(&kind, &left)| left > 0 && !self.has_served(target, kind));
         let wanted = missing.map(|(&kind, _)| kind).min_by_key(|kind| target.asked.get(kind));
-        let mut drawn = (0..CHOICES).map(|_| worker.next_on(&target.place.1));
+        let mut next = || {
+            // A generator that does not choose its keys freely ignores the pin.
+            worker.pin.set(&target.place.1, wanted.map(|kind| kind.f));
+            worker.generator.next()
+        };
         // A generator may count on it that an operation without steps is sent, as with a watch that it has opened.
-        drawn
-            .find(|one| one.steps.is_empty() || Some(Footprint::of(one).kind) == wanted)
-            .unwrap_or_else(|| worker.next_on(&target.place.1))
+        let found = (0..CHOICES)
+            .map(|_| next())
+            .find(|one| one.steps.is_empty() || Some(Footprint::of(one).kind) == wanted);
+        found.unwrap_or_else(next)
     }
 
     fn has_served(&self, target: &Target, kind: Kind) -> bool {
@@ -222,6 +314,7 @@ impl<'a> Part<'a> {
     }
 
     fn add_to(self, proof: &mut ServiceProof) {
+        proof.failing.extend(self.still_failing().map(|(kind, reason)| (kind.f.into(), reason.clone())));
         let (open, done) = (self.open.take(), self.done.take());
         let mut keys = BTreeSet::new();
         for target in open.iter().chain(&done) {

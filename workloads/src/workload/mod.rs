@@ -156,18 +156,19 @@ pub struct Chooser {
 impl std::panic::UnwindSafe for Chooser {}
 impl std::panic::RefUnwindSafe for Chooser {}
 
-/// The key that a client must use, if any. The generator owns the [`Chooser`], so the client keeps a clone of this.
+/// The key that a client must use, and the operation that it should prefer. The generator owns the [`Chooser`], so the client keeps a
+/// clone of this.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Pin(Arc<Mutex<Option<String>>>);
+pub(crate) struct Pin(Arc<Mutex<(Option<String>, Option<&'static str>)>>);
 
 impl Pin {
-    pub(crate) fn set(&self, key: &str) {
+    pub(crate) fn set(&self, key: &str, wanted: Option<&'static str>) {
         // Operations without steps have the empty key.
-        *self.0.lock().expect("no panic with the lock") = (!key.is_empty()).then(|| key.to_owned());
+        *self.0.lock().expect("no panic with the lock") = ((!key.is_empty()).then(|| key.to_owned()), wanted);
     }
 
     fn get(&self) -> Option<String> {
-        self.0.lock().expect("no panic with the lock").clone()
+        self.0.lock().expect("no panic with the lock").0.clone()
     }
 }
 
@@ -231,6 +232,11 @@ impl Chooser {
         self.pin.clone()
     }
 
+    /// The operation that the proof of service needs. A generator with very small weights should choose it whenever it can.
+    pub(crate) fn wanted(&self) -> Option<&'static str> {
+        self.pin.0.lock().expect("no panic with the lock").1
+    }
+
     /// The client uses the same collections as all other clients with this `age`.
     pub(crate) fn share_collections(&mut self, age: &Age) {
         self.age = age.clone();
@@ -248,10 +254,15 @@ impl Chooser {
             .unwrap_or_else(|| format!("k{}", self.first_key + self.random.random_range(0..KEYS)))
     }
 
-    /// One of exactly so many keys, also in a cluster with many groups.
+    /// One of so many keys, or one in a group that they miss. The names are those that a client process makes of the keys of collections.
     pub(crate) fn key_among(&mut self, count: u64) -> String {
-        let number = self.random.random_range(0..count) as usize;
-        self.pin.get().unwrap_or_else(|| format!("k{}-{}", self.first_key + number % KEYS, number / KEYS))
+        let (first_key, number) = (self.first_key, self.random.random_range(0..count) as usize);
+        let name = |number: usize| format!("k{}", first_key + number % KEYS + 1000 * (number / KEYS));
+        let all = || (0..count as usize).map(name).collect();
+        let has_further =
+            self.groups.as_ref().is_some_and(|groups| groups.note_counted(first_key / KEYS, all));
+        let given = if has_further { self.given_key(false) } else { self.pin.get() };
+        given.unwrap_or_else(|| name(number))
     }
 
     fn given_key(&mut self, is_collection: bool) -> Option<String> {
@@ -292,6 +303,11 @@ impl Chooser {
         self.written += 1;
         self.written * 1000 + self.client as u64
     }
+}
+
+/// A key of workload number `workload` that its load has not used. It has the number of a collection that no run reaches.
+pub(crate) fn spare_key(workload: usize, number: usize) -> String {
+    format!("k{}", (99_999 - number) * 1000 + KEYS * workload)
 }
 
 /// The last operations of a run (see [`Workload::last`]), marked as such.

@@ -2,6 +2,7 @@
 //!
 //! A workload has five keys, so that operations meet each other. Half of the operations keep those. The others take turns on further
 //! keys: one for each group if `of-key` says where a key is, and otherwise so many that hardly any group has none.
+//! A group keeps its key when it leaves the status, because `of-key` still leads there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,6 +16,7 @@ use crate::operation::{Completion, Operation};
 use crate::service::is_service;
 use crate::systems::described::file::Speaks;
 use crate::systems::described::file::expression::{Variables, shown};
+use crate::systems::described::file::status::GROUPS_MAX;
 use crate::systems::maelstrom::bodies;
 
 /// The variables of `of-key`.
@@ -27,6 +29,8 @@ const KEYS_PER_GROUP: usize = 7;
 const KEYS_MAX: usize = 3000;
 /// `of-key` is tried on so many keys for each group, to find one for each.
 const TRIES_PER_GROUP: usize = 30;
+/// So many workloads of a run get different keys from [`scattered`].
+const WORKLOADS_MAX: u64 = 25;
 /// A collection is replaced after so many operations, because each read returns all of it.
 const COLLECTION_USES: u32 = 100;
 /// The share of operations that go to the further keys, and that which goes to the group of a situation.
@@ -41,6 +45,8 @@ const WAIT_NS_MIN: u64 = 50_000_000;
 pub(super) struct Keys {
     /// By the number of the workload. One that chooses no keys has no entry.
     spreads: BTreeMap<usize, Spread>,
+    /// The groups that `of-key` names again and again, whether a status lists them or not.
+    named: BTreeSet<String>,
     /// How many further keys were tried or used.
     numbers: u64,
     /// The group of each key that was used.
@@ -57,6 +63,10 @@ pub(super) struct Keys {
 #[derive(Default)]
 struct Spread {
     slots: Vec<Slot>,
+    /// The keys of a workload that has a fixed number of them. It gets a further key only for a group that these miss.
+    counted: Vec<String>,
+    /// The groups for which a key was sought, with or without success.
+    sought: BTreeSet<String>,
     /// [`super::State::changes`] when they were last made to fit the groups.
     changes: Option<u64>,
     turn: usize,
@@ -76,6 +86,7 @@ struct Slot {
 #[derive(Default)]
 pub(super) struct Service {
     pub(super) requests: u64,
+    successes: u64,
     writes: u64,
     acknowledged_ns: u64,
     /// When a request that got service was last invoked.
@@ -91,6 +102,31 @@ pub(super) struct Wait {
     pub(super) time: Range<u64>,
     /// The writes that got no service in it.
     pub(super) misses: u32,
+}
+
+/// What a run has shown of a group that it must reach.
+#[derive(Debug, Clone)]
+pub struct Reach {
+    pub group: String,
+    /// Whether any status has listed the group.
+    pub is_listed: bool,
+    pub requests: u64,
+    pub successes: u64,
+    /// When a request that got service was last invoked.
+    pub served_ns: Option<u64>,
+}
+
+/// Keys of all sizes for one workload, which find the groups of a cluster with ranges of keys. They leave out the numbers of all other
+/// keys: those of the workloads and their collections, the keys that are written once, and the further keys.
+fn scattered(workload: usize) -> impl Iterator<Item = String> {
+    let steps = std::iter::successors(Some(1), |step| Some(step + 1 + step / 200));
+    let numbers = steps.map(move |step| step * WORKLOADS_MAX + workload as u64 % WORKLOADS_MAX);
+    let is_free = |number: &u64| {
+        (200..999).contains(&(number % 1000))
+            && !(1000..10_000).contains(number)
+            && !(FIRST_KEY..FIRST_KEY + FIRST_KEY / 2).contains(number)
+    };
+    numbers.take_while(|&number| number < 1 << 31).filter(is_free).map(|number| format!("k{number}"))
 }
 
 /// A client process gets the number of a key, and all other clients its name.
@@ -122,12 +158,37 @@ impl Groups {
         Some(name(table, Some(&shown(&id))))
     }
 
+    /// Whether there are several groups with data, and `of-key` says which one has a key.
+    fn have_of_key(&self) -> bool {
+        self.know_keys() && self.main().is_none()
+    }
+
+    /// Finds the groups that `of-key` names in two distant ranges of keys. An `of-key` that makes new groups without end names none twice.
+    pub(super) fn find_named(&self) {
+        let of_range = |mut first: u64| {
+            BTreeSet::from_iter(self.new_keys(&mut first).take(GROUPS_MAX).filter_map(|(_, group)| group))
+        };
+        if self.have_of_key() {
+            self.keys().named = &of_range(0) & &of_range(FIRST_KEY);
+        }
+    }
+
+    /// Notes the keys of a workload that has a fixed number of them. Returns whether it gets further keys, too.
+    pub(crate) fn note_counted(&self, workload: usize, keys: impl FnOnce() -> Vec<String>) -> bool {
+        if self.have_of_key() {
+            let spread = || Spread { counted: keys(), ..Spread::default() };
+            self.keys().spreads.entry(workload).or_insert_with(spread);
+        }
+        self.have_of_key()
+    }
+
     /// A further key for the next operation of a workload, or `None` for one of its own. `draw` is a random number from 0 to 1.
     pub(crate) fn further_key(&self, workload: usize, is_collection: bool, draw: f64) -> Option<String> {
         self.file().status_of(self.file().data_table())?.each.as_ref()?;
-        let Keys { spreads, numbers, focus, .. } = &mut *self.keys();
-        let spread = spreads.entry(workload).or_default();
-        self.cover_groups(spread, numbers);
+        let keys = &mut *self.keys();
+        self.cover_groups(keys, workload);
+        let Keys { spreads, numbers, focus, .. } = keys;
+        let spread = spreads.get_mut(&workload)?;
         let focused = || spread.slots.iter().position(|slot| slot.group == *focus);
         let place = match focus.as_ref().filter(|_| draw < FOCUS_SHARE).and_then(|_| focused()) {
             Some(place) => place,
@@ -167,8 +228,9 @@ impl Groups {
         })
     }
 
-    /// Adds keys for the groups that have appeared, and drops those of the groups that have vanished.
-    fn cover_groups(&self, spread: &mut Spread, numbers: &mut u64) {
+    /// Adds keys for the groups that are new to a workload.
+    fn cover_groups(&self, Keys { spreads, numbers, named, .. }: &mut Keys, workload: usize) {
+        let spread = spreads.entry(workload).or_default();
         let mut wanted = {
             let state = self.state();
             if spread.changes.replace(state.changes) == Some(state.changes) {
@@ -178,32 +240,82 @@ impl Groups {
                 .all
                 .iter()
                 .filter(|(_, one)| Some(one.table) == self.file().data_table() && one.exists());
-            BTreeSet::from_iter(of_data.map(|(name, _)| name.clone()))
+            BTreeSet::from_iter(of_data.map(|(name, _)| name).chain(&*named).cloned())
         };
         let (count, slot) = (wanted.len(), |(key, group)| Slot { key, group, uses: 0 });
         if self.know_keys() {
-            spread.slots.retain(|slot| slot.group.as_ref().is_some_and(|group| wanted.remove(group)));
-            let mut keys = self.new_keys(numbers).take(TRIES_PER_GROUP * count.max(TRIES_PER_GROUP));
+            wanted.retain(|group| spread.sought.insert(group.clone()));
+            let with_group = |key: String| {
+                let group = self.of_key(&key);
+                (key, group)
+            };
+            let mut keys = (spread.counted.iter().cloned().map(with_group))
+                .chain(self.new_keys(numbers).take(TRIES_PER_GROUP * count.max(TRIES_PER_GROUP)))
+                .chain(scattered(workload).map(with_group));
             while let Some((key, group)) = (!wanted.is_empty()).then(|| keys.next()).flatten() {
                 if group.as_ref().is_some_and(|group| wanted.remove(group)) {
                     spread.slots.push(slot((key, group)));
                 }
             }
-            spread.failing.clear();
         } else {
             let missing = (KEYS_PER_GROUP * count).min(KEYS_MAX).saturating_sub(spread.slots.len());
             spread.slots.extend(self.new_keys(numbers).take(missing).map(slot));
         }
-        spread.places =
-            spread.slots.iter().enumerate().map(|(place, slot)| (slot.key.clone(), place)).collect();
+        let added = spread.slots.iter().enumerate().skip(spread.places.len());
+        spread.places.extend(added.map(|(place, slot)| (slot.key.clone(), place)));
     }
 
-    /// The further keys that a workload has now.
-    pub(crate) fn further_keys(&self, workload: usize) -> Vec<String> {
-        let Keys { spreads, numbers, .. } = &mut *self.keys();
-        let Some(spread) = spreads.get_mut(&workload) else { return Vec::new() };
-        self.cover_groups(spread, numbers);
-        spread.slots.iter().map(|slot| slot.key.clone()).collect()
+    /// Keys of a workload that reach all groups: its further keys, and one of the keys that it has `used` for each group that has none.
+    pub(crate) fn keys_for_all(&self, workload: usize, used: Vec<String>) -> Vec<String> {
+        let keys = &mut *self.keys();
+        if !keys.spreads.contains_key(&workload) {
+            return Vec::new();
+        }
+        self.cover_groups(keys, workload);
+        let slots = &keys.spreads[&workload].slots;
+        let mut reached = BTreeSet::from_iter(slots.iter().map(|slot| slot.group.clone()));
+        let others = used.into_iter().filter(|key| reached.insert(self.of_key(key)));
+        slots.iter().map(|slot| slot.key.clone()).chain(others).collect()
+    }
+
+    /// If no workload chooses its keys, as with the accounts of a bank: a key in each group that has not served since this time.
+    pub(crate) fn keys_beside_workloads(&self, since_ns: u64) -> Vec<String> {
+        let keys = &mut *self.keys();
+        if !self.have_of_key() || !keys.spreads.is_empty() {
+            return Vec::new();
+        }
+        self.cover_groups(keys, 0);
+        let slots = std::mem::take(&mut keys.spreads).into_values().flat_map(|spread| spread.slots);
+        let served_ns = |slot: &Slot| keys.service.get(slot.group.as_ref()?)?.served_ns;
+        slots.filter(|slot| served_ns(slot) < Some(since_ns)).map(|slot| slot.key).collect()
+    }
+
+    /// Each group that `of-key` names, and each that the statuses have listed from `healed_ns` until the end. It is empty without `of-key`.
+    pub fn reach(&self, healed_ns: u64) -> Vec<Reach> {
+        let (keys, state) = (self.keys(), self.state());
+        let listed = state.all.iter().filter(|(_, one)| {
+            let has_data = self.have_of_key() && Some(one.table) == self.file().data_table();
+            has_data && one.exists() && !one.at(healed_ns).members.is_empty()
+        });
+        let reach = |group: &String| {
+            let service = keys.service.get(group);
+            Reach {
+                group: group.clone(),
+                is_listed: state.all.contains_key(group),
+                requests: service.map_or(0, |service| service.requests),
+                successes: service.map_or(0, |service| service.successes),
+                served_ns: service.and_then(|service| service.served_ns),
+            }
+        };
+        BTreeSet::from_iter(listed.map(|(name, _)| name).chain(&keys.named)).into_iter().map(reach).collect()
+    }
+
+    /// Whether the group of a key has left the status, or has never carried out an operation.
+    pub fn may_lack(&self, key: &str) -> bool {
+        self.of_key(key).filter(|_| self.have_of_key()).is_some_and(|group| {
+            let has_worked = self.keys().service.get(&group).is_some_and(|service| service.successes > 0);
+            !has_worked || self.state().all.get(&group).is_some_and(|group| !group.exists())
+        })
     }
 
     /// Notes an operation that took this `time`.
@@ -226,7 +338,9 @@ impl Groups {
                 keys.groups.insert(key.into(), self.of_key(key));
             }
             let unit = keys.groups[key].clone().unwrap_or_else(|| key.into());
-            keys.service.entry(unit).or_default().note(writes, is_served, &time);
+            let service = keys.service.entry(unit).or_default();
+            service.successes += u64::from(matches!(completion, Completion::Ok(_)));
+            service.note(writes, is_served, &time);
         }
     }
 
@@ -276,5 +390,53 @@ impl Service {
             let open = self.open.get_or_insert(own);
             (open.time, open.misses) = (open.time.start.min(time.start)..time.end, open.misses + 1);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{groups, report};
+    use super::*;
+
+    /// The groups of the keys that reach all groups, if a status lists `0` to `3`.
+    fn reached(of_key: &str, counted: &[&str]) -> (Groups, Vec<String>, String) {
+        let groups = groups(&format!("of-key = '{of_key}'"));
+        report(&groups, 0, 1, 0..4, |_| (1, true));
+        if !counted.is_empty() {
+            groups.note_counted(0, || counted.iter().map(|&key| key.into()).collect());
+        }
+        groups.further_key(0, false, 0.9);
+        let keys = groups.keys_for_all(0, vec!["k0".into(), "k1".into()]);
+        let ids = BTreeSet::from_iter(keys.iter().filter_map(|key| groups.of_key(key)));
+        (groups, keys, String::from_iter(ids).replace("shard/", ""))
+    }
+
+    #[test]
+    fn each_group_that_is_listed_or_named_gets_a_key() {
+        for (of_key, expected) in [
+            ("key_number % 4", "0123"),
+            ("key_number % 6", "012345"),
+            ("key_number // 50000 % 4", "0123"),
+            ("[key_number // 300, 3] | min", "0123"),
+            ("0 if key_number < 2 else 1 + key_number % 3", "0123"),
+            ("key_number", "01"),
+        ] {
+            assert_eq!(reached(of_key, &[]).2, expected, "{of_key}");
+        }
+    }
+
+    #[test]
+    fn a_workload_with_few_keys_gets_further_ones_only_for_the_groups_that_they_miss() {
+        assert_eq!(reached("key_number % 4", &["k0", "k1", "k2"]).1, ["k0", "k1", "k2", "k100000003"]);
+    }
+
+    #[test]
+    fn a_group_that_leaves_the_status_keeps_its_key_and_must_still_be_reached() {
+        let (groups, keys, _) = reached("1 + key_number % 4", &[]);
+        report(&groups, 0, 2, 0..3, |_| (1, true));
+        assert_eq!(groups.keys_for_all(0, Vec::new()), keys);
+        let all = groups.reach(u64::MAX).into_iter();
+        let listed = Vec::from_iter(all.map(|one| one.is_listed));
+        assert_eq!(listed, [true, true, true, true, false], "0 has no key, 3 has left, and 4 never came");
     }
 }

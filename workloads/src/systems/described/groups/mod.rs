@@ -26,7 +26,7 @@ use serde_json::Value;
 
 pub(crate) use super::clients::sampler::StatusSampler;
 use super::file::Description as File;
-use super::file::expression::shown;
+use super::file::expression::{Expression, shown};
 use super::file::status::{GROUPS_MAX, Replica};
 use super::health::Health;
 use super::plan::Plan;
@@ -36,6 +36,7 @@ use crate::systems::{Layout, System};
 pub use aim::{Choice, Subject};
 use group::Group;
 pub use group::Reign;
+pub use keys::Reach;
 pub(super) use keys::{OF_KEY, key_variables};
 pub use needs::Faults;
 pub(super) use needs::OF_SERVES;
@@ -120,6 +121,8 @@ struct Shared {
     layout: Arc<Layout>,
     clock: Clock,
     names: Arc<Names>,
+    /// The variables that the `serves` of each table uses.
+    used: Vec<BTreeSet<String>>,
     /// Who needs both locks takes this one first.
     keys: Mutex<keys::Keys>,
     state: Mutex<State>,
@@ -132,6 +135,9 @@ struct State {
     heard: BTreeSet<(usize, usize)>,
     /// It grows whenever a group appears or vanishes.
     changes: u64,
+    /// The times at which `leaders` has changed, in order.
+    leaders_ns: Vec<u64>,
+    judged: needs::Judged,
     has_data_loss: bool,
     /// The first group in which a check has failed.
     violated: Option<String>,
@@ -181,13 +187,20 @@ impl Groups {
     /// `None` if the cluster is one group of equal nodes.
     pub fn of(system: &dyn System, layout: &Arc<Layout>, clock: Clock) -> Option<Groups> {
         let Description(plan, health) = system.as_description().filter(|one| one.0.file.has_parts())?;
+        Some(Groups::new(plan, health, layout, clock))
+    }
+
+    fn new(plan: Arc<Plan>, health: Arc<Health>, layout: &Arc<Layout>, clock: Clock) -> Groups {
         let (names, layout) = (Arc::new(Names::new(&plan, layout)), Arc::clone(layout));
+        let serves = plan.file.groups.0.iter().map(|(_, table)| table.serves.as_ref());
+        let used = serves.map(|serves| serves.map(Expression::variables).unwrap_or_default()).collect();
         let groups = Groups(Arc::new(Shared {
             plan,
             health,
             layout,
             clock,
             names,
+            used,
             keys: Mutex::default(),
             state: Mutex::default(),
         }));
@@ -200,7 +213,8 @@ impl Groups {
                 .all
                 .insert(table.clone(), Group::new(place, None, groups.0.plan.promises(Some(place)), members));
         }
-        Some(groups)
+        groups.find_named();
+        groups
     }
 
     fn file(&self) -> &File {
@@ -258,6 +272,7 @@ impl Groups {
     ) -> bool {
         let (state, (table_name, status)) = (&mut *self.state(), &self.file().groups.0[table]);
         state.heard.insert((table, node));
+        let (changes, mut has_new_leader) = (state.changes, false);
         for replica in replicas {
             let name = name(table_name, replica.id.as_deref());
             if !state.all.contains_key(&name) {
@@ -276,7 +291,7 @@ impl Groups {
                 );
             }
             let group = state.all.get_mut(&name).expect("it was just added");
-            let had_members = group.exists();
+            let (had_members, leader) = (group.exists(), group.now().leader);
             let mut answer = response.clone();
             answer.group = Some(name);
             let (answer, before) = group.hear(node, answer, replica, &self.0.names);
@@ -284,12 +299,16 @@ impl Groups {
             if !group.check(&answer, state.has_data_loss) && state.violated.is_none() {
                 state.violated = answer.group;
             }
+            has_new_leader |= leader != group.now().leader;
             state.changes += u64::from(had_members != group.exists());
         }
         for group in state.all.values_mut().filter(|group| group.table == table && status.each.is_some()) {
             let had_members = group.exists();
             group.note_absence(node, response);
             state.changes += u64::from(had_members != group.exists());
+        }
+        if has_new_leader || changes != state.changes {
+            state.leaders_ns.push(response.time);
         }
         state.violated.is_some()
     }
@@ -354,5 +373,41 @@ impl Groups {
     /// Why a part of the run cannot be judged, if so.
     pub fn problem(&self) -> Option<String> {
         self.state().problem.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rafture_checker::trace::Role;
+
+    use super::*;
+    use crate::systems::described::tests::{described, layout};
+
+    pub(super) const SECOND: u64 = 1_000_000_000;
+
+    /// Three nodes with the table `shard`, which has these further keys.
+    pub(super) fn groups(more: &str) -> Groups {
+        let table = "[groups.shard]\nask.resp = ['STATUS']\neach = 'answer'\nterm = 'answer.term'\nrole = 'answer.leads'";
+        let plan = described(&format!("client = 'resp'\nnode.command = ['a']\n{table}\n{more}"));
+        Groups::new(Arc::clone(&plan), Arc::new(Health::new(&plan)), &Arc::new(layout(3)), Arc::new(|| 0))
+    }
+
+    /// In this second, a node lists these groups. `status` gives the term of each, and whether the node leads it.
+    pub(super) fn report(
+        groups: &Groups,
+        node: usize,
+        second: u64,
+        ids: Range<usize>,
+        status: impl Fn(usize) -> (u64, bool),
+    ) {
+        let replica = |id: usize| {
+            let (mut replica, (term, leads)) = (Replica::default(), status(id));
+            (replica.id, replica.sample.term) = (Some(id.to_string()), Some(term));
+            replica.sample.role = Some(if leads { Role::Leader } else { Role::Follower });
+            replica
+        };
+        let mut response = Answer::default();
+        (response.time, response.node) = (second * SECOND, format!("n{}", node + 1));
+        groups.note((0, node), &response, &Vec::from_iter(ids.map(replica)), |_, _, _| {});
     }
 }

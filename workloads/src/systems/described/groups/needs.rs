@@ -1,5 +1,6 @@
 //! When a group must serve: while the same healthy nodes satisfy its `serves`, and clients reach one of them.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,12 +11,33 @@ use serde_json::{Value, json};
 
 use super::group::Group;
 use super::{Groups, State};
-use crate::systems::described::file::expression::{Expression, Variables};
+use crate::systems::described::file::expression::Variables;
 use crate::systems::described::plan::variable;
 
 /// The variables and functions of `serves`.
 pub(in crate::systems::described) const OF_SERVES: [&str; 8] =
     ["up", "nodes", "members", "leader", "leaders", "answer", "healthy", "reached"];
+
+/// The value of `serves` for each input so far. Most groups have the same input, and `leaders` has an entry for each group. So without
+/// this table, the time would grow with the square of their number.
+pub(super) type Judged = RefCell<BTreeMap<Input, Result<bool, String>>>;
+
+/// All that the value of `serves` depends on. A part is empty if `serves` does not use it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Input {
+    table: usize,
+    /// For each kind.
+    up: Vec<usize>,
+    members: Vec<usize>,
+    leader: Option<usize>,
+    /// How often `leaders` had changed.
+    leaders: usize,
+    /// As JSON.
+    answer: String,
+    healthy: Vec<usize>,
+    /// The nodes that are stopped, and the links that are cut.
+    links: (BTreeSet<usize>, BTreeSet<(usize, usize)>),
+}
 
 /// What the faults of a run have done.
 #[derive(Clone, Copy)]
@@ -54,15 +76,37 @@ impl Groups {
         let Some(serves) = &table.serves else {
             return Ok(is_majority(known.members.iter().copied(), healthy) && self.have_plain_kinds(healthy));
         };
+        let uses = |variable: &str| self.0.used[group.table].contains(variable);
         // No node has said it yet.
-        if known.answer.is_null() && !serves.fields_of("answer").is_empty() {
+        if known.answer.is_null() && uses("answer") {
             return Ok(false);
         }
-        match serves.value(&self.variables(state, group, serves, time_ns, healthy, links)) {
+        let up = file.setups().map(|setup| {
+            let counts = |node: &usize| {
+                setup.number != file.kind_of_table(group.table) || known.members.contains(node)
+            };
+            file.nodes_of(setup.number, self.size())
+                .filter(|node| counts(node) && healthy.contains(node))
+                .count()
+        });
+        let links = links.filter(|_| uses("reached")).cloned().unwrap_or_default();
+        let input = Input {
+            table: group.table,
+            up: up.filter(|_| uses("up")).collect(),
+            members: if uses("members") { known.members.clone() } else { Vec::new() },
+            leader: known.leader.filter(|_| uses("leader")),
+            leaders: if uses("leaders") { state.leaders_ns.partition_point(|&ns| ns <= time_ns) } else { 0 },
+            answer: known.answer.to_string(),
+            healthy: healthy.to_vec(),
+            links: (links.stopped, links.cut),
+        };
+        let judge = |input: &Input| match serves.value(&self.variables(state, input, &known.answer, time_ns))
+        {
             Ok(Value::Bool(is_met)) => Ok(is_met),
             Ok(other) => Err(format!("`groups.{name}.serves` is {other}, and not true or false")),
             Err(error) => Err(format!("`groups.{name}.serves` is wrong: {error}")),
-        }
+        };
+        state.judged.borrow_mut().entry(input).or_insert_with_key(judge).clone()
     }
 
     fn reach_clients(&self, healthy: &[usize]) -> bool {
@@ -79,29 +123,12 @@ impl Groups {
         })
     }
 
-    fn variables(
-        &self,
-        state: &State,
-        group: &Group,
-        serves: &Expression,
-        time_ns: u64,
-        healthy: &[usize],
-        links: Option<&Connectivity>,
-    ) -> Variables {
-        let (file, known) = (self.file(), group.at(time_ns));
+    fn variables(&self, state: &State, input: &Input, answer: &Value, time_ns: u64) -> Variables {
+        let (file, Input { table, up, members, leader, healthy, links: (stopped, cut), .. }) =
+            (self.file(), input.clone());
         let numbers = |nodes: &mut dyn Iterator<Item = usize>| Value::from_iter(nodes.map(|node| node + 1));
         let nodes = |kind: usize| file.nodes_of(kind, self.size());
-        let up = file.setups().map(|setup| {
-            let counts = |node: &usize| {
-                setup.number != file.kind_of_table(group.table) || known.members.contains(node)
-            };
-            (
-                variable(setup.name),
-                nodes(setup.number).filter(|node| counts(node) && healthy.contains(node)).count(),
-            )
-        });
-        // With a thousand groups, this list costs more than all the rest.
-        let tables = file.groups.0.iter().enumerate().filter(|_| !serves.fields_of("leaders").is_empty());
+        let tables = file.groups.0.iter().enumerate().filter(|_| self.0.used[table].contains("leaders"));
         let leaders = tables.map(|(table, (name, _))| {
             let all = state.all.values().filter(|other| other.table == table).map(|other| other.at(time_ns));
             (
@@ -112,21 +139,21 @@ impl Groups {
             )
         });
         let values = [
-            Value::from_iter(up),
+            Value::from_iter(file.setups().map(|setup| variable(setup.name)).zip(up)),
             Value::from_iter(
                 file.setups().map(|setup| (variable(setup.name), numbers(&mut nodes(setup.number)))),
             ),
-            numbers(&mut known.members.iter().copied()),
-            json!(known.leader.map(|node| node + 1)),
+            numbers(&mut members.into_iter()),
+            json!(leader.map(|node| node + 1)),
             Value::from_iter(leaders),
-            known.answer.clone(),
+            answer.clone(),
         ];
-        let (names, healthy) = (Arc::clone(&self.0.names), healthy.to_vec());
+        let names = Arc::clone(&self.0.names);
         let count_healthy = move |nodes: Value, more: Option<Value>| match more {
             None => Ok(names.nodes(&nodes)?.iter().filter(|node| healthy.contains(node)).count()),
             Some(_) => Err("`healthy` has one argument".into()),
         };
-        let (names, links) = (Arc::clone(&self.0.names), links.cloned().unwrap_or_default());
+        let (names, links) = (Arc::clone(&self.0.names), Connectivity { stopped, cut });
         let count_reached = move |from: Value, to: Option<Value>| {
             let (from, to) = (names.nodes(&from)?, names.nodes(&to.ok_or("`reached` has two arguments")?)?);
             Ok(to.iter().filter(|&&to| from.iter().any(|&from| links.connects(from, to))).count())
@@ -152,15 +179,9 @@ impl Groups {
 
     /// The times at which the answer of [`Groups::has_needs`] may change for the same healthy nodes.
     fn changes_of(&self, state: &State, group: &Group, faults: Faults<'_>) -> Vec<u64> {
-        let used = self.file().groups.0[group.table]
-            .1
-            .serves
-            .as_ref()
-            .map(Expression::variables)
-            .unwrap_or_default();
-        let others = state.all.values().filter(|_| used.contains("leaders"));
-        let of_groups = others.chain([group]).flat_map(|one| &one.history).map(|known| known.time_ns);
-        of_groups
+        let used = &self.0.used[group.table];
+        (group.history.iter().map(|known| known.time_ns))
+            .chain(state.leaders_ns.iter().copied().filter(|_| used.contains("leaders")))
             .chain(faults.changes.iter().filter(|_| used.contains("reached")).map(|(time, _)| *time))
             .collect()
     }
@@ -226,11 +247,6 @@ impl Groups {
         BTreeSet::from_iter(keys).into_iter().filter_map(of_key).collect()
     }
 
-    /// Whether the group of a key was there once, and has vanished.
-    pub fn has_vanished(&self, key: &str) -> bool {
-        self.of_key(key).is_some_and(|name| self.state().all.get(&name).is_some_and(|group| !group.exists()))
-    }
-
     /// Whether a node could lead a group, with the nodes that it reaches.
     pub(super) fn can_lead(
         &self,
@@ -293,4 +309,23 @@ fn intersection(one: &[Window], other: &[Window]) -> Vec<Window> {
         }
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{SECOND, groups, report};
+    use super::*;
+
+    #[test]
+    fn groups_with_the_same_input_share_one_evaluation_of_serves() {
+        let groups = groups("serves = '2 * healthy(leaders.shard) > leaders.shard | length'");
+        // n1 leads all groups, and from the fifth second on n2 leads most of them.
+        report(&groups, 0, 1, 0..300, |_| (1, true));
+        report(&groups, 1, 5, 0..300, |id| (2, id < 200));
+        let affected = [AffectedSpan { from_ns: 3 * SECOND, to_ns: 9 * SECOND, nodes: vec!["n1".into()] }];
+        let windows = groups.windows(Faults { affected: &affected, changes: &[], end_ns: 9 * SECOND });
+        let seconds = windows.iter().map(|(time, _)| (time.start / SECOND, time.end / SECOND));
+        assert_eq!(Vec::from_iter(seconds), [(0, 3), (5, 9)]);
+        assert!(groups.state().judged.borrow().len() < 10);
+    }
 }

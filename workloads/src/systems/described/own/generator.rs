@@ -3,11 +3,13 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
+use rafture_checker::effect::Effect;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde_json::Value;
 
 use super::OwnWorkload;
+use crate::footprint::Kind;
 use crate::operation::{Access, Completion, Operation};
 use crate::systems::described::file::expression::Variables;
 use crate::systems::described::file::workload::{Action, Keys, WorkloadDescription};
@@ -83,6 +85,19 @@ fn known(memory: Option<&(u64, Memory)>, key: &str, client: Value) -> impl Itera
     memory.chain(of_key(key)).chain([("client".into(), client)])
 }
 
+impl OwnWorkload {
+    /// Whether `keys` is a number. The server may then know no other keys.
+    pub(crate) fn has_counted_keys(&self) -> bool {
+        matches!(self.described().keys, Some(Keys::Count(_)))
+    }
+
+    /// The kinds of operations that are sent only if a client draws them.
+    pub(crate) fn drawn_kinds(&self) -> impl Iterator<Item = Kind> {
+        let drawn = self.actions().filter(|(_, action)| !action.is_final);
+        drawn.map(|(f, action)| Kind { f, effect: if action.writes { Effect::Write } else { Effect::Read } })
+    }
+}
+
 impl OwnGenerator {
     pub(super) fn new(workload: OwnWorkload, choose: Chooser) -> OwnGenerator {
         OwnGenerator { workload, choose, memories: BTreeMap::new(), operations: 0 }
@@ -115,6 +130,9 @@ impl OwnGenerator {
         let is_plain_read = |(_, action): &(_, &Action)| !action.writes && action.condition.is_none();
         if self.choose.reads_only && possible.iter().any(is_plain_read) {
             possible.retain(|(_, action)| !action.writes);
+        }
+        if let Some(wanted) = self.choose.wanted().filter(|f| possible.iter().any(|(name, _)| name == f)) {
+            possible.retain(|(name, _)| *name == wanted);
         }
         let chosen =
             possible.choose_weighted(&mut self.choose.random, |(_, action)| u64::from(action.weight));
