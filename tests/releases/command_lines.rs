@@ -10,6 +10,7 @@ fn every_command_line_is_accepted() {
         include_str!("d5153fe.txt"),
         include_str!("0fb9686c.txt"),
         include_str!("08d8ff00.txt"),
+        include_str!("65f40556.txt"),
     ] {
         for line in lines.lines().filter(|line| !line.starts_with('#')) {
             let parsed = super::Cli::try_parse_from(["rafture"].into_iter().chain(line.split(' ')));

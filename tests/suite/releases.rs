@@ -1,6 +1,7 @@
 //! The two promises of `docs/compatibility.md`, held against what the releases really printed and stored. `tests/releases/README.md` says how
 //! that data was made. The test of their command lines is `tests/releases/command_lines.rs`.
 
+mod clusters;
 mod comparisons;
 mod nights;
 
@@ -29,6 +30,8 @@ const SECOND: &str = "3367b60";
 const THIRD: &str = "d5153fe";
 const FOURTH: &str = "0fb9686c";
 const FIFTH: &str = "08d8ff00";
+/// Its archive has only what is new in it. `clusters` has its tests.
+const SIXTH: &str = "65f40556";
 const RELEASES: [&str; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
 
 /// A copy of what one release has written.
@@ -229,6 +232,18 @@ fn the_plan_of_an_exact_run_opens() {
     assert!(plan.arguments.exact);
     assert_eq!(json!(plan.schedule), request["plan"]["schedule"]);
     assert_keys_stay("the plan", &request["plan"].to_string(), &json!(plan).to_string());
+}
+
+#[test]
+fn each_stored_run_counts_as_ours_also_if_it_is_unfinished() {
+    for release in RELEASES {
+        let stored = stored_by(release);
+        fs::remove_file(stored.join("runs/invalid/latest/results.json")).expect("results");
+        stored.end("prune --max-size 0").with_code(0);
+        let left = ["valid", "invalid"]
+            .map(|name| fs::read_dir(stored.join("runs").join(name)).expect(name).count());
+        assert_eq!((left, stored.join("runs/tunings/latest").exists()), ([0, 0], true), "{release}");
+    }
 }
 
 #[test]
