@@ -122,10 +122,13 @@ def ready(_: Body) -> Body:
 
 
 def partitions(_: Body) -> Body:
-    """What this broker knows of each partition. The driver does not return leader epochs."""
+    """What this broker knows of each partition. The driver returns neither leader epochs nor eligible replicas."""
     host, port = ADDRESS.rsplit(":", 1)
-    # `Metadata` in version 7, for one topic, which it must not create.
-    request = struct.pack(">hhihih", 3, 7, 0, -1, 1, len(TOPIC)) + f"{TOPIC}\0".encode()
+    # `DescribeTopicPartitions` in version 0, for one topic and without a cursor. The length of a list or a text
+    # is stored plus one, and each structure ends with a zero for its tagged fields.
+    head = struct.pack(">hhihB", 75, 0, 0, -1, 0)
+    topics = bytes([2, len(TOPIC) + 1]) + TOPIC.encode() + b"\0"
+    request = head + topics + struct.pack(">ibB", PARTITIONS, -1, 0)
     try:
         with socket.create_connection((host, int(port)), TIMEOUT_S) as connection:
             connection.sendall(struct.pack(">i", len(request)) + request)
@@ -137,27 +140,28 @@ def partitions(_: Body) -> Body:
     def number(size: int = 4) -> int:
         return int.from_bytes(response.read(size), signed=True)
 
-    def text() -> bytes:
-        return response.read(max(0, number(2)))
+    def length() -> int:
+        """All lists and texts here are so short that one byte has their length."""
+        return max(0, number(1) - 1)
 
     def numbers() -> list[int]:
-        return [number() for _ in range(number())]
+        return [number() for _ in range(length())]
 
-    # The head, the brokers, the cluster, its controller, and the head of the topic.
-    response.read(8)
-    for _broker in range(number()):
-        number(), text(), number(), text()
-    text(), number(), number(), number(2), text(), number(1)
+    # The head, the number of topics, and the error, name, id and kind of the only one.
+    response.read(9 + 1 + 2)
+    response.read(length() + 16 + 1)
     found = {}
-    for _partition in range(number()):
+    for _partition in range(length()):
         number(2)
         index, leader, epoch = number(), number(), number()
-        replicas, isr, _offline = numbers(), numbers(), numbers()
+        replicas, isr, elr, _last_elr, _offline = (numbers() for _ in range(5))
+        number(1)
         found[index] = {
             "leader": leader,
             "epoch": epoch,
             "replicas": replicas,
             "isr": isr,
+            "elr": elr,
         }
     return {"type": "partitions_ok", "partitions": found}
 
