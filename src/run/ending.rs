@@ -104,13 +104,12 @@ impl Live<'_> {
         let proof = ending.service.insert(self.prove_service(&mut clients, healed_ns).await);
         // The proof waits for only a few keys. If those have returned, the other keys that the sweep has missed get their turn.
         while ending.unasked_keys > 0 && proof.unserved.is_empty() {
-            let left = self.sweep(&mut clients, healed_ns).await;
-            if left > 0 {
-                *proof = self.prove_service(&mut clients, healed_ns).await;
-            }
-            if left >= std::mem::replace(&mut ending.unasked_keys, left) {
+            let before =
+                std::mem::replace(&mut ending.unasked_keys, self.sweep(&mut clients, healed_ns).await);
+            if !(1..before).contains(&ending.unasked_keys) {
                 break;
             }
+            *proof = self.prove_service(&mut clients, healed_ns).await;
         }
         clients.read_other_groups(system, layout, healed_ns, plan.arguments.longest_outage()).await;
         let keys = clients.into_keys();
