@@ -19,7 +19,11 @@ QUICK: dict[str, Any] = {
 
 
 class Connection:
-    """One transactional producer. After an error, the kit makes a new one."""
+    """Each transaction has its own producer and its own `transactional.id`.
+
+    librdkafka speaks the old protocol of transactions, whichever version the broker has.
+    There, a late commit can end the next transaction of the same id (KAFKA-17754).
+    """
 
     def connect(self, node: str, host: str, port: int) -> None:
         self.common = QUICK | {"bootstrap.servers": f"{host}:{port}"}
@@ -29,7 +33,7 @@ class Connection:
         partitions = [(int(key[1:]) + step) % PARTITIONS for step in (0, 1)]
         if name == "read-all":
             return [self.numbers(key, partition) for partition in partitions]
-        producer = self.transactional()
+        producer, self.producer = self.transactional(), None
         producer.begin_transaction()
         for partition in partitions:
             producer.produce(TOPIC, key=key, value=str(value), partition=partition)
