@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::name::{stable_words, without_values};
+use super::name::{comparisons, stable_words, without_values};
 use super::{is_in_stack, report};
 
 const MESSAGE_CHARACTERS: usize = 300;
@@ -54,7 +54,9 @@ impl Cause {
     pub(super) fn of_panic(lines: &[&str], restored: &[String]) -> Option<Cause> {
         let read = |lines: &[&str]| {
             let (first, rest) = lines.split_first()?;
-            [rust, go, race, python, java, sanitizer, native].iter().find_map(|read| read(first, rest))
+            [rust, go, go_signal, race, python, hotspot, java, sanitizer, native]
+                .iter()
+                .find_map(|read| read(first, rest))
         };
         // Release 0.4.0 has read the lines as they are.
         let unrestored = read(lines);
@@ -63,6 +65,27 @@ impl Cause {
         found.earlier.clear();
         found.add_earlier([released.earlier.into_iter().next().unwrap_or(released.name)]);
         Some(Cause { is_panic: true, ..found })
+    }
+
+    /// The number of its line in the source.
+    pub fn line(&self) -> Option<&str> {
+        Some(self.place.as_ref()?.rsplit_once(':')?.1)
+    }
+
+    /// Whether both are the same within one build.
+    pub(crate) fn is_same(&self, other: &Cause) -> bool {
+        self.name == other.name && self.place == other.place
+    }
+
+    /// The same with the comparisons of its message in its name, unless the line is there already.
+    #[must_use]
+    pub fn with_comparisons(mut self) -> Cause {
+        let words = comparisons(&self.message);
+        if !words.is_empty() && !self.has_line {
+            let name = format!("{} {}", self.name, words.join(" "));
+            self.earlier.insert(0, std::mem::replace(&mut self.name, name));
+        }
+        self
     }
 
     pub(crate) fn add_earlier(&mut self, names: impl IntoIterator<Item = String>) {
@@ -193,6 +216,32 @@ fn go(first: &str, rest: &[&str]) -> Option<Cause> {
             go_frame(stack),
         )
     })
+}
+
+/// Go reports a signal in C code without the word `panic`. The first goroutine besides the scheduler's has called that code.
+fn go_signal(first: &str, rest: &[&str]) -> Option<Cause> {
+    is_go_signal(first, rest.first()?).then(|| {
+        let is_head = |line: &&str| line.starts_with("goroutine ") && !line.starts_with("goroutine 0 ");
+        let stack = rest.split(is_head).nth(1).unwrap_or_default();
+        let mut calls = stack.windows(2).filter(|two| !two[0].starts_with("runtime."));
+        Cause::new(first, calls.find_map(go_frame))
+    })
+}
+
+pub(super) fn is_go_signal(line: &str, next: &str) -> bool {
+    next.starts_with("PC=") && pattern!("^SIG[A-Z]+: ").is_match(line)
+}
+
+/// A signal in the JVM or in a native library. The first line is the same for all of them.
+fn hotspot(first: &str, rest: &[&str]) -> Option<Cause> {
+    first.starts_with("# A fatal error has been detected").then_some(())?;
+    let mut lines =
+        rest.iter().map_while(|line| line.strip_prefix('#')).map(str::trim).filter(|line| !line.is_empty());
+    let what = lines.next()?.split(" (").next()?;
+    let frame = lines.skip_while(|line| *line != "Problematic frame:").nth(1);
+    // The name of a library that was unpacked from a jar has a random number.
+    let function = frame.map(|frame| frame.rsplit_once("]  ").map_or(frame, |(_, function)| function));
+    Some(Cause::new(&function.map_or_else(|| what.into(), |function| format!("{what} in {function}")), None))
 }
 
 fn race(first: &str, rest: &[&str]) -> Option<Cause> {
@@ -363,6 +412,18 @@ mod tests {
             ("explicit panic a.rs step", false, true)
         );
         assert_eq!(traced.earlier, [plain.name]);
+    }
+
+    #[test]
+    fn opposite_assertions_have_different_names() {
+        let cause = |message| Cause::of(&["thread 'a' panicked at a.rs:9:5:", message]).with_comparisons();
+        let (less, greater) = (cause("assertion failed: a < b"), cause("assertion failed: a >= b"));
+        assert_eq!([&less.name, &greater.name], ["assertion failed a.rs lt", "assertion failed a.rs ge"]);
+        assert_eq!(less.earlier[0], "assertion failed a.rs");
+        assert_eq!(
+            cause("assertion `left == right` failed: term").name,
+            "assertion left right failed term a.rs"
+        );
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
+use super::cause::is_go_signal;
 use super::{Cause, is_in_stack, without_colors};
 
 /// How much of the end of a log is searched for the message of a crash.
@@ -36,6 +37,19 @@ pub(crate) struct LastWords {
     pub(crate) fatal: Option<Cause>,
     /// The last error, or else the last line. It explains an exit code, but not a signal.
     pub(crate) last: Option<Cause>,
+    /// What that line looks like.
+    pub(crate) tone: Tone,
+}
+
+/// How much a line looks like the reason for an exit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Tone {
+    /// Its level is lower than that of an error, or there is no line.
+    #[default]
+    Routine,
+    /// It has no level.
+    Plain,
+    Error,
 }
 
 /// The end of a log, from the offset `start` on.
@@ -50,9 +64,7 @@ pub(crate) fn tail(log: &Path, start: u64) -> io::Result<String> {
 pub(crate) fn read(errors: &str, output: &str) -> LastWords {
     let logs = [errors, output].map(without_colors);
     let [errors, output] = logs.each_ref().map(|log| {
-        // The hints after a Rust panic do not help here.
-        let is_useful =
-            |line: &&str| !line.trim().is_empty() && !line.starts_with("note: ") && !is_file_name(line);
+        let is_useful = |line: &&str| !line.trim().is_empty() && !is_notice(line) && !is_file_name(line);
         without_survived_exceptions(log.lines().filter(is_useful))
     });
     let log = if errors.is_empty() { &output } else { &errors };
@@ -66,17 +78,23 @@ pub(crate) fn read(errors: &str, output: &str) -> LastWords {
         ends.find(|line| level.is_match(line))
     };
     let fatal = recent(pattern!(
-        r#"(?-u)\b(FATAL|PANIC|CRITICAL|FTL)\b|(level"?[=:] ?"?|\[)(fatal|panic|critical)|^F\d{4}"#
+        r#"(?-u)\b(FATAL|PANIC|CRITICAL|FTL)\b|(level"?[=:] ?"?|\[)(fatal|panic|critical)|"level": ?60\b|^F\d{4}"#
     ));
     // A server logs the steps of its shutdown after the reason for it.
-    let is_routine = |line: &&&str| {
-        pattern!(r#"(?-u)\b(INFO?|DEBUG|TRACE)\b|(level"?[=:] ?"?|\[)(info|debug)"#).is_match(line)
+    let routine =
+        pattern!(r#"(?-u)\b(INFO?|DEBUG|TRACE)\b|(level"?[=:] ?"?|\[)(info|debug)|"level": ?[123]0\b"#);
+    let error = pattern!(r#"(?-u)\b(ERROR|ERR|SEVERE)\b|(level"?[=:] ?"?|\[)error|"level": ?50\b|^[Ee]rror"#);
+    let reason = log.last().filter(|line| routine.is_match(line)).and(recent(error)).or(log.last());
+    let tone = match reason {
+        Some(line) if error.is_match(line) => Tone::Error,
+        Some(line) if !routine.is_match(line) => Tone::Plain,
+        _ => Tone::Routine,
     };
-    let error = recent(pattern!(r#"(?-u)\b(ERROR|ERR|SEVERE)\b|(level"?[=:] ?"?|\[)error|^[Ee]rror"#));
     LastWords {
         lines: shown.iter().take(LINES).map(cut).collect::<Vec<_>>().join(" / "),
         fatal: panic.or_else(|| Some(Cause::of(&[fatal?]))),
-        last: log.last().filter(is_routine).and(error).or(log.last()).map(|line| Cause::of(&[line])),
+        last: reason.map(|line| Cause::of(&[line])),
+        tone,
     }
 }
 
@@ -107,6 +125,17 @@ fn without_survived_exceptions<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<
     kept
 }
 
+/// Whether a runtime prints this line at each start or after each crash, whatever the reason is.
+fn is_notice(line: &str) -> bool {
+    pattern!(concat!(
+        r"^(note: |(NOTE: )?Picked up \w*JAVA\w*OPTIONS: |(OpenJDK|Java HotSpot).* VM warning: |SLF4J(\(.\))?: ",
+        r"|WARNING: (A (restricted|terminally deprecated) method|Restricted methods|Use --|Please consider reporting|Using incubator",
+        r"|(java\.lang\.System|sun\.misc\.Unsafe)::|.*llegal (reflective )?access)",
+        r"|Node\.js v[0-9.]+$|exit status [0-9]+$)"
+    ))
+    .is_match(line)
+}
+
 /// Whether a line only says from which log file the next ones were copied.
 fn is_file_name(line: &str) -> bool {
     line.starts_with("==> ") && line.ends_with(" <==")
@@ -132,7 +161,9 @@ fn is_thrown(line: &str, next: &str) -> bool {
 fn crash<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     let mut outside = log.iter().enumerate().rev().filter(|(_, line)| !is_in_stack(line));
     let recent = &log[outside.nth(LINES_AFTER_MAX).map_or(0, |(number, _)| number)..];
-    go(log).or_else(|| [rust, native, java, python, json].iter().find_map(|find| find(recent)))
+    go(log)
+        .or_else(|| go_signal(log))
+        .or_else(|| [rust, native, java, python, json, node].iter().find_map(|find| find(recent)))
 }
 
 /// The runtime of Go ends the process after the message and the stacks of all goroutines.
@@ -149,6 +180,14 @@ fn go<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
     let place =
         lines.clone().find(is_place).and_then(|line| line.split_whitespace().next()?.rsplit('/').next());
     Some(lines.take_while(is_message).chain(place).collect())
+}
+
+/// A signal in the C code of a Go program. An assertion that has raised the signal says more.
+fn go_signal<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
+    let start = log.windows(2).rposition(|two| is_go_signal(two[0], two[1]))?;
+    let call = log[start..].iter().find(|line| line.contains("._Cfunc_"));
+    native(&log[start.saturating_sub(LINES)..start])
+        .or_else(|| Some([log[start]].into_iter().chain(call.copied()).collect()))
 }
 
 /// The first panic: the later ones are those of threads that find a lock poisoned or a channel closed.
@@ -216,7 +255,15 @@ fn python<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
 
 /// The fatal line of a JSON log. Other threads may log around it.
 fn json<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
-    log.iter().rfind(|line| line.contains(r#""level":"fatal""#)).map(|line| vec![*line])
+    log.iter()
+        .rfind(|line| pattern!(r#""level":("fatal"| ?60(?-u:\b))"#).is_match(line))
+        .map(|line| vec![*line])
+}
+
+/// The exception with which Node.js ends, and its first frame. The fields of the exception may follow the stack.
+fn node<'a>(log: &[&'a str]) -> Option<Vec<&'a str>> {
+    let start = log.iter().rposition(|line| !is_in_stack(line) && *line != "}")?;
+    log.get(start..start + 2).filter(|two| two[1].starts_with("    at ")).map(<[_]>::to_vec)
 }
 
 #[cfg(test)]
@@ -236,6 +283,48 @@ mod tests {
             assert_eq!(fatal.or(last).expect("a cause").name, "bad record");
         }
         assert_eq!(read(&caught, "").fatal.expect("a cause").name, "OSError a.py");
+    }
+
+    #[test]
+    fn no_notice_register_or_step_of_a_shutdown_is_the_reason() {
+        let signal = |name: &str, call: &str| {
+            format!(
+                "{name}\nPC=0x48b452 m=0\n\ngoroutine 1 [syscall]:\nruntime.cgocall(0x4)\n\truntime/cgocall.go:167\n\
+                 main._Cfunc_{call}(0x0)\n\t_cgo_gotypes.go:58 +0x45\n\n{}gs     0x0\nexit status 2\n",
+                "rax    0x0\n".repeat(30)
+            )
+        };
+        let jvm = "#\n# A fatal error has been detected by the Java Runtime Environment:\n#\n#  SIGSEGV (0xb) at pc=0x7f, pid=7\n#\n\
+                   # Problematic frame:\n# C  [librocksdbjni81.so+0x2c]  rocksdb::Get+0x1c\n#\n";
+        let numbered = |level| {
+            format!("{{\"level\":{level},\"msg\":\"bad record\"}}\n{{\"level\":30,\"msg\":\"closing\"}}")
+        };
+        for (errors, output, name) in [
+            ("Picked up JAVA_TOOL_OPTIONS: -Xmx1g".into(), "10:00 ERROR bad record", "bad record"),
+            ("NOTE: Picked up JDK_JAVA_OPTIONS: -ea\nSLF4J: No providers".into(), "bad record", "bad record"),
+            (
+                signal("SIGSEGV: segmentation violation", "get"),
+                "",
+                "SIGSEGV segmentation violation _cgo_gotypes.go _Cfunc_get",
+            ),
+            (signal("SIGABRT: abort", "put"), "", "SIGABRT abort _cgo_gotypes.go _Cfunc_put"),
+            (
+                signal("kv: log.c:8: put: Assertion `index' failed.\nSIGABRT: abort", "put"),
+                "",
+                "Assertion index failed log.c",
+            ),
+            (String::new(), jvm, "SIGSEGV in rocksdb Get"),
+            (
+                "RangeError: no entry\n    at Log.get (/a/log.js:3:9)\n\nNode.js v22.1.0".into(),
+                "",
+                "RangeError no entry log.js get",
+            ),
+            (numbered(50), "", "bad record"),
+            (numbered(60), "", "bad record"),
+        ] {
+            let LastWords { fatal, last, .. } = read(&errors, output);
+            assert_eq!(fatal.or(last).expect("a cause").name, name);
+        }
     }
 
     #[test]

@@ -16,6 +16,16 @@ pub(super) fn stable_words(message: &str) -> String {
     Vec::from_iter(words.take(WORDS_MAX)).join(" ")
 }
 
+/// The comparisons in a message, as words. They are all that tells `a < b` from `a > b`.
+pub(super) fn comparisons(message: &str) -> Vec<&'static str> {
+    const SIGNS: [(&str, &str); 6] =
+        [("<", "lt"), ("<=", "le"), (">", "gt"), (">=", "ge"), ("==", "eq"), ("!=", "ne")];
+    // Rust has these words for each `assert_eq!` and `assert_ne!`.
+    let message = without_values(&pattern!(r"`\(?left .. right\)?`").replace(message, ""));
+    let word = |part| SIGNS.iter().find(|(sign, _)| *sign == part).map(|(_, word)| *word);
+    message.split_whitespace().filter_map(word).collect()
+}
+
 /// The message of a panic or an exception, without the values that the program has printed into it.
 pub(super) fn without_values(message: &str) -> String {
     // These quote names from the source, which tell two bugs in one function apart.

@@ -169,8 +169,12 @@ impl Accepted {
     fn correction(all: &[Accepted], symptom: &Symptom, run: &Example) -> Option<String> {
         let old = &all[Accepted::find(all, symptom.corrected.as_ref()?, &[], &run.features)?];
         let (new, head) = (&symptom.signature, old.head());
+        let why = match symptom.exact {
+            Some(_) => "which shares that signature with another failure",
+            None => "to which release 0.4.0 gave that signature wrongly",
+        };
         Some(format!(
-            "the line `{head}` no longer accepts `{new}`, to which release 0.4.0 gave that signature wrongly (hint: if it is the bug that you know, add `{}`)",
+            "the line `{head}` no longer accepts `{new}`, {why} (hint: if it is the bug that you know, add `{}`)",
             old.renamed(new)
         ))
     }
@@ -311,6 +315,7 @@ pub(super) fn sum_up(
             sentence: symptom.sentence.clone(),
             reason: line.map(|line| accepted[line].reason.clone()),
             warning: match line {
+                Some(line) if accepted[line].signature == symptom.most_exact() => None,
                 Some(line) => accepted[line].warning(&signature),
                 None => runs.iter().find_map(|(run, symptom, _)| {
                     Accepted::correction(accepted, symptom, &run.facts.example)
@@ -385,7 +390,7 @@ mod tests {
     use crate::sample;
 
     /// Each run is its verdict or its signatures with `+` between them, and then its features. `<` adds an earlier signature, `>` a corrected one.
-    /// `?` marks a starved symptom, `!` one whose run has passed alone, and `^` one that follows the first of its run.
+    /// `?` marks a starved symptom, `!` one whose run has passed alone, and `^` one that follows the first of its run. `@` adds a line.
     fn night(runs: &[&str], setup: Setup, before: Option<&StoredNight>) -> StoredNight {
         let run = |(cell, text): (usize, &&str)| {
             let mut words = text.split(' ').map(str::to_owned);
@@ -403,7 +408,8 @@ mod tests {
                 let mut names = text.trim_end_matches(['?', '!']).split('<').map(str::to_owned);
                 let (signature, is_starved) = (names.next().expect("a name"), text.ends_with(['?', '!']));
                 Symptom {
-                    signature,
+                    exact: signature.contains('@').then(|| signature.replace('@', "-")),
+                    signature: signature.split('@').take(1).collect(),
                     earlier: names.collect(),
                     is_starved,
                     corrected,
@@ -422,6 +428,29 @@ mod tests {
         let entries = Vec::from_iter(runs.iter().enumerate().map(run));
         let night: Night = super::super::tests::night(entries.iter().map(|run| run.entry.clone()).collect());
         StoredNight::new(night, &entries, before, setup)
+    }
+
+    #[test]
+    fn a_line_that_fits_two_causes_in_different_runs_accepts_neither() {
+        let status = |line: &str, runs: &[&str]| {
+            Vec::from_iter(
+                night(runs, accepting(line), None)
+                    .failures
+                    .iter()
+                    .map(|one| (one.signature.clone(), one.status)),
+            )
+        };
+        assert_eq!(status("a/step", &["a/step@120"; 2]), [("a/step".into(), Status::Accepted)]);
+        assert_eq!(status("a/step-120", &["a/step@120"]), [("a/step".into(), Status::Accepted)]);
+        let both = ["a/step@120", "a/step@480"];
+        assert_eq!(
+            status("a/step", &both),
+            [("a/step-120".into(), Status::New), ("a/step-480".into(), Status::New)]
+        );
+        assert_eq!(
+            status("a/step-120", &both),
+            [("a/step-480".into(), Status::New), ("a/step-120".into(), Status::Accepted)]
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! A night and its runs as their files have them: with recovery times, failures and coverage, for which the released structs have no field.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -159,6 +160,23 @@ impl StoredEntry {
     }
 }
 
+/// Two causes with the same words can be in different runs. Each version of a system has its own lines of source.
+fn with_causes_apart(entries: &[StoredEntry]) -> Cow<'_, [StoredEntry]> {
+    if entries.iter().flat_map(|run| &run.facts.symptoms).all(|one| one.exact.is_none()) {
+        return entries.into();
+    }
+    let (mut entries, mut by_system) = (entries.to_vec(), BTreeMap::<_, Vec<_>>::new());
+    for StoredEntry { entry, facts, .. } in &mut entries {
+        for one in &facts.symptoms {
+            let shrunk = facts.shrunk.get(&one.signature).cloned();
+            facts.shrunk.extend(one.exact.clone().zip(shrunk));
+        }
+        by_system.entry(&entry.system).or_default().push(&mut facts.symptoms);
+    }
+    by_system.into_values().for_each(|mut runs| Symptom::tell_apart(&mut runs));
+    entries.into()
+}
+
 impl StoredNight {
     /// A night with the sums of its `entries`, and with the memory of the night before.
     pub fn new(
@@ -167,6 +185,7 @@ impl StoredNight {
         before: Option<&StoredNight>,
         mut setup: Setup,
     ) -> StoredNight {
+        let entries = &*with_causes_apart(entries);
         let (mut by_cell, mut pooled) = (BTreeMap::new(), BTreeMap::<String, Vec<Time>>::new());
         for StoredEntry { entry, recovery_times, facts } in entries {
             let Some(times) = recovery_times else { continue };

@@ -136,7 +136,8 @@ impl StoredEntry {
 impl Meaning {
     /// That of a symptom in the run with these facts.
     pub fn of(symptom: &Symptom, run: &Facts, accepted: &[Accepted]) -> Meaning {
-        match Accepted::find(accepted, &symptom.signature, &symptom.earlier, &run.example.features) {
+        let find = |signature, earlier| Accepted::find(accepted, signature, earlier, &run.example.features);
+        match find(symptom.most_exact(), &[]).or_else(|| find(&symptom.signature, &symptom.earlier)) {
             Some(line) => Meaning::Accepted(line),
             None if !symptom.is_starved => Meaning::Failure,
             None if run.has_passed_alone => Meaning::Refuted,

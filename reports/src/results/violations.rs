@@ -6,6 +6,7 @@ use rafture_checker::failure::Failure;
 use serde::{Deserialize, Serialize};
 
 use super::{CheckerResult, Results};
+use crate::campaign::signature::{distinguished, is_plain, signature};
 use crate::story::Story;
 
 /// The detail of a checker with its [`Violation`]s.
@@ -24,6 +25,10 @@ pub struct Violation {
     pub kind: Kind,
     /// The second part, such as `lost update`. It is the same in each run with this bug.
     pub name: String,
+    /// What tells it from other causes whose names have the same words: the line of a crash, or a hash of the whole name. Releases
+    /// up to 0.5.0 have stored none, and the anomalies that our checkers name need none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub distinction: Option<String>,
     /// The node that shows it.
     pub node: Option<String>,
     /// The node of its first evidence, if that is another one.
@@ -85,6 +90,7 @@ impl Violation {
         Violation {
             kind,
             name: name.into(),
+            distinction: None,
             node: None,
             first_node: None,
             time_ns: None,
@@ -122,7 +128,13 @@ impl Violation {
 
     /// The name under which users accept it.
     pub fn signature(&self) -> String {
-        crate::campaign::signature::signature(self.kind, &self.name)
+        let exact = self.exact_signature().filter(|_| self.kind != Kind::Crash && !is_plain(&self.name));
+        exact.unwrap_or_else(|| signature(self.kind, &self.name))
+    }
+
+    /// The signature that no other cause has.
+    pub(crate) fn exact_signature(&self) -> Option<String> {
+        Some(format!("{}-{}", signature(self.kind, &self.name), self.distinction.as_ref()?))
     }
 
     /// The earliest violation of each name among the counterexamples of one history. `names` has one for each.
@@ -157,6 +169,7 @@ impl CheckerResult {
     #[doc(hidden)]
     pub fn add_found(&mut self, more: Vec<Violation>) {
         if !more.is_empty() {
+            let more = more.into_iter().map(distinguished).collect();
             self.details.insert(FOUND.into(), serde_json::json!([self.found(), more].concat()));
         }
     }
