@@ -11,10 +11,13 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 
+use crate::response_limits::ResponseLimits;
+
 /// Where a server listens, and how.
 pub(crate) struct Endpoint {
     pub(crate) address: SocketAddr,
     pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) limits: Arc<ResponseLimits>,
 }
 
 /// An open connection. With TLS, what is written may stay in a buffer until it is flushed.
@@ -24,7 +27,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 impl From<SocketAddr> for Endpoint {
     fn from(address: SocketAddr) -> Endpoint {
-        Endpoint { address, tls: None }
+        Endpoint { address, tls: None, limits: Arc::default() }
     }
 }
 

@@ -48,6 +48,7 @@ macro_rules! registry {
 }
 
 pub mod bench;
+mod decimal;
 mod endpoint;
 mod etcd_method;
 mod footprint;
@@ -59,6 +60,7 @@ pub mod operation;
 pub mod operation_timeout;
 pub mod recorder;
 pub mod resp;
+mod response_limits;
 #[doc(hidden)]
 pub mod service;
 pub mod systems;

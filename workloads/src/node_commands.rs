@@ -265,7 +265,7 @@ fn known_error(text: &str, node_at: impl Fn(&str) -> Option<usize>) -> Option<At
 
 /// A stored value: JSON, or any other text.
 pub(crate) fn value(text: &[u8]) -> Value {
-    serde_json::from_slice(text).unwrap_or_else(|_| json!(String::from_utf8_lossy(text)))
+    crate::decimal::parse_json(text).unwrap_or_else(|_| json!(String::from_utf8_lossy(text)))
 }
 
 #[cfg(test)]

@@ -7,15 +7,19 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io::{self, ErrorKind, Write as _};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::endpoint::{Endpoint, Stream};
+use crate::response_limits::{RESPONSE_BYTES_MAX, ResponseLimits};
 
 /// An error shows this many bytes of something that is not RESP.
 const NOT_RESP_BYTES_MAX: usize = 100;
+/// Arrays are read by recursion, so deeper ones count as no RESP.
+const DEPTH_MAX: usize = 64;
 
 /// The reply to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,7 +78,7 @@ impl Connection {
     pub(crate) async fn to(endpoint: &Endpoint) -> io::Result<Connection> {
         let stream = endpoint.connect().await?;
         let (requests, inbox) = mpsc::unbounded_channel();
-        tokio::spawn(carry(stream, inbox));
+        tokio::spawn(carry(stream, inbox, Arc::clone(&endpoint.limits)));
         Ok(Connection { requests })
     }
 
@@ -141,7 +145,11 @@ fn closed() -> io::Error {
 }
 
 /// Sends requests and hands out replies until all clients or the server are gone.
-async fn carry(mut stream: Box<dyn Stream>, mut requests: mpsc::UnboundedReceiver<Request>) {
+async fn carry(
+    mut stream: Box<dyn Stream>,
+    mut requests: mpsc::UnboundedReceiver<Request>,
+    limits: Arc<ResponseLimits>,
+) {
     let (mut output, mut input) = (Vec::new(), BytesMut::new());
     let mut waiting = VecDeque::new();
     loop {
@@ -174,7 +182,19 @@ async fn carry(mut stream: Box<dyn Stream>, mut requests: mpsc::UnboundedReceive
                                 let _ = client.send(Ok(reply));
                             }
                         }
-                        Ok(None) => break,
+                        Ok(None) if input.len() > RESPONSE_BYTES_MAX => {
+                            requests.close();
+                            let error = io::Error::other(limits.refuse());
+                            if let Some(client) = waiting.pop_front() {
+                                let _ = client.send(Err(error));
+                            }
+                            return;
+                        }
+                        Ok(None) => {
+                            // Each read decodes the reply from its start, so a long one needs large reads.
+                            input.reserve(input.len().min(RESPONSE_BYTES_MAX + 1 - input.len()));
+                            break;
+                        }
                         Err(NotResp) => {
                             // Before the client hears of it, so that it does not use the connection again.
                             requests.close();
@@ -215,6 +235,10 @@ pub struct NotResp;
 /// # Errors
 /// If the bytes are not RESP.
 pub fn decode(input: &[u8]) -> Result<Option<(Reply, usize)>, NotResp> {
+    decode_at(input, 0)
+}
+
+fn decode_at(input: &[u8], depth: usize) -> Result<Option<(Reply, usize)>, NotResp> {
     let Some(length) = input.iter().position(|&byte| byte == b'\n') else {
         return Ok(None);
     };
@@ -236,10 +260,10 @@ pub fn decode(input: &[u8]) -> Result<Option<(Reply, usize)>, NotResp> {
             }
             Reply::Bulk(Bytes::copy_from_slice(&input[start..end - 2]))
         }
-        b'*' => {
+        b'*' if depth < DEPTH_MAX => {
             let mut replies = Vec::new();
             for _ in 0..number()? {
-                let Some((reply, length)) = decode(&input[end..])? else {
+                let Some((reply, length)) = decode_at(&input[end..], depth + 1)? else {
                     return Ok(None);
                 };
                 replies.push(reply);

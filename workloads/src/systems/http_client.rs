@@ -10,14 +10,16 @@ use http::header::{CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, HOST, TRANSFER_
 use http::response::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Version};
 use http_body_util::{BodyExt, Full};
+use hyper::body::Body as _;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 
-use super::compression::{RESPONSE_BYTES_MAX, unpack};
+use super::compression::unpack;
 use super::outcome::excerpt;
 use super::transcript;
 use crate::endpoint::Endpoint;
+use crate::response_limits::RESPONSE_BYTES_MAX;
 
 pub(super) type Request = http::Request<Full<Bytes>>;
 
@@ -152,34 +154,43 @@ impl HttpClient {
             let (name, value) = parsed.ok_or_else(|| format!("the header `{name}` cannot be {value:?}"))?;
             request.headers_mut().entry(name).or_insert(value);
         }
-        let (head, mut body) = self.exchange(request).await.map_err(|error| match error.source() {
+        let received = self.exchange(request).await.map_err(|error| match error.source() {
             // Only the cause says that the server has refused our certificate.
             Some(cause) if self.endpoint.tls.is_some() => format!("{error}: {cause}"),
             _ => error.to_string(),
         })?;
-        let Parts { status, headers, .. } = head;
+        let (Parts { status, headers, .. }, mut body) =
+            received.ok_or_else(|| self.endpoint.limits.refuse())?;
         let has_length = headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING);
         let may_be_cut = body.is_empty() && !has_length && status != StatusCode::NO_CONTENT;
         // Some servers name a character set here, so other values are no error.
         let encoding = headers.get(CONTENT_ENCODING).and_then(|name| name.to_str().ok());
         if let Some(encoding @ ("gzip" | "deflate")) = encoding.filter(|_| !body.is_empty()) {
-            body = unpack(encoding, &body, RESPONSE_BYTES_MAX)?;
+            body = unpack(encoding, &body, RESPONSE_BYTES_MAX, &self.endpoint.limits)?;
         }
         let body = String::from_utf8_lossy(&body).into_owned();
         Ok(Response { status, grpc: None, headers, body, may_be_cut })
     }
 
-    async fn exchange(&mut self, mut request: Request) -> hyper::Result<(Parts, Bytes)> {
+    /// `None` if the body is too large.
+    async fn exchange(&mut self, mut request: Request) -> hyper::Result<Option<(Parts, Bytes)>> {
         let mut sender = self.idle.take().expect("it is connected");
         let host =
             || HeaderValue::try_from(self.endpoint.address.to_string()).expect("an address is plain text");
         request.headers_mut().entry(HOST).or_insert_with(host);
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = body.collect().await?.to_bytes();
+        let ((head, mut rest), mut body) = (sender.send_request(request).await?.into_parts(), Vec::new());
+        // A list of the chunks could take far more memory than their bytes.
+        loop {
+            if rest.size_hint().lower().saturating_add(body.len() as u64) > RESPONSE_BYTES_MAX as u64 {
+                return Ok(None);
+            }
+            let Some(frame) = rest.frame().await else { break };
+            body.extend_from_slice(&frame?.into_data().unwrap_or_default());
+        }
         let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
         // The sender notices the end of the connection only later. A request until then would have an unknown outcome.
         let is_last = header(CONNECTION) == Some("close") || head.version == Version::HTTP_10;
         self.idle = (!is_last).then_some(sender);
-        Ok((head, body))
+        Ok(Some((head, body.into())))
     }
 }

@@ -134,7 +134,7 @@ async fn only_a_status_that_the_server_has_sent_is_definite() {
         ((200, &[], Vec::new(), &[("grpc-status", "3"), ("grpc-status-details-bin", "?")]), "fail INVALID"),
         ((200, &[("grpc-encoding", "zstd")], framed(1, SUCCESS), OK), "unknown the response is compressed"),
         ((200, packed, framed(1, SUCCESS), OK), "unknown the response is no valid gzip"),
-        ((200, packed, bomb, OK), "unknown the response has more than 64 MiB"),
+        ((200, packed, bomb, OK), "unknown a response has more than 16 MiB"),
         ((200, &[], framed(1, SUCCESS), OK), "unknown a message has the flag 1"),
         ((200, &[], whole.clone(), &[]), "unknown the response has ended without a status"),
         ((200, &[], whole[..6].to_vec(), OK), "unknown the response ends inside"),

@@ -13,6 +13,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
 
 use super::LOG;
+use crate::decimal::parse_json;
 use crate::systems::maelstrom::output::{Output, Unfinished};
 use crate::systems::outcome;
 
@@ -76,7 +77,7 @@ impl Process {
         };
         loop {
             let Some(line) = self.output.read().await.map_err(ended)? else { continue };
-            let mut answer: Value = serde_json::from_str(&line).map_err(|_| {
+            let mut answer = parse_json(line.as_bytes()).map_err(|_| {
                 let line = outcome::excerpt(&line);
                 io::Error::new(
                     ErrorKind::InvalidData,

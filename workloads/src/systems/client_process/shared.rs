@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::process::Process;
+use crate::decimal::parse_json;
 use crate::systems::NodeLayout;
 use crate::systems::outcome::excerpt;
 
@@ -217,7 +218,7 @@ async fn next_response(
             let _ = File::options().append(true).open(log).and_then(|mut log| writeln!(log, "{line}"));
             continue;
         }
-        let mut message: Value = serde_json::from_str(&line).unwrap_or_default();
+        let mut message = parse_json(line.as_bytes()).unwrap_or_default();
         return match message["body"]["in_reply_to"].as_u64() {
             Some(id) => Ok((id, message["body"].take())),
             None => Err(io::Error::other(format!(

@@ -101,9 +101,10 @@ impl GrpcClient {
         let received = self.exchange(&method.path(), request, headers).await?;
         let (code, message) = received.status().map_err(CallError::NoResponse)?;
         let body = match code {
-            Code::Ok => {
-                received.messages().and_then(|all| method.decode(&all)).map_err(CallError::NoResponse)?
-            }
+            Code::Ok => received
+                .messages(&self.endpoint.limits)
+                .and_then(|all| method.decode(&all))
+                .map_err(CallError::NoResponse)?,
             _ => message,
         };
         let (grpc, mut headers) = (Some(code as u16), received.headers);
@@ -139,11 +140,13 @@ impl GrpcClient {
         }
         let path = path.parse().map_err(|_| CallError::Invalid(format!("`{path}` is no method")))?;
         let channel = self.channel();
-        let received = wire::exchange(&channel, path, metadata, &message).await.map_err(|error| {
-            let reason = format!("{}: {}", self.endpoint.address, innermost(&*error));
-            let is_unsent = causes(&*error).any(<dyn std::error::Error>::is::<ConnectError>);
-            if is_unsent { CallError::NotSent(reason) } else { CallError::NoResponse(reason) }
-        })?;
+        let received = wire::exchange(&channel, path, metadata, &message, &self.endpoint.limits)
+            .await
+            .map_err(|error| {
+                let reason = format!("{}: {}", self.endpoint.address, innermost(&*error));
+                let is_unsent = causes(&*error).any(<dyn std::error::Error>::is::<ConnectError>);
+                if is_unsent { CallError::NotSent(reason) } else { CallError::NoResponse(reason) }
+            })?;
         self.idle = Some(channel);
         Ok(received)
     }

@@ -95,7 +95,7 @@ impl GrpcClient {
             return Ok(None);
         }
         let (code, message) = answer.status()?;
-        match (code, answer.messages()?.first()) {
+        match (code, answer.messages(&self.endpoint.limits)?.first()) {
             (Code::Unimplemented | Code::NotFound, _) => Ok(None),
             (_, Some(reply)) => decode(reply).map(Some),
             (_, None) => Err(format!(

@@ -14,7 +14,8 @@ use tonic::body::Body;
 use tonic::transport::Channel;
 use tower::ServiceExt;
 
-use crate::systems::compression::{RESPONSE_BYTES_MAX, TOO_LARGE, unpack};
+use crate::response_limits::{RESPONSE_BYTES_MAX, ResponseLimits};
+use crate::systems::compression::unpack;
 
 /// A response of HTTP/2 that has ended. It need not be one of gRPC.
 pub(super) struct Received {
@@ -30,6 +31,7 @@ pub(super) async fn exchange(
     path: Uri,
     mut headers: HeaderMap,
     message: &[u8],
+    limits: &ResponseLimits,
 ) -> Result<Received, Box<dyn Error + Send + Sync>> {
     headers.insert(TE, HeaderValue::from_static("trailers"));
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
@@ -40,7 +42,7 @@ pub(super) async fn exchange(
     (*request.uri_mut(), *request.headers_mut()) = (path, headers);
     let (mut head, body) = channel.clone().oneshot(request).await?.into_parts();
     let body = match Limited::new(body, RESPONSE_BYTES_MAX).collect().await {
-        Err(error) if error.is::<LengthLimitError>() => return Err(TOO_LARGE.into()),
+        Err(error) if error.is::<LengthLimitError>() => return Err(limits.refuse().into()),
         body => body?,
     };
     head.headers.extend(body.trailers().cloned().unwrap_or_default());
@@ -60,7 +62,7 @@ impl Received {
     }
 
     /// The messages, unpacked.
-    pub(super) fn messages(&self) -> Result<Vec<Bytes>, String> {
+    pub(super) fn messages(&self, limits: &ResponseLimits) -> Result<Vec<Bytes>, String> {
         let encoding = self.headers.get("grpc-encoding").and_then(|name| name.to_str().ok());
         let (mut rest, mut messages, mut room) = (self.body.clone(), Vec::new(), RESPONSE_BYTES_MAX);
         while let Ok(flag) = rest.try_get_u8() {
@@ -69,10 +71,10 @@ impl Received {
                 length.filter(|&length| length <= rest.len()).ok_or("the response ends inside a message")?;
             let message = match (flag, encoding, rest.split_to(length)) {
                 (0, _, plain) => plain,
-                (1, Some(encoding), packed) => unpack(encoding, &packed, room)?,
+                (1, Some(encoding), packed) => unpack(encoding, &packed, room, limits)?,
                 _ => return Err(format!("a message has the flag {flag}, which names no compression")),
             };
-            room = room.checked_sub(message.len() + size_of::<Bytes>()).ok_or(TOO_LARGE)?;
+            room = room.checked_sub(message.len() + size_of::<Bytes>()).ok_or_else(|| limits.refuse())?;
             messages.push(message);
         }
         Ok(messages)

@@ -6,12 +6,11 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::ChildStdout;
 
+use crate::response_limits::RESPONSE_BYTES_MAX;
 use crate::systems::outcome::excerpt;
 
 /// A program that has not gone on with a line for this long has forgotten its end.
 const LINE_TIME: Duration = Duration::from_secs(1);
-/// A longer line is refused, before it fills the memory.
-const LINE_BYTES_MAX: usize = 256 << 20;
 
 /// Why a program that has written nothing may not have answered.
 pub(in crate::systems) const SILENT: &str =
@@ -38,7 +37,7 @@ impl Output {
     /// Waits until the program writes something. Returns the line if that has completed one. Nothing is lost if this is cancelled.
     ///
     /// # Errors
-    /// [`io::ErrorKind::UnexpectedEof`] when the output is closed.
+    /// [`io::ErrorKind::UnexpectedEof`] when the output is closed, and [`io::ErrorKind::FileTooLarge`] for a line beyond the limit.
     pub(in crate::systems) async fn read(&mut self) -> io::Result<Option<String>> {
         let bytes = self.reader.fill_buf().await?;
         if bytes.is_empty() {
@@ -52,10 +51,10 @@ impl Output {
             self.unfinished = None;
             return Ok(Some(String::from_utf8_lossy(&std::mem::take(&mut self.line)).into_owned()));
         }
-        if self.line.len() > LINE_BYTES_MAX {
-            return Err(io::Error::other(format!(
-                "the program wrote {LINE_BYTES_MAX} bytes without a newline"
-            )));
+        if self.line.len() > RESPONSE_BYTES_MAX {
+            let error =
+                format!("the program wrote more than {} MiB without a newline", RESPONSE_BYTES_MAX >> 20);
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, error));
         }
         let begin = || excerpt(&String::from_utf8_lossy(&self.line));
         self.unfinished.get_or_insert_with(|| Unfinished { since: Instant::now(), begin: begin() });

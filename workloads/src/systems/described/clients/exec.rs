@@ -117,8 +117,10 @@ impl ExecProtocol {
         };
         let started = self.starting.entry(node).or_insert_with(start).await;
         self.starting.remove(&node);
-        let started =
-            started.map_err(io::Error::from).flatten().map_err(|error| Refusal::new(error.to_string()));
+        let started = started
+            .map_err(io::Error::from)
+            .flatten()
+            .map_err(|error| Refusal::new(noted(&self.plan, error).to_string()));
         started.inspect_err(|refusal| _ = self.refusals.insert(node, (Instant::now(), refusal.clone())))
     }
 
@@ -151,7 +153,8 @@ impl ExecProtocol {
             link.ask(body).await?;
             link.answer().await
         };
-        let answer = calling.await.inspect(|answer| transcript::received(|| answer.to_string()));
+        let answer = calling.await.map_err(|error| noted(&self.plan, error));
+        let answer = answer.inspect(|answer| transcript::received(|| answer.to_string()));
         if answer.as_ref().map_or(true, |answer| link.is_spoiled_by(answer)) {
             self.links.remove(&node);
         }
@@ -176,7 +179,7 @@ impl Protocol for ExecProtocol {
                 ("the last request has ended with an error".into(), true)
             }
             Ok(Ok(_)) => return Ok(node),
-            Ok(Err(error)) => (error.to_string(), true),
+            Ok(Err(error)) => (noted(&self.plan, error).to_string(), true),
             Err(_) => link.lateness(asked.elapsed()),
         };
         if is_over {
@@ -206,6 +209,11 @@ impl Protocol for ExecProtocol {
         // The checker judges the second response. An error there does not undo the first.
         Some(self.attempt(*node, operation, &body).await).filter(is_ok).unwrap_or(first)
     }
+}
+
+/// Ends the run if the error is that of a response beyond the limit.
+fn noted(plan: &Plan, error: io::Error) -> io::Error {
+    if error.kind() == ErrorKind::FileTooLarge { io::Error::other(plan.limits().refuse()) } else { error }
 }
 
 /// The only node besides `asked` whose name or address is in the text of a refusal. It decides only where the client tries next.

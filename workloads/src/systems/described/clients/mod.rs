@@ -9,17 +9,20 @@ pub(super) mod sampler;
 
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
 use self::http::HttpProtocol;
 use super::file::request::{Request, is_transaction};
 use super::own::{OwnWorkload, requests};
 use super::plan::{Clients, Plan};
 use crate::node_commands;
-use crate::operation::Operation;
-use crate::systems::client::{self, Protocol, only_at};
+use crate::operation::{Completion, Operation};
+use crate::response_limits::ResponseLimits;
+use crate::systems::client::{self, Attempt, Protocol, only_at};
 use crate::systems::maelstrom::extensions;
 use crate::systems::rafture::{Dialect, OwnCommand, RespProtocol};
 use crate::systems::sql::{Session, SqlProtocol};
-use crate::systems::{Client, Layout, Route, System, postgres};
+use crate::systems::{Boxed, Client, Layout, Route, System, postgres};
 use exec::ExecProtocol;
 use inferred_leader::{Accepting, Watched};
 
@@ -60,7 +63,7 @@ pub(super) fn new(
 ) -> Box<dyn Client> {
     let nodes = plan.file.client_nodes(layout.nodes.len());
     let seen = (!plan.reports_leader()).then(|| seen.clone());
-    match &plan.clients {
+    let client = match &plan.clients {
         Clients::Http(requests) => {
             start(HttpProtocol::new(layout, plan, requests).for_own(own.is_some()), nodes, route, seen)
         }
@@ -92,6 +95,47 @@ pub(super) fn new(
             let arguments = sql_arguments(plan, &layout);
             start(SqlProtocol::new(layout, dialect, arguments), nodes, route, seen)
         }
+    };
+    Box::new(Limited { client, limits: plan.limits() })
+}
+
+/// Keeps results out of the history when it has no room for them.
+struct Limited {
+    client: Box<dyn Client>,
+    limits: Arc<ResponseLimits>,
+}
+
+impl Client for Limited {
+    fn node(&self) -> usize {
+        self.client.node()
+    }
+
+    fn allow_backoff(&mut self) {
+        self.client.allow_backoff();
+    }
+
+    fn attempt_at<'a>(
+        &'a mut self,
+        node: usize,
+        operation: &'a Operation,
+        deadline: Instant,
+    ) -> Boxed<'a, Attempt> {
+        self.client.attempt_at(node, operation, deadline)
+    }
+
+    fn invoke<'a>(
+        &'a mut self,
+        operation: &'a Operation,
+        deadline: Instant,
+    ) -> Boxed<'a, (Completion, usize)> {
+        Box::pin(async move {
+            let (completion, node) = self.client.invoke(operation, deadline).await;
+            let refusal = match &completion {
+                Completion::Ok(result) => self.limits.admit(operation.f, result).err(),
+                _ => None,
+            };
+            (refusal.map_or(completion, |error| Completion::Info(error.into())), node)
+        })
     }
 }
 

@@ -1,5 +1,8 @@
 //! Expressions in a description. Their language is that of Jinja, as the crate `minijinja` has it, with a few more filters.
 
+mod numbers;
+mod rewriting;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -7,6 +10,8 @@ use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use minijinja::machinery::{Token, tokenize};
+use minijinja::syntax::SyntaxConfig;
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 use rand::{RngExt, SeedableRng};
@@ -15,14 +20,22 @@ use regex::Regex;
 use serde::Deserialize;
 use serde_json::Value as Json;
 
+use crate::decimal::parse_json;
 use crate::node_commands;
 use crate::systems::NodeLayout;
+use crate::systems::outcome::excerpt;
 
 /// The variables of an expression about a response.
 const OF_RESPONSE: [&str; 9] =
     ["answer", "text", "code", "name", "number", "client", "peer", "headers", "key"];
 /// The function that replaces the placeholders in a string of an expression.
 const FILLED: &str = "filled";
+const BYTES_MAX: usize = 64 << 10;
+/// Each operator adds a level to the tree of an expression, and the language walks that tree by recursion.
+const OPERATORS_MAX: usize = 500;
+const BRACKETS_DEPTH_MAX: usize = 32;
+/// A message quotes this much of an expression.
+const SHOWN_LETTERS_MAX: usize = 300;
 
 static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut language = Environment::new();
@@ -41,6 +54,7 @@ static LANGUAGE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     language.add_filter("from_json", |text: &str| to_value(&node_commands::value(text.as_bytes())));
     language.add_filter("find_all", find_all);
     language.add_function(FILLED, |text: String| text);
+    numbers::add_to(&mut language);
     language
 });
 
@@ -220,7 +234,8 @@ impl Expression {
     /// An error if it has a variable that is not `known`.
     pub(crate) fn check_variables(&self, known: &[&str]) -> Result<(), String> {
         self.variables().iter().find(|name| !known.contains(&name.as_str())).map_or(Ok(()), |name| {
-            Err(format!("`{self}` has the unknown variable `{name}` (hint: one of {})", known.join(", ")))
+            let (name, known) = (excerpt(name), excerpt(&known.join(", ")));
+            Err(format!("`{self}` has the unknown variable `{name}` (hint: one of {known})"))
         })
     }
 
@@ -236,7 +251,7 @@ impl Expression {
         names.find(|name| is_unknown(name.as_str())).map_or(Ok(()), |name| {
             Err(format!(
                 "`{self}` has the unknown filter `{}` (hint: see docs/descriptions.md)",
-                name.as_str()
+                excerpt(name.as_str())
             ))
         })
     }
@@ -253,11 +268,14 @@ impl TryFrom<String> for Expression {
 impl Expression {
     /// Messages show `source`.
     fn compile(code: String, source: String) -> Result<Expression, String> {
-        let compiled = LANGUAGE.compile_expression_owned(code).map_err(|error| {
-            format!(
-                "`{source}` is no expression: {} (hint: as in Jinja, `answer.state == 'up'`)",
-                reason(&error)
-            )
+        if let Some(limit) = exceeded_limit(&code) {
+            let hint = "hint: a list or a map can replace many cases";
+            return Err(format!("`{}` exceeds the limit of {limit} ({hint})", excerpt(&source)));
+        }
+        let compiled = rewriting::rewritten(&code).and_then(|code| LANGUAGE.compile_expression_owned(code));
+        let compiled = compiled.map_err(|error| {
+            let (source, reason) = (excerpt(&source), excerpt(&reason(&error)));
+            format!("`{source}` is no expression: {reason} (hint: as in Jinja, `answer.state == 'up'`)")
         })?;
         let expression = Expression { source, compiled: Arc::new(compiled) };
         expression.check_filters().map(|()| expression)
@@ -271,6 +289,29 @@ impl TryFrom<String> for OfResponse {
         let expression = Expression::compile(with_placeholders(&source), source)?;
         expression.check_variables(&OF_RESPONSE).map(|()| OfResponse(expression))
     }
+}
+
+fn exceeded_limit(code: &str) -> Option<String> {
+    if code.len() > BYTES_MAX {
+        return Some(format!("{} KiB", BYTES_MAX >> 10));
+    }
+    let (mut operators, mut depth) = (0, 0_usize);
+    for (token, _) in tokenize(code, true, SyntaxConfig::default()).map_while(Result::ok) {
+        match token {
+            Token::Ident("and" | "or" | "not" | "if" | "is" | "in") => operators += 1,
+            Token::Ident(_) | Token::Str(_) | Token::String(_) | Token::Comma | Token::Colon => {}
+            Token::Int(_) | Token::Int128(_) | Token::Float(_) => {}
+            Token::ParenOpen | Token::BracketOpen | Token::BraceOpen => {
+                (operators, depth) = (operators + 1, depth + 1)
+            }
+            Token::ParenClose | Token::BracketClose | Token::BraceClose => depth = depth.saturating_sub(1),
+            _ => operators += 1,
+        }
+        if depth > BRACKETS_DEPTH_MAX {
+            return Some(format!("{BRACKETS_DEPTH_MAX} nested brackets"));
+        }
+    }
+    (operators > OPERATORS_MAX).then(|| format!("{OPERATORS_MAX} operators and brackets"))
 }
 
 /// Turns placeholders into calls of [`FILLED`]. So their values stay data, whatever quotes they have.
@@ -302,7 +343,10 @@ impl PartialEq for OfResponse {
 
 impl fmt::Display for Expression {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.source.fmt(out)
+        match self.source.char_indices().nth(SHOWN_LETTERS_MAX) {
+            Some((end, _)) => write!(out, "{}…", &self.source[..end]),
+            None => self.source.fmt(out),
+        }
     }
 }
 
@@ -317,14 +361,18 @@ impl TryFrom<String> for Pattern {
     fn try_from(source: String) -> Result<Pattern, String> {
         Regex::new(&source).map(Pattern).map_err(|error| {
             let error = error.to_string();
-            format!("`{source}` is no regular expression: {}", error.lines().last().unwrap_or_default())
+            format!(
+                "`{}` is no regular expression: {}",
+                excerpt(&source),
+                error.lines().last().unwrap_or_default()
+            )
         })
     }
 }
 
 /// The content of a response: JSON, or else the fields of its lines `name: value` and `name=value`.
 pub(crate) fn content(text: &str) -> Json {
-    serde_json::from_str(text).unwrap_or_else(|_| {
+    parse_json(text.as_bytes()).unwrap_or_else(|_| {
         let fields = text.lines().filter_map(|line| line.split_once([':', '=']));
         fields.map(|(name, value)| (name.trim(), number_or_text(value.trim()))).collect()
     })
@@ -377,7 +425,7 @@ fn to_json(value: &Value) -> Option<Json> {
     match value.kind() {
         ValueKind::None => Some(Json::Null),
         ValueKind::Bool => Some(value.is_true().into()),
-        ValueKind::Number => serde_json::from_str(&value.to_string()).ok(),
+        ValueKind::Number => parse_json(value.to_string().as_bytes()).ok(),
         ValueKind::String => value.as_str().map(Json::from),
         ValueKind::Seq | ValueKind::Iterable => items()?.map(|item| to_json(&item)).collect(),
         ValueKind::Map => {
@@ -427,12 +475,86 @@ mod tests {
         }
     }
 
+    const NUMBERS: &str = r#"{"low":"-40","nine":"9","ten":"10","word":"up","by":{"5":"1"},"huge":18446744073709551617,
+        "ts":"1732007504013000001.0000000000","all":[{"n":"10"},{"n":9},{"n":"-1"}]}"#;
+
+    #[test]
+    fn a_text_that_is_a_number_compares_as_that_number() {
+        for source in [
+            "answer.low < 0 and not answer.low >= 0 and -41 < answer.low <= -40.0",
+            "answer.nine < answer.ten and answer.nine == 9 and not answer.nine != 9 and answer.nine != '09'",
+            "answer.word != 0 and answer.word > 'down' and none < 0",
+            "answer.nine in [8, 9] and 5 in answer.by and 4 not in answer.by and 'u' in answer.word",
+            "[1, answer.nine] < [1, 10] and answer.by == {'5': 1} and [answer.ten] == [10]",
+            "answer.all | map(attribute='n') | max == 10 and (answer.all | min(attribute='n')).n == -1",
+            "answer.all | sort(attribute='n', reverse=true) | map(attribute='n') | join(' ') == '10 9 -1'",
+            "answer.all | selectattr('n', '<', 0) | length == 1 and answer.low is lt(0)",
+            "answer.huge > 18446744073709551616 and answer.huge | int % 10 == 7",
+            "answer.ts | int == 1732007504013000001 and answer.ts > 1732007504013000000",
+            "'ff' | int(base=16) == 255 and answer.word | int(7) == 7 and '1.5' | float == 1.5",
+        ] {
+            assert_eq!(value(source, NUMBERS), Ok(json!(true)), "{source}");
+        }
+        assert_eq!(value("answer.huge | int + 1", NUMBERS), Ok(json!("18446744073709551618")));
+    }
+
+    #[test]
+    fn a_mix_of_kinds_and_a_loss_of_digits_are_errors() {
+        for (source, expected) in [
+            ("answer.word >= 0", "the text `up` cannot be compared with the number `0`"),
+            ("answer.all > 0", "cannot be compared"),
+            ("[answer.word, 1] | max", "cannot be compared"),
+            ("answer.nine + answer.ten", "`+` has got the text `9`"),
+            ("answer.nine * 2", "`*` has got the text `9`"),
+            ("answer.ts | float", "would lose digits"),
+            ("answer.ts | int / 1000", "would lose digits"),
+            ("'1.732007504013000001e18' | int", "would lose digits"),
+            ("('9' * 40) | int", "would lose digits"),
+        ] {
+            let error = value(source, NUMBERS).expect_err(source);
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_rewritten_expression_has_the_value_of_its_source() {
+        for source in [
+            "1 + 2 * 3 - 4 // 3 % 2 ** 2 - (5 - 1) / 8 - -2 | abs",
+            r#"['a\n"\\é' ~ 1 * 2 ~ 'x' * 2, 'a' + 'b', 1e100, 0.5, none, (1,), (), {'a': {'b': 2}}.a['b']]"#,
+            "['abcdef'[1:], 'abcdef'[:-2], 'abcdef'[::2], range(*[1, 4]) | list, dict(a=1, **{'b': 2})]",
+            "[not (true or true) and false, true or true and false, not 1 is odd, 1 is not none, (not 0) | string]",
+            "[1 if false else 2 if true else 3, (1 if true else 2) if false else 3, 1 < 2 < 2, 1 not in [2] == [2]]",
+        ] {
+            let plain = LANGUAGE.compile_expression(source).and_then(|plain| plain.eval(())).expect(source);
+            let own = Expression::try_from(source.to_owned()).and_then(|own| own.value(&Variables::new([])));
+            assert_eq!(own, Ok(to_json(&plain).expect(source)), "{source}");
+        }
+    }
+
+    #[test]
+    fn an_expression_works_up_to_its_limits_and_is_refused_in_one_short_line_beyond() {
+        let chain = |link: &str, count| format!("code{}", link.repeat(count));
+        let nested = |depth| format!("{}1{}", "(1 + ".repeat(depth), ")".repeat(depth));
+        for link in [" + 1", " or 1", " | abs", " ~ 1"] {
+            assert!(value(&chain(link, OPERATORS_MAX), "").is_ok(), "{link}");
+        }
+        assert!(value(&format!("{}1", "not ".repeat(OPERATORS_MAX)), "").is_ok());
+        assert_eq!(value(&nested(BRACKETS_DEPTH_MAX), ""), Ok(json!(BRACKETS_DEPTH_MAX + 1)));
+        let long = [chain("+1", 501), chain(".a", 9000), chain("[0]", 9000), "-".repeat(9000), nested(33)];
+        for source in long.into_iter().chain([format!("'{}'", "x".repeat(BYTES_MAX))]) {
+            let error = value(&source, "").expect_err("a limit");
+            assert!(error.contains("exceeds the limit of") && error.len() < 400, "{error}");
+        }
+    }
+
     #[test]
     fn a_mistake_is_no_value() {
         for (source, expected) in [
             ("answer.trem", "has no value"),
             ("answer.trem | int", "has no value"),
             ("not answer.trem", "has no value"),
+            ("answer.trem != 1", "has no value"),
+            ("1 not in answer.trem", "has no value"),
             ("answer.trem is not none", "has no value"),
             ("answer.trem is not true", "has no value"),
             ("false if answer.trem else true", "has no value"),

@@ -1,6 +1,6 @@
 //! `[kinds.NAME]`: nodes that differ in their command, their files or their steps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::{Deserialize, Deserializer, de};
@@ -11,6 +11,7 @@ use super::probe::Probe;
 use super::start::{Preparation, Words};
 use super::values::{Texts, Time};
 use crate::systems::NodeLayout;
+use crate::systems::outcome::excerpt;
 use crate::systems::package::Recipe;
 
 /// The name of the only kind of a description without `[kinds]`.
@@ -63,10 +64,14 @@ impl<'d> Deserialize<'d> for Counts {
         let counts: Option<Vec<usize>> = counts.map(|count| Some(count? as usize)).collect();
         let wrong = || {
             de::Error::custom(format!(
-                "{value} is no number of nodes (hint: `count = 3`, or `count = [3, 5]`)"
+                "{} is no number of nodes from 1 to {COUNT_MAX} (hint: `count = 3`, or `count = [3, 5]`)",
+                excerpt(&value.to_string())
             ))
         };
-        counts.filter(|counts| !counts.is_empty()).map(Counts).ok_or_else(wrong)
+        let (mut counts, mut seen) =
+            (counts.filter(|counts| !counts.is_empty()).ok_or_else(wrong)?, BTreeSet::new());
+        counts.retain(|count| seen.insert(*count));
+        Ok(Counts(counts))
     }
 }
 
@@ -107,19 +112,18 @@ impl<'f> Setup<'f> {
 impl Description {
     /// Moves the keys about the whole cluster out of the kinds, and lists the possible sizes.
     pub(crate) fn combine_kinds(&mut self) {
-        let mut sizes = vec![(0, Vec::new())];
+        let mut sizes: Vec<(usize, Vec<usize>)> = vec![(0, Vec::new())];
         for (_, kind) in &mut self.kinds.0 {
             let ports = Vec::from_iter(kind.ports.drain(..).filter(|port| !self.node.ports.contains(port)));
             self.node.ports.extend(ports);
             self.start.before_cluster.append(&mut kind.before_cluster);
             self.start.timeout = self.start.timeout.into_iter().chain(kind.timeout).max_by_key(|time| time.0);
-            let mut larger: Vec<(usize, Vec<usize>)> = Vec::new();
+            let (mut larger, mut is_taken) = (Vec::new(), [false; COUNT_MAX as usize + 1]);
             for (sum, counts) in &sizes {
                 for &count in &kind.count.0 {
                     // Of two choices with the same sum, `--nodes` can name only one.
-                    if sum + count <= COUNT_MAX as usize
-                        && larger.iter().all(|(other, _)| *other != sum + count)
-                    {
+                    if let Some(is_taken @ false) = is_taken.get_mut(sum + count) {
+                        *is_taken = true;
                         larger.push((sum + count, [&counts[..], &[count]].concat()));
                     }
                 }

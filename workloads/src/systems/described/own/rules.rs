@@ -1,14 +1,14 @@
 //! Judges a history by the expressions in `[workloads.NAME.rules]`. Only successful operations count.
 
-use std::cmp::Ordering;
 use std::collections::HashMap;
 
 use rafture_checker::failure::{Failure, FailureOperation, shortened};
 use rafture_checker::history::{Datum, History, Operation, Outcome};
-use serde_json::{Number, Value};
+use serde_json::Value;
 
 use super::OwnWorkload;
-use crate::systems::described::file::expression::{Expression, Variables};
+use crate::decimal::{Decimal, EXACT_DIGITS};
+use crate::systems::described::file::expression::{self, Expression, Variables};
 use crate::systems::described::file::workload::Rule;
 
 /// The variables of a rule.
@@ -95,10 +95,9 @@ impl<'a> Judge<'a> {
     /// Compares each number with the greatest one of the operations that had ended before it began.
     fn in_order(&self, number: &Expression) -> Result<Ruling, String> {
         let evaluate = |variables: &Variables| match number.value(variables)? {
-            Value::Number(found) => Ok(Some(found)),
             Value::Null => Ok(None),
-            other => {
-                Err(format!("`{number}` is {}, and no number (hint: `| int` reads a text)", shown(&other)))
+            found => {
+                Rank::of(&found).map(Some).map_err(|why| format!("`{number}` is {}, {why}", shown(&found)))
             }
         };
         let begun = self.applied(evaluate).collect::<Result<Vec<_>, String>>()?;
@@ -111,13 +110,14 @@ impl<'a> Judge<'a> {
         for (later, found) in &begun {
             while let Some(next) = ended.next_if(|(one, _)| one.completed_at() < Some(later.invoked_at)) {
                 let known = greatest.entry(object(next.0)).or_insert(next);
-                *known = if compared(next.1, known.1).is_ge() { next } else { *known };
+                *known = if next.1.parts >= known.1.parts { next } else { *known };
             }
             let Some(&(earlier, bound)) = greatest.get(&object(later)) else { continue };
             // Nothing is less than every number, so a value that is lost has fallen.
-            let order = found.as_ref().map_or(Ordering::Less, |found| compared(found, bound));
+            let order = found.as_ref().map(|found| &found.parts).cmp(&Some(&bound.parts));
             if order.is_lt() || order.is_eq() && self.rule.grows.is_some() {
-                let found = found.as_ref().map_or_else(|| "none".into(), Number::to_string);
+                let found = found.as_ref().map_or("none", |found| &found.text);
+                let bound = &bound.text;
                 let demand = if self.rule.grows.is_some() { "must grow" } else { "must not fall" };
                 let (first, second) = (self.told(earlier), self.told(later));
                 let sentence = format!(
@@ -147,10 +147,28 @@ impl<'a> Judge<'a> {
     }
 }
 
-/// Integers are compared exactly, because tokens often have more than 53 bits.
-fn compared(one: &Number, other: &Number) -> Ordering {
-    match (one.as_i128(), other.as_i128()) {
-        (Some(one), Some(other)) => one.cmp(&other),
-        _ => one.as_f64().partial_cmp(&other.as_f64()).unwrap_or(Ordering::Equal),
+/// What `grows` and `never-falls` compare: a number, or a list of numbers whose first counts most.
+struct Rank {
+    parts: Vec<Decimal>,
+    text: String,
+}
+
+impl Rank {
+    fn of(value: &Value) -> Result<Rank, &'static str> {
+        let part = |part: &Value| match (Decimal::of_json(part), part.as_str()) {
+            (None, _) => {
+                Err("and no number (hint: give a number, or a list such as `[result.term, result.index]`)")
+            }
+            // `5.10` may come before `5.9` or after it. A long fraction is that of a timestamp.
+            (_, Some(text)) if text.contains('.') && text.len() <= EXACT_DIGITS => {
+                Err("which may be a fraction or a pair (hint: add `| float`, or `| split('.')`)")
+            }
+            (Some(number), _) => Ok(number),
+        };
+        let parts = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        Ok(Rank {
+            parts: parts.iter().map(part).collect::<Result<_, _>>()?,
+            text: shortened(expression::shown(value)),
+        })
     }
 }

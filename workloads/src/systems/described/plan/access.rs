@@ -8,6 +8,7 @@ use tokio_rustls::rustls::ClientConfig;
 
 use super::{Plan, certificates};
 use crate::endpoint::Endpoint;
+use crate::response_limits::ResponseLimits;
 use crate::systems::described::file::expression::shown;
 use crate::systems::described::file::values::{Texts, filled};
 use crate::systems::described::file::{Description, OptionDescription};
@@ -22,6 +23,7 @@ pub(super) struct Access {
     /// By the name of the node. They hide those of the cluster.
     of_nodes: BTreeMap<String, Texts>,
     tls: Option<Arc<ClientConfig>>,
+    limits: Arc<ResponseLimits>,
 }
 
 impl Plan {
@@ -97,7 +99,13 @@ impl Plan {
         let (_, address) =
             self.addresses(node).find(|(name, _)| *name == port).expect("the port was checked");
         let has_tls = self.file.tls.iter().flat_map(|tls| &tls.ports).any(|name| name == port);
-        Endpoint { address, tls: self.access().tls.clone().filter(|_| has_tls) }
+        let limits = self.limits();
+        Endpoint { address, tls: self.access().tls.clone().filter(|_| has_tls), limits }
+    }
+
+    /// The limits of the responses of the present cluster.
+    pub(crate) fn limits(&self) -> Arc<ResponseLimits> {
+        Arc::clone(&self.access().limits)
     }
 
     /// The common headers for a node. The step that gets a token is sent without it.

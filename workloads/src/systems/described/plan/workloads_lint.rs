@@ -1,11 +1,15 @@
 //! The mistakes that `[workloads]` can have. [`super::lint`] has those of all other keys.
 
+use std::collections::BTreeSet;
+
 use super::lint::{Lint, is_word};
 use crate::systems::described::file::expression::Expression;
 use crate::systems::described::file::workload::{Action, Rule, WorkloadDescription};
 use crate::systems::described::file::{Description, Speaks};
 use crate::systems::described::own::{self, OF_DRAW, OF_RESULT, OF_RULE};
+use crate::systems::outcome::excerpt;
 
+const OPERATIONS_MAX: usize = 5000;
 const BAD_NAME: &str = "cannot have this name (hint: letters, digits and `-`)";
 
 impl Lint<'_> {
@@ -40,9 +44,19 @@ impl Lint<'_> {
                     );
                 }
             }
+            for (key, count) in [("operations", operations.0.len()), ("rules", rules.0.len())] {
+                if count > OPERATIONS_MAX {
+                    let problem = format!(
+                        "has more than {OPERATIONS_MAX} entries, which is the limit (hint: `value` can vary one operation)"
+                    );
+                    return self.note(&["workloads", name, key], &problem);
+                }
+            }
             let before = self.count();
+            let kept = operations.0.iter().flat_map(|(_, action)| action.keep.keys());
+            let kept = Vec::from_iter(BTreeSet::from_iter(kept.map(String::as_str)));
             for (f, action) in &operations.0 {
-                self.action(file, workload, &["workloads", name, "operations", f], action);
+                self.action(file, &kept, &["workloads", name, "operations", f], action);
             }
             if self.count() == before && !own::is_drawn_first(workload) {
                 let hint = "a new client remembers nothing; test that with `NAME is not defined`";
@@ -51,19 +65,14 @@ impl Lint<'_> {
                     &format!("has none that can be first (hint: {hint})"),
                 );
             }
+            let names = BTreeSet::from_iter(operations.0.iter().map(|(f, _)| f.as_str()));
             for (own, rule) in &rules.0 {
-                self.rule(workload, &["workloads", name, "rules", own], rule);
+                self.rule(&names, &["workloads", name, "rules", own], rule);
             }
         }
     }
 
-    fn action(
-        &mut self,
-        file: &Description,
-        workload: &WorkloadDescription,
-        path: &[&str; 4],
-        action: &Action,
-    ) {
+    fn action(&mut self, file: &Description, kept: &[&str], path: &[&str; 4], action: &Action) {
         let (f, table, below) = (path[3], file.table(), |key| [&path[..], &[key]].concat());
         match file.client {
             _ if !is_word(f) => self.note(path, BAD_NAME),
@@ -82,9 +91,7 @@ impl Lint<'_> {
                 "is 0, so nobody sends it (hint: add `final = true`, or remove the operation)",
             );
         }
-        let kept = workload.operations.0.iter().flat_map(|(_, action)| action.keep.keys());
-        let kept = Vec::from_iter(kept.map(String::as_str));
-        let (of_draw, of_keep) = ([&OF_DRAW[..], &kept].concat(), [&OF_RESULT[..], &kept].concat());
+        let (of_draw, of_keep) = ([&OF_DRAW[..], kept].concat(), [&OF_RESULT[..], kept].concat());
         self.expression(&below("if"), &action.condition, &of_draw);
         self.expression(
             &below("value"),
@@ -110,7 +117,7 @@ impl Lint<'_> {
         }
     }
 
-    fn rule(&mut self, workload: &WorkloadDescription, path: &[&str; 4], rule: &Rule) {
+    fn rule(&mut self, operations: &BTreeSet<&str>, path: &[&str; 4], rule: &Rule) {
         let below = |key| [&path[..], &[key]].concat();
         let kinds = [("always", &rule.always), ("never-falls", &rule.never_falls), ("grows", &rule.grows)];
         if !is_word(path[3]) {
@@ -123,9 +130,12 @@ impl Lint<'_> {
                 "does not apply to `always`, which judges single operations (hint: remove it)",
             );
         }
-        if rule.of.0.is_empty() || rule.of.0.iter().any(|f| workload.action(f).is_none()) {
-            let all = Vec::from_iter(workload.operations.0.iter().map(|(f, _)| &**f)).join(", ");
-            self.note(&below("of"), &format!("must name operations of this workload (hint: {all})"));
+        if rule.of.0.is_empty() || rule.of.0.iter().any(|f| !operations.contains(f.as_str())) {
+            let all = Vec::from_iter(operations.iter().copied()).join(", ");
+            self.note(
+                &below("of"),
+                &format!("must name operations of this workload (hint: {})", excerpt(&all)),
+            );
         }
         for (key, expression) in kinds.into_iter().chain([("if", &rule.condition)]) {
             self.expression(&below(key), expression, &OF_RULE);
