@@ -43,8 +43,7 @@ impl Deaths {
         cluster.notice_crashes();
         for (crash, exit, sentence) in cluster.exits() {
             if !(exit.may_follow_signal && stopped.is_some_and(|stopped| stopped < crash.at + CANCEL_TIME)) {
-                let found =
-                    deaths.add(&exit.cause, cluster.name(crash.node), time(crash.at), sentence.clone());
+                let found = deaths.add(&exit.cause, cluster.name(crash.node), time(crash.at), sentence);
                 found.earlier_signatures.push(earlier::of_crash(&exit.status, &exit.last_lines));
             }
         }
@@ -55,10 +54,10 @@ impl Deaths {
                 deaths
                     .remarks
                     .push(format!("a thread of {name} died, which is harmless ({reason}): {cause}"));
-            } else if let Some(known) = deaths.known(name, &cause.name) {
-                known.earlier_signatures.extend(earlier_signatures(cause));
+            } else if let Some(known) = deaths.known(&violation(cause, name, "")) {
+                known.earlier_signatures.extend(violation(cause, name, "").earlier_signatures);
             } else {
-                deaths.add(cause, name, time(*at), format!("a thread of {name} died: {cause}")).lives_on =
+                deaths.add(cause, name, time(*at), &format!("a thread of {name} died: {cause}")).lives_on =
                     true;
             }
         }
@@ -92,24 +91,21 @@ impl Deaths {
             Some(place) => &mut self.found[place],
             None => {
                 let shown = if cause.is_panic { cause.to_string() } else { line.to_owned() };
-                self.add(&cause, node, None, format!("{node} logged a fatal line: {shown}"))
+                self.add(&cause, node, None, &format!("{node} logged a fatal line: {shown}"))
             }
         };
         found.earlier_signatures.push(earlier::of_crash("", line));
     }
 
-    fn known(&mut self, node: &str, name: &str) -> Option<&mut Violation> {
-        self.found.iter_mut().find(|known| known.node.as_deref() == Some(node) && known.name == name)
+    fn known(&mut self, new: &Violation) -> Option<&mut Violation> {
+        self.found.iter_mut().find(|known| {
+            (&known.node, &known.name, &known.distinction) == (&new.node, &new.name, &new.distinction)
+        })
     }
 
-    fn add(&mut self, cause: &Cause, node: &str, time_ns: Option<u64>, sentence: String) -> &mut Violation {
+    fn add(&mut self, cause: &Cause, node: &str, time_ns: Option<u64>, sentence: &str) -> &mut Violation {
         self.has_panic |= cause.is_panic;
-        let found = Violation::new(Kind::Crash, &cause.name, sentence).at(Some(node), time_ns);
-        self.found.push(Violation {
-            earlier_signatures: earlier_signatures(cause),
-            has_line: cause.has_line,
-            ..found
-        });
+        self.found.push(Violation { time_ns, ..violation(cause, node, sentence) });
         self.names.push(cause.earlier.iter().chain([&cause.name]).cloned().collect());
         self.found.last_mut().expect("it was just added")
     }
@@ -120,6 +116,13 @@ pub(super) fn harmless(system: &dyn System, dead: &DeadThread) -> Option<String>
     operator::harmless(system, &[&dead.line, &dead.cause.to_string()])
 }
 
-fn earlier_signatures(cause: &Cause) -> Vec<String> {
-    cause.earlier.iter().map(|name| Violation::new(Kind::Crash, name, "").signature()).collect()
+fn violation(cause: &Cause, node: &str, sentence: &str) -> Violation {
+    let (cause, named) =
+        (cause.clone().with_comparisons(), |name: &str| Violation::new(Kind::Crash, name, sentence));
+    Violation {
+        earlier_signatures: cause.earlier.iter().map(|name| named(name).signature()).collect(),
+        distinction: cause.line().filter(|_| !cause.has_line).map(str::to_owned),
+        has_line: cause.has_line,
+        ..named(&cause.name).at(Some(node), None)
+    }
 }

@@ -65,6 +65,13 @@ pub(super) fn read(name: &str) -> Result<Described, String> {
     if let Some(shipped) = Shipped::named(file) {
         return Ok(shipped.described_as(name, package));
     }
+    if std::fs::metadata(file).is_ok_and(|about| about.len() > FILE_BYTES_MAX) {
+        let hint = "hint: a step of `before-node` can copy a large file";
+        return Err(format!(
+            "`{file}` has more than {} MiB, which is the limit ({hint})",
+            FILE_BYTES_MAX >> 20
+        ));
+    }
     let text = std::fs::read_to_string(file).map_err(|error| {
         format!("cannot read `{file}`: {error} (hint: `rafture init {file}` writes an example)")
     })?;
@@ -72,6 +79,9 @@ pub(super) fn read(name: &str) -> Result<Described, String> {
     let plan = Plan::parse_with(&text, &folder, package).map_err(|error| format!("{file}:{error}"))?;
     Ok(Described::new(name, plan))
 }
+
+/// Parsed TOML takes many times as much memory.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The `[package]` of a description, or else the first one of a kind that has no version of its own.
 pub(super) fn recipe(file: &str) -> Result<Option<Recipe>, String> {

@@ -6,11 +6,13 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use serde_json::Value;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::exec::ExecProtocol;
 use crate::resp::{self, Reply};
+use crate::response_limits::{RESPONSE_BYTES_MAX, ResponseLimits};
 use crate::systems::described::file::expression::{Context, Fill, Variables, content, shown};
 use crate::systems::described::file::probe::{Probe, Transport};
 use crate::systems::described::file::values::{self, Texts, Time};
@@ -214,7 +216,7 @@ impl Prober {
             Transport::Resp { port, words } => {
                 self.over_resp(port.as_deref(), &fill_all(words)).await.map_err(|error| error.to_string())
             }
-            Transport::Command(words) => by_command(&fill_all(words)).await,
+            Transport::Command(words) => by_command(&fill_all(words), &self.plan.limits()).await,
             Transport::Message(body) => {
                 let new = || ExecProtocol::new(&self.layout, &self.plan, self.plan.client_command());
                 let body =
@@ -260,24 +262,30 @@ pub(super) fn grpc_at(plan: &Arc<Plan>, node: &NodeLayout, port: &str) -> GrpcCl
     GrpcClient::new(plan.endpoint(&node, port), plan.schema(port), Box::new(move || plan.headers(&node)))
 }
 
-async fn by_command(words: &[String]) -> Result<Returned, String> {
+async fn by_command(words: &[String], limits: &ResponseLimits) -> Result<Returned, String> {
     transcript::sent(|| words.join(" "));
     let mut command = Command::new(&words[0]);
-    let output = command.args(&words[1..]).stdin(Stdio::null()).kill_on_drop(true).output().await;
-    let output = output.map_err(|error| format!("cannot start `{}`: {error}", words[0]))?;
-    let [text, errors] =
-        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command
+        .kill_on_drop(true)
+        .spawn()
+        .map_err(|error| format!("cannot start `{}`: {error}", words[0]))?;
+    let (text, errors) =
+        tokio::try_join!(read_all(child.stdout.take(), limits), read_all(child.stderr.take(), limits))?;
+    let status = child.wait().await.map_err(|error| error.to_string())?;
     transcript::received(|| format!("{text} {errors}"));
-    let code = output.status.code().unwrap_or(-1).into();
+    let code = status.code().unwrap_or(-1).into();
     // If `ok` accepts a command that has failed, it needs the message.
     let text = if code == 0 { text } else { text + &errors };
-    Ok(Returned {
-        is_success: code == 0,
-        code,
-        text,
-        remark: format!("{}:", output.status),
-        ..Returned::default()
-    })
+    Ok(Returned { is_success: code == 0, code, text, remark: format!("{status}:"), ..Returned::default() })
+}
+
+async fn read_all(pipe: Option<impl AsyncRead + Unpin>, limits: &ResponseLimits) -> Result<String, String> {
+    let (mut pipe, mut bytes) = (pipe.expect("a pipe").take(RESPONSE_BYTES_MAX as u64 + 1), Vec::new());
+    match pipe.read_to_end(&mut bytes).await.map_err(|error| error.to_string())? {
+        0..=RESPONSE_BYTES_MAX => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        _ => Err(limits.refuse()),
+    }
 }
 
 fn json(reply: Reply) -> Value {

@@ -33,6 +33,8 @@ use crate::systems::{System, etcd, galera, nats, postgres, sql, zookeeper};
 pub(super) use launch::variable;
 use lint::located;
 
+const KINDS_MAX: usize = 50;
+
 #[derive(Debug)]
 pub(crate) struct Plan {
     /// The keys that mean something by themselves. The keys for clients have moved from it into `clients`.
@@ -152,6 +154,12 @@ impl Plan {
             .map_err(|error| at_offset(secrets::problem(&error)))?;
         if file.client == Some(Speaks::Grpc) {
             file.http = take(&mut file.grpc);
+        }
+        if file.kinds.0.len() > KINDS_MAX {
+            let problem = format!(
+                "there are more than {KINDS_MAX} kinds, which is the limit (hint: `count` gives a kind several nodes)"
+            );
+            return Err(located(text, text.find("kinds").unwrap_or(0), &problem));
         }
         file.combine_kinds();
         file.proto.iter_mut().for_each(|path| *path = folder.join(&*path));
