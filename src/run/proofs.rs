@@ -8,14 +8,15 @@ use rafture_checker::samples::Answer;
 use rafture_checker::trace::{Role, Trace, TraceBody};
 use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::injector::Visit;
+use rafture_reports::{FaultSpan, RunFolder};
 use rafture_topology::Connectivity;
 use rafture_workloads::systems::System;
 use rafture_workloads::systems::described::groups::Groups;
 use rafture_workloads::systems::described::operator::{LogFacts, NodeFact, log_facts};
 
-use super::observation;
 use super::record::Record;
 use super::traces::{Traces, node_of};
+use super::{RunPlan, observation};
 
 /// What the nodes of one run have reported.
 #[derive(Default)]
@@ -52,12 +53,13 @@ pub(super) fn of_visits(
     if !wanted.is_empty() {
         reports.read_status(observation::answers(run).into_iter().flatten());
     }
+    let faults = if wanted.is_empty() { Vec::new() } else { injections(run).unwrap_or_default() };
     // The recovery after a situation belongs to it. The shutdown of the cluster does not.
     let ends = record.visits.iter().skip(1).map(|next| next.time_ns).chain([record.availability.end_ns]);
     for (visit, end_ns) in visits.iter_mut().zip(ends) {
         // The run itself has looked for a new file.
         if let Some(proof) = visit.proof.filter(|&proof| proof != Proof::NewLogFile) {
-            let (times, group) = (visit.time_ns..end_ns, visit.group.as_deref());
+            let (times, group) = (own_time(visit.time_ns..end_ns, &faults), visit.group.as_deref());
             let in_group = record
                 .groups
                 .as_ref()
@@ -67,6 +69,34 @@ pub(super) fn of_visits(
         }
     }
     visits
+}
+
+/// A fault that was applied.
+struct Injection {
+    time: Range<u64>,
+    /// Whether it is a step of a situation. A schedule can have other faults too.
+    is_step: bool,
+}
+
+fn injections(run: &Path) -> Option<Vec<Injection>> {
+    let folder = RunFolder::open(run).ok()?;
+    let planned = RunPlan::read(&folder).ok()?.schedule.faults;
+    let situations = Vec::from_iter(planned.iter().filter(|one| one.fault.is_situation()));
+    let steps = planned.iter().filter(|step| situations.iter().any(|situation| situation.spans(step)));
+    let steps = BTreeSet::from_iter(steps.map(|step| step.id));
+    let applied = |fault: &FaultSpan| {
+        let start = fault.applied_ns?;
+        Some(Injection { time: start..fault.undone_ns.unwrap_or(start), is_step: steps.contains(&fault.id) })
+    };
+    Some(folder.faults().ok()?.iter().filter_map(applied).collect())
+}
+
+/// The part of an attempt in which a fact can only come from its steps: until another fault is active. Without a step, it is empty.
+fn own_time(attempt: Range<u64>, faults: &[Injection]) -> Range<u64> {
+    let has_step = faults.iter().any(|fault| fault.is_step && attempt.contains(&fault.time.start));
+    let others = faults.iter().filter(|fault| !fault.is_step && fault.time.end >= attempt.start);
+    let end = others.map(|fault| fault.time.start).fold(attempt.end, u64::min);
+    attempt.start..if has_step { end.max(attempt.start) } else { attempt.start }
 }
 
 /// Whether the members and the leaders of a group show a proof. `None` if it is none of theirs.
@@ -204,6 +234,22 @@ mod tests {
     use rafture_checker::trace::parse_trace;
 
     use super::*;
+
+    #[test]
+    fn a_fact_that_another_fault_may_have_supplied_proves_nothing() {
+        let own = |step: u64, other: Range<u64>| {
+            own_time(
+                10..50,
+                &[
+                    Injection { time: step..step + 5, is_step: true },
+                    Injection { time: other, is_step: false },
+                ],
+            )
+        };
+        assert_eq!([own(12, 1..5), own(12, 60..70), own(12, 30..40)], [10..50, 10..50, 10..30]);
+        assert!(own(12, 5..20).is_empty(), "the end of an earlier fault can bring the fact");
+        assert!(own(2, 60..70).is_empty(), "no step of this attempt was applied");
+    }
 
     #[test]
     fn two_candidates_are_two_nodes_in_one_term_within_the_attempt() {

@@ -125,7 +125,7 @@ impl PlannedFault {
 
 impl PlannedFault {
     /// Whether `other` is planned to begin while this entry lasts, or at its end.
-    pub(crate) fn spans(&self, other: &PlannedFault) -> bool {
+    pub fn spans(&self, other: &PlannedFault) -> bool {
         self.after == other.after && (self.at_ms..=self.at_ms + self.lasts_ms).contains(&other.at_ms)
     }
 }
