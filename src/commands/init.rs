@@ -17,14 +17,13 @@ use crate::error::Error;
 /// The built-in node, described from outside.
 const OWN_NODE: &str = include_str!("../../examples/rafture.toml");
 
-/// Write a commented description of a program of your own for `rafture run --system`, or an adaptor for `rafture sim`
+/// Write a description of your server for `rafture run --system`, a client for it, an adaptor for `rafture sim`, or the examples
 #[derive(Debug, Args)]
 pub(crate) struct InitArguments {
-    /// The new file, such as `my-store.toml`, or the folder of an adaptor or a client [default: NAME.toml with --like, `adaptor` with --adaptor, `client` with --client]
+    /// The new file, such as `my-store.toml`, or the folder of an adaptor or a client [default: NAME.toml with --like, `adaptor` with --adaptor, `client` with --client, `examples` with --examples]
     #[arg(value_name = "FILE", required_unless_present_any = ["like", "adaptor", "client", "examples"])]
     file: Option<PathBuf>,
-    /// Copy the description of a real server: consul, nomad, dqlite, ovsdb, mongodb, vault, kafka, ratis, or rafture for the built-in node
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help = like_help())]
     like: Option<String>,
     /// Write a working adaptor in this language, as a template for your library
     #[arg(long, value_name = "LANGUAGE", conflicts_with = "like")]
@@ -35,6 +34,11 @@ pub(crate) struct InitArguments {
     /// Write the folder `examples`, which has the files of the tutorial and the manual
     #[arg(long, conflicts_with_all = ["like", "adaptor", "client"])]
     examples: bool,
+}
+
+fn like_help() -> String {
+    let names = Vec::from_iter(SHIPPED.iter().map(|shipped| shipped.name)).join(", ");
+    format!("Copy the description of a real server: {names}, or rafture for the built-in node")
 }
 
 pub(crate) fn init(

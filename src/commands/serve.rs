@@ -19,7 +19,7 @@ pub struct ServeArguments {
     /// Address and port to listen on; other machines can connect only with a token
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7878")]
     listen: SocketAddr,
-    /// Secret for browsers: open `/?token=…` once. `ps` shows it; RAFTURE_TOKEN does the same and stays hidden
+    /// Secret for browsers: open `/?token=…` once. Private files need it. `ps` shows it; RAFTURE_TOKEN does the same and stays hidden
     #[arg(long)]
     token: Option<String>,
 }

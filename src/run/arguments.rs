@@ -94,7 +94,7 @@ pub(crate) struct Arguments {
     /// Give the threads of that VM random priorities, which explores more interleavings
     #[arg(long, value_name = "SEED", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) disturb: Option<u64>,
-    /// Write a file that repeats the run on any machine with QEMU: `rafture replay FILE`
+    /// With --exact: write a file that repeats the run on any machine with QEMU: `rafture replay FILE`
     #[arg(long, on_or_off())]
     pub(crate) pack: bool,
     /// Further file or folder for that VM; repeatable
@@ -121,7 +121,7 @@ pub(crate) struct Arguments {
     /// Planted bug to switch on (see `rafture defects`)
     #[arg(long, value_name = "ID")]
     pub(crate) defect: Option<String>,
-    /// End the run as soon as a node crashes, a thread dies, or a trace shows a broken rule
+    /// End the run as soon as a node crashes, a thread dies, or a trace shows a broken rule. Without it, the run goes on after these
     #[arg(long, on_or_off())]
     pub(crate) fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
@@ -154,7 +154,7 @@ pub(crate) struct Arguments {
     /// Built-in nodes check each of their steps, which adds latency [default: on; with --rate, on only if another flag needs them]
     #[arg(long, switch())]
     pub(crate) self_checks: Option<Switch>,
-    /// Go on after a violation, so that a known one hides no other. It overrides --fail-fast [default: off]
+    /// Go on after a violation, so that a known one hides no other. Without it, a wrong answer usually ends the run. It overrides --fail-fast [default: off]
     #[arg(long, switch())]
     pub(crate) keep_going: Option<Switch>,
 }

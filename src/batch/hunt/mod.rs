@@ -20,7 +20,7 @@ use crate::workers;
 
 pub(crate) use search::Search;
 
-/// Make exact runs until one fails
+/// Make runs in a deterministic VM until one fails, so that `rafture replay` can repeat the failure
 #[derive(Debug, Args)]
 pub(crate) struct HuntArguments {
     /// Time limit of the search
