@@ -13,6 +13,14 @@ use rafture_node::storage::SEGMENT_BYTES;
 
 use crate::duration::{Range, Span};
 use crate::error::Error;
+use crate::output_file::OutputKind;
+
+/// A node cuts an incomplete last line off its trace, and then appends to it.
+const TRACE: OutputKind = OutputKind {
+    flag: "--trace",
+    starts: &[r#"{"time":"#],
+    is_own: |trace| trace.lines().next().is_some_and(|line| line.contains(r#","event":"#)),
+};
 
 /// One Raft node process.
 #[derive(Debug, Args)]
@@ -126,6 +134,7 @@ fn member(text: &str) -> Result<(NodeId, Member), String> {
 /// Runs a node until the process receives SIGTERM or SIGINT.
 pub fn node(arguments: NodeArguments) -> Result<(), Error> {
     let NodeArguments { id, client, peer, data, trace, election_timeout, seed, .. } = arguments;
+    TRACE.require_replaceable(trace.as_deref())?;
     let members: BTreeMap<NodeId, Member> = arguments.members.into_iter().collect();
     if !members.contains_key(&id) {
         return Err(Error::Argument(format!("`{id}` is not among the members (hint: add it to --members)")));
