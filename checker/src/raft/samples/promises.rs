@@ -11,7 +11,6 @@ use crate::raft::rules::SAMPLES;
 /// A promise. Raft itself makes those up to [`Promise::Calm`], so they hold unless a system turns them off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Promise {
     /// A term has at most one leader.
     OneLeader,
@@ -47,7 +46,11 @@ pub enum Promise {
 
 /// The promises of a system. In a file they are a table, such as `{ pre-vote = true, catch-up = false }`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Promises(BTreeSet<Promise>);
+pub struct Promises {
+    made: BTreeSet<Promise>,
+    /// The promises that a file has turned on by name.
+    asked: BTreeSet<Promise>,
+}
 
 impl Promise {
     /// All promises, each with its id.
@@ -89,38 +92,43 @@ impl Promise {
 impl Promises {
     /// No promise at all.
     pub fn none() -> Promises {
-        Promises(BTreeSet::new())
+        Promises { made: BTreeSet::new(), asked: BTreeSet::new() }
     }
 
     /// Every promise.
     pub fn all() -> Promises {
-        Promises(Promise::ALL.iter().map(|&(promise, _)| promise).collect())
+        Promises { made: Promise::ALL.iter().map(|&(promise, _)| promise).collect(), ..Promises::none() }
     }
 
     /// The same with these promises.
     #[must_use]
     pub fn with(mut self, promises: &[Promise]) -> Promises {
-        self.0.extend(promises);
+        self.made.extend(promises);
         self
     }
 
     /// The same without these promises.
     #[must_use]
     pub fn without(mut self, promises: &[Promise]) -> Promises {
-        self.0.retain(|promise| !promises.contains(promise));
+        self.made.retain(|promise| !promises.contains(promise));
         self
     }
 
     /// Whether the system makes this promise.
     pub fn has(&self, promise: Promise) -> bool {
-        self.0.contains(&promise)
+        self.made.contains(&promise)
+    }
+
+    /// The promises that a file has turned on by name. Its author expects each of them to be checked.
+    pub fn asked(&self) -> impl Iterator<Item = Promise> {
+        self.asked.iter().copied()
     }
 }
 
 /// What Raft itself promises.
 impl Default for Promises {
     fn default() -> Promises {
-        Promises(Promises::all().0.into_iter().filter(|&promise| promise <= Promise::Calm).collect())
+        Promises { made: Promises::all().made.range(..=Promise::Calm).copied().collect(), ..Promises::none() }
     }
 }
 
@@ -130,7 +138,7 @@ struct Key(Promise, String);
 
 impl<'de> Deserialize<'de> for Key {
     fn deserialize<D: Deserializer<'de>>(key: D) -> Result<Key, D::Error> {
-        let (name, all) = (String::deserialize(key)?, Promises::all().0);
+        let (name, all) = (String::deserialize(key)?, Promises::all().made);
         let Some(&promise) = all.iter().find(|one| name == one.title() || name == one.name()) else {
             let titles = Vec::from_iter(all.iter().map(|one| one.title())).join("`, `");
             return Err(de::Error::custom(format!("unknown variant `{name}`, expected one of `{titles}`")));
@@ -147,6 +155,7 @@ impl<'de> Deserialize<'de> for Promises {
                 return Err(de::Error::custom(format!("`{other}` and `{name}` are two names of one rule")));
             }
             all = if is_made { all.with(&[promise]) } else { all.without(&[promise]) };
+            all.asked.extend(is_made.then_some(promise));
         }
         Ok(all)
     }

@@ -1,11 +1,12 @@
 //! Keys of a description that have no effect, or cannot work with the others.
 //!
-//! The author expects something from each key, so a key without effect gets a warning. It is no error, because releases have run such
-//! files. A key that cannot work is an error.
+//! The author expects something from each key, so a key without effect gets a warning. A key that cannot work is an error. So is a key
+//! without effect that would have added a check, because a run would pass without that check.
 
 use std::collections::BTreeSet;
 
 use http::HeaderName;
+use rafture_checker::samples::{Promise, Promises};
 use toml::de::{DeTable, DeValue};
 
 use super::access::has_value;
@@ -40,6 +41,10 @@ pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Resu
     check_conditions(file)
         .map_err(|(condition, error)| located(text, text.find(&condition).unwrap_or(0), &error))?;
     lint.unused_in_parts(file);
+    lint.lost_checks(file);
+    if let Some((at, error)) = lint.found.iter().min() {
+        return Err(located(text, *at, error));
+    }
     lint.unused_placeholders(file);
     lint.unused_values(file, leader);
     lint.unused_by_clients(file, leader);
@@ -426,9 +431,57 @@ impl Lint<'_> {
         }
     }
 
+    /// Keys without effect that would have added a check.
+    fn lost_checks(&mut self, file: &Description) {
+        if file.client != Some(Speaks::Exec) {
+            self.needless(&["local-exec"], " unless `client = \"exec\"`");
+        }
+        let of_groups = file.groups.0.iter().map(|(name, table)| (vec!["groups", name], table));
+        for (path, status) in file.status.iter().map(|status| (vec!["status"], status)).chain(of_groups) {
+            let parts = status.parts();
+            let lacking = |promise: Promise| {
+                let lacks = |group: &&&[&str]| !group.iter().any(|part| parts.contains(part));
+                promise.needs().iter().find(lacks).map(|group| group.join("` or `"))
+            };
+            for (key, promise) in [("hash", Promise::State), ("vote", Promise::Vote)] {
+                if let Some(other) = lacking(promise) {
+                    self.unused(
+                        &[&path[..], &[key]].concat(),
+                        &format!(" without `{other}`"),
+                        "add that part",
+                    );
+                }
+            }
+            // A run only knows that some group has had the check.
+            for promise in status.promises.iter().flat_map(Promises::asked) {
+                if let Some(other) = lacking(promise) {
+                    let why = format!(" for `{}` without `{other}`", promise.title());
+                    self.unused(&[&path[..], &["promises"]].concat(), &why, "add that part");
+                }
+            }
+        }
+        // A sample of all workloads takes time.
+        if file.http.is_empty() && file.operations.is_none() {
+            return;
+        }
+        let known = BTreeSet::from_iter(
+            workload::all().iter().flat_map(|one| workload::sample(&**one)).map(|one| one.f),
+        );
+        let is_known =
+            |f: &str| known.contains(f) || file.workloads.0.iter().any(|(_, own)| own.action(f).is_some());
+        let hint = format!("one of {}", Vec::from_iter(known.clone()).join(", "));
+        let is_unknown = |f: &&String| !is_known(f) && *f != TXN_ONCE && Method::named(f).is_none();
+        if let Some(f) = file.operations.iter().flatten().find(is_unknown) {
+            self.unused(&["operations"], &format!(" for `{f}`: no workload has this operation"), &hint);
+        }
+        for f in file.http.keys().filter(|f| !is_known(f)) {
+            self.unused(&[self.requests, f], ": no workload has this operation", &hint);
+        }
+    }
+
     /// Keys that no request and no response depends on.
     fn unused_by_clients(&mut self, file: &mut Description, leader: &Leader) {
-        let of_exec = &["exec", "local-exec", "operations", "one-process"][..];
+        let of_exec = &["exec", "operations", "one-process"][..];
         for (client, keys) in [
             (Speaks::Exec, of_exec),
             (Speaks::Http, &["http"]),
@@ -472,20 +525,10 @@ impl Lint<'_> {
             return;
         }
         let sample: Vec<_> = workload::all().iter().flat_map(|one| workload::sample(&**one)).collect();
-        let known: BTreeSet<&str> = sample.iter().map(|operation| operation.f).collect();
-        let is_unknown =
-            |f: &&String| !known.contains(f.as_str()) && *f != TXN_ONCE && Method::named(f).is_none();
         let is_own = |f: &str| file.workloads.0.iter().any(|(_, own)| own.action(f).is_some());
-        match file.operations.iter().flatten().find(is_unknown) {
-            Some(f) if is_own(f) => {
-                self.needless(&["operations"], &format!(" for `{f}`: it lists only built-in operations"));
-            }
-            Some(f) => self.unused(
-                &["operations"],
-                &format!(" for `{f}`: no workload has this operation"),
-                "\"read\"",
-            ),
-            None => {}
+        let is_built_in = |f: &str| sample.iter().any(|operation| operation.f == f);
+        if let Some(f) = file.operations.iter().flatten().find(|f| is_own(f) && !is_built_in(f)) {
+            self.needless(&["operations"], &format!(" for `{f}`: it lists only built-in operations"));
         }
         for (f, request) in &mut file.http {
             if is_own(f) {
@@ -496,14 +539,10 @@ impl Lint<'_> {
                     .for_each(|pointer| self.pointer(&[self.requests, f, "result"], pointer));
                 self.unused_signs(f, request);
                 continue;
-            } else if !known.contains(f.as_str()) {
-                let hint = format!("one of {}", Vec::from_iter(known.clone()).join(", "));
-                self.unused(&[self.requests, f], ": no workload has this operation", &hint);
             }
             self.unused_in_request(f, request, &sample);
             self.unused_signs(f, request);
         }
-        file.http.retain(|f, _| known.contains(f.as_str()) || is_own(f));
     }
 
     fn unused_in_request(&mut self, f: &str, request: &mut Request, sample: &[Operation]) {
@@ -646,11 +685,6 @@ mod tests {
             (resp, "ready = '/health'", "3:1: `ready` has no effect"),
             (resp, "node.separator = ' '", "3:6: `node.separator` has no effect"),
             (http, "[resp]\nfail = ['ERR']", "5:2: `resp` has no effect"),
-            (
-                http,
-                "[http.raed]\npath = '/'",
-                "5:7: `http.raed` has no effect: no workload has this operation",
-            ),
             (http, "result = 'value'", "5:1: `http.write.result` has no effect: it is no JSON pointer"),
             (http, "decode = 'text'", "5:1: `http.write.decode` has no effect"),
             (http, "missing-without-result = true", "5:1: `http.write.missing-without-result` has no effect"),
@@ -724,12 +758,34 @@ mod tests {
     }
 
     #[test]
+    fn a_key_without_effect_is_an_error_if_it_would_have_added_a_check() {
+        let (begin, status) = ("client = 'http'\nnode.command = ['a']", "status.ask.path = '/'\nstatus");
+        for (rest, expected) in [
+            ("[http.csa]\npath = '/'".to_owned(), "3:7: `http.csa` has no effect: no workload has"),
+            ("operations = ['raed']".into(), "3:1: `operations` has no effect for `raed`"),
+            ("local-exec = ['c']".into(), "3:1: `local-exec` has no effect"),
+            (
+                format!("{status}.hash = 'answer'"),
+                "4:8: `status.hash` has no effect without `applied` or `hash-at`",
+            ),
+            (format!("{status}.vote = 'answer'"), "4:8: `status.vote` has no effect without `term`"),
+            (
+                "[groups.a]\nask.path = '/'\nrole = 'answer'\npromises.pre-vote = true".into(),
+                "6:1: `groups.a.promises` has no effect for `pre-vote` without `term`",
+            ),
+        ] {
+            let error = Plan::parse(&format!("{begin}\n{rest}"), Path::new("")).err().expect(&rest);
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
     fn each_key_without_effect_is_named_and_really_has_none() {
-        let text = "client = 'resp'\nready = '/health'\nexec = ['b']\nlocal-exec = ['c']\nnode.command = ['a']\n\
+        let text = "client = 'resp'\nready = '/health'\nexec = ['b']\nnode.command = ['a']\n\
                     [http.read]\npath = '/'\nlocal-path = '/local'";
         let description = Plan::parse(text, Path::new("")).expect("a description");
         let keys: Vec<_> = description.warnings.iter().filter_map(|line| line.split('`').nth(1)).collect();
-        assert_eq!(keys, ["ready", "exec", "local-exec", "http"]);
+        assert_eq!(keys, ["ready", "exec", "http"]);
         assert!(
             description.file.ready.is_none()
                 && description.client_command().is_empty()
