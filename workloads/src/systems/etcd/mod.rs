@@ -25,7 +25,7 @@ use super::http_client::HttpClient;
 use super::timing::{Timing, TimingConfig};
 use super::{
     AdminCommand, Boxed, Client, Launch, Layout, NodeLayout, Options, Route, STATUS_TIMEOUT, Sampler,
-    Settings, Status, System, SystemOption, leader, missing_program,
+    Settings, Status, System, SystemOption, leader_of, missing_program, statuses,
 };
 use crate::bench::BenchConnection;
 use crate::etcd_method::Method;
@@ -197,7 +197,12 @@ impl System for Etcd {
     ) -> Boxed<'a, Result<String, String>> {
         Box::pin(async move {
             let NodeLayout { name, peer, .. } = &layout.nodes[node];
-            let (asked, _) = leader(self, layout, STATUS_TIMEOUT).await.ok_or("no node leads")?;
+            // Only a transfer needs the leader. Any other member passes a change on, or says why it cannot.
+            let all = statuses(self, layout, STATUS_TIMEOUT).await;
+            let other = (0..all.len()).find(|&other| other != node && all[other].is_some());
+            let other = other.filter(|_| command != AdminCommand::Transfer);
+            let asked = leader_of(&all).map(|(leader, _)| leader).or(other);
+            let asked = asked.ok_or_else(|| format!("no leader has answered within {STATUS_TIMEOUT:?}"))?;
             let NodeLayout { name: asked, client, .. } = &layout.nodes[asked];
             let channel = connect(*client).await.map_err(|error| innermost(&error))?;
             let members = ask(&channel, MemberListRequest {}).await?.members;
