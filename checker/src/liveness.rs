@@ -4,8 +4,7 @@
 //! healthy, a Raft cluster elects a leader and answers, so a long time without a successful operation is a violation.
 //! When the majority changes, the time starts anew: the new majority may need an election first.
 
-use rafture_topology::Topology;
-
+use crate::raft::learners::Learners;
 use crate::sorting::{SharedSort, inserted};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -58,7 +57,7 @@ pub fn stalls(
     limit: Duration,
     end_ns: u64,
 ) -> Vec<Stall> {
-    stalls_in(successes, majority_windows(faults, nodes, None, end_ns), limit)
+    stalls_in(successes, majority_windows(faults, nodes, Learners::NONE, None, end_ns), limit)
 }
 
 pub(crate) fn stalls_in(successes: &[u64], windows: Vec<Window>, limit: Duration) -> Vec<Stall> {
@@ -76,8 +75,17 @@ pub(crate) fn stalls_in(successes: &[u64], windows: Vec<Window>, limit: Duration
 }
 
 /// The times in which `node` was healthy, and the same majority with it. `end_ns` is the end of the run.
-pub fn healthy_times(faults: &[AffectedSpan], nodes: &[String], node: &str, end_ns: u64) -> Vec<Range<u64>> {
-    majority_windows(faults, nodes, Some(node), end_ns).into_iter().map(|(window, _)| window).collect()
+pub(crate) fn healthy_times(
+    faults: &[AffectedSpan],
+    nodes: &[String],
+    learners: &Learners,
+    node: &str,
+    end_ns: u64,
+) -> Vec<Range<u64>> {
+    majority_windows(faults, nodes, learners, Some(node), end_ns)
+        .into_iter()
+        .map(|(window, _)| window)
+        .collect()
 }
 
 /// Returns when the first operation that began at or after `healed_ns` succeeded. `successes` are the invocation and the completion
@@ -158,18 +166,19 @@ pub fn false_elections(elections: &[u64], fault_ns: u64, healed_ns: u64) -> Opti
     (was_stable && count >= ELECTIONS_MIN && calm_ns / count as u64 <= fault_ns).then_some(count)
 }
 
-/// The time spans in which the same majority was healthy. If a node is given, it belongs to the majority.
+/// The time spans in which the same majority of the voters was healthy. If a node is given, it was healthy too.
 pub(crate) fn majority_windows(
     faults: &[AffectedSpan],
     nodes: &[String],
+    learners: &Learners,
     node: Option<&str>,
     end_ns: u64,
 ) -> Vec<Window> {
-    let is_majority = |_, healthy: &[String]| {
-        Topology::new(nodes.len()).can_serve(|number| healthy.contains(&nodes[number]))
+    let is_majority = |time_ns, healthy: &[String]| {
+        learners.is_majority(nodes, time_ns, &|one| healthy.contains(one))
             && node.is_none_or(|node| healthy.iter().any(|one| one == node))
     };
-    windows(faults, nodes, &[], end_ns, &is_majority)
+    windows(faults, nodes, &learners.changes(), end_ns, &is_majority)
 }
 
 /// The time spans in which the same healthy nodes were enough to serve. `are_enough` gets a time and such nodes, and its answer for the same

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::liveness::{self, AffectedSpan, MAJORITY, Stall, Window};
+use crate::raft::learners::Learners;
 use crate::sorting::SharedSort;
 
 /// A node may need this long until it has all entries: TCP waits for some seconds before it uses a healed link.
@@ -26,6 +27,10 @@ pub struct Service<'a> {
     pub end_ns: u64,
     /// The names of all nodes.
     pub nodes: &'a [String],
+    /// When which of them did not vote.
+    pub learners: &'a Learners,
+    /// The times in which no service was demanded.
+    pub idle: &'a [Range<u64>],
     /// The faults that began.
     pub faults: Vec<Disruption<'a>>,
     /// How long one election and the return of the clients take at most. Without it, only long outages count.
@@ -81,7 +86,7 @@ impl Service<'_> {
     /// The same outages with their times.
     pub fn outages(&self, limit: Duration, end_ns: u64) -> Vec<Outage> {
         let faults = self.affected(end_ns);
-        let windows = &|end_ns| liveness::majority_windows(&faults, self.nodes, None, end_ns);
+        let windows = &|end_ns| liveness::majority_windows(&faults, self.nodes, self.learners, None, end_ns);
         self.outages_despite(&Duty { windows, reason: MAJORITY }, limit, end_ns)
     }
 
@@ -109,14 +114,21 @@ impl Service<'_> {
     /// The same outages with their times.
     pub fn failovers(&self, limit: Duration) -> Vec<Outage> {
         let faults = self.slowed();
-        let windows = &|end_ns| liveness::majority_windows(&faults, self.nodes, None, end_ns);
+        let windows = &|end_ns| liveness::majority_windows(&faults, self.nodes, self.learners, None, end_ns);
         self.stalls_of_kinds(&Duty { windows, reason: MAJORITY }, limit, self.end_ns, &[])
     }
 
     /// For how long a majority was healthy before `end_ns`. Only then an outage can be a violation.
     pub fn majority_ns(&self, end_ns: u64) -> u64 {
-        let all = liveness::stalls(&[], &self.affected(end_ns), self.nodes, Duration::ZERO, end_ns);
-        all.iter().map(|time| time.to_ns - time.from_ns).sum()
+        let all = liveness::majority_windows(&self.affected(end_ns), self.nodes, self.learners, None, end_ns);
+        all.iter().map(|(time, _)| time.end - time.start).sum()
+    }
+
+    /// For how long no node was affected by a fault before `end_ns`.
+    pub fn calm_ns(&self, end_ns: u64) -> u64 {
+        let are_all = |_, healthy: &[String]| healthy.len() == self.nodes.len();
+        let all = liveness::windows(&self.affected(end_ns), self.nodes, &[], end_ns, &are_all);
+        all.iter().map(|(time, _)| time.end - time.start).sum()
     }
 
     /// How many nanoseconds after `healed_ns` the cluster served again; `None` if it never served at all. `elections` are the times at
@@ -148,7 +160,7 @@ impl Service<'_> {
     /// When `node` was healthy for long enough to catch up, ascending.
     pub fn healthy_times(&self, node: &str) -> Vec<Range<u64>> {
         let long = |faults: Vec<AffectedSpan>, least: Duration| {
-            let mut all = liveness::healthy_times(&faults, self.nodes, node, self.end_ns);
+            let mut all = liveness::healthy_times(&faults, self.nodes, self.learners, node, self.end_ns);
             all.retain(|time| time.end - time.start >= least.as_nanos() as u64);
             all
         };
@@ -199,7 +211,7 @@ impl Service<'_> {
         unusual("operation", &all)
     }
 
-    /// The faults and their nodes. Those that were not undone last until `end_ns`.
+    /// The faults and their nodes. Those that were not undone last until `end_ns`. An idle time counts as a fault of all nodes.
     #[doc(hidden)]
     pub fn affected(&self, end_ns: u64) -> Vec<AffectedSpan> {
         let span = |fault: &Disruption<'_>| AffectedSpan {
@@ -207,7 +219,13 @@ impl Service<'_> {
             to_ns: fault.undone_ns.unwrap_or(end_ns),
             nodes: fault.affected.to_vec(),
         };
-        self.faults.iter().filter(|fault| !fault.affected.is_empty()).map(span).collect()
+        let idle = |time: &Range<u64>| AffectedSpan {
+            from_ns: time.start,
+            to_ns: time.end,
+            nodes: self.nodes.to_vec(),
+        };
+        let faults = self.faults.iter().filter(|fault| !fault.affected.is_empty());
+        faults.map(span).chain(self.idle.iter().map(idle)).collect()
     }
 
     /// As [`Service::affected`], but a fault that does not stop its nodes affects all.

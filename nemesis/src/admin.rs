@@ -96,6 +96,9 @@ pub trait Parts {
     /// The name of the kind of a node.
     fn kind_of(&self, node: usize) -> &str;
 
+    /// The nodes to which clients go.
+    fn client_nodes(&self) -> &[usize];
+
     /// From now on, the load and the questions of [`ClusterAdmin`] are about this group, or about all again.
     fn focus(&self, group: Option<&str>);
 
@@ -183,6 +186,9 @@ pub trait ClusterAdmin {
     /// The same with operations that write.
     #[doc(hidden)]
     fn add_writes(&self, _count: u64) {}
+
+    /// Pauses the clients, or lets them go on.
+    fn set_load(&self, _is_on: bool) {}
 
     /// Sends large writes until a node has a further file of its log, and says whether one came. `None` if the run may have no such writes.
     #[doc(hidden)]

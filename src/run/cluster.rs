@@ -89,8 +89,8 @@ impl TestCluster {
         std::fs::write(&file, String::from_iter(specs.iter().map(line)))
             .map_err(|source| Error::UnwritableFile(file, source))?;
         let mut cluster = launcher::cluster::<Error>(hosts, specs, plan.schedule.needs(Requirement::Fuse))?;
-        if !system.has_planted_bugs() && !cluster.hosts.is_remote() {
-            cluster.read_log_files(&operator::log_files(&*system));
+        if !system.has_planted_bugs() {
+            cluster.read_log_files(&operator::log_files(&*system))?;
         }
         if let Some(disks) = &mut cluster.disks {
             if system.has_strict_disk() {
@@ -150,7 +150,10 @@ async fn start_nodes(system: &dyn System, layout: &Layout, cluster: &mut Cluster
     loop {
         match timeout(Duration::from_millis(100), &mut starting).await {
             Ok(started) => return started,
-            Err(_) => check_alive(&mut cluster.borrow_mut())?,
+            Err(_) => {
+                check_alive(&mut cluster.borrow_mut())?;
+                operator::client_failure(system).map(Error::Cluster).map_or(Ok(()), Err)?;
+            }
         }
     }
 }

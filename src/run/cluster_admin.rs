@@ -3,8 +3,9 @@
 //! All requests are sent from a host of their own, which no fault affects. So the controller finds the leader even if
 //! clients cannot reach it.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -48,6 +49,8 @@ pub(super) struct SystemAdmin {
     parts: Option<ClusterParts>,
     /// What the clients got done is the progress of a system that reports none.
     recorder: Recorder,
+    /// The times in which the clients were paused. The last one may have no end yet.
+    pub(super) load_pauses: RefCell<Vec<Range<u64>>>,
     command_time: Duration,
     /// Whether the run may fill the log with writes outside of its history.
     may_fill_log: bool,
@@ -115,6 +118,7 @@ impl SystemAdmin {
             observer,
             parts: groups.map(|groups| ClusterParts::new(groups, &Outline::of(system, nodes), nodes)),
             recorder,
+            load_pauses: RefCell::default(),
             command_time: command_time(&plan.arguments, &*cluster.system),
             leaders: Cell::default(),
             agreement: Cell::default(),
@@ -267,6 +271,16 @@ impl ClusterAdmin for SystemAdmin {
 
     fn add_writes(&self, count: u64) {
         self.recorder.add_writes(count as usize);
+    }
+
+    fn set_load(&self, is_on: bool) {
+        let (mut pauses, now_ns) = (self.load_pauses.borrow_mut(), self.recorder.now());
+        match pauses.last_mut().filter(|pause| pause.end == u64::MAX) {
+            Some(open) if is_on => open.end = now_ns,
+            None if !is_on => pauses.push(now_ns..u64::MAX),
+            _ => {}
+        }
+        self.recorder.pause_load(!is_on);
     }
 
     fn fill_log(&self) -> Boxed<'_, Option<bool>> {

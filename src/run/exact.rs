@@ -245,6 +245,7 @@ impl Recorded {
             request: &self.request,
             disturbance: disturb.unwrap_or(0),
             limit: self.plan.time_limit()
+                + self.plan.arguments.configured_system().map_or(Duration::ZERO, |one| one.start_timeout())
                 + recovery_time.0
                 + self.plan.arguments.longest_outage()
                 + EXTRA_TIME,
@@ -272,10 +273,11 @@ impl Recorded {
         let (began, started) = (Instant::now(), SystemTime::now());
         let store = Store::open(&plan.arguments.store)?;
         let folder = store.create_run(&plan.arguments.run_name(), plan.arguments.seed, started)?;
-        plan.write(&folder)?;
+        let owed = plan.owed(&*plan.arguments.configured_system()?)?;
+        plan.write(&folder, &owed)?;
         moment.go_on(disturbance, self.task().limit, folder.path(), &mut Messages(stop))?;
         let record = read_record(folder.path())?;
-        super::conclude(plan, &folder, &record, NETWORK.into(), started, began)
+        super::conclude(plan, &owed, &folder, &record, NETWORK.into(), started, began)
     }
 }
 

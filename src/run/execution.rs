@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
+use rafture_checker::effect::Effect;
 use rafture_checker::samples::Promise;
 use rafture_launcher::LatenessMonitor;
+use rafture_nemesis::admin::ClusterAdmin;
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{Cluster, DeadThread};
 use rafture_nemesis::disk::Disks;
@@ -142,17 +144,25 @@ impl Live<'_> {
     ) -> (Clients, Healing) {
         let Live { plan, system, layout, workloads, ref recorder, .. } = *self;
         let has_faults = !plan.schedule.faults.is_empty();
-        self.progress.phase.set(if has_faults { "injecting faults" } else { "sending operations" });
-        let (end, ended) = watch::channel(false);
+        let ((begin, mut begun), (end, ended)) = (watch::channel(false), watch::channel(false));
         let probes = recovery::probes(plan, system, workloads);
         let probe_interval = probes.as_ref().map(Probes::interval);
         let activity = &self.activity;
         let may_be_by_fault = |gap_ns: u64| activity.was_active_since(gap_ns.saturating_sub(AFTERMATH_NS));
         let probes = probes.map(|probes| probes.run(layout, recorder, &may_be_by_fault, ended.clone()));
         let clients = load::drive_clients(load, system, layout, workloads, recorder, ended.clone());
-        let writes = keys.map(|keys| keys.write(plan.time_limit(), ended));
+        let writes = keys.map(async |keys| {
+            begun.wait_for(|&has_begun| has_begun).await.expect("the nemesis begins before it ends");
+            keys.write(plan.time_limit(), ended).await;
+        });
         let nemesis = async {
-            let result = self.inject(ledger, nodes, record).await;
+            self.await_first_write(nodes, record).await;
+            begin.send_replace(true);
+            self.progress.phase.set(if has_faults { "injecting faults" } else { "sending operations" });
+            let result = match record.waited_in_vain {
+                None => self.inject(ledger, nodes, record).await,
+                Some(_) => Ok(()),
+            };
             let calm_ns = if result.is_ok() { self.recover(nodes, record).await } else { 0 };
             record.availability = Availability {
                 writes: recorder.write_gaps(),
@@ -167,6 +177,32 @@ impl Live<'_> {
         let (clients, _, _, healing) =
             tokio::join!(clients, OptionFuture::from(probes), OptionFuture::from(writes), nemesis);
         (clients, healing)
+    }
+
+    /// The time of the schedule begins with the first successful write. Before that, a fault has no data to lose and no service to stop.
+    async fn await_first_write(&self, nodes: &mut Cluster, record: &mut Record) {
+        let Live { recorder, workloads, .. } = self;
+        let writes = |workload: &dyn Workload| match workload.as_own() {
+            Some(own) => own.has_writes(),
+            None => workload.operations().iter().any(|f| Effect::named(f).writes()),
+        };
+        let has_writes = workloads.iter().any(|workload| writes(&**workload));
+        let has_begun = || if has_writes { recorder.changes() > 0 } else { recorder.has_served(0) };
+        let limit = self.system.start_timeout();
+        self.progress.phase.set("waiting for the first write");
+        let waiting = async {
+            for turn in 1.. {
+                // After a crash, the run has its verdict, and no write may ever come.
+                if has_begun() || self.halt.is_set() || !nodes.crashes().is_empty() {
+                    break;
+                }
+                // At a low rate, the first write could come after the deadline.
+                recorder.add_writes(usize::from(turn % 25 == 0));
+                self.look_after(nodes).await;
+            }
+        };
+        record.waited_in_vain = timeout(limit, waiting).await.is_err().then_some(limit);
+        record.idle.push(0..self.clock.now());
     }
 
     /// Injects all faults of the schedule, and heals them.
@@ -193,6 +229,8 @@ impl Live<'_> {
             let late = format!("some faults were still active {HEAL_TIMEOUT:?} after the time limit");
             Err(InjectorError::Heal(late))
         });
+        // The time limit may have ended the injector while the load was paused.
+        self.admin.set_load(true);
         record.visits = injector.visits().to_vec();
         result
     }
@@ -271,6 +309,8 @@ impl Live<'_> {
                 None => tracing::warn!("{steps}"),
             }
         }
+        record.learners = self.observer.as_ref().map(Observer::learners).unwrap_or_default();
+        record.idle.extend(self.admin.load_pauses.take());
         record.own_checks = self.checks.ended(halt.is_set());
         (record.machine.confirmed, record.machine.extended) =
             (self.quiet.confirmed.get(), self.quiet.extended.get());
@@ -308,6 +348,7 @@ impl Live<'_> {
 /// Adds what the faults have done to the nodes and their disks.
 fn note_nodes(nodes: &Cluster, record: &mut Record) {
     record.downtime = Downtime::of(nodes, record.clock);
+    record.named_logs = nodes.named_logs();
     record.crash_points = nodes.disks.as_ref().and_then(Disks::crash_points);
     record.assumptions = nodes.disks.iter().flat_map(Disks::assumptions).collect();
     for node in 0..nodes.len() {

@@ -193,14 +193,15 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
         true => Place::Machine(exact::prepare(plan, &*system, &rafture)?),
         false => Place::Here(check_requirements(plan, &*system)?.into()),
     };
-    plan.arguments.checks.as_deref().map(own_checks::warn_of_others).transpose()?;
+    plan.arguments.checks.as_deref().map(own_checks::warn_of_drivers).transpose()?;
+    let owed = plan.owed(&*system)?;
     let store = Store::open(&plan.arguments.store)?;
     clean_up(store.path())?;
     let name = plan.arguments.run_name();
     let folder = store.create_run(&name, plan.arguments.seed, started)?;
     sensitive::hide(folder.path())?;
     let plan = &plan.in_folder(folder.path());
-    plan.write(&folder)?;
+    plan.write(&folder, &owed)?;
     folder.write_atomic(SCHEDULE_FILE, plan.recorded(folder.path()).as_bytes())?;
     // The user's file can change before anybody looks into the run.
     if let Some(text) = description(&plan.arguments) {
@@ -227,7 +228,7 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
         Place::Here(hosts) => record(plan, folder.path(), *hosts, system, rafture, collector.as_ref(), stop)?,
     };
     sensitive::remove(folder.path(), &mut record)?;
-    let results = conclude(plan, &folder, &record, network, started, began)?;
+    let results = conclude(plan, &owed, &folder, &record, network, started, began)?;
     // After the verdict, which it must neither change nor delay.
     warn(collector.and_then(|collector| collector.finish().err()));
     // Before files are deleted that a replay compares.
@@ -399,7 +400,8 @@ fn overload_time(record: &Record) -> Duration {
 }
 
 /// How far a run came that was stopped `stopped_ns` after its start.
-fn describe_interruption(plan: &RunPlan, stopped_ns: u64) -> String {
+fn describe_interruption(plan: &RunPlan, record: &Record, stopped_ns: u64) -> String {
+    let stopped_ns = stopped_ns.saturating_sub(record.idle.first().map_or(0, |wait| wait.end));
     let (stopped, limit) = (Duration::from_nanos(stopped_ns).as_secs_f64(), plan.time_limit().as_secs_f64());
     match stopped < limit {
         true => format!("stopped after {stopped:.1} s of {limit:.1} s"),
@@ -410,6 +412,7 @@ fn describe_interruption(plan: &RunPlan, stopped_ns: u64) -> String {
 /// Judges the record and writes the results, all reports and the entry in the index.
 fn conclude(
     plan: &RunPlan,
+    owed: &plan::Owed,
     folder: &RunFolder,
     record: &Record,
     network: String,
@@ -439,54 +442,59 @@ fn conclude(
         election_timeout: plan.arguments.election_timeout_of(&*system),
     };
     let parts = Parts::of(plan, &*system, record);
-    let mut checks = verdict::judge(&Evidence {
-        history: &record.history,
-        topology: plan.topology(),
-        parts: parts.as_ref(),
-        read_values: &|part| {
-            let is_own = workloads
-                .iter()
-                .any(|one| part.is_none_or(|name| name == one.name()) && one.as_own().is_some());
-            read_values(&history_file, part, is_own).map_err(|error| error.to_string())
+    let mut checks = verdict::judge(
+        owed,
+        &Evidence {
+            history: &record.history,
+            learners: &record.learners,
+            parts: parts.as_ref(),
+            read_values: &|part| {
+                let is_own = workloads
+                    .iter()
+                    .any(|one| part.is_none_or(|name| name == one.name()) && one.as_own().is_some());
+                read_values(&history_file, part, is_own).map_err(|error| error.to_string())
+            },
+            online: &record.online,
+            workloads: &workloads,
+            is_described: plan.arguments.system.is_description(),
+            has_client_process: !system.client_command().is_empty(),
+            consistency_of: &|model| plan.arguments.consistency_of(model),
+            gaps: &record.gaps,
+            streaks: &record.streaks,
+            service: record.ending.service.as_ref(),
+            durability: record.ending.durability.as_ref(),
+            planned: plan.time_limit(),
+            maelstrom: maelstrom::options(&plan.arguments)?,
+            model_program: plan.arguments.model.as_deref(),
+            own_checks: &record.own_checks,
+            assertions: &traces::assertions(folder.path(), plan.arguments.nodes),
+            traces: plan.arguments.reads_traces(&*system).then_some(&traces),
+            is_built_in: system.has_planted_bugs(),
+            observed: Some(&observed),
+            replicas: record.ending.replicas.as_ref(),
+            leaders: if is_calm { &shown_leaders } else { &[] },
+            faults: &faults,
+            fault_kinds: &fault_kinds,
+            assumptions: &record.assumptions,
+            deaths: &record.deaths,
+            named_logs: record.named_logs,
+            has_started_before: &|| has_started_before(&plan.arguments),
+            downtime: &record.downtime,
+            idle: &record.idle,
+            waited_in_vain: record.waited_in_vain,
+            healed_ns: record.healed_ns,
+            clock_start_ns: record.clock.start_ns(),
+            nodes: &traces::node_names(plan.arguments.nodes),
+            serve_within: plan.arguments.longest_outage() + restart_allowance(plan, &*system, record),
+            usual_failover: usual_failover(plan, &*system, record),
+            machine: &record.machine,
+            absent: record.ending.absent.as_deref(),
+            rate: plan.arguments.rate,
+            time_limit: plan.arguments.check_time_limit.0,
+            interruption: record.stopped_ns.map(|stopped_ns| describe_interruption(plan, record, stopped_ns)),
+            failure: record.failure.as_ref().map(Error::to_string),
         },
-        online: &record.online,
-        workloads: &workloads,
-        is_described: plan.arguments.system.is_description(),
-        has_client_process: !system.client_command().is_empty(),
-        consistency_of: &|model| plan.arguments.consistency_of(model),
-        gaps: &record.gaps,
-        streaks: &record.streaks,
-        service: record.ending.service.as_ref(),
-        durability: record.ending.durability.as_ref(),
-        planned: plan.time_limit(),
-        maelstrom: maelstrom::options(&plan.arguments)?,
-        model_program: plan.arguments.model.as_deref(),
-        own_checks: &record.own_checks,
-        assertions: &traces::assertions(folder.path(), plan.arguments.nodes),
-        traces: plan.arguments.reads_traces(&*system).then_some(&traces),
-        is_built_in: system.has_planted_bugs(),
-        observed: Some(&observed),
-        replicas: record.ending.replicas.as_ref(),
-        leaders: if is_calm { &shown_leaders } else { &[] },
-        faults: &faults,
-        fault_kinds: &fault_kinds,
-        assumptions: &record.assumptions,
-        deaths: &record.deaths,
-        has_started_before: &|| has_started_before(&plan.arguments),
-        downtime: &record.downtime,
-        healed_ns: record.healed_ns,
-        clock_start_ns: record.clock.start_ns(),
-        nodes: &traces::node_names(plan.arguments.nodes),
-        serve_within: plan.arguments.longest_outage() + restart_allowance(plan, &*system, record),
-        usual_failover: usual_failover(plan, &*system, record),
-        machine: &record.machine,
-        absent: record.ending.absent.as_deref(),
-        has_default_faults: &|| plan.has_default_faults(&*system),
-        rate: plan.arguments.rate,
-        time_limit: plan.arguments.check_time_limit.0,
-        interruption: record.stopped_ns.map(|stopped_ns| describe_interruption(plan, stopped_ns)),
-        failure: record.failure.as_ref().map(Error::to_string),
-    });
+    );
     let figures = measure(&record.history, &faults, &leaders);
     if let Some(invariants) = checks.get_mut(verdict::INVARIANTS) {
         invariants.set("self_checks", plan.has_self_checks());

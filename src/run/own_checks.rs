@@ -8,14 +8,15 @@
 //! | `finally_*` | the same, after all others |
 //!
 //! A check ends with 0 if everything is right, and with 1 if not. The last line that it writes is the reason. Any other end says that the
-//! check itself did not work.
+//! check itself did not work, and so does the report of a runtime about an uncaught error.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::Stdio;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
@@ -23,6 +24,7 @@ use nix::unistd::Pid;
 use rafture_nemesis::clean::{CONTROLLER_VARIABLE, controller};
 use rafture_nemesis::clock::RunClock;
 use rafture_workloads::systems::Layout;
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 use tokio::process::Command;
 use tokio::sync::watch;
@@ -33,6 +35,10 @@ use crate::error::Error;
 const ANYTIME: &str = "anytime_";
 /// What runs at the end, in this order.
 const LAST: [&str; 2] = ["eventually_", "finally_"];
+/// The programs of Antithesis that make load, and are no checks.
+const DRIVERS: [&str; 4] = ["first_", "parallel_driver_", "serial_driver_", "singleton_driver_"];
+/// What checks call or import.
+const HELPER: &str = "helper_";
 /// The time between two rounds of the checks that run at any time.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How long one check may take.
@@ -70,14 +76,31 @@ pub(super) enum Finding {
     Broken(String),
 }
 
-/// The checks in a folder, sorted by name.
+/// The checks in a folder, sorted by name. It is an error if the folder has a file that looks like a check, and would not run.
 pub(super) fn programs(folder: &Path) -> Result<Vec<PathBuf>, Error> {
-    let hint = " (hint: --checks FOLDER)";
-    let entries = fs::read_dir(folder);
-    let entries = entries.map_err(|source| Error::UnreadableFile(folder.to_owned(), source, hint))?;
-    let is_check = |file: &PathBuf| is_program(file) && has_prefix(file);
-    let mut programs: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(is_check).collect();
-    programs.sort();
+    let mut programs = Vec::new();
+    for file in files(folder)? {
+        let is_other = DRIVERS.iter().chain([&HELPER]).any(|prefix| name(&file).starts_with(prefix));
+        let hint = match (has_prefix(&file), is_program(&file)) {
+            (true, true) => {
+                programs.push(file);
+                continue;
+            }
+            _ if is_other => continue,
+            _ if file.is_dir()
+                && !files(&file)?.iter().any(|inner| has_prefix(inner) && is_program(inner)) =>
+            {
+                continue;
+            }
+            _ if file.is_dir() => "move its checks into the folder of `--checks`",
+            (true, false) => "`chmod +x` makes it executable",
+            (false, true) => {
+                "begin its name with `anytime_`, `eventually_` or `finally_`, or with `helper_` if it is no check"
+            }
+            (false, false) => continue,
+        };
+        return Err(Error::Argument(format!("`{}` would not be run (hint: {hint})", file.display())));
+    }
     match programs.is_empty() {
         false => Ok(programs),
         true => Err(Error::Argument(format!(
@@ -87,22 +110,52 @@ pub(super) fn programs(folder: &Path) -> Result<Vec<PathBuf>, Error> {
     }
 }
 
-/// Warns of the files in a folder of checks that look like programs, and are not run. Antithesis does not run `helper_*` either.
-pub(super) fn warn_of_others(folder: &Path) -> Result<(), Error> {
-    let checks = programs(folder)?;
-    let mut files: Vec<PathBuf> = fs::read_dir(folder)?.flatten().map(|entry| entry.path()).collect();
-    files.sort();
-    for file in files.iter().filter(|file| !checks.contains(file) && !name(file).starts_with("helper_")) {
-        let hint = if is_program(file) {
-            "only `anytime_*`, `eventually_*` and `finally_*` are"
-        } else if has_prefix(file) {
-            "make it executable"
-        } else {
-            continue;
-        };
-        tracing::warn!("`{}` is not run (hint: {hint})", file.display());
+/// Warns of the programs in a folder of checks that would make load in Antithesis.
+pub(super) fn warn_of_drivers(folder: &Path) -> Result<(), Error> {
+    for file in files(folder)?.iter().filter(|file| DRIVERS.iter().any(|one| name(file).starts_with(one))) {
+        tracing::warn!(
+            "`{}` is not run (hint: only `anytime_*`, `eventually_*` and `finally_*` are)",
+            file.display()
+        );
     }
     Ok(())
+}
+
+fn files(folder: &Path) -> Result<Vec<PathBuf>, Error> {
+    let unreadable = |source| Error::UnreadableFile(folder.to_owned(), source, " (hint: --checks FOLDER)");
+    let entries = fs::read_dir(folder).map_err(unreadable)?;
+    let mut files =
+        entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
+    files.sort();
+    Ok(files)
+}
+
+/// The line that says why a check has broken, if this standard error has one. Most runtimes exit with 1 after an uncaught error, just as a
+/// check does that has found a violation. A failed assertion is such a finding.
+fn breakdown(errors: &str) -> Option<&str> {
+    static REPORT: LazyLock<Regex> = LazyLock::new(|| {
+        let python = r#"^\s*File ".*", line \d+"#;
+        let node_or_java = r"^\s+at \S.*(:\d+\)?|\))( \{)?$";
+        let ruby = r":\d+:in [`']";
+        let go = r"^goroutine \d+ \[";
+        Regex::new(&format!("(?m){python}|{node_or_java}|{ruby}|{go}")).expect("a pattern")
+    });
+    static CAUSE: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?m)^(Exception in thread |panic: |[\w.]*(Error|Exception)\b).*|^.*\([\w:]+\)$")
+            .expect("a pattern")
+    });
+    static NOT_STARTED: LazyLock<Regex> = LazyLock::new(|| {
+        let shell = r"^\S+: (line )?\d+: .*: (command not found|not found|unbound variable)$";
+        let java = r"^Error: (Could not find or load main class|Unable to access jarfile).*";
+        let others = r"^\S+: No module named .*|^\S+\.go:\d+:\d+: .*";
+        Regex::new(&format!("(?m){shell}|{java}|{others}")).expect("a pattern")
+    });
+    if REPORT.is_match(errors) {
+        let is_assertion = errors.contains("AssertionError") || errors.contains("AssertionFailedError");
+        let cause = CAUSE.find_iter(errors).last().map(|found| found.as_str());
+        return cause.or(errors.trim_end().lines().last()).filter(|_| !is_assertion);
+    }
+    NOT_STARTED.find(errors).map(|found| found.as_str())
 }
 
 fn is_program(file: &Path) -> bool {
@@ -113,7 +166,7 @@ fn has_prefix(file: &Path) -> bool {
     LAST.iter().chain([&ANYTIME]).any(|prefix| name(file).starts_with(prefix))
 }
 
-fn name(file: &Path) -> String {
+pub(super) fn name(file: &Path) -> String {
     file.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
@@ -175,11 +228,7 @@ impl OwnChecks {
 
     async fn run(&self, program: &Path) -> Finding {
         let finding = match timeout(TIMEOUT, self.start(program)).await {
-            Ok(Ok((status, last_line))) => match status.code() {
-                Some(0) => Finding::Right,
-                Some(1) => Finding::Wrong(last_line),
-                _ => Finding::Broken(format!("{status}: {last_line}")),
-            },
+            Ok(Ok(finding)) => finding,
             Ok(Err(error)) => Finding::Broken(error.to_string()),
             Err(_) => Finding::Broken(format!("it did not end within {TIMEOUT:?}")),
         };
@@ -188,20 +237,25 @@ impl OwnChecks {
         finding
     }
 
-    /// Returns how a check ended, and the last line that it wrote.
-    async fn start(&self, program: &Path) -> std::io::Result<(ExitStatus, String)> {
+    async fn start(&self, program: &Path) -> std::io::Result<Finding> {
         let mut command = Command::new(program);
         command.env(NODES_VARIABLE, &self.nodes).env(CONTROLLER_VARIABLE, controller());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.process_group(0).kill_on_drop(true).spawn()?;
         let _group = Group(child.id().map(|id| Pid::from_raw(id.cast_signed())));
         let output = child.wait_with_output().await?;
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let errors = String::from_utf8_lossy(&output.stderr);
+        let text = format!("{}{errors}", String::from_utf8_lossy(&output.stdout));
         let mut log = File::options().create(true).append(true).open(&self.log)?;
         let seconds = self.clock.now() as f64 / 1e9;
         writeln!(log, "[{seconds:.3} s] {}: {}\n{}", name(program), output.status, text.trim_end())?;
         let last_line = text.lines().rev().find(|line| !line.trim().is_empty());
-        Ok((output.status, last_line.unwrap_or("it wrote no reason").trim().to_owned()))
+        let last_line = last_line.unwrap_or("it wrote no reason").trim();
+        Ok(match (output.status.code(), breakdown(&errors)) {
+            (Some(0), _) => Finding::Right,
+            (Some(1), None) => Finding::Wrong(last_line.into()),
+            (_, cause) => Finding::Broken(format!("{}: {}", output.status, cause.unwrap_or(last_line))),
+        })
     }
 }
 
@@ -213,6 +267,61 @@ impl Drop for Group {
         if let Some(group) = self.0 {
             // Most checks leave no process.
             let _ = killpg(group, Signal::SIGKILL);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_uncaught_error_is_no_finding_unless_it_is_an_assertion() {
+        let python = "Traceback (most recent call last):\n  File \"c.py\", line 2, in <module>\n    a()\n";
+        for (errors, cause) in [
+            (format!("{python}ModuleNotFoundError: No module named 'a'\n"), Some("ModuleNotFoundError")),
+            (format!("{python}urllib.error.URLError: <urlopen error>\n"), Some("urllib.error.URLError")),
+            ("  File \"c.py\", line 1\n    if\nSyntaxError: invalid syntax\n".into(), Some("SyntaxError")),
+            (
+                "Error: Cannot find module 'pg'\n    at Module._load (node:a:9:1) {\n}\n\nNode.js v20\n"
+                    .into(),
+                Some("Error: Cannot"),
+            ),
+            (
+                "Exception in thread \"main\" java.net.ConnectException\n\tat C.main(C.java:3)\n".into(),
+                Some("Exception in"),
+            ),
+            ("c.rb:1:in `require': cannot load such file -- pg (LoadError)\n".into(), Some("c.rb:1")),
+            ("./c.sh: line 3: jq: command not found\nthe sum is not 100\n".into(), Some("./c.sh: line 3")),
+            (format!("{python}AssertionError: 7 is not 8\n"), None),
+            ("Error: the key `a`: not found\n".into(), None),
+            ("  at n1 the sum is 7\n".into(), None),
+            (String::new(), None),
+        ] {
+            let found = breakdown(&errors);
+            assert_eq!(found.map(|line| &line[..cause.map_or(0, str::len)]), cause, "{errors}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_looks_like_a_check_runs_or_is_refused() {
+        for (name, mode, expected) in [
+            ("anytime_b", 0o755, Some(2)),
+            ("helper_b", 0o755, Some(1)),
+            ("parallel_driver_b", 0o755, Some(1)),
+            ("README.md", 0o644, Some(1)),
+            ("lib/b", 0o755, Some(1)),
+            ("finally_b", 0o644, None),
+            ("finaly_b", 0o755, None),
+            ("more/finally_b", 0o755, None),
+        ] {
+            let folder = tempfile::tempdir().expect("a folder");
+            for (file, mode) in [(folder.path().join("finally_a"), 0o755), (folder.path().join(name), mode)] {
+                fs::create_dir_all(file.parent().expect("a folder")).expect("a folder");
+                fs::write(&file, "").expect("a file");
+                fs::set_permissions(&file, PermissionsExt::from_mode(mode)).expect("a mode");
+            }
+            assert_eq!(programs(folder.path()).ok().map(|all| all.len()), expected, "{name}");
         }
     }
 }

@@ -9,6 +9,7 @@ pub(super) struct ClusterParts {
     pub(super) groups: Groups,
     /// The kind whose program `--upgrade-to` replaces, if other nodes run another one.
     under_test: Option<String>,
+    client_nodes: Vec<usize>,
     /// The group of the present situation.
     focus: RefCell<Option<String>>,
 }
@@ -17,7 +18,12 @@ impl ClusterParts {
     pub(super) fn new(groups: Groups, outline: &Outline, nodes: usize) -> ClusterParts {
         let tested = outline.tested.last().filter(|_| outline.tested.len() < nodes);
         let under_test = tested.map(|&node| groups.kind_of(node).to_owned());
-        ClusterParts { groups, under_test, focus: RefCell::default() }
+        ClusterParts {
+            groups,
+            under_test,
+            client_nodes: outline.client_nodes.clone(),
+            focus: RefCell::default(),
+        }
     }
 
     /// The group of a fault, or else that of the situation, or else any with data.
@@ -47,6 +53,10 @@ impl Parts for ClusterParts {
 
     fn kind_of(&self, node: usize) -> &str {
         self.groups.kind_of(node)
+    }
+
+    fn client_nodes(&self) -> &[usize] {
+        &self.client_nodes
     }
 
     fn focus(&self, group: Option<&str>) {

@@ -1,7 +1,9 @@
 //! All that is known of a run when its cluster has stopped. The checkers judge it, and an emulated machine passes it on as JSON.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::ops::Range;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rafture_checker::raft::learners::Learners;
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::disk::CrashPoint;
 use rafture_nemesis::injector::Visit;
@@ -41,6 +43,8 @@ pub(crate) struct Record {
     #[serde(default)]
     pub(super) deaths: Deaths,
     #[serde(default)]
+    pub(super) named_logs: u64,
+    #[serde(default)]
     pub(super) downtime: Downtime,
     #[serde(default)]
     pub(super) availability: Availability,
@@ -58,6 +62,13 @@ pub(crate) struct Record {
     pub(super) losses: Vec<LostFiles>,
     pub(super) clock: RunClock,
     pub(super) wall_start: SystemTime,
+    #[serde(default)]
+    pub(super) learners: Learners,
+    /// The wait for the first write, and then each pause of the load.
+    #[serde(default)]
+    pub(super) idle: Vec<Range<u64>>,
+    /// How long the run has waited for its first write, if none has come.
+    pub(super) waited_in_vain: Option<Duration>,
     /// When all faults were healed; `None` if the run ended before its recovery time was over.
     pub(super) healed_ns: Option<u64>,
     /// Only an emulated machine passes a record on, and it measures nothing.
@@ -95,6 +106,7 @@ impl Record {
             ending: Ending::default(),
             own_checks: Vec::new(),
             deaths: Deaths::default(),
+            named_logs: 0,
             downtime: Downtime::default(),
             availability: Availability::default(),
             crash_points: None,
@@ -104,6 +116,9 @@ impl Record {
             losses: Vec::new(),
             clock: RunClock::start(),
             wall_start: SystemTime::now(),
+            learners: Learners::default(),
+            idle: Vec::new(),
+            waited_in_vain: None,
             healed_ns: None,
             machine: Machine::default(),
             stopped_ns: None,

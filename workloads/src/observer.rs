@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use rafture_checker::raft::learners::Learners;
 use rafture_checker::samples::{self, Answer, Monitor, Sample};
 use rafture_checker::trace::{Role, TraceEvent};
 use tokio::sync::watch;
@@ -146,6 +147,11 @@ impl Observer {
     pub fn expect_data_loss(&self) {
         self.state().monitor.expect_data_loss();
         self.0.groups.iter().for_each(Groups::expect_data_loss);
+    }
+
+    /// When which nodes did not vote. Groups keep track of their own voters.
+    pub fn learners(&self) -> Learners {
+        self.state().monitor.learners().clone()
     }
 
     /// The highest progress of any node so far. `None` if the nodes report none.

@@ -61,6 +61,7 @@ struct Inner {
     /// The latest start of an operation that succeeded.
     latest_success_started_ns: Option<u64>,
     service: Account,
+    is_load_paused: bool,
     /// The number of the next new process.
     next_process: u64,
 }
@@ -122,9 +123,20 @@ impl Recorder {
         (self.clock)()
     }
 
-    /// Waits while too many lines have not been taken. To be called before an operation is invoked.
+    /// While the load is paused, the clients begin no operation.
+    pub fn pause_load(&self, is_paused: bool) {
+        self.lock().is_load_paused = is_paused;
+    }
+
+    pub(crate) fn is_load_paused(&self) -> bool {
+        self.lock().is_load_paused
+    }
+
+    /// Waits while the load is paused, or too many lines have not been taken. To be called before an operation is invoked.
     pub async fn wait_for_room(&self) {
-        while self.lock().lines.len() > WAITING_BYTES_MAX {
+        let must_wait =
+            |inner: MutexGuard<'_, Inner>| inner.is_load_paused || inner.lines.len() > WAITING_BYTES_MAX;
+        while must_wait(self.lock()) {
             sleep(Duration::from_millis(1)).await;
         }
     }

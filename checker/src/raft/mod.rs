@@ -7,6 +7,7 @@
 //! - The simulator, a crate of its own, sees the status after each step and knows when each write ends.
 
 #[doc(hidden)]
+pub mod learners;
 pub mod rules;
 pub mod samples;
 pub mod traces;

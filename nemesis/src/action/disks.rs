@@ -78,6 +78,21 @@ pub(super) fn degrade(condition: &DiskCondition, injection: &Injection, context:
     Ok(processes)
 }
 
+/// The same as [`prove`], but only on the disks that the load has written to. On any other disk, the fault tests nothing.
+pub(super) async fn prove_with_load(
+    context: &mut Context<'_>,
+    nodes: &[usize],
+    probe: impl Fn(&DiskProbe) -> Proof + Send + Sync + 'static,
+) -> Proof {
+    let loaded = Vec::from_iter(nodes.iter().copied().filter(|&node| context.cluster.has_stored_load(node)));
+    if loaded.is_empty() {
+        let names = Vec::from_iter(nodes.iter().map(|&node| context.cluster.name(node))).join(" ");
+        let hint = "hint: the server must keep its data in `{folder}`";
+        return Err(format!("the load has written nothing to the disk of {names} ({hint})"));
+    }
+    prove(context, &loaded, probe).await
+}
+
 /// Runs a probe on the disk of each node. The fault is proven if all of them show it.
 pub(super) async fn prove(
     context: &mut Context<'_>,

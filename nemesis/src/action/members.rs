@@ -17,9 +17,8 @@ const REMOVE_TIMEOUT: Duration = Duration::from_millis(1500);
 const ADD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a healthy cluster may take to add a member again. A working one needs far less.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often a member tries to join a healthy cluster. The cluster may refuse for a while: etcd does so until all members have been
-/// connected for five seconds.
-const HEAL_ATTEMPTS: usize = 3;
+/// The reason of a command that has failed has at most this many different answers.
+const REFUSALS_MAX: usize = 3;
 /// Time before a refused command is sent again.
 const COMMAND_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -46,20 +45,27 @@ pub(super) fn wipe(nodes: &[usize], context: &mut Context<'_>) -> Result<Facts, 
     Ok(nodes.iter().map(|&node| format!("{} is down and has no data", context.cluster.name(node))).collect())
 }
 
-/// Adds members again that have left, or that have lost all data.
+/// Adds members again that have left, or that have lost all data. A healthy cluster gets three attempts, because it may refuse for a while:
+/// etcd does so until all members have been connected for five seconds.
 pub(super) async fn add_again(
     injection: &mut Injection,
     context: &mut Context<'_>,
 ) -> Result<(), InjectionError> {
-    for attempt in 1..if context.is_healing { HEAL_ATTEMPTS } else { 1 } {
-        match join(injection, context).await {
-            // A member that was slow to catch up has had more time in the second attempt. The last attempt begins anew.
-            Err(InjectionError::Declined(_)) if attempt + 1 == HEAL_ATTEMPTS => injection.steps = 0,
-            Err(InjectionError::Declined(_)) => {}
-            joined => return joined,
+    let mut joined = join(injection, context).await;
+    if !context.is_healing || !matches!(joined, Err(InjectionError::Declined(_))) {
+        return joined;
+    }
+    // Our own load may keep the cluster busy, or cause elections. That must not count against the cluster.
+    context.admin.set_load(false);
+    // A member that was slow to catch up gets more time. The last attempt begins anew.
+    for is_last in [false, true] {
+        if matches!(joined, Err(InjectionError::Declined(_))) {
+            injection.steps = if is_last { 0 } else { injection.steps };
+            joined = join(injection, context).await;
         }
     }
-    join(injection, context).await
+    context.admin.set_load(true);
+    joined
 }
 
 /// The target nodes that are not members again yet. A node is a member when only its last step is left.
@@ -210,13 +216,21 @@ async fn repeat(
     let mut facts = Vec::new();
     for node in nodes {
         let deadline = Instant::now() + within;
-        let mut refusal = format!("no answer within {within:?}");
+        // The last reason alone may only say that no leader was found in that moment.
+        let mut refusals: Vec<String> = Vec::new();
         facts.push(loop {
             let left = deadline.saturating_duration_since(Instant::now());
             match timeout(left, admin.execute_in(scope, command, node)).await {
                 Ok(Ok(answer)) => break answer,
-                Ok(Err(reason)) => refusal = reason,
-                Err(_) => return Err(InjectionError::Declined(refusal)),
+                Ok(Err(reason)) if refusals.contains(&reason) => {}
+                Ok(Err(reason)) => {
+                    refusals.truncate(REFUSALS_MAX - 1);
+                    refusals.push(reason);
+                }
+                Err(_) if refusals.is_empty() => {
+                    return Err(InjectionError::Declined(format!("no answer within {within:?}")));
+                }
+                Err(_) => return Err(InjectionError::Declined(refusals.join("; then: "))),
             }
             sleep(COMMAND_INTERVAL).await;
         });

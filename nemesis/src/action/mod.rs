@@ -88,11 +88,13 @@ pub(crate) async fn prove(
         Effect::Memory if facts.is_empty() => Err("the node does not serve yet".into()),
         Effect::Reset if facts.is_empty() => Err("no connection was open".into()),
         Effect::PowerOff(Loss::Torn(_), _) => {
-            disks::prove(context, nodes, |disk| disk.prove_lost(true)).await
+            disks::prove_with_load(context, nodes, |disk| disk.prove_lost(true)).await
         }
-        Effect::PowerOff(..) => disks::prove(context, nodes, |disk| disk.prove_lost(false)).await,
+        Effect::PowerOff(..) => disks::prove_with_load(context, nodes, |disk| disk.prove_lost(false)).await,
         Effect::Rollback | Effect::Amnesia => disks::prove(context, nodes, DiskProbe::prove_replaced).await,
-        Effect::Disk(asked) => disks::prove(context, nodes, move |disk| disk.prove_condition(asked)).await,
+        Effect::Disk(asked) => {
+            disks::prove_with_load(context, nodes, move |disk| disk.prove_condition(asked)).await
+        }
         Effect::Clocks(ref changes) => clocks::prove(changes, context).await,
         // For all others, `apply` has waited for the result: processes were reaped or stopped, or the cluster answered.
         _ if facts.is_empty() => Err("no process was running".into()),

@@ -31,6 +31,11 @@ impl Cluster {
     pub(super) fn settle_disk(&mut self, node: usize) -> Option<String> {
         let name = self.name(node).to_owned();
         self.ends.lives[node].ended(&self.nodes[node].launch.spec.folder);
+        // A power loss changes the times of the files.
+        if self.disks.is_some() {
+            self.has_stored_load(node);
+        }
+        self.starts.end_service(node);
         match self.disks.as_mut()?.after_end(node) {
             Ok(ended) => {
                 let (moment, lost) = ended?;

@@ -42,6 +42,10 @@ pub(super) struct Lives {
     /// `None` if the node logs only to its standard output and standard error.
     files: Option<LogFiles>,
     pub(super) has_twin: bool,
+    /// See [`Cluster::has_stored_load`].
+    has_stored_load: bool,
+    /// For a node on another machine: the patterns of the log files there.
+    remote_logs: Vec<String>,
     /// When the logs were last looked at, and when the folder was last searched.
     looked: Option<Instant>,
     searched: Option<Instant>,
@@ -210,21 +214,46 @@ impl Life {
 
 impl Cluster {
     /// From the first start on, the log files in the folder of each node count as its logs. `named` are patterns for further files, in
-    /// which `{name}` stands for the name of the node.
-    #[doc(hidden)]
-    pub fn read_log_files(&mut self, named: &[String]) {
-        for (lives, node) in self.ends.lives.iter_mut().zip(&self.nodes) {
+    /// which `{name}` stands for the name of the node. The files of another machine are copied and searched at the end.
+    ///
+    /// # Errors
+    /// If another machine does not hand out its files.
+    pub fn read_log_files(&mut self, named: &[String]) -> io::Result<()> {
+        for (number, (lives, node)) in self.ends.lives.iter_mut().zip(&self.nodes).enumerate() {
             let NodeSpec { name, folder, .. } = &node.launch.spec;
-            let named = named.iter().map(|pattern| pattern.replace("{name}", name)).collect();
+            let mut named = Vec::from_iter(named.iter().map(|pattern| pattern.replace("{name}", name)));
+            if let Some(shell) = self.hosts.shell(number) {
+                lives.remote_logs.clone_from(&named);
+                // What these files hold before the start is from another run.
+                shell.fetch_logs(&named, folder)?;
+                named.iter_mut().filter(|one| one.starts_with('/')).for_each(|one| one.insert_str(0, ".."));
+            }
             lives.files = Some(LogFiles::new(folder, named));
         }
+        Ok(())
+    }
+
+    /// Whether a node has ever written data into its data folder while it served. A log is no data, and neither is a file that each start
+    /// writes. Without such data, a fault of its disk cannot touch what the clients have stored.
+    pub(crate) fn has_stored_load(&mut self, node: usize) -> bool {
+        let (lives, folder) = (&mut self.ends.lives[node], &self.nodes[node].launch.spec.folder);
+        if let Some(time) = self.starts.ready_since(node).filter(|_| !lives.has_stored_load) {
+            lives.files.iter_mut().for_each(|files| files.search(folder));
+            lives.has_stored_load =
+                lives.files.as_ref().unwrap_or(&LogFiles::default()).has_newer_data(folder, time);
+        }
+        lives.has_stored_load
     }
 
     /// Searches all logs so far. A panic that has ended its process is a crash, and not among these.
     #[doc(hidden)]
     pub fn dead_threads(&mut self) -> io::Result<Vec<DeadThread>> {
         for node in 0..self.len() {
-            self.ends.lives[node].ended(&self.nodes[node].launch.spec.folder);
+            let (lives, folder) = (&mut self.ends.lives[node], &self.nodes[node].launch.spec.folder);
+            if let Some(shell) = self.hosts.shell(node).filter(|_| lives.files.is_some()) {
+                shell.fetch_logs(&lives.remote_logs, folder)?;
+            }
+            lives.ended(folder);
             self.ends.mark(node);
         }
         self.ends.lives.iter_mut().find_map(|lives| lives.error.take()).map_or(Ok(()), Err)?;
@@ -247,6 +276,11 @@ impl Cluster {
             }
         }
         Ok(dead)
+    }
+
+    /// The number of nodes for which a pattern of [`Cluster::read_log_files`] has matched a file.
+    pub fn named_logs(&self) -> u64 {
+        self.ends.lives.iter().flat_map(|lives| &lives.files).filter(|files| files.has_matched).count() as u64
     }
 
     /// Whether any process of a node has written to any log.

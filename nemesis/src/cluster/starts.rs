@@ -4,7 +4,7 @@
 //! while the injector has the cluster, so this state is shared.
 
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// A start that takes longer than this is slow: the usual faults would leave the node no time to serve.
 pub const SLOW_START: Duration = Duration::from_secs(3);
@@ -21,6 +21,8 @@ struct State {
     pending: Vec<Option<Pending>>,
     /// For each node, how often it was started, and the number of its disk while it runs at its own address.
     lives: Vec<(u64, Option<u64>)>,
+    /// For each node, when its latest process has first answered. Files have their times from the same clock.
+    ready: Vec<Option<SystemTime>>,
     /// The longest of all starts that came to an end.
     longest: Duration,
     longest_restart: Option<Restart>,
@@ -53,6 +55,7 @@ impl Starts {
         Starts(Arc::new(Mutex::new(State {
             pending,
             lives,
+            ready: vec![None; nodes],
             longest,
             longest_restart: None,
             calm_until: None,
@@ -92,6 +95,7 @@ impl Starts {
         else {
             return;
         };
+        state.ready[node] = Some(SystemTime::now());
         let took = asked - since;
         if took > state.limit {
             return;
@@ -129,6 +133,16 @@ impl Starts {
 
     pub(super) fn begin(&self, node: usize, since: Instant, is_restart: bool) {
         self.state().pending[node] = Some(Pending { since, is_restart });
+    }
+
+    /// When the latest process of a node has first answered.
+    pub(super) fn ready_since(&self, node: usize) -> Option<SystemTime> {
+        self.state().ready[node]
+    }
+
+    /// That process has ended. What changes its files from now on is a fault.
+    pub(super) fn end_service(&self, node: usize) {
+        self.state().ready[node] = None;
     }
 
     /// The process has ended, or it was paused, so that its time would say nothing. Returns whether it had not answered yet.

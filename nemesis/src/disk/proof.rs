@@ -235,9 +235,6 @@ impl DiskProbe {
     /// Proves that the unsynced data in the file for probes is lost: all of it, or some sectors if the write was torn.
     pub fn prove_lost(&self, is_torn: bool) -> Result<String, String> {
         let LostData { files, blocks, kept_sectors, names } = self.lost;
-        if files + names == 0 && self.mount.entries().is_ok_and(|entries| entries == 0) {
-            return Err("the node has no file in the folder of its data".into());
-        }
         let kept = if is_torn { format!(" ({kept_sectors} sectors kept)") } else { String::new() };
         let paths = self.lost_paths();
         let lost = format!(

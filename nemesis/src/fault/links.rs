@@ -30,7 +30,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
         deck: partitions,
         conflict: |_, _| None,
         needs: |fault| {
-            if concerns_clients(fault) { &[Requirement::Namespaces] } else { &[Requirement::Filter] }
+            if fault.concerns_clients() { &[Requirement::Namespaces] } else { &[Requirement::Filter] }
         },
         is_remote: true,
         simulated: Some(Simulated::Partition),
@@ -132,10 +132,12 @@ const LINK: FaultInfo = FaultInfo {
     ..FaultInfo::DEFAULT
 };
 
-/// Whether the fault affects links between nodes and clients.
-fn concerns_clients(fault: &Fault) -> bool {
-    fault.shape == Some(CLIENTS)
-        || matches!(fault.target, Target::Link(NamedLink { from, to }) if from.is_none() || to.is_none())
+impl Fault {
+    /// Whether the fault affects links between nodes and clients.
+    pub fn concerns_clients(&self) -> bool {
+        self.shape == Some(CLIENTS)
+            || matches!(self.target, Target::Link(NamedLink { from, to }) if from.is_none() || to.is_none())
+    }
 }
 
 /// Whether the fault can have a single link as its target.

@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -370,18 +370,51 @@ impl RemoteShell {
 
     /// Copies the files of the node here, without its data.
     pub fn fetch(&self, to: &Path) -> io::Result<()> {
-        let packed = self.begin(&format!(
-            "tar -C {} --exclude=./data --exclude=./pid --exclude=./rafture -cf - .",
-            self.folder
-        ))?;
-        let output = packed.wait_with_output()?;
-        if !output.status.success() {
-            return Err(self.failed(&output));
-        }
-        let mut unpacking =
-            Command::new("tar").arg("-C").arg(to).args(["-xf", "-"]).stdin(Stdio::piped()).spawn()?;
-        unpacking.stdin.take().expect("a pipe").write_all(&output.stdout)?;
-        unpacking.wait().map(drop)
+        self.unpack(
+            &format!("tar -C {} --exclude=./data --exclude=./pid --exclude=./rafture -cf - .", self.folder),
+            to,
+        )
+    }
+
+    /// Copies the files here that may be logs by their names, and those that match one of these patterns. A pattern is absolute, or begins
+    /// in the data folder. The copy of `/var/log/a` is `var/log/a`.
+    pub(crate) fn fetch_logs(&self, named: &[String], to: &Path) -> io::Result<()> {
+        let for_shell = |pattern: &String| {
+            let path =
+                pattern.strip_prefix("../").map_or_else(|| Path::new(DATA).join(pattern), PathBuf::from);
+            let letter = |letter: char| match letter {
+                '*' | '?' => letter.to_string(),
+                _ => quoted(OsStr::new(&letter.to_string())),
+            };
+            String::from_iter(path.to_string_lossy().chars().map(letter)) + " "
+        };
+        // The exit code of tar is 1 if a file has grown meanwhile.
+        let script = format!(
+            "cd {} || exit 2\n\
+             {{ find . -type f ! -name '[0-9]*' \\( -name '*.log*' -o -name '*.out*' -o -name '*.err*' -o -name LOG \
+             -o -path '*/log/*' -o -path '*/logs/*' \\)\n\
+             for f in {}; do [ ! -f \"$f\" ] || echo \"$f\"; done; }} | tar -chf - -T - || [ $? = 1 ]",
+            self.folder,
+            String::from_iter(named.iter().map(for_shell))
+        );
+        self.unpack(&script, to)
+    }
+
+    /// Runs a script that prints an archive of tar, and unpacks that here.
+    fn unpack(&self, script: &str, to: &Path) -> io::Result<()> {
+        std::fs::create_dir_all(to)?;
+        let mut packing = self.begin(script)?;
+        let archive = packing.stdout.take().expect("a pipe");
+        let mut unpacking = Command::new("tar");
+        unpacking
+            .arg("-C")
+            .arg(to)
+            .args(["--no-same-owner", "-xf", "-"])
+            .stdin(archive)
+            .stderr(Stdio::piped());
+        let unpacking = unpacking.spawn()?;
+        self.finish(packing)?;
+        self.finish(unpacking).map(drop)
     }
 }
 

@@ -47,6 +47,15 @@ impl Injector<'_> {
             other_than,
             seed,
         }) {
+            // Clients may go to another kind of nodes than the one that has the group.
+            Some((_, members))
+                if fault.concerns_clients()
+                    && named.is_none()
+                    && !fault.target.is_role()
+                    && !members.iter().any(|node| parts.client_nodes().contains(node)) =>
+            {
+                Some(parts.client_nodes().to_vec())
+            }
             Some((chosen, members)) => {
                 fault.kind = fault.kind.within(Some(&chosen));
                 Some(members)

@@ -47,7 +47,7 @@ impl Injector<'_> {
                 continue;
             }
             let overtime = if self.postponed_ms == 0 { OVERTIME_MAX } else { Duration::ZERO };
-            let is_too_late = Duration::from_nanos(self.clock.now()) > limit + overtime;
+            let is_too_late = self.elapsed() > limit + overtime;
             if !is_too_late && let Some(due) = agenda.due(self.now_ms()) {
                 if let Due::Inject(retry) = due
                     && matches!(retry.fault.steering(), Some(Steering::Retry(_)))
@@ -62,8 +62,7 @@ impl Injector<'_> {
                 {
                     let due_ms = agenda.next_ms().expect("a fault is due");
                     let patience = if planned.fault.is_situation() { self.patience } else { Duration::MAX };
-                    let until = Duration::from_nanos(self.clock.now())
-                        + patience.min(Duration::from_millis(within_ms));
+                    let until = self.elapsed() + patience.min(Duration::from_millis(within_ms));
                     if !self.await_recovery(until.min(limit), stop).await?
                         && planned.fault.is_situation()
                         && !*stop.borrow()
@@ -96,7 +95,7 @@ impl Injector<'_> {
                 }
                 None => Some(limit),
             };
-            let now = Duration::from_nanos(self.clock.now());
+            let now = self.elapsed();
             if is_too_late || end.is_some_and(|end| end <= now) {
                 for planned in agenda.not_begun() {
                     if is_too_late && planned.when.is_none() && !planned.fault.steers() {
@@ -145,7 +144,7 @@ impl Injector<'_> {
     }
 
     /// Waits until all nodes that no fault affects follow one leader, and have a new entry of it. While no client reaches a node, they
-    /// need only the entries that exist. It does not wait beyond the time `until` of the run, or without a healthy majority.
+    /// need only the entries that exist. It does not wait beyond the time `until` since the schedule began, or without a healthy majority.
     /// Returns false if the time was over first.
     pub(super) async fn await_recovery(
         &mut self,
@@ -153,7 +152,7 @@ impl Injector<'_> {
         stop: &watch::Receiver<bool>,
     ) -> Result<bool, InjectorError> {
         let mut goal = None;
-        while Duration::from_nanos(self.clock.now()) < until && !*stop.borrow() {
+        while self.elapsed() < until && !*stop.borrow() {
             self.watch_nodes().await?;
             let active = || self.context.active.values();
             // A member is still joining, or a command is still running.
@@ -269,9 +268,14 @@ impl Injector<'_> {
         self.write(&LedgerLine { error: Some(reason), ..line })
     }
 
+    /// The time since the schedule began.
+    pub(super) fn elapsed(&self) -> Duration {
+        Duration::from_nanos(self.clock.now() - self.began_ns)
+    }
+
     /// The time in the schedule. It stands still during a wait for the recovery.
     fn now_ms(&self) -> u64 {
-        self.clock.now() / 1_000_000 + self.saved_ms - self.postponed_ms
+        self.elapsed().as_millis() as u64 + self.saved_ms - self.postponed_ms
     }
 }
 

@@ -23,7 +23,7 @@ use tokio::time::sleep;
 pub use crate::action::context::DECLINED;
 use crate::action::context::{Active, Context, InjectionError, POLL_INTERVAL, RETRY_INTERVAL};
 use crate::action::{self, links::prove_cuts};
-use crate::admin::{ClusterAdmin, OwnFault};
+use crate::admin::{ClusterAdmin, OwnFault, Parts};
 use crate::clock::RunClock;
 use crate::cluster::{Cluster, DeadThread};
 use crate::fault::effect::{Effect, Injection, Progress};
@@ -69,6 +69,8 @@ pub struct Injector<'a> {
     context: Context<'a>,
     ledger: Ledger,
     clock: RunClock,
+    /// When the schedule began, by that clock.
+    began_ns: u64,
     /// How much later than planned the faults are, because the run has waited for the recovery of the cluster.
     postponed_ms: u64,
     /// How much earlier they are, because waits have ended before their time limits.
@@ -93,7 +95,7 @@ pub struct Injector<'a> {
 }
 
 impl<'a> Injector<'a> {
-    /// An injector with no active faults. It writes each fault into `ledger` first, and passes each line to `on_line`.
+    /// An injector with no active faults, whose schedule begins now. It writes each fault into `ledger` first, and passes each line to `on_line`.
     pub fn new(
         cluster: &'a mut Cluster,
         admin: &'a dyn ClusterAdmin,
@@ -114,6 +116,7 @@ impl<'a> Injector<'a> {
             context,
             ledger,
             clock,
+            began_ns: clock.now(),
             postponed_ms: 0,
             saved_ms: 0,
             stage: steer::Stage::default(),
@@ -314,7 +317,11 @@ impl<'a> Injector<'a> {
         let cluster = &self.context.cluster;
         let cluster_size = cluster.len();
         let is_named = matches!(fault.target, Target::Node(_) | Target::Link(_));
+        // A link to the clients carries nothing at a node that has no clients.
+        let with_clients =
+            self.context.admin.parts().filter(|_| fault.concerns_clients()).map(Parts::client_nodes);
         let in_scope = (0..cluster_size).filter(|node| is_named || members.contains(node));
+        let in_scope = in_scope.filter(|node| with_clients.is_none_or(|all| all.contains(node)));
         let available =
             Vec::from_iter(in_scope.filter(|&node| fault.kind.candidates.contains(&cluster.state(node))));
         let nodes = choose(fault.target, members.len(), &available, roles, &mut random);
@@ -341,7 +348,9 @@ impl<'a> Injector<'a> {
         let effect = own.map_or_else(|| (fault.kind.effect)(&injection, &mut random), Effect::Own);
 
         let is_member_missing = self.context.active.values().any(|active| active.effect.removes_members());
-        let refusal = if !effect.has_target(&injection) {
+        let refusal = if with_clients.is_some() && injection.nodes.is_empty() {
+            Some((State::Declined, "no client goes to its target"))
+        } else if !effect.has_target(&injection) {
             Some((State::Failed, "each node that it could affect is down or paused already"))
         } else if let Some(reason) = missing_role {
             Some((State::Declined, reason))

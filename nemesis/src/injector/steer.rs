@@ -256,8 +256,7 @@ impl Injector<'_> {
                 }
                 Fact::Report(_) | Fact::LogFile => unreachable!("they have their own waits"),
                 Fact::Recovery => {
-                    let until =
-                        Duration::from_nanos(self.clock.now()) + limit.saturating_sub(began.elapsed());
+                    let until = self.elapsed() + limit.saturating_sub(began.elapsed());
                     self.await_recovery(until, stop).await?
                 }
             };

@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use super::{FILES, dead_threads};
 use crate::disk;
@@ -29,6 +30,8 @@ const PIECE_BYTES: u64 = 1 << 20;
 pub(crate) struct LogFiles {
     /// Patterns from the user. Their files count whatever they contain.
     named: Vec<String>,
+    /// Whether one of these patterns has ever matched a file.
+    pub(crate) has_matched: bool,
     followed: VecDeque<Followed>,
     /// The heads of files that were truncated or closed, each with how far it was copied.
     past: BTreeMap<Vec<u8>, u64>,
@@ -80,6 +83,7 @@ impl LogFiles {
                 entries(place).filter(|(path, kind)| !kind.is_dir() && path.is_file()).map(|entry| entry.0)
             {
                 if disk::matches(&name.to_string_lossy(), &path) {
+                    self.has_matched = true;
                     self.follow(&path, &[&data, folder], true);
                 }
             }
@@ -96,6 +100,28 @@ impl LogFiles {
                 None => break,
             }
         }
+    }
+
+    /// Whether the data folder has a file that is no log, and that was written after a time.
+    pub(crate) fn has_newer_data(&self, folder: &Path, time: SystemTime) -> bool {
+        let mut waiting = vec![unmounted_data(folder)];
+        while let Some(folder) = waiting.pop() {
+            for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+                let Ok(about) = entry.metadata() else { continue };
+                let is_log = || self.followed.iter().any(|log| log.inode == (about.dev(), about.ino()));
+                let is_probe = entry.file_name().as_encoded_bytes().starts_with(b".rafture-");
+                if about.is_dir() {
+                    waiting.push(entry.path());
+                } else if about.is_file()
+                    && about.modified().is_ok_and(|written| written > time)
+                    && !is_log()
+                    && !is_probe
+                {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// A file that cannot be read now gets another try in the next search.

@@ -54,6 +54,11 @@ pub struct Conditions<'a> {
     pub allows: &'a dyn Fn(&str) -> bool,
 }
 
+/// Whether even a short default run has this kind of fault. No system can decline it.
+pub fn is_basic(kind: &str) -> bool {
+    USUAL.split(',').any(|basic| basic == kind)
+}
+
 /// The faults that are possible under these conditions, as [`crate::fault::parse`] reads them.
 pub fn choose(conditions: &Conditions<'_>) -> String {
     let &Conditions { nodes, time_limit, has_disks, has_namespaces, allows, .. } = conditions;

@@ -74,6 +74,8 @@ details! {
     pub runs: BTreeMap<&'c str, u64>,
     /// Of `operations`: the share of its planned work that the run has done.
     pub work: f64,
+    /// Of `operations`: when the schedule began, in milliseconds since the start of the run.
+    pub began_ms: u64,
     /// Of `load`: the sentence which says that the run did far less than it had planned.
     pub shortfall: &'c str,
     /// Of `faults`: what its power losses have assumed.

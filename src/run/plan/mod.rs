@@ -3,10 +3,11 @@
 //! The seed decides the operations and the schedule of the faults. It does not decide the timing of real processes, so the
 //! same plan can have different results.
 //!
-//! `validation` refuses wrong flags, `faults` makes the schedule, `warnings` finds the flags that have no effect, and `summary` is the
+//! `validation` refuses wrong flags, `faults` makes the schedule, `owed` lists what the run must test, `warnings` finds the flags that have no effect, and `summary` is the
 //! output of `--dry-run`.
 
 mod faults;
+mod owed;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use super::maelstrom;
 use crate::error::Error;
 pub(super) use faults::has_inferred_leader;
 use faults::{choose_faults, end_at, unknown_role};
+pub(crate) use owed::{Item, Owed};
 use rafture_topology::Topology;
 
 /// Name of the schedule in the folder of its run.
@@ -105,10 +107,21 @@ impl RunPlan {
         Ok(plan)
     }
 
+    /// The content of `plan.json`.
+    fn stored<'p>(&'p self, owes: &'p Owed) -> impl Serialize {
+        #[derive(Serialize)]
+        struct Stored<'p> {
+            #[serde(flatten)]
+            plan: &'p RunPlan,
+            owes: &'p Owed,
+        }
+        Stored { plan: self, owes }
+    }
+
     /// Stores the plan in the folder of its run.
-    pub(super) fn write(&self, folder: &RunFolder) -> Result<(), Error> {
-        Ok(folder
-            .write_atomic("plan.json", &serde_json::to_vec_pretty(self).expect("a plan is plain data"))?)
+    pub(super) fn write(&self, folder: &RunFolder, owed: &Owed) -> Result<(), Error> {
+        let text = serde_json::to_vec_pretty(&self.stored(owed)).expect("a plan is plain data");
+        Ok(folder.write_atomic("plan.json", &text)?)
     }
 
     /// The schedule of the stored run in `folder`, with the times that its faults had after all waits for the recovery.
@@ -123,7 +136,9 @@ impl RunPlan {
                 planned.fault = plain;
             }
         }
-        Ok(schedule.as_postponed(|id| injected(id).map(|fault| fault.planned_ns / 1_000_000)))
+        let results = folder.results().ok();
+        let began_ms = results.and_then(|results| results.details_of("operations")?.began_ms()).unwrap_or(0);
+        Ok(schedule.as_postponed(|id| Some((injected(id)?.planned_ns / 1_000_000).saturating_sub(began_ms))))
     }
 
     /// The nodes, and which of them must be healthy for the cluster to serve.
@@ -159,7 +174,7 @@ impl RunPlan {
 
     /// Whether its faults are those of a run without `--faults`. They are chosen again, so that the command of a run, which names them,
     /// repeats the verdict.
-    pub(super) fn has_default_faults(&self, system: &dyn System) -> bool {
+    fn has_default_faults(&self, system: &dyn System) -> bool {
         let chosen = || choose_faults(&self.arguments, system);
         self.arguments.faults.as_ref().is_some_and(|faults| chosen().is_ok_and(|chosen| chosen == *faults))
     }

@@ -4,7 +4,7 @@ use rafture_nemesis::schedule::PlannedFault;
 use rafture_workloads::systems::System;
 use serde_json::json;
 
-use super::RunPlan;
+use super::{RunPlan, owed};
 use crate::command_line::as_started;
 use crate::duration::Span;
 use crate::error::Error;
@@ -13,9 +13,9 @@ use crate::run::{Arguments, ending, maelstrom, observation, verdict};
 impl RunPlan {
     /// The plan for a reader. With `--json`, it is the content of `plan.json` and the key `checkers`.
     pub(crate) fn summary(&self, system: &dyn System) -> Result<String, Error> {
-        let checkers = self.checkers(system)?;
+        let (checkers, owed) = (self.checkers(system)?, self.owed(system)?);
         if self.arguments.json {
-            let mut object = json!(self);
+            let mut object = json!(self.stored(&owed));
             object["checkers"] = json!(checkers);
             return Ok(format!("{object}\n"));
         }
@@ -26,6 +26,7 @@ impl RunPlan {
             ("nodes", nodes.to_string()),
             ("workload", workload.clone()),
             ("checks", checkers.join(", ")),
+            ("owes", owed::describe(&owed)),
             ("seed", seed.to_string()),
             ("time", format!("{}, then {recovery_time} to recover", Span(self.time_limit()))),
             ("faults", if faults.is_empty() { "none".into() } else { faults.join("\n          ") }),

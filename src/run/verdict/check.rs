@@ -1,5 +1,7 @@
 //! The result of one check while the run is judged, and its form in `results.json`.
 
+use std::collections::BTreeMap;
+
 use rafture_reports::results::findings::{Finding, Hindrance, OBSTACLE, Obstacle};
 use rafture_reports::results::violations::Violation;
 use rafture_reports::results::{CheckerResult, REMARKS, SEEN};
@@ -7,6 +9,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::machine;
+use crate::run::plan::Item;
 
 /// The detail with one sentence or object for each violation.
 pub(super) const VIOLATIONS: &str = "violations";
@@ -17,6 +20,10 @@ pub(in crate::run) struct Check {
     pub(super) finding: Finding,
     /// How much it has seen, if it has not proved its property.
     seen: Option<String>,
+    /// Whether it had no observation. Any other obstacle says more than that.
+    is_empty: bool,
+    /// The items that it has tested, and for some others why it could not.
+    evidence: BTreeMap<Item, Result<(), String>>,
     /// Sentences that every report shows, whatever the verdict is.
     pub(in crate::run) remarks: Vec<String>,
     /// Figures for reports and scripts. No verdict depends on them.
@@ -24,9 +31,14 @@ pub(in crate::run) struct Check {
 }
 
 impl Check {
-    /// `seen` says what the proof rests on.
-    pub(super) fn proved(seen: impl Into<String>) -> Check {
-        Check::of(Finding::Proved(seen.into()))
+    /// A check that has found no violation in so many observations. Without any, it has proved nothing. `seen` says what they were.
+    pub(super) fn proved(observations: u64, seen: impl Into<String>) -> Check {
+        let seen = seen.into();
+        if observations > 0 {
+            return Check::of(Finding::Proved(seen));
+        }
+        let empty = Check::unjudged(Hindrance::TooLittle, format!("there was nothing to check: {seen}"));
+        Check { is_empty: true, ..empty.having_seen(seen) }
     }
 
     pub(super) fn unjudged(kind: Hindrance, reason: impl Into<String>) -> Check {
@@ -34,7 +46,18 @@ impl Check {
     }
 
     fn of(finding: Finding) -> Check {
-        Check { finding, seen: None, remarks: Vec::new(), details: Map::new() }
+        let (evidence, remarks, details) = Default::default();
+        Check { finding, seen: None, is_empty: false, evidence, remarks, details }
+    }
+
+    /// Notes how many observations have tested an item that the run may owe. If there are none, `why_not` explains that.
+    pub(super) fn tested(&mut self, item: Item, observations: u64, why_not: Option<String>) {
+        let report = if observations > 0 { Some(Ok(())) } else { why_not.map(Err) };
+        self.evidence.extend(report.map(|report| (item, report)));
+    }
+
+    pub(super) fn evidence_of(&self, item: &Item) -> Option<&Result<(), String>> {
+        self.evidence.get(item)
     }
 
     /// The same with these violations, if there are any. An obstacle stays behind them, and shows if they are accepted.
@@ -55,17 +78,19 @@ impl Check {
         self
     }
 
-    /// The same with an obstacle, unless it has one already.
+    /// The same with an obstacle, unless it has one that is at least as bad.
     pub(super) fn hindered(mut self, obstacle: Option<Obstacle>) -> Check {
-        match (&mut self.finding, obstacle) {
-            (Finding::Proved(seen), Some(obstacle)) => {
+        let own = self.finding.obstacle().filter(|_| !self.is_empty).map(|own| own.kind);
+        let Some(obstacle) = obstacle.filter(|new| Some(new.kind) > own) else { return self };
+        match &mut self.finding {
+            Finding::Proved(seen) => {
                 self.seen = Some(std::mem::take(seen));
                 self.finding = Finding::Unjudged(obstacle);
             }
-            (Finding::Violated { rest: rest @ None, .. }, obstacle) => *rest = obstacle,
-            _ => {}
+            Finding::Unjudged(own) => *own = obstacle,
+            Finding::Violated { rest, .. } => *rest = Some(obstacle),
         }
-        self
+        Check { is_empty: false, ..self }
     }
 
     pub(super) fn having_seen(self, seen: impl Into<String>) -> Check {

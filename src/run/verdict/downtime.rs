@@ -10,6 +10,7 @@ use rafture_reports::results::findings::{Finding, Hindrance};
 use serde::{Deserialize, Serialize};
 
 use super::{Check, Checks, Evidence, FAULTS, LIVENESS, OPERATIONS};
+use crate::run::plan::Item;
 
 /// The crashes and the longest restart of a run.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -49,13 +50,15 @@ impl Downtime {
     }
 
     /// The result of the checker `crashes`, which has one sentence for each.
-    pub(super) fn judge(&self, Evidence { deaths, nodes, history, .. }: &Evidence<'_>) -> Check {
+    pub(super) fn judge(&self, Evidence { deaths, named_logs, nodes, history, .. }: &Evidence<'_>) -> Check {
         let seen = format!(
             "{} for {:.1} s",
             counted(nodes.len() as u64, "node"),
             history.last_event_ns() as f64 / 1e9
         );
-        let mut check = Check::proved(seen).unless(deaths.found.clone()).remarking(deaths.remarks.clone());
+        let check = Check::proved(history.last_event_ns() + deaths.found.len() as u64, seen);
+        let mut check = check.unless(deaths.found.clone()).remarking(deaths.remarks.clone());
+        check.tested(Item::Logs, *named_logs, None);
         if !self.crashes.is_empty() {
             check.set("down", &self.crashes);
         }

@@ -29,9 +29,10 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
         || evidence.parts.is_some_and(Parts::has_lost_group)
         || !keys::excuses(evidence, u64::MAX, None).is_empty();
     let check = match (lost.is_empty() && open + missing > 0, is_explained) {
-        (false, _) => Check::proved(seen),
+        (false, _) => Check::proved((kept + lost.len()) as u64, seen),
         // Other checks judge why a key has no service.
-        (true, true) => Check::proved(seen).remarking([unread]),
+        (true, true) if *kept == 0 => Check::unjudged(Hindrance::Violation, unread).having_seen(seen),
+        (true, true) => Check::proved(*kept as u64, seen).remarking([unread]),
         (true, false) => Check::unjudged(Hindrance::TooLittle, unread).having_seen(seen),
     };
     let loss = lost.first().map(|write| {

@@ -3,15 +3,17 @@
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::fault_counts;
-use rafture_reports::results::FaultCount;
 use rafture_reports::results::findings::Hindrance;
 
 use super::outages::declined;
 use super::{Check, Evidence, forgetful};
+use crate::run::plan::{Item, Owed};
 
-/// A kind of fault that never took effect tested nothing. A fault that could not be injected or undone is a failure of the
-/// suite.
-pub(super) fn judge(evidence: &Evidence<'_>) -> Check {
+/// A fault that could not be injected or undone is a failure of the suite. `None` if the run has no faults.
+pub(super) fn judge(evidence: &Evidence<'_>, owed: &Owed) -> Option<Check> {
+    if evidence.faults.is_empty() && evidence.fault_kinds.is_empty() {
+        return None;
+    }
     let (all, proven) =
         (evidence.faults.len(), evidence.faults.iter().filter(|fault| fault.proven()).count());
     let rest = if proven < all { "; `faults.jsonl` says why the rest did not" } else { "" };
@@ -31,56 +33,48 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Check {
             reason +=
                 &format!("; faults took synced data from {forgetful}, so the cluster may lack a quorum");
         }
-        return Check::unjudged(Hindrance::Harness, reason).having_seen(seen);
+        return Some(Check::unjudged(Hindrance::Harness, reason).having_seen(seen));
     }
-    let counts = fault_counts(evidence.faults);
-    let count = |kind: &String| counts.get(kind).copied().unwrap_or_else(FaultCount::default);
-    let missing = evidence.fault_kinds.iter().filter(|kind| count(kind).proven == 0);
-    let (mut left_out, mut missing): (Vec<&String>, Vec<&String>) =
-        missing.partition(|kind| refusal(evidence, kind).is_some());
-    if !left_out.is_empty() && !(evidence.has_default_faults)() {
-        missing.append(&mut left_out);
+    let (counts, mut check) = (fault_counts(evidence.faults), Check::proved(proven as u64, seen));
+    let (mut left_out, mut refused) = (Vec::new(), None);
+    for kind in evidence.fault_kinds {
+        let (item, count) = (Item::Fault(kind.clone()), counts.get(kind).copied().unwrap_or_default());
+        let why_not = (count.proven == 0).then(|| without_effect(evidence, kind, count.applied > 0));
+        match &why_not {
+            Some(_) if owed.contains(&item) => {
+                refused = refused.or(is_refused(evidence, kind).then_some(kind))
+            }
+            Some(why) => {
+                check.remarks.push(format!("a default fault was left out: {why}"));
+                left_out.push(kind);
+            }
+            None => {}
+        }
+        check.tested(item, count.proven as u64, why_not);
     }
-    let mut judged = match missing.first() {
-        Some(kind) => without_effect(evidence, kind, count(kind)).having_seen(seen),
-        None => Check::proved(seen),
-    };
+    refused.into_iter().for_each(|kind| check.set("refused", kind));
     if !left_out.is_empty() {
-        let remark = |kind: &&String| {
-            let refusal = refusal(evidence, kind).unwrap_or_default();
-            format!(
-                "the default fault `{kind}` was left out, because the system refused it each time: {refusal}"
-            )
-        };
-        judged.remarks.extend(left_out.iter().map(remark));
-        judged.set("left_out", left_out);
+        check.set("left_out", left_out);
     }
-    judged
+    Some(check)
 }
 
-/// What the system answered, if it has refused a kind of fault each time, also when it was healthy. Then its version may lack the
-/// command. The built-in node has all commands.
-fn refusal<'e>(evidence: &Evidence<'e>, kind: &str) -> Option<&'e str> {
-    let of_kind = evidence.faults.iter().filter(|fault| fault.kind == kind && fault.planned_ns > 0);
-    let last = of_kind.clone().max_by_key(|fault| fault.planned_ns)?;
-    let is_lacking = of_kind.clone().all(|fault| fault.is_declined) && !evidence.is_built_in;
-    declined(last).filter(|_| is_lacking)
+/// Whether the system has refused a kind of fault each time, also when it was healthy. Then its version may lack the command. The built-in
+/// node has all commands.
+fn is_refused(evidence: &Evidence<'_>, kind: &str) -> bool {
+    let mut of_kind = evidence.faults.iter().filter(|fault| fault.kind == kind && fault.planned_ns > 0);
+    let last = of_kind.clone().max_by_key(|fault| fault.planned_ns);
+    last.and_then(declined).is_some() && of_kind.all(|fault| fault.is_declined) && !evidence.is_built_in
 }
 
-/// The result for a kind of fault that never took effect.
-fn without_effect(evidence: &Evidence<'_>, kind: &str, count: FaultCount) -> Check {
+/// Why a kind of fault never took effect.
+fn without_effect(evidence: &Evidence<'_>, kind: &str, was_applied: bool) -> String {
     let was_cut_short =
         evidence.online.iter().flat_map(|(_, online)| online).any(|online| online.violation().is_some());
-    if was_cut_short && count.applied == 0 {
-        let note = format!("a violation ended the run before the first `{kind}`");
-        return Check::unjudged(Hindrance::TooLittle, &note).with(serde_json::json!({ "note": note }));
+    if was_cut_short && !was_applied {
+        return format!("a violation ended the run before the first `{kind}`");
     }
     let of_kind = evidence.faults.iter().rev().filter(|fault| fault.kind == kind);
     let error = of_kind.filter_map(|fault| fault.error.as_ref()).next();
-    let error = error.map(|error| format!(": {error}")).unwrap_or_default();
-    let mut judged = Check::unjudged(Hindrance::TooLittle, format!("`{kind}` never took effect{error}"));
-    if refusal(evidence, kind).is_some() {
-        judged.set("refused", kind);
-    }
-    judged
+    format!("`{kind}` never took effect{}", error.map(|error| format!(": {error}")).unwrap_or_default())
 }

@@ -50,7 +50,8 @@ fn check_workload(evidence: &Evidence<'_>, part: Option<&str>, workload: &dyn Wo
                 "keys": online.keys(),
                 "seconds": 0.0,
             });
-            return Check::proved(seen(online.operations(), online.keys() as u64)).with(details);
+            let seen = seen(online.operations(), online.keys() as u64);
+            return Check::proved(online.operations(), seen).with(details);
         }
         _ => None,
     };
@@ -90,7 +91,7 @@ fn check_own(evidence: &Evidence<'_>, workload: &OwnWorkload, history: &History)
             let check::Outcome { operations, keys, engine, consistency, .. } = without_model(history);
             let details = json!({ "model": workload.judges(), "consistency": consistency, "engine": engine, "operations": operations, "keys": keys });
             let seen = format!("{}, judged by {}", seen(operations as u64, keys as u64), workload.judges());
-            Check::proved(seen).with(details)
+            Check::proved(operations as u64, seen).with(details)
         }
     };
     let Named { mut failures, obstacle } = Named::of(workload, history, evidence.time_limit);
@@ -151,17 +152,20 @@ fn check_whole(
     if !outcome.anomalies.is_empty() {
         details["anomalies"] = json!(outcome.anomalies);
     }
-    let seen = seen(outcome.operations as u64, outcome.keys as u64);
+    let operations = outcome.operations as u64;
+    let seen = seen(operations, outcome.keys as u64);
     let Some(mut failure) = outcome.failure else {
         let reason = outcome.reason.unwrap_or_else(|| "the checker has given no reason".into());
         let check = match outcome.verdict {
-            Verdict::Valid => Check::proved(&seen),
+            Verdict::Valid => Check::proved(operations, &seen),
             Verdict::Vacuous => Check::unjudged(Hindrance::TooLittle, reason),
             Verdict::Unknown => Check::unjudged(Hindrance::GaveUp, reason),
             Verdict::Harness => Check::unjudged(Hindrance::Harness, reason),
-            Verdict::Invalid => {
-                Check::proved(&seen).unless(vec![Violation::new(Kind::History, "non-linearizable", reason)])
-            }
+            Verdict::Invalid => Check::proved(operations, &seen).unless(vec![Violation::new(
+                Kind::History,
+                "non-linearizable",
+                reason,
+            )]),
         };
         return check.having_seen(seen).with(details);
     };
@@ -178,7 +182,7 @@ fn check_whole(
         let reason = "the history has too many violations to explain all, so it may have further kinds";
         Check::unjudged(Hindrance::GaveUp, reason).having_seen(seen).remarking([reason.into()])
     } else {
-        Check::proved(seen)
+        Check::proved(operations, seen)
     };
     if let Some(reason) = outcome.reason {
         details["reason"] = json!(reason);

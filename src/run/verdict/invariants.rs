@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rafture_checker::invariants::{self, Circumstances};
+use rafture_checker::samples::Promise;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::counted;
 use rafture_reports::results::findings::Hindrance;
@@ -11,7 +12,14 @@ use serde_json::json;
 
 use super::outages::healthy_times;
 use super::{Check, Evidence, forgetful};
+use crate::run::plan::Item;
 use crate::run::traces::{Traces, final_logs, last_apply, node_of};
+
+/// The promises that the checks of traces cover.
+const OF_TRACES: [Promise; 7] = {
+    use Promise::{CatchUp, Commit, Durable, OneLeader, State, Term, Vote};
+    [OneLeader, Term, Vote, Commit, Durable, State, CatchUp]
+};
 
 pub(super) fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> Check {
     let forgetful = forgetful(evidence.faults);
@@ -53,14 +61,17 @@ pub(super) fn raft_invariants(traces: &Traces, evidence: &Evidence<'_>) -> Check
     }
     let seen =
         format!("{} in {}", counted(outcome.events as u64, "event"), counted(traces.len() as u64, "trace"));
-    let check = match (blindness(traces, evidence), outcome.verdict) {
+    let mut check = match (blindness(traces, evidence), outcome.verdict) {
         (Some(reason), _) => Check::unjudged(Hindrance::TooLittle, reason),
-        (None, Verdict::Valid | Verdict::Invalid) => Check::proved(&seen),
+        (None, Verdict::Valid | Verdict::Invalid) => Check::proved(outcome.events as u64, &seen),
         (None, Verdict::Vacuous) => Check::unjudged(Hindrance::TooLittle, "the traces show too little"),
         (None, Verdict::Unknown | Verdict::Harness) => {
             Check::unjudged(Hindrance::GaveUp, "the nodes have written no traces")
         }
     };
+    for promise in OF_TRACES {
+        check.tested(Item::Promise(promise), outcome.events as u64, None);
+    }
     let found = outcome.violations.iter().map(|broken| {
         let time_ns = broken.times_ns.iter().max().and_then(|time| time.checked_sub(evidence.clock_start_ns));
         Violation::of_rule(broken.invariant.name(), &broken.sentence)

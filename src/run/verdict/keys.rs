@@ -72,7 +72,7 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
         None if proof.served.is_empty() => {
             Check::unjudged(Hindrance::TooLittle, "the run ended before it could ask for service on a key")
         }
-        _ => Check::proved(seen),
+        _ => Check::proved((proof.served.len() + proof.unserved.len()) as u64, seen),
     };
     check.unless(blame(evidence, slow)).remarking(remarks)
 }

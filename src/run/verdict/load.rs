@@ -34,16 +34,18 @@ pub(super) fn seen(evidence: &Evidence<'_>) -> String {
 /// The share of the planned operations that the run has carried out. Without a rate, the share of the planned time in which it served.
 pub(super) fn work(evidence: &Evidence<'_>) -> f64 {
     // A run with situations ends after the last one.
-    let end_ns = evidence.healed_ns.unwrap_or(evidence.planned.as_nanos() as u64).max(1);
+    let began_ns = evidence.idle.first().map_or(0, |wait| wait.end);
+    let end_ns = evidence.healed_ns.unwrap_or(began_ns + evidence.planned.as_nanos() as u64);
+    let planned_ns = evidence.busy_ns(end_ns).max(1);
     let share = match evidence.rate {
-        Some(rate) => answered(evidence, end_ns) as f64 / (rate * end_ns as f64 / 1e9),
+        Some(rate) => answered(evidence, end_ns) as f64 / (rate * planned_ns as f64 / 1e9),
         None => {
             // A success stands for the time since the one before it, but not for an outage.
             let began = evidence.history.successes().map(|(invoked_ns, _)| invoked_ns.min(end_ns));
             let (_, busy_ns) = began.fold((0, 0), |(last_ns, sum), ns: u64| {
                 (ns.max(last_ns), sum + ns.saturating_sub(last_ns).min(SECOND_NS))
             });
-            busy_ns as f64 / end_ns as f64
+            busy_ns as f64 / planned_ns as f64
         }
     };
     share.min(1.0)
@@ -109,7 +111,7 @@ pub(super) fn reach(evidence: &Evidence<'_>) -> Option<Check> {
         Some((share, slow)) if slow.excuse.is_some() && *share < STARVED_SHARE_MIN => {
             Check::unjudged(Hindrance::Harness, machine::sentence(slow))
         }
-        _ if reasons.is_empty() => Check::proved(&seen),
+        _ if reasons.is_empty() => Check::proved(evidence.history.requests().count() as u64, &seen),
         _ => Check::unjudged(Hindrance::TooLittle, reasons.join(", and ")),
     };
     if let Some((_, slow)) = slow {
@@ -145,7 +147,7 @@ pub(super) fn availability(evidence: &Evidence<'_>) -> Check {
             })
     };
     let mut missed = requests().filter(|request| !request.is_ok && !is_excused(request));
-    let check = Check::proved(seen(evidence));
+    let check = Check::proved(requests().count() as u64, seen(evidence));
     let Some(first) = missed.next() else { return check };
     let others = missed.clone().count();
     let error = evidence.history.usual_error(first.f).map(|error| format!(" (usual reason: {error})"));
@@ -173,9 +175,9 @@ fn shortfall(evidence: &Evidence<'_>) -> Option<(f64, String)> {
     let end_ns = evidence.healed_ns?;
     let successes = || evidence.history.successes().filter(|&(invoked_ns, _)| invoked_ns < end_ns);
     let seconds: BTreeSet<u64> = successes().map(|(_, completed_ns)| completed_ns / SECOND_NS).collect();
-    let operations = evidence.rate.map_or(0.0, |rate| rate * end_ns as f64 / 1e9) as u64;
+    let operations = evidence.rate.map_or(0.0, |rate| rate * evidence.busy_ns(end_ns) as f64 / 1e9) as u64;
     // A rate may leave seconds without any operation.
-    let busy_seconds = if evidence.rate.is_some() { 0 } else { end_ns / SECOND_NS };
+    let busy_seconds = if evidence.rate.is_some() { 0 } else { evidence.busy_ns(end_ns) / SECOND_NS };
     let proven = evidence.faults.iter().filter(|fault| fault.proven()).count();
     let refusal = evidence.faults.iter().find_map(|fault| {
         Some(format!(" (the cluster refused `{}`: {})", fault.kind, super::outages::declined(fault)?))

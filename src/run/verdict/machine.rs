@@ -79,5 +79,6 @@ pub(super) fn figures(evidence: &Evidence<'_>) -> Option<Check> {
         details[crate::run::quiet::CONFIRMED] = machine.confirmed.into();
     }
     let remark = "the machine was overloaded, so recovery times and latencies are too long";
-    Some(Check::proved(seen).with(details).remarking(machine.is_overloaded().then(|| remark.into())))
+    let check = Check::proved(machine.readings.len() as u64, seen);
+    Some(check.with(details).remarking(machine.is_overloaded().then(|| remark.into())))
 }

@@ -1,7 +1,8 @@
 //! The verdict of a finished run: runs every checker and collects the reasons.
 //!
 //! `linearizability` judges what the clients saw, `raft-invariants` what the nodes traced, and `observer` and `replicas` what each node
-//! answered about itself. Each returns a [`Check`]. The others find clusters that crash or do not serve, and runs that were not able to find a bug.
+//! answered about itself. Each returns a [`Check`]. The others find clusters that crash or do not serve. In the end, `owed` compares what they
+//! have tested with what the plan has asked for.
 
 mod check;
 mod downtime;
@@ -15,32 +16,34 @@ mod machine;
 mod misfits;
 mod nodes;
 mod observer;
+mod operations;
 mod outages;
+mod owed;
 mod parts;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use rafture_checker::assertions::Assertions;
 use rafture_checker::consistency::Consistency;
 use rafture_checker::history::History;
 use rafture_checker::models::ModelKind;
-use rafture_checker::statistics::{self, Counts};
+use rafture_checker::raft::learners::Learners;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::earlier;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::counted;
 use rafture_reports::fault::{FaultSpan, LeaderChange};
-use rafture_reports::measure::{RunHistory, operation_counts};
-use rafture_reports::results::findings::{Finding, Hindrance, Proof, RECOVERY, WORK};
+use rafture_reports::measure::RunHistory;
+pub(super) use rafture_reports::results::findings::RECOVERY;
+use rafture_reports::results::findings::{Finding, Hindrance, Proof, WORK};
 use rafture_reports::results::violations::{Kind, Violation};
 use rafture_reports::results::{CheckerResult, INTERRUPTION};
-use rafture_topology::Topology;
 use rafture_workloads::history_writer::OnlineChecks;
 use rafture_workloads::load::{Durability, Gaps, Replicas, ServiceProof};
-use rafture_workloads::operation::{Completion, DECLINED, Unexpected};
 use rafture_workloads::service::Streak;
 use rafture_workloads::systems::maelstrom::MaelstromOptions;
 use rafture_workloads::workload::Workload;
@@ -48,6 +51,7 @@ use serde_json::json;
 
 use super::deaths::Deaths;
 use super::own_checks::{self, Ended};
+use super::plan::{Item, Owed};
 use super::roll_call::Absent;
 use super::starvation::Machine;
 use super::traces::Traces;
@@ -59,6 +63,7 @@ pub(super) use keys::{NO_SERVICE, dead_times};
 pub(super) use nodes::excusing_fault;
 pub(super) use observer::Observed;
 use outages::{liveness, recovery};
+pub(super) use owed::NO_NAMED_LOG;
 pub(super) use parts::Parts;
 
 /// Everything that the checkers judge.
@@ -110,16 +115,22 @@ pub(super) struct Evidence<'a> {
     /// What the power losses assumed beyond ext4. A violation may depend on it.
     pub(super) assumptions: &'a [String],
     pub(super) deaths: &'a Deaths,
+    /// The number of nodes for which an entry of `logs` has matched a file.
+    pub(super) named_logs: u64,
     /// Whether an earlier run has shown that the description is right. It takes time to find out.
     pub(super) has_started_before: &'a (dyn Fn() -> bool + Sync),
     pub(super) downtime: &'a Downtime,
+    /// The times in which the run has demanded no service: until the first write, and while the load was paused.
+    pub(super) idle: &'a [Range<u64>],
+    /// The wait for the first write, if it has reached its deadline. Then the schedule has not begun.
+    pub(super) waited_in_vain: Option<Duration>,
     /// When all faults were healed; `None` if the run ended earlier.
     pub(super) healed_ns: Option<u64>,
     /// The start of the run, by the monotonic clock that the traces use.
     pub(super) clock_start_ns: u64,
     pub(super) nodes: &'a [String],
-    pub(super) topology: Topology,
-    /// If the cluster has kinds of nodes or groups, they replace `topology`.
+    pub(super) learners: &'a Learners,
+    /// If the cluster has kinds of nodes or groups, they say which nodes it needs.
     pub(super) parts: Option<&'a Parts<'a>>,
     /// How long the cluster may take until an operation succeeds, while a majority of nodes is healthy.
     pub(super) serve_within: Duration,
@@ -129,8 +140,6 @@ pub(super) struct Evidence<'a> {
     pub(super) machine: &'a Machine,
     /// The nodes that did not answer in the end; `None` if they were not asked.
     pub(super) absent: Option<&'a [Absent]>,
-    /// Whether the user has left the choice of faults to the suite. It takes time to find out.
-    pub(super) has_default_faults: &'a (dyn Fn() -> bool + Sync),
     /// The operations per second that the load was to send, if it has a rate.
     pub(super) rate: Option<f64>,
     /// Time limit of each checker.
@@ -148,6 +157,11 @@ impl Evidence<'_> {
         self.faults.iter().map(|fault| fault.planned_ns).filter(|&ns| ns > 0).min().unwrap_or(u64::MAX)
     }
 
+    /// For how long the clients were to be served before `end_ns`.
+    fn busy_ns(&self, end_ns: u64) -> u64 {
+        end_ns - self.idle.iter().map(|time| time.end.min(end_ns).saturating_sub(time.start)).sum::<u64>()
+    }
+
     /// Whether the cluster must serve although these nodes do not.
     fn can_serve_without(&self, is_away: impl Fn(&String) -> bool) -> bool {
         let healthy = Vec::from_iter((0..self.nodes.len()).filter(|&node| !is_away(&self.nodes[node])));
@@ -156,7 +170,9 @@ impl Evidence<'_> {
             Some(parts) => {
                 healthy.len() == self.nodes.len() || parts.groups.can_serve(None, &healthy) == Ok(true)
             }
-            None => self.nodes.len() - healthy.len() <= self.topology.tolerated_failures(),
+            None => {
+                self.learners.is_majority(self.nodes, self.history.last_event_ns(), &|node| !is_away(node))
+            }
         }
     }
 
@@ -172,7 +188,11 @@ pub(super) const CLOCK: &str = "clock";
 const OPERATIONS: &str = "operations";
 pub(super) const FAULTS: &str = "faults";
 pub(super) const DURABILITY: &str = "durability";
-const LIVENESS: &str = "liveness";
+pub(super) const CRASHES: &str = "crashes";
+pub(super) const LIVENESS: &str = "liveness";
+pub(super) const OBSERVER: &str = "observer";
+pub(super) const AVAILABILITY: &str = "availability";
+const OWN_CHECKS: &str = "checks";
 /// The name of the checker of traces.
 pub(super) const INVARIANTS: &str = "raft-invariants";
 /// The name under which the results show why the suite could not finish a run.
@@ -185,7 +205,8 @@ pub(super) type Checks = BTreeMap<String, Check>;
 /// The same as `results.json` has them.
 pub(super) type Checkers = BTreeMap<String, CheckerResult>;
 
-pub(super) fn judge(evidence: &Evidence<'_>) -> Checks {
+/// Runs each checker that applies. Those that lack the evidence for an item of `owed` have not proved their property.
+pub(super) fn judge(owed: &Owed, evidence: &Evidence<'_>) -> Checks {
     let failure = evidence.failure.as_ref();
     let failure = failure.map(|reason| (HARNESS.to_owned(), Check::unjudged(Hindrance::Harness, reason)));
     // A cluster that did not start has no history to judge. But its traces may show that a bug was the reason.
@@ -195,7 +216,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checks {
         let broken = invariants.filter(|(_, check)| !check.finding.violations().is_empty());
         // Before its first start, a panic may as well come from a wrong flag in the description.
         let is_bug = evidence.deaths.has_panic && (evidence.has_started_before)();
-        let panics = is_bug.then(|| ("crashes".to_owned(), evidence.downtime.judge(evidence)));
+        let panics = is_bug.then(|| (CRASHES.to_owned(), evidence.downtime.judge(evidence)));
         return failure.into_iter().chain(broken).chain(panics).collect();
     }
     // The checkers that take long run at the same time.
@@ -207,11 +228,12 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checks {
         (histories, invariants.map(|invariants| invariants.join().unwrap_or_else(crashed)))
     });
     let is_totally_available = evidence.maelstrom.is_some_and(|options| options.is_totally_available);
+    let (observer, of_observer) = observer::judge(evidence);
     // A checker without a result does not apply to this run.
     let all = [
-        (OPERATIONS, Some(operations(evidence))),
-        (FAULTS, Some(faults::judge(evidence))),
-        ("crashes", Some(evidence.downtime.judge(evidence))),
+        (OPERATIONS, Some(operations::judge(evidence))),
+        (FAULTS, faults::judge(evidence, owed)),
+        (CRASHES, Some(evidence.downtime.judge(evidence))),
         (LIVENESS, Some(liveness(evidence))),
         (RECOVERY, Some(recovery(evidence))),
         (DURABILITY, durability::judge(evidence)),
@@ -219,22 +241,25 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Checks {
         ("nodes", nodes::judge(evidence)),
         (rafture_reports::groups::GROUPS, parts::judge(evidence)),
         ("machine", machine::figures(evidence)),
-        ("observer", observer::judge(evidence)),
+        (OBSERVER, observer),
         ("replicas", observer::replicas(evidence)),
         ("load", load::reach(evidence)),
-        ("availability", is_totally_available.then(|| load::availability(evidence))),
-        ("checks", (!evidence.own_checks.is_empty()).then(|| own_checks(evidence.own_checks))),
+        (AVAILABILITY, is_totally_available.then(|| load::availability(evidence))),
+        (OWN_CHECKS, (!evidence.own_checks.is_empty()).then(|| own_checks(evidence.own_checks))),
         ("assertions", (!evidence.assertions.is_empty()).then(|| assertions(evidence.assertions))),
         // What was not tested can have bugs, so such a run is never valid.
         (INTERRUPTION, evidence.interruption.as_ref().map(|why| Check::unjudged(Hindrance::GaveUp, why))),
     ];
     let named = all.into_iter().filter_map(|(name, check)| Some((name.to_owned(), check?)));
     let mut checks = named.chain(histories).chain(failure).collect();
+    owed::settle(owed, &mut checks, evidence.healed_ns.is_some());
     misfits::judge(evidence, &mut checks);
     evidence.downtime.explain(&mut checks);
     name_other_causes(evidence, &mut checks);
     if let Some(operations) = checks.get_mut(OPERATIONS) {
         operations.set(WORK, rounded(load::work(evidence)));
+        operations.set("began_ms", evidence.idle.first().map_or(0, |wait| wait.end / 1_000_000));
+        operations.remarks.extend(of_observer);
         operations.remarks.extend(durability::refusal(evidence));
     }
     if let Some(faults) = checks.get_mut(FAULTS).filter(|_| !evidence.assumptions.is_empty()) {
@@ -320,10 +345,11 @@ fn own_checks(ended: &[Ended]) -> Check {
         _ => None,
     };
     let (seen, mut names) = (counted(ended.len() as u64, "call"), BTreeSet::new());
-    let check = match ended.iter().find_map(broken) {
+    let mut check = match ended.iter().find_map(broken) {
         Some(reason) => Check::unjudged(Hindrance::Harness, reason).having_seen(seen),
-        None => Check::proved(seen),
+        None => Check::proved(ended.len() as u64, seen),
     };
+    runs.iter().for_each(|(&name, &count)| check.tested(Item::Check(name.into()), count, None));
     let found = ended.iter().filter_map(violation).filter(|one| names.insert(one.name.clone()));
     check.unless(found.collect()).with(json!({ "runs": runs }))
 }
@@ -331,7 +357,7 @@ fn own_checks(ended: &[Ended]) -> Check {
 fn assertions(assertions: &Assertions) -> Check {
     let seen = counted(assertions.len() as u64, "assertion");
     let check = match &assertions.untested()[..] {
-        [] => Check::proved(seen),
+        [] => Check::proved(assertions.len() as u64, seen),
         untested => {
             let reason = format!("the run did not test the assertions: {}", untested.join(", "));
             Check::unjudged(Hindrance::TooLittle, reason).having_seen(seen)
@@ -353,44 +379,4 @@ fn rounded(number: f64) -> f64 {
 /// Nodes that lost synced data to a fault. That such data is missing is not a violation of the node.
 fn forgetful(faults: &[FaultSpan]) -> BTreeSet<String> {
     faults.iter().filter(|fault| fault.loses_synced_data).flat_map(|fault| fault.nodes.clone()).collect()
-}
-
-/// A kind of operation that hardly ever succeeded was not tested.
-fn operations(evidence: &Evidence<'_>) -> Check {
-    let mut counts = operation_counts(evidence.history);
-    // To refuse a lock that another client holds is right, however often that happens.
-    if let (Some(acquires), Completion::Fail(held)) = (counts.get_mut("acquire"), Unexpected.into()) {
-        acquires.invoked = acquires.invoked.saturating_sub(evidence.history.error_count("acquire", &held));
-    }
-    let all =
-        counts.values().map(|counts| counts.invoked).sum::<u64>() / evidence.workloads.len().max(1) as u64;
-    let (mut asked, mut rare) = (BTreeSet::new(), Vec::new());
-    for (workload, &f) in
-        evidence.workloads.iter().flat_map(|one| one.operations().iter().map(move |f| (one, f)))
-    {
-        let own = counts.entry(f.into()).or_default();
-        let declined = evidence.history.labelled_errors(f, DECLINED).map_or(0, |errors| errors.count);
-        own.invoked = own.invoked.saturating_sub(declined).max(own.ok);
-        if own.invoked == 0 && all > 0 && workload.as_own().is_some_and(|own| own.is_rare(f, all)) {
-            rare.push(format!(
-                "no `{f}` operation succeeded, but its weight is too small to expect one in so short a run"
-            ));
-        } else {
-            asked.insert(f);
-        }
-    }
-    let untested = statistics::untested(&counts, &Vec::from_iter(asked));
-    let sentences = untested.iter().map(|(f, Counts { ok, invoked, .. })| {
-        let reason = evidence.history.usual_error(f).map(|error| format!(" (usual reason: {error})"));
-        let reason = reason.unwrap_or_default();
-        match ok {
-            0 => format!("no `{f}` operation succeeded{reason}"),
-            _ => format!("only {ok} of {invoked} `{f}` operations succeeded{reason}"),
-        }
-    });
-    match untested.is_empty() {
-        true => Check::proved(load::seen(evidence)).remarking(rare),
-        false => Check::unjudged(Hindrance::TooLittle, sentences.collect::<Vec<_>>().join(", and "))
-            .having_seen(load::seen(evidence)),
-    }
 }

@@ -54,7 +54,8 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     }
     let (all, missing): (_, Vec<&str>) =
         (evidence.nodes.len(), absent.iter().map(|one| &*one.node).collect());
-    let mut judged = Check::proved(format!("{} of {all} nodes answered at the end", all - missing.len()));
+    let seen = format!("{} of {all} nodes answered at the end", all - missing.len());
+    let mut judged = Check::proved(all as u64, seen);
     if !missing.is_empty() {
         judged.set("missing", missing);
     }

@@ -1,6 +1,6 @@
 //! The results of the checkers that look at the state of each node from outside. The rules are in [`rafture_checker::samples`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use super::machine::{Slowness, blame};
 use super::outages::crashed;
 use super::{Check, Evidence, forgetful, rounded};
 use crate::run::observation;
+use crate::run::plan::Item;
 
 /// A report has so many keys whose copies differ.
 const DIFFERENCES_MAX: usize = 5;
@@ -37,10 +38,11 @@ pub(in crate::run) struct Observed<'a> {
     pub(in crate::run) election_timeout: Option<Duration>,
 }
 
-/// `None` if the run had no observer.
-pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
-    let observed = evidence.observed.filter(|_| evidence.parts.is_none_or(|parts| parts.are_checked))?;
-    let mut outcome = check(evidence, observed, &circumstances(evidence, observed))?;
+/// The result, or a remark if the statuses allow no check. Neither if the run had no observer.
+pub(super) fn judge(evidence: &Evidence<'_>) -> (Option<Check>, Option<String>) {
+    let observed = evidence.observed.filter(|_| evidence.parts.is_none_or(|parts| parts.are_checked));
+    let checked = observed.and_then(|one| Some((one, check(evidence, one, &circumstances(evidence, one))?)));
+    let Some((observed, mut outcome)) = checked else { return (None, None) };
     let found = Vec::from_iter(outcome.violations.iter().map(|broken| judged(broken, evidence, observed)));
     let mut each = found.iter();
     outcome.violations.retain(|_| each.next().is_some_and(|one| one.excuse.is_none()));
@@ -48,19 +50,29 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let times = outcome.violations.iter_mut().flat_map(|violation| &mut violation.times_ns);
     times.for_each(|time| *time += evidence.clock_start_ns);
     let gap = gap(&outcome);
-    let is_blind =
-        is_blind(&outcome) && without_restarts(evidence, observed).is_none_or(|rest| is_blind(&rest));
-    let check = match gap {
+    let rest =
+        (!outcome.blind.is_empty() || is_blind(&outcome)).then(|| without_restarts(evidence, observed));
+    let rest = rest.flatten();
+    let is_blind = is_blind(&outcome) && rest.as_ref().is_none_or(is_blind);
+    let checked = BTreeSet::from_iter(rest.iter().chain([&outcome]).flat_map(|one| &one.checked));
+    let mut check = match gap {
         // A run that a violation has ended early says nothing about the status.
         Some(gap) if is_blind && evidence.healed_ns.is_none() => Check::unjudged(Hindrance::Violation, gap),
         Some(gap) if is_blind => Check::unjudged(Hindrance::TooLittle, gap),
+        gap if checked.is_empty() && found.is_empty() => return (None, gap),
         gap => {
             let remarks = gap.into_iter().chain(observed.behind.iter().cloned()).filter(|_| found.is_empty());
-            Check::proved(seen(&outcome)).remarking(remarks)
+            Check::proved((checked.len() + found.len()) as u64, seen(&outcome)).remarking(remarks)
         }
     };
+    for &promise in outcome.blind.iter().filter(|_| evidence.healed_ns.is_some()) {
+        let why =
+            format!("`{}` was not checked: the status was missing for most of the run", promise.title());
+        check.tested(Item::Promise(promise), 0, Some(why));
+    }
+    checked.into_iter().for_each(|&promise| check.tested(Item::Promise(promise), 1, None));
     let limit = json!({ "catch_up_limit_s": rounded(observed.catch_up.as_secs_f64()) });
-    Some(check.having_seen(seen(&outcome)).unless(found).with(json!(outcome)).with(limit))
+    (Some(check.having_seen(seen(&outcome)).unless(found).with(json!(outcome)).with(limit)), None)
 }
 
 fn check(evidence: &Evidence<'_>, observed: &Observed<'_>, circumstances: &Circumstances) -> Option<Outcome> {
@@ -146,6 +158,7 @@ fn seen(outcome: &Outcome) -> String {
 fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstances {
     let mut all = Circumstances::default();
     (all.nodes, all.promises) = (evidence.nodes.to_vec(), observed.promises.clone());
+    all.learners = evidence.learners.clone();
     all.has_data_loss = !forgetful(evidence.faults).is_empty();
     (all.election_timeout, all.end_ns) = (observed.election_timeout, evidence.history.last_event_ns());
     if evidence.has_correct_clocks() && evidence.failure.is_none() {
@@ -211,11 +224,13 @@ pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
         (equal + open + differences.len(), open + if is_judged { 0 } else { differences.len() });
     let seen = format!("{} of {} at all nodes", all - left, counted(all as u64, "key"));
     let sentence = format!("the copies of {left} of {all} keys could not be compared");
-    let check = match 2 * left > all {
+    let mut check = match 2 * left > all {
         true if is_judged => Check::unjudged(Hindrance::TooLittle, sentence),
         true if crashed(evidence) > 0 => Check::unjudged(Hindrance::Violation, sentence),
-        _ => Check::proved(&seen).remarking((left > 0).then_some(sentence)),
+        _ if left == all => return None,
+        _ => Check::proved((all - left) as u64, &seen).remarking((left > 0).then_some(sentence)),
     };
+    check.tested(Item::Promise(Promise::State), (all - left) as u64, None);
     Some(check.having_seen(seen).unless(blame(evidence, slow.collect())).with(json!({ "equal_keys": equal })))
 }
 

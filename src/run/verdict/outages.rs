@@ -41,7 +41,17 @@ pub(super) fn liveness(evidence: &Evidence<'_>) -> Check {
     };
     let seen = format!("{what} for {:.1} s of {:.1} s", healthy_ns as f64 / 1e9, end_ns as f64 / 1e9);
     let mut check = match evidence.history.successes().next() {
-        Some(_) => Check::proved(seen),
+        // A condition for service that hardly ever holds would turn this check off.
+        Some(_) if healthy_ns < service.calm_ns(end_ns) / 10 => {
+            let hint = "hint: `serves` must be true while all nodes are healthy";
+            let reason = format!("outages were not checked, because the cluster had {seen} ({hint})");
+            Check::unjudged(Hindrance::TooLittle, reason).having_seen(seen)
+        }
+        // A violation can end a run before its schedule begins.
+        Some(_) if healthy_ns == 0 && evidence.healed_ns.is_none() => {
+            Check::unjudged(Hindrance::Violation, seen)
+        }
+        Some(_) => Check::proved(healthy_ns, seen),
         None => Check::unjudged(Hindrance::Violation, NEVER_SERVED).having_seen(seen),
     };
     if let Some((parts, all)) = evidence.parts.zip(windows.as_ref()) {
@@ -145,6 +155,8 @@ fn service<'a>(evidence: &Evidence<'a>) -> Service<'a> {
         attempts: kinds.map(|f| (f.clone(), of_load(&f))).collect(),
         end_ns: history.last_event_ns(),
         nodes,
+        learners: evidence.learners,
+        idle: evidence.idle,
         faults: begun.chain(evidence.downtime.disruptions()).collect(),
         usual_failover: evidence.usual_failover.filter(|_| is_comparable),
     }

@@ -78,7 +78,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     };
     let mut check = match parts.groups.problem() {
         Some(problem) => Check::unjudged(Hindrance::Harness, problem).having_seen(seen),
-        None => Check::proved(seen),
+        None => Check::proved((figures.each.len() + kinds.len()) as u64, seen),
     };
     check.remarks.extend(figures.each.first().filter(|worst| worst.outages > 0).map(|_| figures.headline()));
     // A run that ended early has a better reason.

@@ -42,7 +42,13 @@ fn workloads(names: &str) -> Vec<Box<dyn Workload>> {
 /// A proof that these kinds got service on five keys, after all operations of the other evidence.
 pub(super) fn proof(served: &[&str]) -> ServiceProof {
     let served = served.iter().map(|&f| (f.to_owned(), f == "read", 5)).collect();
-    ServiceProof { served, keys: 5, unserved: Vec::new(), time: 99 * SECOND..99 * SECOND }
+    ServiceProof {
+        served,
+        keys: 5,
+        unserved: Vec::new(),
+        failing: Vec::new(),
+        time: 99 * SECOND..99 * SECOND,
+    }
 }
 
 /// The verdict and the reasons after a change of valid evidence.
@@ -94,25 +100,31 @@ fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checke
         fault_kinds: &kinds,
         assumptions: &[],
         deaths: &Deaths::default(),
+        named_logs: 0,
         has_started_before: &|| false,
         downtime: &Downtime::default(),
+        idle: &[],
+        waited_in_vain: None,
         healed_ns: Some(4_000_000_000),
         clock_start_ns: 0,
-        nodes: &[],
-        topology: Topology::default(),
+        nodes: &["n1".into()],
+        learners: Learners::NONE,
         parts: None,
         serve_within: Duration::from_secs(10),
         usual_failover: None,
         machine: &Machine::default(),
         absent: None,
-        has_default_faults: &|| false,
         rate: None,
         time_limit: Duration::from_secs(10),
         interruption: None,
         failure: None,
     };
     let evidence = change(evidence);
-    stored(judge(&Evidence { topology: Topology::new(evidence.nodes.len()), ..evidence }))
+    // A default run only offers `snapshot`.
+    let faults = evidence.fault_kinds.iter().filter(|kind| *kind != "snapshot").cloned().map(Item::Fault);
+    let kinds = evidence.workloads.iter().flat_map(|one| one.operations());
+    let owed = faults.chain(kinds.map(|&f| Item::Operation(f.into()))).collect();
+    stored(judge(&owed, &evidence))
 }
 
 fn check(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>, expected: Verdict, reason: &str) {
@@ -399,23 +411,39 @@ fn a_cluster_that_does_not_recover_is_invalid() {
 }
 
 #[test]
-fn a_default_fault_that_the_system_always_refuses_is_left_out() {
-    let error = Some(format!("{DECLINED}unknown method MoveLeader"));
-    let refused = FaultSpan {
-        kind: "transfer".into(),
-        planned_ns: 1,
-        is_declined: true,
-        error,
-        ..FaultSpan::default()
-    };
-    let (faults, fault_kinds): (&[_], &[_]) = (vec![refused].leak(), vec!["transfer".to_owned()].leak());
-    check(
-        |evidence| Evidence { faults, fault_kinds, has_default_faults: &|| true, ..evidence },
-        Verdict::Valid,
-        "",
+fn a_fault_that_the_system_always_refuses_is_left_out_only_if_it_is_not_owed() {
+    let reason = "`transfer` never took effect: the cluster did not do it: unknown method";
+    for (kind, expected, reason) in [("snapshot", Verdict::Valid, ""), ("transfer", Verdict::Vacuous, reason)]
+    {
+        let error = Some(format!("{DECLINED}unknown method"));
+        let refused =
+            FaultSpan { kind: kind.into(), planned_ns: 1, is_declined: true, error, ..FaultSpan::default() };
+        let fault_kinds: &[_] = vec!["kill".into(), kind.to_owned()].leak();
+        check(
+            |evidence| Evidence {
+                faults: [evidence.faults, &[refused]].concat().leak(),
+                fault_kinds,
+                ..evidence
+            },
+            expected,
+            reason,
+        );
+    }
+}
+
+#[test]
+fn the_time_before_the_first_write_is_no_outage_but_it_has_a_deadline() {
+    let history: &RunHistory = Box::leak(Box::new(RunHistory::of(&history(&[12_000, 13_000, 15_000]))));
+    let (healed_ns, idle): (_, &[_]) = (Some(14 * SECOND), Vec::from_iter(Some(0..12 * SECOND)).leak());
+    assert_eq!(signatures(|evidence| Evidence { history, healed_ns, ..evidence }), "liveness/outage");
+    check(|evidence| Evidence { history, healed_ns, idle, ..evidence }, Verdict::Valid, "");
+    let waited_in_vain = Some(Duration::from_secs(12));
+    let (found, reasons) =
+        verdict(|evidence| Evidence { history, healed_ns, idle, waited_in_vain, ..evidence });
+    assert!(
+        found == Verdict::Vacuous && reasons[0].starts_with("no write succeeded in the first 12 s"),
+        "{reasons:?}"
     );
-    let reason = "`transfer` never took effect: the cluster did not do it: unknown method MoveLeader";
-    check(|evidence| Evidence { faults, fault_kinds, ..evidence }, Verdict::Vacuous, reason);
 }
 
 #[test]

@@ -81,6 +81,9 @@ pub(super) async fn run(
             let gap = Duration::from_secs_f64(-(1.0 - random.random::<f64>()).ln() / rate);
             (next, next_ns) = (due + gap, due_ns + gap.as_nanos() as u64);
         }
+        if recorder.is_load_paused() {
+            continue;
+        }
         while let Ok(worker) = freed.try_recv() {
             idle.add(worker);
         }

@@ -64,8 +64,16 @@ impl Majority {
         }
     }
 
+    /// A node does not vote, so it no longer matters what it lacks.
+    pub(super) fn forget(&mut self, node: &str) {
+        self.nodes.remove(node);
+    }
+
     /// Notes that the node of this answer has all numbers up to `own`. Returns a number that now a quorum of the `cluster` has lacked.
     pub(super) fn hold(&mut self, answer: &Answer, own: u64, cluster: Topology) -> Option<Lacked> {
+        if answer.sample.learner {
+            return None;
+        }
         let holder = self.nodes.entry(answer.node.clone()).or_default();
         let (life, before) = std::mem::replace(&mut holder.last, (answer.life, own));
         if life != answer.life || own < before {

@@ -19,10 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use rafture_topology::Topology;
 use serde::{Deserialize, Serialize};
 
 use crate::lines::{self, ParseError};
+use crate::raft::learners::Learners;
 use crate::sorting::inserted;
 use crate::trace::Role;
 use coverage::Coverage;
@@ -52,6 +52,9 @@ pub struct Sample {
     /// Its role.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
+    /// Whether it follows without a vote.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub learner: bool,
     /// The candidate that it has voted for in this term, as the system names it. `None` also if it has not voted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vote: Option<String>,
@@ -205,6 +208,8 @@ pub struct Transfer {
 pub struct Circumstances {
     /// The names of all nodes.
     pub nodes: Vec<String>,
+    /// When which of them did not vote.
+    pub learners: Learners,
     /// What the system promises.
     pub promises: Promises,
     /// The faults, and the times in which a node had crashed.
@@ -222,8 +227,8 @@ pub struct Circumstances {
 }
 
 impl Circumstances {
-    fn topology(&self) -> Topology {
-        Topology::new(self.nodes.len())
+    fn is_majority(&self, time_ns: u64, is_healthy: &dyn Fn(&String) -> bool) -> bool {
+        self.learners.is_majority(&self.nodes, time_ns, is_healthy)
     }
 
     fn during(&self, time: &Range<u64>) -> impl Iterator<Item = &Disturbance> {

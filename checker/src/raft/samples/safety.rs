@@ -11,6 +11,7 @@ use rafture_topology::Topology;
 
 use super::majority::{Lacked, Majority, Reached};
 use super::{Answer, Promise, Promises, Sample, Violation, Violations};
+use crate::raft::learners::Learners;
 use crate::trace::Role;
 
 /// The hashes of this many states are remembered.
@@ -19,7 +20,8 @@ const STATES_MAX: usize = 50_000;
 /// Checks the answers of all nodes in the order in which they arrive, so that a violation is found at once.
 pub struct Monitor {
     promises: Promises,
-    cluster: Topology,
+    size: usize,
+    learners: Learners,
     nodes: BTreeMap<String, Node>,
     /// The first answer that showed the leader of each term.
     leaders: BTreeMap<u64, Answer>,
@@ -54,7 +56,8 @@ impl Monitor {
     pub fn new(promises: Promises, size: usize) -> Monitor {
         Monitor {
             promises,
-            cluster: Topology::new(size),
+            size,
+            learners: Learners::default(),
             nodes: BTreeMap::new(),
             leaders: BTreeMap::new(),
             states: BTreeMap::new(),
@@ -90,8 +93,24 @@ impl Monitor {
         &self.violations.0
     }
 
+    /// When which nodes did not vote.
+    pub fn learners(&self) -> &Learners {
+        &self.learners
+    }
+
+    fn voters(&self, now: &Answer) -> Topology {
+        Topology::new(self.size.saturating_sub(self.learners.count(now.time)))
+    }
+
     /// Checks the next answer.
     pub fn add(&mut self, answer: &Answer) {
+        if answer.sample.role.is_some() {
+            self.learners.note(&answer.node, answer.time, answer.sample.learner);
+        }
+        if answer.sample.learner {
+            self.terms.forget(&answer.node);
+            self.entries.forget(&answer.node);
+        }
         // Some servers answer before they have read their disk.
         if answer.sample.term == Some(0) && !self.has_read_disks {
             return;
@@ -186,7 +205,7 @@ impl Monitor {
             self.report(Promise::Term, now, (name, led.time), sentence);
         }
         if let Some(Lacked { reached: Reached { number, node: leader, time }, nodes, .. }) =
-            self.terms.hold(now, term, self.cluster)
+            self.terms.hold(now, term, self.voters(now))
         {
             let sentence = format!(
                 "`{leader}` was the leader of term {number}, but later a majority was in an earlier term: {}",
@@ -198,7 +217,7 @@ impl Monitor {
             return;
         }
         node.led = Some(now.clone());
-        if self.promises.has(Promise::Durable) && self.has_all_voters(&now.sample) {
+        if self.promises.has(Promise::Durable) && self.has_all_voters(now) {
             self.terms.reach(now, term);
         }
         let first = self.leaders.entry(term).or_insert_with(|| now.clone());
@@ -210,8 +229,8 @@ impl Monitor {
     }
 
     /// One member may be missing, because a fault removes one at a time. With fewer voters, their majority is none of all nodes.
-    fn has_all_voters(&self, sample: &Sample) -> bool {
-        sample.members.as_ref().is_none_or(|voters| voters.len() + 1 >= self.cluster.nodes())
+    fn has_all_voters(&self, now: &Answer) -> bool {
+        now.sample.members.as_ref().is_none_or(|voters| voters.len() + 1 >= self.voters(now).nodes())
     }
 
     fn check_entries(&mut self, now: &Answer) {
@@ -220,7 +239,7 @@ impl Monitor {
         // After a snapshot was installed, some logs are empty, and their last index is an old one.
         if let Some(own) = last.and(last.max(committed).max(snapshot)) {
             if let Some(Lacked { reached: Reached { number, node, time }, nodes, may_be_lost }) =
-                self.entries.hold(now, own, self.cluster)
+                self.entries.hold(now, own, self.voters(now))
             {
                 let hint = match may_be_lost {
                     true => "",
@@ -248,7 +267,7 @@ impl Monitor {
             }
         }
         let Some(number) = committed else { return };
-        if self.has_all_voters(&now.sample) {
+        if self.has_all_voters(now) {
             self.entries.reach(now, number);
         }
         if let Some(term) =

@@ -84,7 +84,7 @@ impl<'c> Stability<'c> {
             let kept_following = node.is_some_and(|node| node.in_step + election / 2 >= current.until);
             kept_following && circumstances.is_healthy(name, &time)
         };
-        let has_majority = circumstances.topology().can_serve(|node| is_healthy(&circumstances.nodes[node]));
+        let has_majority = circumstances.is_majority(end, &is_healthy);
         let was_leading = current.since < current.until && current.until + election / 2 >= end;
         was_leading && !is_transferred && is_healthy(&current.leader) && has_majority
     }

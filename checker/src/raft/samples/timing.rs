@@ -81,7 +81,7 @@ impl<'c> Timing<'c> {
         };
         let spans: Vec<AffectedSpan> = disturbances.iter().map(span).collect();
         let node = |name: &'c String| {
-            let healthy = liveness::healthy_times(&spans, nodes, name, u64::MAX);
+            let healthy = liveness::healthy_times(&spans, nodes, &circumstances.learners, name, u64::MAX);
             (name.as_str(), Node { healthy, ..Node::default() })
         };
         Timing {
@@ -138,9 +138,9 @@ impl<'c> Timing<'c> {
             before.is_some_and(|before| self.slow_until < before.asked) && !self.circumstances.has_data_loss;
         // A node that runs and does not answer may still be starting.
         let answers =
-            |other: &&Node| other.last.as_ref().is_some_and(|last| last.time + GAP_NS_MAX > now.time);
+            |other: &Node| other.last.as_ref().is_some_and(|last| last.time + GAP_NS_MAX > now.time);
         let has_majority =
-            1 + self.nodes.values().filter(answers).count() >= self.circumstances.topology().quorum();
+            self.circumstances.is_majority(now.time, &|other| self.nodes.get(&**other).is_none_or(answers));
         let credit = if has_majority { credit } else { 0 };
         let lasting = format!("although it and a majority were healthy for {:.1} s", limit as f64 / 1e9);
         let mut found = Vec::new();
@@ -206,9 +206,12 @@ impl<'c> Timing<'c> {
     /// Whether an election must succeed in `time`. `is_healthy` is about the node that has just answered.
     fn can_elect(&self, is_healthy: bool, time: &Range<u64>) -> bool {
         let circumstances = self.circumstances;
-        let healthy_others = self.nodes.keys().filter(|name| circumstances.is_healthy(name, time)).count();
+        let counts = |name: &String| match self.nodes.contains_key(&**name) {
+            true => circumstances.is_healthy(name, time),
+            false => is_healthy,
+        };
         // A majority is healthy,
-        usize::from(is_healthy) + healthy_others >= circumstances.topology().quorum()
+        circumstances.is_majority(time.end, &counts)
             // and no new fault changes which majority that is,
             && !circumstances.during(time).any(|one| time.contains(&one.time.start))
             // and the machine is not overloaded,

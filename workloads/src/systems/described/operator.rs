@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use rafture_checker::samples::{Promise, Promises};
 use tokio::time::{sleep, timeout};
 
 use super::admin::Admin;
@@ -105,6 +106,13 @@ pub fn has_ambiguous_add(system: &dyn System) -> bool {
         .is_some_and(|plan| matches!(&plan.clients, Clients::Http(requests) if requests.contains_key("add")))
 }
 
+/// The promises that the description of a system turns on by name, for the system or for a table of groups.
+pub fn asked_promises(system: &dyn System) -> Vec<Promise> {
+    let Some(plan) = plan_of(system) else { return Vec::new() };
+    let of_groups = plan.file.groups.0.iter().filter_map(|(_, table)| table.promises.as_ref());
+    of_groups.chain([&plan.file.promises]).flat_map(Promises::asked).collect()
+}
+
 /// The patterns of `logs` in the description of a system.
 pub fn log_files(system: &dyn System) -> Vec<String> {
     plan_of(system).map(|plan| plan.file.logs.clone()).unwrap_or_default()
@@ -124,7 +132,9 @@ pub fn client_failure(system: &dyn System) -> Option<String> {
 
 /// Waits for such a failure.
 pub async fn await_client_failure(system: &dyn System) -> String {
-    if plan_of(system).is_none_or(|plan| !plan.file.one_process && plan.file.workloads.0.is_empty()) {
+    if plan_of(system).is_none_or(|plan| {
+        !plan.file.one_process && plan.file.workloads.0.is_empty() && plan.file.groups.0.is_empty()
+    }) {
         return std::future::pending().await;
     }
     loop {

@@ -105,6 +105,7 @@ impl StatusDescription {
         sample.term = number(&self.term)?;
         sample.role =
             read(&self.role, answer, "leader, follower, candidate, pre-candidate, true or false", role)?;
+        sample.learner = read(&self.role, answer, "a role", |value| Some(is_learner(value)))? == Some(true);
         sample.vote = text(&self.vote)?;
         sample.leader = text(&self.leader)?;
         sample.last = number(&self.last)?;
@@ -145,10 +146,19 @@ fn name(value: &Value) -> Option<String> {
     (value.is_string() || value.is_number()).then(|| shown(value))
 }
 
+fn role_name(value: &Value) -> String {
+    shown(value).to_lowercase().replace(['-', '_', ' '], "")
+}
+
+fn is_learner(value: &Value) -> bool {
+    ["learner", "nonvoter", "observer"].contains(&&*role_name(value))
+}
+
 fn role(value: &Value) -> Option<Role> {
-    match &*shown(value).to_lowercase().replace(['-', '_', ' '], "") {
+    match &*role_name(value) {
+        _ if is_learner(value) => Some(Role::Follower),
         "leader" | "true" => Some(Role::Leader),
-        "follower" | "learner" | "nonvoter" | "observer" | "false" => Some(Role::Follower),
+        "follower" | "false" => Some(Role::Follower),
         "candidate" => Some(Role::Candidate),
         "precandidate" => Some(Role::PreCandidate),
         _ => None,

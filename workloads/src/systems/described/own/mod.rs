@@ -31,9 +31,6 @@ pub(super) use generator::{OF_DRAW, OF_RESULT, is_drawn_first};
 pub(super) use rules::OF_RULE;
 pub use rules::Ruling;
 
-/// If a run would draw an operation less often than this, it may lack a success by chance.
-const DRAWS_MIN: f64 = 30.0;
-
 /// One workload of a description.
 #[derive(Clone)]
 pub struct OwnWorkload {
@@ -133,11 +130,9 @@ impl OwnWorkload {
         self.actions().filter(|(_, action)| !action.writes).map(|(name, _)| name).collect()
     }
 
-    /// Whether an operation has so small a weight that a run of this many operations may lack it by chance.
-    pub fn is_rare(&self, f: &str, operations: u64) -> bool {
-        let all: f64 = self.actions().map(|(_, action)| f64::from(action.weight)).sum();
-        let action = self.described().action(f).filter(|action| !action.is_final);
-        action.is_some_and(|action| operations as f64 * f64::from(action.weight) / all < DRAWS_MIN)
+    /// Whether its load has an operation that changes something.
+    pub fn has_writes(&self) -> bool {
+        self.actions().any(|(_, action)| action.writes && !action.is_final)
     }
 
     /// Whether its operations follow from earlier ones. A client that an outage has added would then rest with a lock in its hands.
