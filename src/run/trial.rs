@@ -185,7 +185,7 @@ impl Examination<'_> {
             self.with_progress(&layout, 0, cluster.start()).await.map_err(|error| error.to_string());
         let is_up = started.is_ok();
         let mut start =
-            Finding::new("start", started.map(|()| format!("it serves after {:.1?}", began.elapsed())));
+            Finding::new("start", started.map(|()| format!("it is ready after {:.1?}", began.elapsed())));
         start.transcript.push(command(cluster));
         self.show(start);
         if !is_up {
@@ -200,6 +200,9 @@ impl Examination<'_> {
         self.try_parts(cluster, folder).await?;
         let built_in =
             Vec::from_iter(self.plan.arguments.workloads()?.into_iter().filter(|one| one.as_own().is_none()));
+        if let Some(workload) = built_in.first() {
+            trial.first_write(&layout, &**workload).await.into_iter().for_each(|late| self.show(late));
+        }
         for workload in &built_in {
             trial.operations(&layout, &**workload, |finding| self.show(finding)).await;
         }
@@ -237,6 +240,9 @@ impl Examination<'_> {
             self.show(Finding::new("client process", Err(failure)));
         }
         let Deaths { found, remarks, .. } = Deaths::of(cluster, RunClock::start(), None)?;
+        if cluster.cluster.named_logs() == 0 && !operator::log_files(&*cluster.system).is_empty() {
+            self.show(Finding::new("logs", Err(super::verdict::NO_NAMED_LOG.into())));
+        }
         for sentence in found.into_iter().map(|death| Err(death.evidence)).chain(remarks.into_iter().map(Ok))
         {
             self.show(Finding::new("logs", sentence));

@@ -1,6 +1,7 @@
 //! The end of `rafture doctor`: each own workload gets a short run without faults, and its checker gets that history with wrong results.
 
 use std::path::Path;
+use std::time::Duration;
 
 use rafture_checker::verdict::Verdict;
 use rafture_workloads::systems::described::own::OwnWorkload;
@@ -51,6 +52,8 @@ impl Examination<'_> {
             self.show(failed);
             return Ok(());
         }
+        let began_ms = results.details_of("operations").and_then(|details| details.began_ms()).unwrap_or(0);
+        self.trial.late_write(Duration::from_millis(began_ms)).into_iter().for_each(|late| self.show(late));
         let history = read_values(&folder.join("history.jsonl"), None, true)?;
         let passed =
             format!("{} operations without faults pass {}", history.operations.len(), workload.judges());

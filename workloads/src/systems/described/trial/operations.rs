@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{ATTEMPT, Finding, PATIENCE, RETRY_INTERVAL, Trial};
-use crate::operation::{Completion, Operation, Unexpected};
+use crate::operation::{Completion, Operation, Unexpected, WRONG_ANSWER};
+use crate::service::is_service;
 use crate::systems::client::Protocol;
 use crate::systems::described::clients::exec::ExecProtocol;
 use crate::systems::described::plan::Clients;
@@ -19,6 +20,8 @@ use crate::workload::{self, Workload};
 
 /// A run starts a process for each client and node, which takes long at this pace.
 const SLOW_START: Duration = Duration::from_secs(1);
+/// A cluster that needs longer for its first write was not really ready.
+const LATE_WRITE: Duration = Duration::from_secs(2);
 
 impl Trial {
     /// Measures the start of the client process, if there is one. The time limits of the other trials follow from that.
@@ -37,6 +40,36 @@ impl Trial {
         let slow = ". That is slow, because each client starts one for each node (hint: `rafture init --client` writes one that serves all)";
         let advice = if took > SLOW_START && !plan.file.one_process { slow } else { "" };
         Some(Finding::new("client process", Ok(format!("it starts in {took:.1?}{advice}"))))
+    }
+
+    /// Waits until a write succeeds, as a run does before its faults. There is a finding only if that comes late. If none succeeds, the trial
+    /// of that operation shows why.
+    pub async fn first_write(&self, layout: &Arc<Layout>, workload: &dyn Workload) -> Option<Finding> {
+        let write = match workload.name() {
+            // The other trials expect `k0` to be empty.
+            "register" | "cas-register" => Operation::write("k1", 1),
+            _ => kinds(workload).into_iter().find(|operation| !operation.is_read())?,
+        };
+        let (began, leader) = (Instant::now(), crate::systems::leader(&*self.0, layout, ATTEMPT).await);
+        let mut client = self.0.client(Arc::clone(layout), Route::Leader(leader.map_or(0, |(node, _)| node)));
+        while began.elapsed() < self.0.start_timeout() {
+            match client.invoke(&write, self.deadline()).await.0 {
+                answer if is_service(&answer) => return self.late_write(began.elapsed()),
+                Completion::Info(reason) if reason.starts_with(WRONG_ANSWER) => break,
+                _ => sleep(RETRY_INTERVAL).await,
+            }
+        }
+        None
+    }
+
+    /// A finding if the first write has succeeded late, this long after the cluster was ready.
+    pub fn late_write(&self, took: Duration) -> Option<Finding> {
+        let limit = self.0.start_timeout();
+        let sentence = format!(
+            "it succeeded only {took:.1?} after the cluster was ready. A run waits up to {limit:?} for it (hint: let a step in `start.after-cluster` wait until the cluster serves)"
+        );
+        (took > LATE_WRITE + 3 * self.0.plan.processes.slowest_start())
+            .then(|| Finding::new("first write", Ok(sentence)))
     }
 
     /// Sends one operation of each kind that the workload has. Those on registers must also have the right results.

@@ -9,7 +9,7 @@ use super::{ATTEMPT, Finding, PATIENCE, RETRY_INTERVAL, Trial};
 use crate::operation::{Completion, Operation, WRONG_ANSWER};
 use crate::service::is_service;
 use crate::systems::described::own::OwnWorkload;
-use crate::systems::{Layout, Route, transcript};
+use crate::systems::{Layout, Route, System, transcript};
 use crate::workload::{Chooser, Workload};
 
 /// So many operations are drawn to find one that has not succeeded yet.
@@ -28,8 +28,10 @@ impl Trial {
         let leader = crate::systems::leader(&*self.0, layout, ATTEMPT).await.map_or(0, |(node, _)| node);
         let mut client = workload.client(Arc::clone(layout), Route::Leader(leader));
         let mut generator = workload.generator(Chooser::new(0, false, 1).of_workload(place));
-        let (mut findings, mut deadline) =
-            (BTreeMap::<&str, (usize, Finding)>::new(), self.deadline() + PATIENCE);
+        let (mut findings, mut deadline) = (
+            BTreeMap::<&str, (usize, Finding)>::new(),
+            self.deadline() + PATIENCE.max(self.0.start_timeout()),
+        );
         for step in 0..STEPS_MAX {
             let is_missing = |f: &str| findings.get(f).is_none_or(|(_, finding)| finding.understood.is_err());
             let is_over = Instant::now() > deadline || self.0.plan.mistake.get().is_some();
