@@ -22,6 +22,8 @@ use crate::error::Error;
 
 /// Others can pass through, because a server can change to another user. But `rafture serve` shows nothing of such a folder.
 const PRIVATE: u32 = 0o711;
+/// A shorter word is part of a password by chance.
+const WORD_MIN: usize = 4;
 const PIECE_BYTES: usize = 1 << 20;
 
 /// Call it before the cluster starts.
@@ -45,13 +47,18 @@ pub(super) fn remove(run: &Path, record: &mut Record) -> Result<(), Error> {
     }
     record.history = read_history(&run.join("history.jsonl"))?;
     // A signature has the words of a message in another spelling, which masking would miss.
+    let words = |text: &str| {
+        Vec::from_iter(text.split(|letter: char| !letter.is_alphanumeric()).map(str::to_lowercase))
+    };
+    let is_secret = |word: &String| word.len() >= WORD_MIN && secrets.have_word(word);
     for death in &mut record.deaths.found {
-        if secrets.mask(&death.evidence) == death.evidence {
-            continue;
+        if words(&death.name).iter().any(is_secret) {
+            let others = words(&secrets.mask(&death.name))
+                .into_iter()
+                .filter(|word| !word.is_empty() && !is_secret(word));
+            death.name = Vec::from_iter(others).join("-");
         }
-        let words = death.name.split(|letter: char| !letter.is_alphanumeric());
-        death.name = Vec::from_iter(words.filter(|word| !secrets.have_word(word))).join("-");
-        death.earlier_signatures.clear();
+        death.earlier_signatures.retain(|signature| !words(signature).iter().any(is_secret));
     }
     Ok(())
 }

@@ -98,7 +98,8 @@ fn a_part_of_a_history_can_be_checked() {
         let expected = places.iter().zip(0..).map(|(&place, index): (&usize, usize)| {
             lines[place].replace(&format!("\"index\":{place},"), &format!("\"index\":{index},")) + "\n"
         });
-        assert_eq!(fs::read_to_string(&part).expect("text"), expected.collect::<String>(), "{arguments}");
+        let expected = format!("{} \t\n", expected.collect::<String>().trim_end());
+        assert_eq!(fs::read_to_string(&part).expect("text"), expected, "{arguments}");
         assert_eq!(with("check", &[&part]).code, code, "{arguments}");
     }
     for (arguments, expected) in

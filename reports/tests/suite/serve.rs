@@ -115,6 +115,40 @@ fn put(store: &Path, path: &str, file: &str, bytes: impl AsRef<[u8]>) {
     fs::write(file, bytes).expect("a file");
 }
 
+#[test]
+fn private_files_and_core_dumps_need_a_token() {
+    use std::os::unix::fs::PermissionsExt;
+    let (run, closed) = ("register/20260724T091500-0", "register/20260724T091501-1");
+    for (token, status) in [(None, 404), (Some(TOKEN), 200)] {
+        let served = Served::new(token);
+        let store = served.store.path();
+        put(store, run, "key.pem", "private");
+        put(store, run, "tls/readable.pem", "private");
+        put(store, run, "core", b"\x7fELF............\x04\0dumped");
+        std::os::unix::fs::symlink("key.pem", store.join(run).join("link")).expect("a link");
+        for (path, mode) in
+            [(format!("{run}/key.pem"), 0o640), (format!("{run}/tls"), 0o700), (closed.into(), 0o711)]
+        {
+            fs::set_permissions(store.join(path), fs::Permissions::from_mode(mode)).expect("a mode");
+        }
+        let get = |path: &str| served.ask("GET", path, &[&format!("Authorization: Bearer {TOKEN}")]);
+        let files = ["key.pem", "link", "tls/readable.pem", "core"].map(|file| format!("/run/{run}/{file}"));
+        let pages = [
+            format!("/run/{closed}/"),
+            format!("/run/{closed}/results.json"),
+            format!("/compare?a={run}&b={closed}"),
+        ];
+        files.iter().chain(&pages).for_each(|path| assert_eq!(get(path).status, status, "{path}"));
+        let mut archive = Vec::new();
+        GzDecoder::new(&*get(&format!("/run/{run}/archive.tar.gz")).body)
+            .read_to_end(&mut archive)
+            .expect("an archive");
+        let has = ["results.json", "private", "dumped"]
+            .map(|text| String::from_utf8_lossy(&archive).contains(text));
+        assert_eq!(has, [true, token.is_some(), false]);
+    }
+}
+
 /// Valid runs, an invalid one with a counterexample, one with markup, an interrupted, an unreadable and an active one.
 fn store() -> tempfile::TempDir {
     let store = tempfile::tempdir().expect("a folder");

@@ -4,7 +4,7 @@
 //! that all text that it prints or stores can be masked.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{LazyLock, Mutex};
 
@@ -14,21 +14,25 @@ use toml::de::{DeTable, DeValue};
 
 /// A shorter value would also be found in unrelated data, and masking would damage that.
 const LENGTH_MIN: usize = 6;
+/// Quoting makes at most about this many bytes of one.
+const GROWTH_MAX: usize = 16;
+/// What ends a text that rafture has cut off.
+const CUT: &str = "…";
 const NO_PANIC: &str = "no panic with the lock";
 
 static PLACEHOLDER: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\{env-([A-Za-z_][A-Za-z0-9_]*)\}").expect("a pattern"));
-/// The spellings of all values that this process has read.
-static KNOWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+/// All values that this process has read.
+static KNOWN: Mutex<Secrets> = Mutex::new(Secrets(BTreeMap::new()));
 
-/// The values that must not be shown, in all their spellings.
-#[derive(Debug, Default)]
-pub struct Secrets(BTreeSet<String>);
+/// The values that must not be shown, each with a pattern for its spellings.
+#[derive(Debug, Default, Clone)]
+pub struct Secrets(BTreeMap<String, regex::bytes::Regex>);
 
 impl Secrets {
     /// The values of all descriptions that this process has read.
     pub fn known() -> Secrets {
-        Secrets(KNOWN.lock().expect(NO_PANIC).clone())
+        KNOWN.lock().expect(NO_PANIC).clone()
     }
 
     /// The values of one description.
@@ -46,46 +50,53 @@ impl Secrets {
 
     /// The length of the longest spelling, in bytes.
     pub fn longest(&self) -> usize {
-        self.0.iter().map(String::len).max().unwrap_or(0)
+        GROWTH_MAX * self.0.keys().map(String::len).max().unwrap_or(0)
     }
 
     /// Whether a value has this word, in any case of its letters.
     pub fn have_word(&self, word: &str) -> bool {
-        self.0.iter().any(|secret| secret.to_lowercase().contains(word))
+        self.0.keys().any(|secret| secret.to_lowercase().contains(word))
     }
 
     /// The places of the values in these bytes.
     pub fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
-        let of_one = |secret: &String| {
-            let pattern = regex::bytes::Regex::new(&regex::escape(secret)).expect("a literal");
-            Vec::from_iter(pattern.find_iter(bytes).map(|found| found.range()))
-        };
-        self.0.iter().flat_map(of_one).collect()
+        self.0.values().flat_map(|pattern| pattern.find_iter(bytes).map(|found| found.range())).collect()
     }
 
-    /// The text with a `*` for each byte of a value.
+    /// The text with a `*` for each byte of a value, and of its start where the text was cut off.
     pub fn mask<'t>(&self, text: &'t str) -> Cow<'t, str> {
-        if !self.0.iter().any(|secret| text.contains(secret)) {
+        let mut places = self.find(text.as_bytes());
+        for secret in self.0.keys() {
+            for (end, _) in text.match_indices(CUT) {
+                let mut starts = (3..secret.len()).rev().filter_map(|length| secret.get(..length));
+                places.extend(
+                    starts.find(|start| text[..end].ends_with(start)).map(|start| end - start.len()..end),
+                );
+            }
+        }
+        if places.is_empty() {
             return text.into();
         }
         let mut bytes = text.as_bytes().to_vec();
-        self.find(text.as_bytes()).into_iter().for_each(|place| bytes[place].fill(b'*'));
+        for place in places {
+            bytes[place].fill(b'*');
+        }
         String::from_utf8(bytes).expect("whole characters were replaced").into()
     }
 
-    /// Logs and our own files quote a value in JSON, in a shell, or in a URL.
-    fn add(&mut self, value: &str) {
-        let inner = |quoted: String| quoted[1..quoted.len() - 1].to_owned();
-        let in_json = |text: &str| inner(serde_json::Value::from(text).to_string());
-        let in_url =
-            value.bytes().map(|byte| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-                true => char::from(byte).to_string(),
-                false => format!("%{byte:02X}"),
-            });
-        let in_shell = [value.replace('\'', r"'\''"), value.replace('\'', r#"'"'"'"#)];
-        for spelling in [value.to_owned(), in_json(value), in_url.collect()].into_iter().chain(in_shell) {
-            self.0.extend([in_json(&spelling), spelling]);
-        }
+    /// Logs and our own files quote a value for JSON, a shell or a URL, also several times over.
+    fn add(&mut self, value: &str) -> Result<(), regex::Error> {
+        let spellings = |letter: char| {
+            if letter.is_ascii_alphanumeric() {
+                return letter.to_string();
+            }
+            let (plain, code) = (letter.to_string(), u32::from(letter));
+            let in_url = String::from_iter(plain.bytes().map(|byte| format!("%(?:{byte:02X}|{byte:02x})")));
+            format!(r"(?:\\*{}|{in_url}|\\+u(?:{code:04x}|{code:04X}))", regex::escape(&plain))
+        };
+        let pattern = Vec::from_iter(value.chars().map(spellings)).join(r#"['"\\]*"#);
+        self.0.insert(value.to_owned(), regex::bytes::Regex::new(&pattern)?);
+        Ok(())
     }
 }
 
@@ -94,7 +105,7 @@ pub(super) fn parse(text: &str) -> Result<(Spanned<DeTable<'_>>, Secrets), (usiz
     let mut table = DeTable::parse(text).map_err(|error| problem(&error))?;
     let mut secrets = Secrets::default();
     table.get_mut().iter_mut().try_for_each(|(_, value)| fill(value, text, &mut secrets))?;
-    KNOWN.lock().expect(NO_PANIC).extend(secrets.0.iter().cloned());
+    KNOWN.lock().expect(NO_PANIC).0.extend(secrets.0.clone());
     Ok((table, secrets))
 }
 
@@ -113,7 +124,9 @@ fn fill(value: &mut Spanned<DeValue<'_>>, file: &str, secrets: &mut Secrets) -> 
             for (placeholder, [name]) in PLACEHOLDER.captures_iter(&written).map(|found| found.extract()) {
                 let secret = checked(name, std::env::var(name).ok(), file).map_err(|why| (offset, why))?;
                 *text = text.replace(placeholder, &secret).into();
-                secrets.add(&secret);
+                secrets
+                    .add(&secret)
+                    .map_err(|_| (offset, format!("`{name}` is too long (hint: put it into a file)")))?;
             }
             Ok(())
         }
@@ -143,11 +156,18 @@ mod tests {
     #[test]
     fn a_value_is_masked_in_each_spelling() {
         let mut secrets = Secrets::default();
-        secrets.add(r#"pa"s'/wd"#);
-        for text in [r#"pa"s'/wd"#, r#"pa\"s'/wd"#, r#"pa\\\"s'/wd"#, r#"pa"s'\''/wd"#, "pa%22s%27%2Fwd"] {
+        secrets.add(r#"pa"s'/wd"#).expect("a pattern");
+        for text in [
+            r#"pa"s'/wd"#,
+            r#"pa\"s'/wd"#,
+            r#"pa\\\"s'/wd"#,
+            r#"pa"s'\''/wd"#,
+            "pa%22s%27%2Fwd",
+            r"pa\u0022s'\/wd",
+        ] {
             assert_eq!(secrets.mask(&format!("é {text}.")), format!("é {}.", "*".repeat(text.len())));
         }
-        assert_eq!(secrets.mask("pa s wd"), "pa s wd");
+        assert_eq!(secrets.mask("pa s wd… pa\"s…"), "pa s wd… ****…");
     }
 
     #[test]
