@@ -13,16 +13,13 @@ use rafture_reports::store::replace;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::build::checksum;
 use crate::error::Error;
 use crate::workers::NO_PANIC;
 
 /// The checksum of this program. A version or a commit would miss a patch that someone tries out.
-pub(super) static BUILD: LazyLock<Option<String>> = LazyLock::new(|| {
-    // Unlike the path of the program, this link is still right after a rebuild.
-    let mut program = flate2::CrcReader::new(File::open("/proc/self/exe").ok()?);
-    io::copy(&mut program, &mut io::sink()).ok()?;
-    Some(format!("{:08x}", program.crc().sum()))
-});
+// Unlike the path of the program, this link is still right after a rebuild.
+pub(super) static BUILD: LazyLock<Option<String>> = LazyLock::new(|| checksum(Path::new("/proc/self/exe")));
 
 pub(super) struct Journal<R> {
     path: PathBuf,
@@ -84,16 +81,6 @@ impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
 
     pub(super) fn put(&self, key: String, result: R) -> Result<(), Error> {
         self.store(key, Stamped { result, build: BUILD.clone() })
-    }
-
-    /// Copies the results that only `other` has. They keep their build.
-    pub(super) fn merge(&self, other: &Journal<R>) -> Result<(), Error> {
-        for key in other.keys() {
-            if let (None, Some(stamped)) = (self.read(&key)?, other.read(&key)?) {
-                self.store(key, stamped)?;
-            }
-        }
-        Ok(())
     }
 
     fn keys(&self) -> Vec<String> {
@@ -195,11 +182,10 @@ mod tests {
             };
             write(&folder.path().join(file), r#"{"seed":1}"#).expect("a file");
             open("in").put("2".into(), json!({ "seed": 2 })).expect("a file");
-            open("out").merge(&open("in")).expect("a copy");
 
-            let merged = open("out");
-            assert_eq!(merged.all().expect(file), [json!({ "seed": 1 }), json!({ "seed": 2 })], "{file}");
-            let build = |key| merged.read(key).expect(file).expect("a result").build;
+            let both = open("in");
+            assert_eq!(both.all().expect(file), [json!({ "seed": 1 }), json!({ "seed": 2 })], "{file}");
+            let build = |key| both.read(key).expect(file).expect("a result").build;
             assert!(build("1").is_none() && build("2").is_some(), "{file}");
         }
     }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `runner` | makes tasks: shards, jobs, progress, when to stop, and how to resume |
 //! | `journal` | the results of finished tasks on disk, and the build that made them |
+//! | `build` | which build of a server a run tests |
 //! | `gate` | how many clusters run at once |
 //! | `campaign` | the runs of a night |
 //! | `compare` | the same runs of two builds |
@@ -11,6 +12,7 @@
 //! | `record` | searches for known bugs of real systems |
 //! | `defects` | searches for planted bugs |
 
+mod build;
 pub mod campaign;
 mod capacity;
 pub(crate) mod compare;

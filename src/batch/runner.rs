@@ -2,6 +2,7 @@
 //!
 //! The runner does not know what a task is. A limit only keeps new tasks from starting, because half a run has no result.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -18,7 +19,7 @@ use crate::run::process::RunProcess;
 use crate::workers::{self, NO_PANIC};
 
 /// One part of a batch, for one machine. The first part is number 1.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Shard {
     number: usize,
     of: usize,
@@ -58,6 +59,13 @@ impl Shard {
     /// Whether the task at this position is one of this shard.
     pub(super) fn has(self, index: usize) -> bool {
         index % self.of == self.number - 1
+    }
+
+    /// The shards with those of the first `tasks` that none of the `present` ones has. Shards can overlap, such as 1/2 and 1/4.
+    pub(super) fn missing(present: &[Shard], tasks: usize) -> Vec<Shard> {
+        let of = present.iter().map(|shard| shard.of).max().unwrap_or(1);
+        let open = (0..tasks).filter(|&index| !present.iter().any(|shard| shard.has(index)));
+        Vec::from_iter(BTreeSet::from_iter(open.map(|index| Shard { number: index % of + 1, of })))
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn is_library(path: &Path) -> bool {
 
 /// In `python3 server.py`, another script takes the place of the script, and any other program that of the interpreter. A jar that has no
 /// such place comes first on the class path. `has_package` says that the system has a version.
-pub(super) fn replace(spec: &mut NodeSpec, program: &Path, has_package: bool) {
+pub(crate) fn replace(spec: &mut NodeSpec, program: &Path, has_package: bool) {
     let is_like = |word: &Path| is_script(program) && word.extension() == program.extension();
     let is_single = |word: &OsString| !word.to_string_lossy().contains(':');
     let script = spec

@@ -176,10 +176,10 @@ fn shards_are_merged_into_one_night() {
     let (answer, aside) =
         (campaign.join("shard2/night/nights/tonight/canaries.json"), campaign.join("aside"));
     fs::rename(&answer, &aside).expect("a file");
-    let lacking = merge();
+    let lacking = campaign.end("campaign merge shard1 shard2 --store lacking");
     assert!(lacking.code == 3 && lacking.out.contains("lack it: 2/2"), "{}", lacking.out);
     fs::rename(&aside, &answer).expect("a file");
-    assert_eq!(merge().code, 0);
+    campaign.end("campaign merge shard2 --store lacking").with_code(0);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! The test of `doctor` on an overloaded machine is here too, because it needs the same load.
 
 mod properties;
+mod shards;
 mod switches;
 
 use std::fs;

@@ -15,12 +15,13 @@ use rafture_workloads::systems;
 use toml::de::DeValue;
 
 use super::searches;
+use crate::batch::build::Build;
 use crate::error::Error;
 use crate::run::flags::{self, Flag};
 use crate::run::{self, Arguments, RunPlan, read_text};
 
 /// Most runs of one campaign. Its summary is in memory, and people read it.
-const CELLS_MAX: usize = 100_000;
+pub(super) const CELLS_MAX: usize = 100_000;
 /// The planted bug of a campaign that names none.
 const CANARY_DEFECT: &str = "read-local";
 /// Flags of `run` that the campaign sets itself.
@@ -440,6 +441,18 @@ impl Campaign {
         let texts =
             systems.filter_map(|system| run::description(&Arguments { system, ..Arguments::default() }));
         format!("{:x}", hash(&String::from_iter(texts)))
+    }
+
+    /// A checksum of the servers that it tests. A new rafture may continue a night, so the built-in node does not count.
+    pub(super) fn build(&self) -> Result<String, Error> {
+        let mut build = Build::default();
+        for flags in self.combinations().iter().map(|combination| self.flags(combination, 1)) {
+            match flags.iter().find(|flag| flag.name == searches::ADAPTOR) {
+                Some(adaptor) => adaptor.value.split(' ').for_each(|word| build.add_file(Path::new(word))),
+                None => build.add_run(&meaning(&flags).map_err(Error::Argument)?, Path::new(""))?,
+            }
+        }
+        Ok(build.checksum())
     }
 
     /// All combinations of the axes. The last axis changes fastest.

@@ -2,17 +2,18 @@
 //!
 //! A run is copied completely or not at all, and only if the store does not have it yet. Nights with the same name become one.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::verdict::NO_CANARY;
+use rafture_reports::campaign::StoredNight;
 use rafture_reports::{RunFolder, Store};
 
-use super::night_folder::{Record, canaries, journal, put_canaries, record, write_summaries};
+use super::attempts;
+use super::night_folder::{Record, is_memory, lock, record, require_night, write_summaries};
 use crate::adaptor::findings;
 use crate::batch::journal::{names, write_json};
 use crate::batch::record::ATTEMPTS;
@@ -42,7 +43,7 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
         require(is_other, &format!("cannot merge `{name}` with itself"))?;
     }
     let (mut copied, mut known) = (0, 0);
-    let mut changed = BTreeSet::new();
+    let mut nights = BTreeMap::<PathBuf, Vec<PathBuf>>::new();
     for store in &arguments.stores {
         for name in names(store).into_iter().filter(|name| store.join(name).is_dir()) {
             let (from, to) = (store.join(&name), out.path().join(&name));
@@ -54,26 +55,18 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
             for night in names(&from.join("nights")) {
                 let merged = to.join("nights").join(&night);
                 let source = from.join("nights").join(&night);
-                // A CI job restores only the summary of an earlier night, as the memory of this one.
-                if !source.join("cells").exists()
-                    && !source.join("lock").exists()
-                    && source.join("summary.json").exists()
-                {
-                    if !merged.exists() {
-                        copy_whole(&source, &to.join("nights"), &night)?;
-                    }
-                    continue;
+                if !is_memory(&source) {
+                    nights.entry(merged).or_default().push(source);
+                } else if !merged.exists() {
+                    copy_whole(&source, &to.join("nights"), &night)?;
                 }
-                merge_night(&source, &merged)?;
-                changed.insert(merged);
             }
         }
     }
     println!("{copied} runs copied, {known} were there already");
     let mut verdicts = Vec::new();
-    for path in changed {
-        super::lines::write_reports(&path);
-        let stored = write_summaries(&path)?;
+    for (path, sources) in nights {
+        let stored = merge_night(&sources, &path)?;
         verdicts.push(stored.verdict());
         super::print_summary(&path, stored);
     }
@@ -127,8 +120,8 @@ fn copy_whole(source: &Path, to: &Path, name: &str) -> Result<(), Error> {
 /// Removes partly copied runs of a merge that was killed.
 fn remove_parts(folder: &Path) {
     for name in names(folder) {
-        let process = name.strip_prefix(PART).and_then(|rest| rest.split('-').next());
-        if process.is_some_and(|process| !Path::new("/proc").join(process).exists()) {
+        let process = name.strip_prefix(PART).and_then(|rest| rest.split_once('-')?.0.parse::<u32>().ok());
+        if process.is_some_and(|process| !Path::new(&format!("/proc/{process}")).exists()) {
             // If it fails, the next merge tries again.
             let _ = fs::remove_dir_all(folder.join(name));
         }
@@ -155,42 +148,31 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Adds the entries of one night to another.
-fn merge_night(from: &Path, to: &Path) -> Result<(), Error> {
-    let new = record(from)?;
-    let mut merged = if to.join("night.json").exists() { record(to)? } else { new.clone() };
-    let (one, other) = (from.display(), to.display());
-    let hint = "(hint: start all shards of a night with the same `--night NAME`)";
-    let message = format!("`{one}` and `{other}` have different campaign files {hint}");
-    require(merged.file == new.file && merged.cells == new.cells, &message)?;
-    rafture_coverage::check_merge(from, to).map_err(Error::Argument)?;
-    rafture_coverage::merge(from, to).map_err(Error::Cluster)?;
-    // A shard can be merged again after it has continued.
-    merged.unfinished.retain(|shard| !new.shards.contains(shard));
-    merged.unfinished.extend(new.shards.iter().filter(|_| !new.ended));
-    merged.ended = merged.unfinished.is_empty();
-    merge_canaries(&mut merged, &new, from, to)?;
-    let gaps = new.setup.gaps.into_iter().filter(|gap| {
-        (gap.verdict != Verdict::Valid || gap.name == NO_CANARY) && !merged.setup.gaps.contains(gap)
-    });
-    merged.setup.gaps.extend(Vec::from_iter(gaps));
-    if !new.shards.iter().all(|shard| merged.shards.contains(shard)) {
-        merged.shards.extend(new.shards);
-        merged.spent_s += new.spent_s;
+/// Adds the attempts of several nights to another, and writes its summaries.
+pub(super) fn merge_night(sources: &[PathBuf], to: &Path) -> Result<StoredNight, Error> {
+    require_night(to)?;
+    let own = (to.join("night.json").exists() && !is_memory(to)).then_some(to);
+    let all = Vec::from_iter(own.into_iter().chain(sources.iter().map(PathBuf::as_path)));
+    let first = record(all[0])?;
+    for night in &all {
+        let (one, other, record) = (night.display(), all[0].display(), record(night)?);
+        let hint = "(hint: start all shards of a night with the same `--night NAME`)";
+        let message = format!("`{one}` and `{other}` have different campaign files {hint}");
+        require(record.file == first.file && record.cells == first.cells, &message)?;
     }
-    merged.stopped = merged.stopped.or(new.stopped);
-    journal(to)?.merge(&journal(from)?)?;
-    write_json(&to.join("night.json"), &merged)
-}
-
-/// Each shard has a machine of its own, so the canary of one does not answer for another.
-fn merge_canaries(merged: &mut Record, new: &Record, from: &Path, to: &Path) -> Result<(), Error> {
-    let (known, mut more) = (canaries(to), canaries(from));
-    let shards = Vec::from_iter(new.shards.iter().map(ToString::to_string));
-    let has_answers = new.setup.planned_canaries.iter().all(|planned| planned.is_answered(&more));
-    let lacking = &mut merged.setup.shards_without_canary;
-    lacking.retain(|shard| !shards.contains(shard));
-    lacking.extend(if has_answers { new.setup.shards_without_canary.clone() } else { shards });
-    more.retain(|canary| !known.contains(canary));
-    put_canaries(to, &[known, more].concat())
+    // The memory of this night has no runs. With a lock beside it, a killed merge would leave it as an attempt.
+    if own.is_none() {
+        write_json(&to.join("night.json"), &Record { is_merged: true, ..first })?;
+    }
+    let _lock = lock(to)?;
+    for source in sources {
+        rafture_coverage::check_merge(source, to).map_err(Error::Argument)?;
+        rafture_coverage::merge(source, to).map_err(Error::Cluster)?;
+    }
+    all.iter().try_for_each(|night| attempts::collect(night, to))?;
+    let hint = "(hint: merge the stores that the shards have written)";
+    let empty = || Error::Argument(format!("`{}` has no shard {hint}", all[0].display()));
+    attempts::merged(&attempts::kept(to)?).ok_or_else(empty)?.write(to)?;
+    super::lines::write_reports(to);
+    write_summaries(to)
 }

@@ -13,7 +13,9 @@
 //! | `night_folder` | what is stored of a night |
 //! | `searches` | runs that are searches in the simulator |
 //! | `merge` | the stores of several machines in one |
+//! | `attempts` | one night from all attempts of its shards |
 
+mod attempts;
 pub(crate) mod campaign_file;
 mod canary;
 mod explore;

@@ -6,6 +6,7 @@
 //!   cells/17.json         the result of one run
 //!   canaries.json         planted bugs that had to be found
 //!   measured.json         what a night that draws its runs has measured first
+//!   attempts/             in a merged night: what each job has stored. Otherwise earlier attempts that did not work
 //!   logs/17.log           messages of a run that was not valid
 //!   coverage/             with `--coverage`: the counts of the lines, and their reports
 //!   night.html summary.json summary.md junit.xml
@@ -24,11 +25,12 @@ use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
 use rafture_reports::campaign::failures::Example;
 use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::campaign::{Canary, Entry, Night, Setup, StoredEntry, StoredNight};
+use rafture_reports::campaign::{Canary, Entry, Setup, StoredEntry, StoredNight};
 use rafture_reports::results::{INTERRUPTION, Results};
 use rafture_reports::store::{RunFolder, UtcTime, check_name};
 use serde::{Deserialize, Serialize};
 
+use super::attempts::{self, Attempt};
 use super::campaign_file::{Campaign, Cell, hash};
 use crate::batch::journal::{Journal, Layout, names, read_json, unwritable, write, write_json};
 use crate::batch::runner::Shard;
@@ -47,7 +49,10 @@ pub(super) const CANARY: &str = "canary";
 pub(super) const TRIAL: &str = "trial-";
 /// The same for a run with a fault that no system survives.
 pub(super) const OWN_CANARY: &str = "canary-";
+/// The folder of the attempts that a night keeps.
+pub(super) const ATTEMPTS: &str = "attempts";
 
+const OTHER_NIGHT: &str = "(hint: --night NAME starts another night)";
 /// How long a run may take to end after its campaign was killed.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -62,6 +67,12 @@ pub(super) struct Record {
     /// Number of runs in the whole matrix.
     pub(super) cells: usize,
     pub(super) shards: Vec<Shard>,
+    /// The checksum of the server that its runs have tested. Release 0.5.0 and earlier ones have stored none.
+    #[serde(default)]
+    pub(super) build: Option<String>,
+    /// Whether its results are computed from the attempts that it keeps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_merged: bool,
     /// UTC.
     pub(super) started_at: String,
     /// Time that was spent on it so far.
@@ -128,7 +139,7 @@ impl Cell {
 }
 
 impl NightFolder {
-    /// Continues the last night of the campaign, or starts a new one if that has ended or has another description. `name` chooses a night.
+    /// Continues the last night of the campaign, or starts a new one if that has ended or has tested another build. `name` chooses a night.
     pub(super) fn open(
         store: &Path,
         campaign: &Campaign,
@@ -140,51 +151,71 @@ impl NightFolder {
         // Shards on several machines get the same name on the same day.
         let new = if shard == Shard::WHOLE { now.compact() } else { now.compact()[..8].to_owned() };
         let is_same = |record: &Record| record.file == campaign.text && record.shards == [shard];
-        let descriptions = campaign.descriptions();
-        let is_current =
-            |record: &Record| record.setup.descriptions.as_ref().is_none_or(|stored| *stored == descriptions);
-        let last = records(&nights)
-            .into_iter()
-            .rfind(|record| !record.ended && is_same(record) && is_current(record));
+        let (descriptions, build) = (campaign.descriptions(), campaign.build()?);
+        let is_current = |record: &Record| {
+            record.setup.descriptions.as_ref().is_none_or(|stored| *stored == descriptions)
+                && record.build.as_ref().is_none_or(|stored| *stored == build)
+        };
+        let last = records(&nights).into_iter().rfind(|record| {
+            let is_open = !record.ended && !record.is_merged && !is_memory(&nights.join(&record.night));
+            is_open && is_same(record) && is_current(record)
+        });
         let mut unused = [new.clone()].into_iter().chain((2..).map(|number| format!("{new}-{number}")));
         let is_free = |night: &String| {
-            record(&nights.join(night)).ok().is_none_or(|other| shard != Shard::WHOLE && is_current(&other))
+            let path = nights.join(night);
+            let has_this_build = |other: &Record| other.build.is_some() && is_current(other);
+            record(&path)
+                .ok()
+                .is_none_or(|other| shard != Shard::WHOLE && (is_memory(&path) || has_this_build(&other)))
         };
         let night =
             name.map(str::to_owned).or(last.map(|record| record.night)).or_else(|| unused.find(is_free));
         let night = night.expect("there are enough numbers");
         check_name(&night)?;
         let path = nights.join(&night);
-        let folders = ["cells", "logs"].iter().try_for_each(|folder| fs::create_dir_all(path.join(folder)));
-        let lock = folders.and_then(|()| File::create(path.join("lock"))).map_err(unwritable(&path))?;
-        let (shown, hint) = (path.display(), "(hint: --night NAME starts another night)");
-        let lock = Flock::lock(lock, FlockArg::LockExclusiveNonblock).map_err(|_| {
-            Error::Argument(format!("another campaign is working on the night `{shown}` {hint}"))
-        })?;
+        require_night(&path)?;
+        if is_memory(&path) {
+            // A repeated CI job has restored the summary of its first attempt. That stays the memory, as the previous night.
+            let mut unused = (1..).map(|number| nights.join(format!("{night}-before-{number}")));
+            let aside = unused.find(|aside| !aside.exists()).expect("there are enough numbers");
+            fs::rename(&path, aside).map_err(unwritable(&path))?;
+        }
+        let lock = lock(&path)?;
+        fs::create_dir_all(path.join("logs")).map_err(unwritable(&path))?;
         let file = path.join("night.json");
-        let record = if file.exists() {
-            let record = read_json(&file)?;
-            let message = format!("the night `{shown}` has another campaign file or shard {hint}");
-            require(is_same(&record), &message)?;
-            if !is_current(&record) {
-                tracing::warn!("warning: the night `{shown}` has runs with an earlier description {hint}");
-            }
-            record
-        } else {
-            Record {
-                name: campaign.name.clone(),
-                night,
-                file: campaign.text.clone(),
-                cells: campaign.cells(0).len(),
-                shards: vec![shard],
-                started_at: now.to_string(),
-                spent_s: 0.0,
-                ended: false,
-                unfinished: Vec::new(),
-                stopped: None,
-                setup: Setup { descriptions: Some(descriptions), ..Setup::default() },
-            }
+        let mut record = Record {
+            name: campaign.name.clone(),
+            night,
+            file: campaign.text.clone(),
+            cells: campaign.cells(0).len(),
+            shards: vec![shard],
+            build: Some(build.clone()),
+            is_merged: false,
+            started_at: now.to_string(),
+            spent_s: 0.0,
+            ended: false,
+            unfinished: Vec::new(),
+            stopped: None,
+            setup: Setup { descriptions: Some(descriptions.clone()), ..Setup::default() },
         };
+        if file.exists() {
+            let stored = Attempt::read(&path)?;
+            let has = |what: &str| format!("the night `{}` has {what}", path.display());
+            let merged = "been merged (hint: repeat a shard with another --store, and merge that too)";
+            require(!stored.record.is_merged, &has(merged))?;
+            require(is_same(&stored.record), &has(&format!("another campaign file or shard {OTHER_NIGHT}")))?;
+            require(
+                is_current(&stored.record),
+                &has(&format!("tested another build of the server {OTHER_NIGHT}")),
+            )?;
+            if stored.record.ended && stored.summary(None).verdict() == Verdict::Harness {
+                tracing::info!("{}, so it starts again", has("ended as `harness`"));
+                stored.keep_in(&path)?;
+                remove_results(&path)?;
+            } else {
+                record = Record { build: record.build, ..stored.record };
+            }
+        }
         write_json(&file, &record)?;
         Ok(NightFolder { path, store: store.to_owned(), record, _lock: lock })
     }
@@ -218,7 +249,11 @@ impl NightFolder {
         let began: String =
             self.record.started_at.chars().filter(|c| c.is_ascii_digit() || *c == 'T').collect();
         let runs = self.store.join(&self.record.name);
-        for name in names(&runs).into_iter().filter(|name| *name >= began) {
+        // An earlier attempt can have made a run in the same second.
+        let earlier = attempts::kept(&self.path)?.into_iter().flat_map(|attempt| attempt.runs);
+        let earlier = BTreeSet::from_iter(earlier.filter_map(|run| run.entry.run));
+        let is_earlier = |name: &str| earlier.contains(&format!("{}/{name}", self.record.name));
+        for name in names(&runs).into_iter().filter(|name| *name >= began && !is_earlier(name)) {
             let Ok(folder) = RunFolder::open(runs.join(&name)) else { continue };
             let Ok(plan) = RunPlan::read(&folder) else { continue };
             if plan.labels.get(NIGHT) != Some(&self.record.night) {
@@ -279,6 +314,43 @@ fn wait_for_end(controller: &str) -> Result<(), Error> {
     Ok(())
 }
 
+/// Refuses a folder with files that no night has written, because a night replaces and removes files in its folder.
+pub(super) fn require_night(path: &Path) -> Result<(), Error> {
+    // A night that was killed before its first record has left these, and nothing in them.
+    let is_empty_part = |name: &String| {
+        (["cells", "logs", "lock"].contains(&name.as_str()) || name.starts_with(".writing-"))
+            && names(&path.join(name)).is_empty()
+    };
+    let message = format!("`{}` exists, and is not the folder of a night {OTHER_NIGHT}", path.display());
+    require(path.join("night.json").exists() || names(path).iter().all(is_empty_part), &message)
+}
+
+/// Makes the folder of a night, and keeps other campaigns and merges out of it.
+pub(super) fn lock(path: &Path) -> Result<Flock<File>, Error> {
+    let file = fs::create_dir_all(path.join("cells")).and_then(|()| File::create(path.join("lock")));
+    Flock::lock(file.map_err(unwritable(path))?, FlockArg::LockExclusiveNonblock).map_err(|_| {
+        Error::Argument(format!(
+            "another campaign is working on the night `{}` {OTHER_NIGHT}",
+            path.display()
+        ))
+    })
+}
+
+/// Whether the folder has a summary without its runs. A CI job restores only that much of earlier nights.
+pub(super) fn is_memory(path: &Path) -> bool {
+    path.join("summary.json").exists()
+        && ["cells", "lock", ATTEMPTS].iter().all(|name| !path.join(name).exists())
+}
+
+/// Removes what the night in this folder has found out. The folders of its runs stay.
+pub(super) fn remove_results(path: &Path) -> Result<(), Error> {
+    let is_cell =
+        |name: &String| name.strip_suffix(".json").is_some_and(|cell| cell.parse::<usize>().is_ok());
+    let cells = names(&path.join("cells")).into_iter().filter(is_cell).map(|name| format!("cells/{name}"));
+    let files = cells.chain(["canaries.json", "measured.json"].map(Into::into)).map(|name| path.join(name));
+    files.filter(|file| file.exists()).try_for_each(|file| fs::remove_file(&file).map_err(unwritable(&file)))
+}
+
 /// The results of the night in this folder.
 pub(super) fn journal(path: &Path) -> Result<Journal<StoredEntry>, Error> {
     Journal::open(path.join("cells"), Layout::Cells)
@@ -315,27 +387,8 @@ pub(super) fn put_canaries(path: &Path, canaries: &[Canary]) -> Result<(), Error
 
 /// Sums up the night in this folder, and writes that in all formats.
 pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
-    let (record, mut entries) = (record(path)?, journal(path)?.all()?);
-    entries.sort_by_key(|stored| stored.entry.cell);
-    // Merged shards can overlap, such as 1/2 and 1/4.
-    let share: BTreeSet<_> = record.shards.iter().flat_map(|shard| shard.select(0..record.cells)).collect();
-    let (cells, share) =
-        if record.setup.is_exploring { (entries.len(), entries.len()) } else { (record.cells, share.len()) };
-    let before = previous_night(path, &record);
-    let stopped =
-        record.stopped.clone().or((!record.ended).then(|| "It still runs, or it was killed".into()));
-    let night = Night {
-        name: record.name.clone(),
-        night: record.night.clone(),
-        cells,
-        share,
-        canaries: canaries(path),
-        stopped: stopped.filter(|_| entries.len() < share || record.setup.is_exploring),
-        before: before.as_ref().map(|before| before.comparable().as_previous()),
-        entries: entries.iter().map(|stored| stored.entry.clone()).collect(),
-    };
-    let setup = Setup { is_unfinished: !record.ended && night.stopped.is_some(), ..record.setup };
-    let mut stored = StoredNight::new(night, &entries, before.as_ref(), setup);
+    let present = Attempt::read(path)?;
+    let mut stored = present.summary(previous_night(path, &present.record).as_ref());
     stored.line_coverage = rafture_coverage::stored_summary(path);
     let store = path.ancestors().nth(3).unwrap_or(path);
     let known = stored.setup.known_file.as_ref().map(|file| format!(" --known {}", quoted(file)));
@@ -358,7 +411,7 @@ pub(super) fn previous_night(path: &Path, record: &Record) -> Option<StoredNight
 
 /// All nights of a campaign, in the order of their start. Users can choose any name, so names do not show the order.
 fn records(nights: &Path) -> Vec<Record> {
-    let read = |name: String| record(&nights.join(name)).ok();
+    let read = |night: String| record(&nights.join(&night)).ok().map(|record| Record { night, ..record });
     let mut records: Vec<Record> = names(nights).into_iter().filter_map(read).collect();
     records.sort_by(|a, b| a.started_at.cmp(&b.started_at).then_with(|| a.night.cmp(&b.night)));
     records
