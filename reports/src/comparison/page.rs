@@ -77,13 +77,13 @@ impl Comparison {
                 },
             ]
         });
-        let shares = self.shares.kinds.iter().map(|(kind, share)| {
+        let shares = self.shares.kinds.iter().map(|((figure, kind), share)| {
             let result = match (share.is_worse(), share.is_suspect()) {
                 (true, _) => Answer::Worse.words(),
                 (false, true) => Answer::Unknown.words(),
                 (false, false) => "no proven fall",
             };
-            vec![plain(kind), percent(share.old), percent(share.new), result.into()]
+            vec![plain(kind), figure.words().into(), percent(share.old), percent(share.new), result.into()]
         });
         let table = |heading: &[&str], rows| {
             crate::figures::table(heading.iter().map(|&name| name.into()).collect(), rows)
@@ -91,7 +91,7 @@ impl Comparison {
         let all = [
             table(&["build", "runs", "failed"], builds.collect()),
             table(&["figure", "old", "new", "change", "interval", "result"], figures.collect()),
-            table(&["operation", "succeed in old", "succeed in new", "result"], shares.collect()),
+            table(&["operations", "that", "in old", "in new", "result"], shares.collect()),
         ];
         all.into_iter().filter(|rows| rows.len() > 1).collect()
     }

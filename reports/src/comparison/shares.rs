@@ -1,10 +1,13 @@
-//! The share of the operations that succeed, for each kind of operation.
+//! The share of the operations that succeed, and of those that are really carried out, for each kind of operation.
+//!
+//! A server may rightly decline an operation, as when a lock is held, and a fix often declines more. So a declined operation succeeds,
+//! and two further shares notice a build that declines nearly everything, or that stops carrying a kind out.
 //!
 //! The failures within one run come in bursts, so they are not independent. A run therefore gives each kind only one value.
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use super::statistics::{Batches, Duel, SHARES_ERROR_RATE, SUSPECT_ERRORS};
 use crate::fault::{FaultSpan, restarts_nodes};
@@ -14,9 +17,13 @@ use crate::measure::{Request, RunHistory};
 const FALL_MIN: f64 = 0.005;
 /// A larger fall is suspect, however noisy the runs are.
 const FALL_MAX: f64 = 0.15;
+/// Of the operations that the old build carries out, the new one must carry out this part.
+const CARRIED_OUT_MIN: f64 = 1.0 / 3.0;
+/// The same for [`Figure::Unstalled`].
+const UNSTALLED_MIN: f64 = 0.5;
 /// Connections need this time to notice that a partition or a pause is over.
 const AFTERMATH_NS: u64 = 1_000_000_000;
-/// A correct server aborts these when they conflict with other clients, and a history does not mark that as a mismatch.
+/// Operations of built-in workloads. A correct server aborts these when they conflict with other clients, and a history does not mark that as a mismatch.
 /// A build that was wrong to accept them aborts more of them once it is fixed.
 const MAY_CONFLICT: [&str; 4] = ["txn", "transfer", "kv-compact", "lease-revoke"];
 
@@ -27,21 +34,37 @@ pub struct Service(pub(super) BTreeMap<String, Served>);
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Served {
     pub(super) served: usize,
+    pub(super) carried_out: usize,
+    /// The most operations in a row of which none was carried out.
+    pub(super) stalled: usize,
     /// At least one.
     pub(super) asked: usize,
+    /// Whether a violation of the run may come from carrying out too many of them.
+    pub(super) is_blamed: bool,
+}
+
+/// Which operations a share counts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Figure {
+    /// Those that were carried out or declined.
+    #[default]
+    Served,
+    CarriedOut,
+    /// All but the longest series in which none was carried out.
+    Unstalled,
 }
 
 /// The shares of all pairs of runs, by the kind of operation.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Shares {
-    #[serde(rename = "shares")]
-    pub(super) kinds: BTreeMap<String, Share>,
-    #[serde(skip)]
+    pub(super) kinds: BTreeMap<(Figure, String), Share>,
     batches: Batches,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
 pub(super) struct Share {
+    #[serde(skip)]
+    figure: Figure,
     /// The mean of the runs, from 0 to 1.
     pub(super) old: f64,
     pub(super) new: f64,
@@ -59,7 +82,8 @@ pub(super) struct Share {
 
 impl Service {
     /// Leaves out the operations that one of the `faults` may have hit, until their kind has worked again.
-    pub fn of(history: &RunHistory, faults: &[FaultSpan]) -> Service {
+    /// The operations of a workload that `is_own` may have any names.
+    pub fn of(history: &RunHistory, faults: &[FaultSpan], is_own: bool) -> Service {
         let mut kinds = BTreeMap::<&str, Vec<Request<'_>>>::new();
         history.requests().for_each(|request| kinds.entry(request.f).or_default().push(request));
         let count = |(kind, requests): (&str, Vec<Request<'_>>)| {
@@ -67,15 +91,27 @@ impl Service {
             let calm = requests.iter().filter(|one| {
                 hit.iter().all(|&(from_ns, to_ns)| one.completed_ns < from_ns || to_ns < one.invoked_ns)
             });
-            let served = calm.clone().filter(|one| is_served(one)).count();
-            Some((kind.to_owned(), Served { served, asked: calm.count() })).filter(|(_, all)| all.asked > 0)
+            let (calm, may_conflict) = (Vec::from_iter(calm), !is_own && MAY_CONFLICT.contains(&kind));
+            let is_served = |one: &&&Request<'_>| one.is_ok || one.is_mismatch || one.is_fail && may_conflict;
+            let all = Served {
+                served: calm.iter().filter(is_served).count(),
+                carried_out: calm.iter().filter(|one| one.is_ok).count(),
+                stalled: calm.split(|one| one.is_ok).map(<[_]>::len).max().unwrap_or(0),
+                asked: calm.len(),
+                is_blamed: false,
+            };
+            (all.asked > 0).then(|| (kind.to_owned(), all))
         };
         Service(kinds.into_iter().filter_map(count).collect())
     }
-}
 
-fn is_served(request: &Request<'_>) -> bool {
-    request.is_ok || request.is_mismatch || request.is_fail && MAY_CONFLICT.contains(&request.f)
+    /// Notes the kinds of the operations in a violation. A violation without operations may come from any kind.
+    pub fn blame<'f>(&mut self, kinds: impl Iterator<Item = &'f str>) {
+        let kinds = Vec::from_iter(kinds);
+        for (kind, all) in &mut self.0 {
+            all.is_blamed |= kinds.is_empty() || kinds.contains(&kind.as_str());
+        }
+    }
 }
 
 fn time_hit(fault: &FaultSpan, requests: &[Request<'_>]) -> Option<(u64, u64)> {
@@ -87,13 +123,18 @@ fn time_hit(fault: &FaultSpan, requests: &[Request<'_>]) -> Option<(u64, u64)> {
 }
 
 impl Served {
-    fn share(self) -> f64 {
-        self.served as f64 / self.asked as f64
+    fn share(self, figure: Figure) -> f64 {
+        let counted = match figure {
+            Figure::Served => self.served,
+            Figure::CarriedOut => self.carried_out,
+            Figure::Unstalled => self.asked - self.stalled,
+        };
+        counted as f64 / self.asked as f64
     }
 
     /// The lower end of Wilson's interval.
-    fn lowest_share(self) -> f64 {
-        let (share, weight) = (self.share(), SUSPECT_ERRORS.powi(2) / self.asked as f64);
+    fn lowest_share(self, figure: Figure) -> f64 {
+        let (share, weight) = (self.share(figure), SUSPECT_ERRORS.powi(2) / self.asked as f64);
         let radius = (weight * share * (1.0 - share) + weight.powi(2) / 4.0).sqrt();
         (share + weight / 2.0 - radius) / (1.0 + weight)
     }
@@ -103,39 +144,77 @@ impl Shares {
     /// Adds a pair of runs with the same plan.
     pub(super) fn add(&mut self, old: &Service, new: &Service) {
         let both = Vec::from_iter(both(old, new));
-        let unseen = both.iter().map(|(kind, _)| *kind).filter(|kind| !self.kinds.contains_key(*kind));
+        let unseen = both.iter().filter(|(key, _)| !self.kinds.contains_key(key));
         let error_rate = self.batches.part(SHARES_ERROR_RATE, unseen.count());
-        for (kind, runs) in both {
-            let first = || Share { low: Duel::new(error_rate, 0), ..Share::default() };
-            let (figure, shares) =
-                (self.kinds.entry(kind.clone()).or_insert_with(first), runs.map(Served::share));
-            if figure.pairs > 0 {
-                let line = f64::midpoint(figure.old, figure.new);
-                figure.low.count(shares.map(|share| share < line));
+        for (key @ (figure, _), runs) in &both {
+            let first = || Share { figure: *figure, low: Duel::new(error_rate, 0), ..Share::default() };
+            let (share, shares) =
+                (self.kinds.entry(key.clone()).or_insert_with(first), runs.map(|run| run.share(*figure)));
+            if share.pairs > 0 {
+                let line = f64::midpoint(share.old, share.new);
+                share.low.count(shares.map(|share| share < line));
             }
-            figure.add(shares);
+            share.add(shares);
         }
     }
 
     /// Adds a run that has no partner. One `stored` run can make a share suspect, but it cannot prove it worse.
     pub(super) fn add_alone(&mut self, stored: &Service, new: &Service) {
-        for (kind, [old, new]) in both(stored, new) {
-            let figure = self.kinds.entry(kind.clone()).or_default();
-            figure.margin = Some(old.share() - old.lowest_share());
-            figure.add([old.share(), new.share()]);
+        for ((figure, kind), [old, new]) in both(stored, new) {
+            let share =
+                self.kinds.entry((figure, kind)).or_insert_with(|| Share { figure, ..Share::default() });
+            share.margin = Some(old.share(figure) - old.lowest_share(figure));
+            share.add([old.share(figure), new.share(figure)]);
         }
     }
 
-    /// The first kind of operation whose share has this property, in words.
+    /// The first share that has this property, in words.
     pub(super) fn find(&self, has: fn(&Share) -> bool) -> Option<String> {
-        let (kind, Share { old, new, .. }) = self.kinds.iter().find(|(_, share)| has(share))?;
-        let (old, new) = (percent(*old), percent(*new));
-        Some(format!("the share of `{kind}` operations that succeed went from {old} to {new}"))
+        let ((figure, kind), Share { old, new, .. }) = self.kinds.iter().find(|(_, share)| has(share))?;
+        let (which, old, new) = (figure.words(), percent(*old), percent(*new));
+        Some(format!("the share of `{kind}` operations that {which} went from {old} to {new}"))
     }
 }
 
-fn both<'s>(old: &'s Service, new: &'s Service) -> impl Iterator<Item = (&'s String, [Served; 2])> {
-    old.0.iter().filter_map(|(kind, &old)| Some((kind, [old, *new.0.get(kind)?])))
+impl Serialize for Shares {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let keys = [
+            ("shares", Figure::Served),
+            ("carried_out", Figure::CarriedOut),
+            ("unstalled", Figure::Unstalled),
+        ];
+        serializer.collect_map(keys.map(|(key, figure)| {
+            let shares = self.kinds.iter().filter(|(_, share)| share.figure == figure);
+            (key, BTreeMap::from_iter(shares.map(|((_, kind), share)| (kind, share))))
+        }))
+    }
+}
+
+/// The shares that two runs can be compared by.
+fn both(old: &Service, new: &Service) -> impl Iterator<Item = ((Figure, String), [Served; 2])> {
+    let kinds = old.0.iter().filter_map(|(kind, &old)| Some((kind, [old, *new.0.get(kind)?])));
+    kinds.flat_map(|(kind, runs)| {
+        let has_declined = runs.iter().any(|run| run.carried_out < run.served);
+        // A build that has granted a held lock is no measure of how many requests a correct one grants.
+        let has_measure = has_declined && runs.iter().all(|run| !run.is_blamed);
+        let figures =
+            [(Figure::Served, true), (Figure::CarriedOut, has_measure), (Figure::Unstalled, has_declined)];
+        figures
+            .into_iter()
+            .filter(|(_, counts)| *counts)
+            .map(move |(figure, _)| ((figure, kind.clone()), runs))
+    })
+}
+
+impl Figure {
+    /// What the counted operations do.
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            Figure::Served => "succeed",
+            Figure::CarriedOut => "are carried out",
+            Figure::Unstalled => "are outside the longest stall",
+        }
+    }
 }
 
 impl Share {
@@ -146,8 +225,18 @@ impl Share {
         self.squares += (old - new).powi(2);
     }
 
+    /// Whether its fall matters, if that is no chance.
+    fn has_fallen(&self) -> bool {
+        let part = match self.figure {
+            Figure::Served => 1.0,
+            Figure::CarriedOut => CARRIED_OUT_MIN,
+            Figure::Unstalled => UNSTALLED_MIN,
+        };
+        part * self.old - self.new >= FALL_MIN
+    }
+
     pub(super) fn is_worse(&self) -> bool {
-        self.old - self.new >= FALL_MIN && self.low.is_proved()
+        self.has_fallen() && self.low.is_proved()
     }
 
     /// Whether more runs may well prove it worse.
@@ -155,7 +244,7 @@ impl Share {
         let (fall, pairs) = (self.old - self.new, self.pairs as f64);
         let variance = (self.squares / pairs - fall.powi(2)).max(0.0);
         let error = (variance / (pairs - 1.0).max(1.0)).sqrt();
-        fall >= FALL_MIN && fall > self.margin.unwrap_or(FALL_MAX.min(SUSPECT_ERRORS * error))
+        self.has_fallen() && fall > self.margin.unwrap_or(FALL_MAX.min(SUSPECT_ERRORS * error))
     }
 }
 
@@ -177,7 +266,8 @@ mod tests {
         let events = outcomes.iter().zip(0..).flat_map(|(&outcome, second)| {
             [event(second * SECOND_NS, second, Invoke, f), event(second * SECOND_NS + 1, second, outcome, f)]
         });
-        let Served { served, asked } = Service::of(&RunHistory::of(&Vec::from_iter(events)), faults).0[f];
+        let Served { served, asked, .. } =
+            Service::of(&RunHistory::of(&Vec::from_iter(events)), faults, false).0[f];
         (served, asked)
     }
 
@@ -185,6 +275,39 @@ mod tests {
     fn an_aborted_transaction_is_service_and_a_timeout_is_not() {
         assert_eq!(counts("txn", &[Ok, Fail, Info], &[]), (2, 3));
         assert_eq!(counts("write", &[Ok, Fail, Info], &[]), (1, 3));
+    }
+
+    /// A run of one kind of operation, which was carried out at each `+`, and has failed at each other sign.
+    fn run(f: &'static str, outcomes: &str, is_own: bool) -> Service {
+        let events = outcomes.chars().zip(0..).flat_map(|(sign, at)| {
+            [event(2 * at, at, Invoke, f), event(2 * at + 1, at, if sign == '+' { Ok } else { Fail }, f)]
+        });
+        Service::of(&RunHistory::of(&Vec::from_iter(events)), &[], is_own)
+    }
+
+    #[test]
+    fn a_fix_may_decline_more_but_must_go_on_working() {
+        let (all, tenth) = ("+".repeat(40), "+.........".repeat(4));
+        let (half, stalled) = ("+.".repeat(20), "+".repeat(10) + &".".repeat(30));
+        // The violation of the old build has operations of the kind `blamed`.
+        for (old, blamed, new, is_own, expected) in [
+            (&all, "read", &half, true, Some("that succeed")),
+            (&all, "read", &half, false, None),
+            (&all, "read", &tenth, false, Some("carried out")),
+            (&all, "transfer", &tenth, false, None),
+            (&all, "transfer", &stalled, false, Some("stall")),
+            (&tenth, "transfer", &stalled, false, Some("stall")),
+            (&tenth, "read", &tenth, false, None),
+        ] {
+            let (mut shares, mut before) = (Shares::default(), run("transfer", old, is_own));
+            before.blame([blamed].into_iter());
+            (0..20).for_each(|_| shares.add(&before, &run("transfer", new, is_own)));
+            for found in [shares.find(Share::is_worse), shares.find(Share::is_suspect)] {
+                let is_right =
+                    expected.map_or(found.is_none(), |words| found.iter().any(|one| one.contains(words)));
+                assert!(is_right, "{old} {blamed} {new}: {found:?}");
+            }
+        }
     }
 
     #[test]

@@ -72,7 +72,10 @@ impl Model {
             let mut draws = [0_u8; OPERATIONS];
             random.fill(&mut draws);
             let served = draws.iter().filter(|&&draw| f64::from(draw) / 256.0 >= refused * burst).count();
-            (kind.to_owned(), Served { served, asked: OPERATIONS })
+            (
+                kind.to_owned(),
+                Served { served, carried_out: served, stalled: 0, asked: OPERATIONS, is_blamed: false },
+            )
         });
         let service = Service(service.collect());
         // A run with an outage is slow as well. One time in ten is doubled, as by a split vote.

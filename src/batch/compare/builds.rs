@@ -1,14 +1,16 @@
 //! What `--old` and `--new` mean: each changes one flag of the same run.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use rafture_workloads::systems::{self, Launch, System, package};
+use rafture_reports::store::{RunFolder, UtcTime};
+use rafture_workloads::systems::{self, package};
 
 use super::{CompareArguments, recipe};
+use crate::batch::build::Build;
 use crate::duration::Range;
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
-use crate::run::{Arguments, RunPlan, preview_launch, program, warn};
+use crate::run::{Arguments, RunPlan, program, warn};
 
 /// The runs of the old and the new build. They are possible, and their versions are installed.
 pub(super) fn of(
@@ -33,11 +35,9 @@ pub(super) fn of(
             *flag = Flag::new("system", format!("maelstrom:{}", flag.value));
         }
     }
-    let (sides, mut launches) =
-        ([changed(&both, changes[0].as_slice())?, changed(&both, changes[1].as_slice())?], Vec::new());
-    for ((side, change), is_new) in
-        sides.iter().zip(&changes).zip([false, true]).skip((arguments.bisect && recipe.is_some()).into())
-    {
+    let sides = [changed(&both, changes[0].as_slice())?, changed(&both, changes[1].as_slice())?];
+    let is_alone = arguments.bisect && recipe.is_some();
+    for ((side, change), is_new) in sides.iter().zip(&changes).zip([false, true]).skip(is_alone.into()) {
         if let Some(program) = side
             .program
             .as_ref()
@@ -65,21 +65,38 @@ pub(super) fn of(
         }
         warn(plan.warnings_for(typed, &*system));
         side.install()?;
-        launches.push((program_of(&plan, &*system), flags::of(&Arguments { program: None, ..side.clone() })));
     }
-    if launches.first() == launches.get(1) {
-        warn(["both sides are the same build (hint: --old names the build from before the change)".into()]);
+    if !is_alone {
+        check_difference(arguments, &sides)?;
     }
     Ok(sides)
 }
 
-/// The file that the nodes execute.
-fn program_of(plan: &RunPlan, system: &dyn System) -> Option<PathBuf> {
-    let usual = || {
-        let Launch { program, arguments, .. } = preview_launch(plan, system, Path::new("rafture"));
-        arguments.into_iter().map(PathBuf::from).find(|word| program::is_script(word)).unwrap_or(program)
+/// A build that is compared with itself is always `same`. That happens by accident after a rebuild in place.
+fn check_difference(arguments: &CompareArguments, [old, new]: &[Arguments; 2]) -> Result<(), Error> {
+    let settings = |side: &Arguments| {
+        // The build has the text of a description, so its path does not matter.
+        let system = side.system.to_string();
+        let name = if side.system.is_description() { package::split(&system).1 } else { Some(&*system) };
+        let others = Arguments { program: None, system: new.system.clone(), ..side.clone() };
+        (name.map(str::to_owned), flags::of(&others))
     };
-    plan.arguments.program.clone().unwrap_or_else(usual).canonicalize().ok()
+    if settings(old) != settings(new) {
+        return Ok(());
+    }
+    let (mut builds, rafture) = (<[Build; 2]>::default(), std::env::current_exe()?);
+    builds.iter_mut().zip([old, new]).try_for_each(|(build, side)| build.add_run(side, &rafture))?;
+    if builds[0].checksum() != builds[1].checksum() {
+        return Ok(());
+    }
+    // The build that has made a failed run can only show that its failure is still there.
+    let failed = arguments.failed.as_deref().map(|run| RunFolder::open(run)?.results()).transpose()?;
+    let modified = builds[0].modified().map(|time| UtcTime::from(time).to_string());
+    let has_made_run = failed.is_some_and(|run| modified <= Some(run.started_at));
+    let message = "both sides are the same build (hint: --old names the build from before the change)";
+    require(arguments.old.is_some() || has_made_run, message)?;
+    warn([message.into()]);
+    Ok(())
 }
 
 fn flag(build: &str) -> Flag {

@@ -10,6 +10,7 @@ use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::RunHistory;
 use rafture_reports::results::findings::{Proof, State};
 use rafture_reports::{Results, RunFolder};
+use rafture_workloads::workload;
 
 use super::recipe::Failure;
 use crate::error::Error;
@@ -42,6 +43,17 @@ pub(super) struct Run<'a> {
     pub(super) is_stopped: bool,
 }
 
+/// How the operations of a run have ended, without those that one of the `faults` may have hit.
+pub(super) fn service(results: &Results, history: &RunHistory, faults: &[FaultSpan]) -> Service {
+    let is_own = workload::named(&results.workload).is_err();
+    let mut service = Service::of(history, faults, is_own);
+    results
+        .failures()
+        .iter()
+        .for_each(|(_, failure)| service.blame(failure.operations.iter().map(|one| &*one.f)));
+    service
+}
+
 impl Question<'_> {
     pub(super) fn observe(&self, run: &Run<'_>, folder: &RunFolder) -> Result<Observation, Error> {
         let (results, path) = (run.results, folder.path().join("history.jsonl"));
@@ -71,7 +83,7 @@ impl Question<'_> {
             },
             samples: if self.failure.is_none() { Samples::of(results, &history) } else { Samples::default() },
             // A fix may have to refuse what the old build has answered wrongly under a fault.
-            service: Service::of(&history, if self.failure.is_some() { run.faults } else { &[] }),
+            service: service(results, &history, if self.failure.is_some() { run.faults } else { &[] }),
         })
     }
 
@@ -191,7 +203,7 @@ mod tests {
             let events = [None, Some(&end)].map(|end| Operation::cas("x", 1, 2).event(5, 0, end));
             let lines = events.map(|event| serde_json::json!(event).to_string() + "\n").concat();
             let history = RunHistory::read(lines.as_bytes()).expect("a history");
-            Observation { service: Service::of(&history, &[]), ..Observation::default() }
+            Observation { service: Service::of(&history, &[], false), ..Observation::default() }
         };
         let mut both = Comparison::default();
         both.add_pair(Some(run(Unexpected.into())), run(Completion::Fail("503".into())));

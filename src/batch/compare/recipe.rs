@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::comparison::{Reference, Repeats, Service};
+use rafture_reports::comparison::{Reference, Repeats};
 use rafture_reports::results::findings::Proof;
 use rafture_workloads::systems::Leadership;
 use rafture_workloads::systems::guarantees::Guarantees;
 
 use super::builds::changed;
+use super::observe;
 use crate::batch::campaign::{campaign_file, night_of};
 use crate::batch::journal::{read_json, write_json};
 use crate::error::{Error, require};
@@ -82,7 +83,8 @@ impl Failure {
         };
         let has_earlier_name = Proof::of(&results).work.is_none();
         // The history only adds to what is known of the old build, and it may have been deleted.
-        let service = read_history(&path.join("history.jsonl")).map(|history| Service::of(&history, &faults));
+        let service = read_history(&path.join("history.jsonl"))
+            .map(|history| observe::service(&results, &history, &faults));
         let reference =
             Reference { signatures: all.iter().cloned().collect(), service: service.unwrap_or_default() };
 
