@@ -115,7 +115,7 @@ pub struct Night {
 /// A planted bug, or a fault that no system survives. A night must find it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Canary {
-    /// The id of the planted bug, or the fault as `KIND@TARGET`.
+    /// The id of the planted bug, or the fault as `--faults` takes it.
     pub defect: String,
     /// Whether it was found.
     pub is_found: bool,
@@ -125,6 +125,9 @@ pub struct Canary {
     pub sentence: String,
     /// The command that repeats the last of these runs.
     pub command: String,
+    /// The signatures by which a fault was found. A planted bug is in another program, so it has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub signatures: Vec<String>,
 }
 
 /// What a night needs to know about the previous one.
@@ -508,6 +511,7 @@ mod tests {
             tries: 3,
             sentence: "All is well.".into(),
             command: "rafture run --defect read-local".into(),
+            signatures: Vec::new(),
         });
         assert_eq!(calm.verdict(), Verdict::Vacuous);
         assert!(

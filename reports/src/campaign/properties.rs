@@ -276,6 +276,34 @@ fn a_planned_canary_must_give_an_answer_in_each_shard() {
 }
 
 #[test]
+fn a_signature_that_the_night_has_without_the_canary_is_not_its_find() {
+    let (own, lost) = ("history/old-token", "history/lost-write");
+    for (signatures, seen, feature, verdict, said) in [
+        (&[own][..], lost, "kill", Verdict::Valid, "was found"),
+        (&[own], own, "power-loss", Verdict::Vacuous, "without it too"),
+        (&[own, lost], own, "kill", Verdict::Valid, "was found"),
+        (&[lost], lost, "kill", Verdict::Valid, "without it too"),
+        (&[lost], lost, "power-loss", Verdict::Valid, "was found"),
+    ] {
+        let mut run = Run::proved().stored(0);
+        run.facts.symptoms = vec![Symptom { signature: seen.into(), ..Symptom::default() }];
+        run.facts.example.features.insert(feature.into());
+        let setup = Setup {
+            accepted: vec![Accepted { signature: seen.into(), with: <_>::default(), reason: "known".into() }],
+            planned_canaries: vec![PlannedCanary::new(&["rollback@all"])],
+            ..Setup::default()
+        };
+        let (defect, signatures) =
+            ("rollback@all:store".into(), signatures.iter().map(|&one| one.into()).collect());
+        let stored =
+            night_of(&[run], vec![Canary { defect, is_found: true, signatures, ..Canary::default() }], setup);
+        let text = stored.terminal();
+        assert!(stored.verdict() == verdict && text.contains(said), "{text}");
+        assert_eq!(text.contains("was found"), said == "was found", "{text}");
+    }
+}
+
+#[test]
 fn the_summary_of_an_earlier_release_keeps_its_verdict() {
     let known = Run::proved().with("crashes", violated("a", None));
     for (accepted, verdict) in [("a", Verdict::Valid), ("b", Verdict::Invalid)] {

@@ -180,7 +180,7 @@ fn with_causes_apart(entries: &[StoredEntry]) -> Cow<'_, [StoredEntry]> {
 impl StoredNight {
     /// A night with the sums of its `entries`, and with the memory of the night before.
     pub fn new(
-        night: Night,
+        mut night: Night,
         entries: &[StoredEntry],
         before: Option<&StoredNight>,
         mut setup: Setup,
@@ -198,6 +198,7 @@ impl StoredNight {
         let (failures, remembered) =
             failures::sum_up(entries, &setup.accepted, before.map_or(&[], |before| &before.remembered));
         let mut gaps = verdict::gaps(entries, &night.canaries, &setup);
+        night.canaries.retain(|canary| canary.confusion(entries).is_none());
         let unmatched = setup.accepted.iter().filter(|line| !line.matches_any(entries)).cloned().collect();
         let remainders =
             entries.iter().filter_map(|run| Some((run.entry.cell, run.remainder(&setup.accepted)?)));

@@ -8,14 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use super::failures::Accepted;
+use super::failures::{Accepted, POWER_LOSS};
 use super::signature::Symptom;
 use super::{Canary, Facts, Setup, StoredEntry};
 use crate::results::findings::{Proof, RECOVERY, State, WORK_MIN};
+use crate::results::violations::{Kind, LOST_WRITE, Violation};
 use crate::wording::{capitalized, counted, ended, shortened_prose};
 
 /// The name of the gap of a night that needs no canary.
-pub const NO_CANARY: &str = "canary";
+const NO_CANARY: &str = "canary";
 /// A fault is broken if this many runs with it are `harness`, and no run has tested it.
 const BROKEN_RUNS: usize = 2;
 /// The first screen of a page quotes this much of a reason.
@@ -75,7 +76,32 @@ impl PlannedCanary {
 
     /// Whether a run has found it or missed it.
     pub fn is_answered(&self, canaries: &[Canary]) -> bool {
-        canaries.iter().any(|canary| self.defects.contains(&canary.defect))
+        // A fault may have been limited to one kind of node.
+        let is_planned = |defect: &str| self.defects.iter().any(|one| defect.split(':').next() == Some(one));
+        canaries.iter().any(|canary| is_planned(&canary.defect))
+    }
+}
+
+impl Canary {
+    /// The gap that takes its place if these runs have all of its signatures without it. Then a real bug may have passed for the canary.
+    pub fn confusion(&self, runs: &[StoredEntry]) -> Option<Gap> {
+        let lost_write = Violation::new(Kind::History, LOST_WRITE, "").signature();
+        let has = |run: &StoredEntry, signature: &String| {
+            // A write that a power loss has taken shows the same as the canary: faults of disks reach the data.
+            let is_like_canary = *signature == lost_write && run.facts.example.features.contains(POWER_LOSS);
+            !is_like_canary && run.facts.symptoms.iter().any(|one| one.signature == *signature)
+        };
+        let is_seen = |signature| runs.iter().any(|run| has(run, signature));
+        (!self.signatures.is_empty() && self.signatures.iter().all(is_seen)).then(|| {
+            let (defect, all) = (&self.defect, self.signatures.join("`, `"));
+            let sentence = format!(
+                "The canary `{defect}` proves nothing, because the night has `{all}` without it too."
+            );
+            // A night that has seen a lost write is not blind to one.
+            let verdict =
+                if self.signatures.contains(&lost_write) { Verdict::Valid } else { Verdict::Vacuous };
+            Gap::new(NO_CANARY, verdict, sentence, "")
+        })
     }
 }
 
@@ -208,6 +234,7 @@ pub(super) fn gaps(entries: &[StoredEntry], canaries: &[Canary], setup: &Setup) 
         .into_iter()
         .flatten(),
     );
+    all.extend(canaries.iter().filter_map(|canary| canary.confusion(entries)));
     all.sort_by_key(|gap| std::cmp::Reverse(gap.verdict));
     all
 }

@@ -38,9 +38,12 @@ impl Night<'_> {
         let Some(canary) = last.filter(|canary| canary.is_found || !self.runner.is_interrupted()) else {
             return Ok("no canary; the summary says why".into());
         };
-        let found = if canary.is_found { "found" } else { "not found" };
-        let line = format!("canary {}: {found} in run {}", canary.defect, canary.tries);
         let path = &self.folder.path;
+        let found = if canary.is_found { "found" } else { "not found" };
+        let line = match canary.confusion(&night_folder::journal(path)?.all()?) {
+            Some(gap) => gap.sentence,
+            None => format!("canary {}: {found} in run {}", canary.defect, canary.tries),
+        };
         night_folder::put_canaries(path, &[night_folder::canaries(path), vec![canary]].concat())
             .map(|()| line)
     }
@@ -73,6 +76,13 @@ impl Night<'_> {
             std::fs::remove_dir_all(&path).map_err(unwritable(&path))?;
         }
         let (sentence, command) = (entry.sentence, entry.command);
-        Ok(Canary { defect: wanted.defect.clone(), is_found, tries: 1, sentence, command })
+        Ok(Canary {
+            defect: wanted.defect.clone(),
+            is_found,
+            tries: 1,
+            sentence,
+            command,
+            signatures: Vec::new(),
+        })
     }
 }

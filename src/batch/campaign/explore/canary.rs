@@ -1,9 +1,12 @@
 //! The canary: a fault that takes acknowledged writes from all nodes. No system survives it, so it needs no planted code.
 //! If such a run is valid, the data is elsewhere, or the clients do not read it.
 //!
+//! Any kind of node may have the data, so the fault hits all kinds. But a cluster may not come back if its controllers have lost their
+//! data too. If such a run cannot tell, the next tries hit only the kind whose groups have the keys.
+//!
 //! The checker of an own workload may promise nothing about lost data. Then it must reject a changed result instead.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::disk;
@@ -27,10 +30,8 @@ use crate::run::{FaultList, KEEP_GOING, ListedFault};
 
 /// Each with what it does. They take turns. An empty cluster shows its loss most surely, but may lack the tables that its first start has
 /// made, and then its run waits for a minute in vain.
-const FAULTS: [(&str, &str); 2] = [
-    ("rollback@all", "removes the latest writes from all nodes"),
-    ("amnesia@all", "erases the data of all nodes"),
-];
+const FAULTS: [(&str, &str); 2] =
+    [("rollback@all", "removes the latest writes from"), ("amnesia@all", "erases the data of")];
 /// The name of the canary that changes results.
 const CHANGED: &str = "changed result";
 const TRIES: usize = 3;
@@ -38,6 +39,13 @@ const TRIES: usize = 3;
 const LOAD_S: f64 = 4.0;
 /// A client process gets this long for its first writes.
 const FIRST_WRITES_MS: u64 = 15_000;
+
+/// One of the [`FAULTS`], for all nodes or for those of one kind.
+struct Loss {
+    fault: &'static str,
+    effect: &'static str,
+    kind: Option<String>,
+}
 
 /// Why the canary has given no answer.
 pub(super) enum NoAnswer {
@@ -72,12 +80,13 @@ impl Explorer<'_> {
     }
 
     /// Those that are possible, or why none is.
-    fn canary_faults(&self) -> Result<VecDeque<(&'static str, &'static str)>, String> {
+    fn canary_faults(&self) -> Result<VecDeque<Loss>, String> {
         if let Some(missing) = disk::missing_requirement() {
             return Err(format!("it needs faults of disks: {missing}"));
         }
         let refusal = |fault: &str| self.space.plan(&self.canary_run(fault)).err();
-        let possible = VecDeque::from_iter(FAULTS.into_iter().filter(|(fault, _)| refusal(fault).is_none()));
+        let all = FAULTS.into_iter().map(|(fault, effect)| Loss { fault, effect, kind: None });
+        let possible = VecDeque::from_iter(all.filter(|loss| refusal(loss.fault).is_none()));
         refusal(FAULTS[0].0).filter(|_| possible.is_empty()).map_or(Ok(possible), |why| Err(why.to_string()))
     }
 
@@ -88,20 +97,14 @@ impl Explorer<'_> {
             .with("time-limit", limit)
             .with("interval", "1s")
             .with(KEEP_GOING, true)
-            .with("faults", self.at_data(fault))
-    }
-
-    /// The same fault for the kind of node that has the data. Without its controllers, a cluster might not start at all.
-    fn at_data(&self, fault: &str) -> String {
-        let kind = Outline::of(&*self.space.system, self.space.plain_size()).data_kind;
-        kind.map_or_else(|| fault.into(), |kind| format!("{fault}:{kind}"))
+            .with("faults", fault)
     }
 
     /// The first try has its fault only once in a quick system, because the undoing of each takes seconds.
     /// `None` if a client process may not have written anything by then.
     fn brief_run(&self, fault: &str) -> Option<Settings> {
         let limit = time(LOAD_S - 1.0 + self.state().measured.restart_s);
-        let once = ListedFault::during(FaultSpec::recorded(&self.at_data(fault)), 500..2000);
+        let once = ListedFault::during(FaultSpec::recorded(fault), 500..2000);
         let run = self.canary_run(fault).with_faults(FaultList::from_iter([once])).with("time-limit", limit);
         (self.space.system.client_command().is_empty() && self.space.plan(&run).is_ok()).then_some(run)
     }
@@ -112,10 +115,7 @@ impl Explorer<'_> {
         let restart_s = self.state().measured.restart_s;
         let steps = [
             ListedFault::during(FaultSpec::recorded("wait:writes=10ops"), 0..FIRST_WRITES_MS),
-            ListedFault::during(
-                FaultSpec::recorded(&self.at_data(fault)),
-                FIRST_WRITES_MS..FIRST_WRITES_MS + 2000,
-            ),
+            ListedFault::during(FaultSpec::recorded(fault), FIRST_WRITES_MS..FIRST_WRITES_MS + 2000),
         ];
         let limit = time(FIRST_WRITES_MS as f64 / 1e3 + LOAD_S + restart_s);
         let run = self.canary_run(fault).with_faults(FaultList::from_iter(steps)).with("time-limit", limit);
@@ -140,13 +140,13 @@ impl Explorer<'_> {
     }
 
     /// Tries the first of these faults. `None` if the run cannot tell.
-    fn run_canary(
-        &self,
-        faults: &mut VecDeque<(&str, &str)>,
-        number: usize,
-    ) -> Result<Option<Canary>, Error> {
-        let Some((fault, effect)) = faults.pop_front().filter(|_| self.has_time_for_canary()) else {
+    fn run_canary(&self, faults: &mut VecDeque<Loss>, number: usize) -> Result<Option<Canary>, Error> {
+        let Some(loss) = faults.pop_front().filter(|_| self.has_time_for_canary()) else {
             return Ok(None);
+        };
+        let (fault, nodes) = &match &loss.kind {
+            Some(kind) => (format!("{}:{kind}", loss.fault), format!("all nodes of the kind {kind}")),
+            None => (loss.fault.into(), "all nodes".into()),
         };
         let run = self.brief_run(fault).filter(|_| number == 1).or_else(|| self.patient_run(fault, number));
         let run = run.unwrap_or_else(|| self.canary_run(fault));
@@ -156,7 +156,8 @@ impl Explorer<'_> {
         let (verdict, entry) = (made.stored.verdict(self.accepted()), made.stored.entry.clone());
         let reason =
             made.stored.facts.proof.as_ref().and_then(|proof| Some(proof.obstacle()?.reason.clone()));
-        let is_found = self.judge_canary(&mut made, wait_s.is_some())?;
+        let signatures = self.judge_canary(&mut made, wait_s.is_some())?;
+        let is_found = !signatures.is_empty();
         let changed = if verdict == Verdict::Valid { self.change_results(&made)? } else { None };
         self.end_trial(made)?;
         if changed.is_some() {
@@ -167,13 +168,29 @@ impl Explorer<'_> {
             let why = reason.filter(|_| verdict != Verdict::Invalid).unwrap_or(entry.sentence);
             self.state().canary_obstacle =
                 Some(NoAnswer::Failed(format!("the run with `{fault}` could not tell: {why}")));
-            // A rollback can fail by chance, so it gets another try.
-            faults.extend(Some((fault, effect)).filter(|one| *one == FAULTS[0]));
+            let kind = Outline::of(&*self.space.system, self.space.plain_size()).data_kind;
+            if loss.kind.is_none() && kind.is_some() {
+                faults.push_front(loss);
+                faults.iter_mut().for_each(|loss| loss.kind.clone_from(&kind));
+            } else if loss.fault == FAULTS[0].0 {
+                // A rollback can fail by chance, so it gets another try.
+                faults.push_back(loss);
+            }
             return Ok(None);
         }
-        faults.push_back((fault, effect));
-        let sentence = format!("This fault {effect}, so a working set-up must report a lost write.");
-        Ok(Some(Canary { defect: fault.into(), is_found, tries: 1, sentence, command: entry.command }))
+        let sentence =
+            format!("This fault {} {nodes}, so a working set-up must report a lost write.", loss.effect);
+        // That kind may not have the data after all.
+        faults.iter_mut().for_each(|loss| loss.kind = None);
+        faults.push_back(Loss { kind: None, ..loss });
+        Ok(Some(Canary {
+            defect: fault.clone(),
+            is_found,
+            tries: 1,
+            sentence,
+            command: entry.command,
+            signatures,
+        }))
     }
 
     /// Tests the checker of an own workload with the history of a valid run. `None` if it could have seen lost data.
@@ -193,12 +210,19 @@ impl Explorer<'_> {
         let command = format!("rafture doctor {} --workload {names}", quoted(&self.space.usual.system));
         Ok((!checker.sees_lost_data(&history)).then(|| {
             let is_found = !checker.sight(&history).rejected.is_empty();
-            Canary { defect: CHANGED.into(), is_found, tries: 1, sentence: sentence.into(), command }
+            Canary {
+                defect: CHANGED.into(),
+                is_found,
+                tries: 1,
+                sentence: sentence.into(),
+                command,
+                signatures: Vec::new(),
+            }
         }))
     }
 
-    /// Returns whether the run has seen the loss, and leaves it only the violations that are not the canary's doing.
-    fn judge_canary(&self, made: &mut Made, has_short_wait: bool) -> Result<bool, Error> {
+    /// Returns the signatures by which the run has seen the loss, and leaves it only the violations that are not the canary's doing.
+    fn judge_canary(&self, made: &mut Made, has_short_wait: bool) -> Result<Vec<String>, Error> {
         let faults =
             self.folder(&made.stored)?.map(|folder| folder.faults()).transpose()?.unwrap_or_default();
         let fault_ns = faults.iter().map(|fault| fault.planned_ns).filter(|&ns| ns > 0).min();
@@ -210,7 +234,7 @@ impl Explorer<'_> {
             Accepted::find(self.accepted(), &one.signature, &one.earlier, &made.stored.facts.example.features)
                 .is_some()
         };
-        let (is_found, mut own) = sight(found.collect(), fault_ns, is_accepted);
+        let (signatures, mut own) = sight(found.collect(), fault_ns, is_accepted);
         // The user has not asked for so short a limit.
         own.retain(|one| !(has_short_wait && one.is(Kind::Liveness)));
         made.stored.set_symptoms(own);
@@ -222,20 +246,20 @@ impl Explorer<'_> {
             .filter(|(name, _)| name == "faults")
             .for_each(|(_, list)| *list = "none".into());
         example.features.retain(|feature| feature.contains('='));
-        Ok(is_found)
+        Ok(signatures)
     }
 }
 
-/// Whether these violations show a loss, and those that count like the violations of any run. After the fault, the system guarantees nothing.
+/// The signatures of those violations that show a loss, and the violations that count like the violations of any run. After the fault, the system guarantees nothing.
 fn sight(
     found: Vec<Violation>,
     fault_ns: Option<u64>,
     is_accepted: impl Fn(&Symptom) -> bool,
-) -> (bool, Vec<Symptom>) {
+) -> (Vec<String>, Vec<Symptom>) {
     let is_early = |one: &Violation| fault_ns.is_none() || one.time_ns.is_some() && one.time_ns < fault_ns;
     let (early, late): (Vec<_>, Vec<_>) = found.into_iter().partition(is_early);
     let (mut early, late) = (Symptom::each(early), Symptom::each(late));
-    let has_lost = early.iter().chain(&late).any(|one| is_named(one, LOST_WRITE));
+    let lost = early.iter().chain(&late).filter(|one| is_named(one, LOST_WRITE));
     // Some workloads show a loss in another way, such as an id that comes twice. That is enough if it would make a night invalid.
     let is_other_loss = |one: &Symptom| {
         one.is(Kind::History)
@@ -243,10 +267,11 @@ fn sight(
             && !is_accepted(one)
             && early.iter().all(|other| other.signature != one.signature)
     };
-    let is_found = has_lost || late.iter().any(is_other_loss);
+    let losses = lost.chain(late.iter().filter(|one| is_other_loss(one)));
+    let signatures = BTreeSet::from_iter(losses.map(|one| one.signature.clone()));
     // Only the end of a run decides that a write is lost. So the fault may have taken one that was merely late before.
     early.retain(|one| fault_ns.is_none() || !is_named(one, LOST_WRITE) && !is_named(one, LOST_OR_STALE));
-    (is_found, early)
+    (signatures.into_iter().collect(), early)
 }
 
 fn is_named(symptom: &Symptom, anomaly: &str) -> bool {
@@ -274,9 +299,9 @@ mod tests {
                 .map(|(name, at)| Violation::new(Kind::History, name, "").at(None, Some(*at)));
             let seen = sight(found.collect(), Some(5), |one| one.signature.ends_with("-read"));
             let signatures = Vec::from_iter(seen.1.iter().map(|one| &*one.signature));
-            assert_eq!((seen.0, &signatures[..]), (is_found, own), "{violations:?}");
+            assert_eq!((!seen.0.is_empty(), &signatures[..]), (is_found, own), "{violations:?}");
         }
         let without_fault = sight(vec![Violation::new(Kind::History, "lost write", "")], None, |_| false);
-        assert!(without_fault.0 && is_named(&without_fault.1[0], LOST_WRITE));
+        assert!(!without_fault.0.is_empty() && is_named(&without_fault.1[0], LOST_WRITE));
     }
 }
