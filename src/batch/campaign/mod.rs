@@ -34,7 +34,6 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use nix::sys::signal::Signal;
 use rafture_checker::verdict::Verdict;
-use rafture_nemesis::clean;
 use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::{Entry, StoredEntry, StoredNight};
 use rafture_reports::text_drawing::plain;
@@ -183,7 +182,7 @@ pub fn campaign(
     let prepare = || lines::prepare(&arguments.coverage, &campaign, &arguments.store);
     let prepared = arguments.coverage.is_on().then(prepare).transpose()?;
     let store = Store::open(&arguments.store)?;
-    clean::clean(store.path()).map_err(Error::CleanUp)?;
+    crate::run::clean_up(store.path())?;
     let mut folder = NightFolder::open(store.path(), &campaign, shard, arguments.night.as_deref())?;
     (folder.record.setup.is_exploring, folder.record.setup.accepted) = (campaign.is_exploring, accepted);
     folder.record.setup.known_file = arguments.known.as_ref().map(|file| file.display().to_string());

@@ -27,7 +27,7 @@ use rafture_reports::campaign::failures::Example;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::campaign::{Canary, Entry, Setup, StoredEntry, StoredNight};
 use rafture_reports::results::{INTERRUPTION, Results};
-use rafture_reports::store::{RunFolder, UtcTime, check_name};
+use rafture_reports::store::{RunFolder, UtcTime, check_name, create_folders};
 use serde::{Deserialize, Serialize};
 
 use super::attempts::{self, Attempt};
@@ -181,7 +181,7 @@ impl NightFolder {
             fs::rename(&path, aside).map_err(unwritable(&path))?;
         }
         let lock = lock(&path)?;
-        fs::create_dir_all(path.join("logs")).map_err(unwritable(&path))?;
+        create_folders(&path.join("logs")).map_err(unwritable(&path))?;
         let file = path.join("night.json");
         let mut record = Record {
             name: campaign.name.clone(),
@@ -327,7 +327,7 @@ pub(super) fn require_night(path: &Path) -> Result<(), Error> {
 
 /// Makes the folder of a night, and keeps other campaigns and merges out of it.
 pub(super) fn lock(path: &Path) -> Result<Flock<File>, Error> {
-    let file = fs::create_dir_all(path.join("cells")).and_then(|()| File::create(path.join("lock")));
+    let file = create_folders(&path.join("cells")).and_then(|()| File::create(path.join("lock")));
     Flock::lock(file.map_err(unwritable(path))?, FlockArg::LockExclusiveNonblock).map_err(|_| {
         Error::Argument(format!(
             "another campaign is working on the night `{}` {OTHER_NIGHT}",

@@ -1,4 +1,5 @@
 """It refuses most transfers."""
+
 import random
 import sys
 import threading
@@ -12,7 +13,7 @@ TOTAL = 100
 def route(method, path, body):
     if path == "/ready":
         return 200, ""
-    _, f, key = path.split("/")
+    _, f, _ = path.split("/")
     with guard:
         if f == "transfer" and random.random() < 0.8:
             return 429, "too many requests"

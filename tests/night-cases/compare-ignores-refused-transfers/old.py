@@ -1,4 +1,5 @@
 """It has lost money."""
+
 import sys
 import threading
 
@@ -11,7 +12,6 @@ TOTAL = 99
 def route(method, path, body):
     if path == "/ready":
         return 200, ""
-    _, f, key = path.split("/")
     with guard:
         return 200, str(TOTAL)
 

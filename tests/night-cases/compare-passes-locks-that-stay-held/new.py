@@ -1,4 +1,5 @@
 """Locks. After its second token, a lock stays held."""
+
 import sys
 import threading
 

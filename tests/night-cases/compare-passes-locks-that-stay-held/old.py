@@ -1,4 +1,5 @@
 """Locks. Some tokens repeat."""
+
 import random
 import sys
 import threading
