@@ -5,13 +5,17 @@
 The file `switches` beside it can name more of them. Each switch is one layer around the
 store of `store.py`, so they combine. `tests/suite/misbehaviour/switches.rs` has their
 signatures. The gaps of a rare bug are bounded, so even a short run shows it.
+
+`store.toml` describes equal nodes. `parts.toml` has gateways, groups and an own workload.
 """
 
 import collections
 import contextlib
+import http.client
 import json
 import os
 import random
+import re
 import signal
 import socket
 import sys
@@ -41,6 +45,7 @@ ENDS = ["exit", "signal"]
 # The other switches that are no layer.
 HABITS = ["python", "start", "start-panic", "cache", "cache-on", "cache-off"]
 HABITS += ["harmless", "tells", "sharded", "tmpfile", "unfinished-line", "outage-lasts"]
+HABITS += ["store", "gateway", "groups"]
 # The layers around the data, and those around all requests. The last one is outermost.
 DATA_LAYERS, NODE_LAYERS = {}, {}
 REFUSED = 503, ""
@@ -275,6 +280,142 @@ def hang(node, inner, second):
     return stops(node, inner, second, lambda *_: True, answer)
 
 
+def group_of(key):
+    return int(re.search(r"\d+", key)[0]) % int(switches["groups"])
+
+
+def in_last_group(_, key):
+    """With six groups or more, none of the first five keys is there."""
+    return group_of(key) == switches["groups"] - 1
+
+
+@layer(DATA_LAYERS)
+def lossy_group(node, inner, _):
+    def route(method, key, body):
+        with node.store.lock:
+            answer = inner(method, key, body)
+            if in_last_group(method, key):
+                node.store.values.pop(key, None)
+        return answer
+
+    return route
+
+
+def unlists(node, inner, is_gone):
+    """While `is_gone()`, the last group is in no status, and refuses all requests."""
+
+    def route(method, path, body):
+        if path == "/groups" and is_gone():
+            return 200, json.dumps(dict(list(node.groups().items())[:-1]))
+        is_refused = path.startswith("/k") and in_last_group(method, path) and is_gone()
+        return REFUSED if is_refused else inner(method, path, body)
+
+    return route
+
+
+@layer(NODE_LAYERS, 2)
+def dead_group(node, inner, second):
+    """The last group stops so long after the start."""
+    return unlists(node, inner, lambda: node.uptime() > second)
+
+
+@layer(NODE_LAYERS)
+def missing_group(node, inner, _):
+    return unlists(node, inner, lambda: True)
+
+
+@layer(NODE_LAYERS, 1)
+def late_group(node, inner, second):
+    """No bug: the last group begins so long after the start."""
+    return unlists(node, inner, lambda: node.uptime() < second)
+
+
+@layer(NODE_LAYERS)
+def two_leaders(node, inner, _):
+    def route(method, path, body):
+        if path == "/groups" and node.uptime() > 1.5:
+            return 200, json.dumps(node.groups() | {1: {"term": 1, "leads": True}})
+        return inner(method, path, body)
+
+    return route
+
+
+@layer(NODE_LAYERS, 0.3)
+def stale_gateway(node, inner, seconds):
+    """A gateway keeps the answer to a read for this time."""
+    cache = {}
+
+    def route(method, path, body):
+        if "gateway" not in switches or method != "GET":
+            return inner(method, path, body)
+        if cache.get(path, (None, 0))[1] < time.monotonic():
+            cache[path] = inner(method, path, body), time.monotonic() + seconds
+        return cache[path][0]
+
+    return route
+
+
+def locks(store):
+    """Adds the own workload to a store. A lock is its latest token, with `+` while it is held."""
+
+    def route(method, key, body):
+        if method != "POST":
+            return store.route(method, key, body)
+        with store.lock:
+            state, (f, *given) = store.values.get(key, "0"), body.split()
+            token = int(state.rstrip("+"))
+            if f == "acquire" and not state.endswith("+"):
+                token += 1
+                store.route("PUT", key, f"{token}+")
+            elif f != "latest" and [state] != [f"{one}+" for one in given]:
+                return 409, ""
+            elif f == "release":
+                store.route("PUT", key, str(token))
+        return 200, str(token)
+
+    return route
+
+
+def answers(inner, f, answer):
+    """The own operation `f` gets `answer()` instead of its result, unless that is `None`."""
+
+    def route(method, key, body):
+        return body.startswith(f) and answer() or inner(method, key, body)
+
+    return route
+
+
+@layer(DATA_LAYERS, 3)
+def repeated_token(node, inner, period):
+    is_turn = every(period)
+
+    def route(method, key, body):
+        with node.store.lock:
+            answer = inner(method, key, body)
+            if body.startswith("release") and answer[0] == 200 and is_turn():
+                node.store.values[key] = str(int(answer[1]) - 1)
+        return answer
+
+    return route
+
+
+@layer(DATA_LAYERS)
+def forgotten_token(node, inner, _):
+    return answers(inner, "latest", lambda: (200, "0"))
+
+
+@layer(DATA_LAYERS, 1)
+def failed_release(node, inner, second):
+    return answers(inner, "release", lambda: node.age() > second and (500, ""))
+
+
+@layer(DATA_LAYERS, 3)
+def failed_final(node, inner, count):
+    """Only so many final reads get an answer."""
+    turns = iter(range(int(count)))
+    return answers(inner, "latest", lambda: next(turns, None) is None and (500, ""))
+
+
 @layer(NODE_LAYERS)
 def never_back(node, inner, _):
     """A restarted node stays locked."""
@@ -284,7 +425,7 @@ def never_back(node, inner, _):
 @layer(NODE_LAYERS, 2)
 def status_dies(node, inner, second):
     def route(method, path, body):
-        if path == "/status" and time.monotonic() - node.started > second:
+        if path == "/status" and node.uptime() > second:
             return 403, "token expired"
         return inner(method, path, body)
 
@@ -349,7 +490,7 @@ class Node:
         self.is_restarted, self.store = os.path.exists("journal"), Store()
         self.started, self.first_request = time.monotonic(), None
         self.requests, self.wrong_since = 0, DUE
-        self.data = self.wrapped(self.store.route, DATA_LAYERS)
+        self.data = self.wrapped(locks(self.store), DATA_LAYERS)
 
     def wrapped(self, route, layers):
         for name, (function, default) in layers.items():
@@ -363,10 +504,33 @@ class Node:
     def age(self):
         return time.monotonic() - self.first_request
 
+    def uptime(self):
+        return time.monotonic() - self.started
+
     def owner(self, key):
         """With `sharded`, each key is on only one member."""
-        place = zlib.crc32(key.encode()) if "sharded" in switches else 0
+        if "sharded" not in switches:
+            return self.members[0]
+        place = group_of(key) if "groups" in switches else zlib.crc32(key.encode())
         return self.members[place % len(self.members)]
+
+    def groups(self):
+        ids = range(int(switches["groups"]))
+        return {
+            n: {"term": 1, "leads": self.owner(f"k{n}") == self.address} for n in ids
+        }
+
+    def forward(self, method, path, body):
+        """A gateway has no data. Without an answer of the store, the outcome is unknown."""
+        connection = http.client.HTTPConnection(self.owner(path), timeout=5)
+        try:
+            connection.request(method, path, body)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        except (OSError, http.client.HTTPException):
+            return 504, ""
+        finally:
+            connection.close()
 
     def route(self, method, path, body):
         if path == "/ready":
@@ -376,6 +540,10 @@ class Node:
             return 200, json.dumps({"role": role, "term": 1, "commit": 7})
         if path in [f"/{how}" for how in ENDS]:
             end(path[1:])
+        if path == "/groups":
+            return 200, json.dumps(self.groups())
+        if "gateway" in switches:
+            return self.forward(method, path, body)
         if self.owner(path) != self.address:
             return 307, self.owner(path)
         with self.store.lock:

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
 use super::assert_red;
-use super::switches::{SWITCHES, Server, Switch, keys, named, words};
+use super::switches::{OF_CLUSTER, OF_LOCKS, SWITCHES, Server, Switch, all, keys, named, words};
 use crate::command::{Ended, at_once, has_python, need};
 
 /// A night ends at its first new failure, so only a bug that is missed needs the whole budget.
@@ -14,7 +16,7 @@ const SHORT: &str = "time-limit = '3s'";
 
 /// Each of these switches, with others that are accepted.
 fn drawn(switches: &[Switch]) -> Vec<(Switch, Vec<Switch>)> {
-    let seed = |switch: &Switch| SWITCHES.iter().position(|one| one == switch).expect("a switch") as u64;
+    let seed = |switch: &Switch| all().position(|one| one == *switch).expect("a switch") as u64;
     switches.iter().map(|switch| (*switch, switch.draw_others(seed(switch)))).collect()
 }
 
@@ -67,6 +69,60 @@ fn each_bug_alone_has_its_signature() {
     });
 }
 
+#[test]
+#[ignore = "second tier: 7 nights"]
+fn accepted_bugs_hide_none_of_a_group_a_gateway_or_an_own_workload() {
+    is_found_beside_accepted_ones(&[&OF_CLUSTER[..], &OF_LOCKS].concat());
+}
+
+/// A run on `parts.toml`. The seed draws the number of groups, that of the own keys, and habits that are no bugs.
+fn run_with_parts(seed: u64, workload: &str, switch: &str) -> (Ended, String) {
+    let (server, mut random) = (Server::new(&[], &[], ""), ChaCha8Rng::seed_from_u64(seed));
+    let (groups, keys) = (random.random_range(6..30), random.random_range(1..=5));
+    server.edit("parts.toml", "--groups=8", &format!("--groups={groups}"));
+    server.edit("parts.toml", "% 8", &format!("% {groups}"));
+    server.edit("parts.toml", "keys = 3", &format!("keys = {keys}"));
+    let habits = Vec::from_iter(["sharded", "late-group"].into_iter().filter(|_| random.random())).join(" ");
+    server.write("switches", format!("{switch} {habits}"));
+    let flags =
+        format!("--workload {workload} --faults none --time-limit 2s --recovery-time 200ms --seed {seed}");
+    let ended =
+        server.end(&format!("run --system parts.toml --serve-within 2s --operation-timeout 2s {flags}"));
+    let context = format!("`{switch} {habits}`, {groups} groups, {keys} keys, {flags}: {ended}");
+    (ended, context)
+}
+
+#[test]
+#[ignore = "second tier: 4 runs"]
+fn a_correct_cluster_is_valid_with_any_number_of_groups_and_own_keys() {
+    need!(has_python());
+    at_once(
+        &[(0, "locks"), (1, "locks"), (2, "cas-register"), (3, "locks,register")],
+        |&(seed, workload)| {
+            let (ended, context) = run_with_parts(seed, workload, "");
+            assert!(ended.code == 0 && ended.out.contains("of which 0 got no request"), "{context}");
+        },
+    );
+}
+
+/// The last two switches give no wrong answer, but take away the evidence.
+#[test]
+#[ignore = "second tier: 5 runs"]
+fn an_own_workload_is_never_valid_with_a_broken_group_or_an_operation_that_fails_for_good() {
+    need!(has_python());
+    let cases = [
+        ("lossy-group", "token"),
+        ("dead-group", "shard/"),
+        ("missing-group", "shard/"),
+        ("failed-release", "`release`"),
+        ("failed-final", "last operations"),
+    ];
+    at_once(&Vec::from_iter((10..).zip(cases)), |&(seed, (switch, reason))| {
+        let (ended, context) = run_with_parts(seed, "locks", switch);
+        assert!(ended.code != 0 && ended.out.contains(reason), "{context}");
+    });
+}
+
 fn is_green(accepted: &[Switch]) {
     let server = Server::new(&[], accepted, SHORT);
     let ended = server.end("campaign night.toml --night a --time-budget 10s");
@@ -97,9 +153,7 @@ fn compare(old: &[Switch], new: &str, accepted: &[Switch], all: &[Switch]) -> (E
     server.write("new.py", format!("import server\nserver.main('{new}')"));
     let flags = String::from_iter(keys(all).map(|(key, value)| format!("--{key} {value} ")));
     let interval = if flags.contains("kill") { "--interval 1s" } else { "" };
-    let flags = format!(
-        "--system store.toml {flags} {interval} --time-limit 2s --recovery-time 300ms --rate 100 --seed 1"
-    );
+    let flags = format!("{flags} {interval} --time-limit 2s --recovery-time 300ms --rate 100 --seed 1");
     let sides = match old {
         [] => format!("{flags} --old ./old.py"),
         [bug, ..] => {

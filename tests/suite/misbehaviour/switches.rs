@@ -45,6 +45,17 @@ pub(super) const SWITCHES: [Switch; 25] = [
     switch("refused-reads", "liveness/read-outage"),
     switch("hang", "liveness/no-recovery"),
 ];
+/// The bugs of the groups and the gateway of `parts.toml`.
+pub(super) const OF_CLUSTER: [Switch; 5] = [
+    switch("lossy-group", LOST_WRITE),
+    switch("dead-group", "liveness/key-outage"),
+    switch("missing-group", "liveness/key-outage"),
+    switch("two-leaders", "rule/one-leader"),
+    switch("stale-gateway", STALE_READ),
+];
+/// The bugs of its own workload.
+pub(super) const OF_LOCKS: [Switch; 2] =
+    [switch("repeated-token", "history/old-token"), switch("forgotten-token", "history/forgotten-token")];
 const LOST_WRITE: &str = "history/lost-write";
 const STALE_READ: &str = "history/stale-read";
 pub(super) const DOUBTFUL: &str = "history/lost-or-stale";
@@ -56,9 +67,14 @@ const fn switch(name: &'static str, signature: &'static str) -> Switch {
     Switch { name, signature }
 }
 
+/// All bugs. The place of one is the seed that draws others beside it.
+pub(super) fn all() -> impl Iterator<Item = Switch> {
+    SWITCHES.into_iter().chain(OF_CLUSTER).chain(OF_LOCKS)
+}
+
 /// The switches with these names, which are separated by spaces.
 pub(super) fn named(names: &str) -> Vec<Switch> {
-    let find = |name| *SWITCHES.iter().find(|switch| switch.name == name).expect(name);
+    let find = |name| all().find(|switch| switch.name == name).expect(name);
     names.split_whitespace().map(find).collect()
 }
 
@@ -69,12 +85,16 @@ pub(super) fn words(new: &[Switch], accepted: &[Switch]) -> String {
 }
 
 /// The flags of a run in which all these switches can show, as keys of a campaign file.
-pub(super) fn keys(switches: &[Switch]) -> [(&'static str, String); 2] {
+pub(super) fn keys(switches: &[Switch]) -> [(&'static str, String); 3] {
     let count = |names: &[&str]| switches.iter().filter(|one| names.contains(&one.name)).count();
     // A majority must outlive the nodes that end, or no outage is a violation.
     let nodes = if switches.len() == 1 { 1 } else { 1 + 2 * count(&["exit", "signal"]) };
     let faults = if count(&["stale-after-restart"]) > 0 { "kill=100ms@all" } else { "none" };
-    [("nodes", nodes.to_string()), ("faults", faults.into())]
+    let workload = if switches.iter().any(|one| OF_LOCKS.contains(one)) { "locks" } else { "cas-register" };
+    match switches.iter().all(|one| SWITCHES.contains(one)) {
+        true => [("system", "store.toml".into()), ("nodes", nodes.to_string()), ("faults", faults.into())],
+        false => [("system", "parts.toml".into()), ("workload", workload.into()), ("faults", faults.into())],
+    }
 }
 
 impl Switch {
@@ -106,6 +126,8 @@ impl Switch {
     pub(super) fn draw_others(&self, seed: u64) -> Vec<Switch> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut others = Vec::from_iter(SWITCHES.into_iter().filter(|one| one.signature != self.signature));
+        // Each store of `parts.toml` is needed, so none may end.
+        others.retain(|one| SWITCHES.contains(self) || !["exit", "signal"].contains(&one.name));
         others.shuffle(&mut random);
         others.truncate(random.random_range(1..=5));
         others
@@ -127,8 +149,7 @@ impl Server {
         let run = String::from_iter(
             keys(&[new, accepted].concat()).map(|(key, value)| format!("{key} = '{value}'\n")),
         );
-        let night =
-            "name = 'n'\nexplore = true\nseed = 1\njobs = 2\n[run]\nsystem = 'store.toml'\nrate = 100";
+        let night = "name = 'n'\nexplore = true\nseed = 1\njobs = 2\n[run]\nrate = 100";
         server.write("night.toml", format!("{night}\n{run}{more}"));
         server.write("switches", words(new, accepted));
         server.accept(accepted.iter().map(|one| one.signature));
