@@ -253,21 +253,40 @@ impl Groups {
         state: &State,
         group: &Group,
         node: usize,
-        (time_ns, links): &(u64, Connectivity),
+        time_ns: u64,
+        links: &Connectivity,
     ) -> bool {
         let reached = Vec::from_iter((0..self.size()).filter(|&other| links.connects(node, other)));
         let has_client = |&other: &usize| self.reach_clients(&[other]) && links.connects(other, self.size());
         reached.iter().any(has_client)
-            && self.has_needs(state, group, *time_ns, &reached, Some(links)) == Ok(true)
+            && self.has_needs(state, group, time_ns, &reached, Some(links)) == Ok(true)
+    }
+
+    /// The times in which something was taken away. They are split wherever the needs of a group may change, because a status can show
+    /// only later what a fault has done.
+    pub(super) fn disturbances<'f>(
+        &self,
+        state: &State,
+        group: &Group,
+        faults: Faults<'f>,
+    ) -> Vec<(&'f Connectivity, Range<u64>)> {
+        let (changes, mut all) = (BTreeSet::from_iter(self.changes_of(state, group, faults)), Vec::new());
+        for ((_, links), time) in disturbed_times(faults) {
+            let inside = changes.range(time.start + 1..time.end).copied();
+            let parts = [time.start].into_iter().chain(inside.clone()).zip(inside.chain([time.end]));
+            all.extend(parts.map(|(from_ns, to_ns)| (links, from_ns..to_ns)));
+        }
+        all
     }
 
     /// The times in which the faults left no member of a group able to lead.
     pub(super) fn forced(&self, state: &State, group: &Group, faults: Faults<'_>) -> Vec<Range<u64>> {
-        let is_forced = |change: &(u64, Connectivity)| {
-            let members = &group.at(change.0).members;
-            !members.is_empty() && members.iter().all(|&node| !self.can_lead(state, group, node, change))
+        let is_forced = |(links, time): &(&Connectivity, Range<u64>)| {
+            let members = &group.at(time.start).members;
+            !members.is_empty()
+                && members.iter().all(|&node| !self.can_lead(state, group, node, time.start, links))
         };
-        disturbed_times(faults).filter(|(change, _)| is_forced(change)).map(|(_, time)| time).collect()
+        self.disturbances(state, group, faults).into_iter().filter(is_forced).map(|(_, time)| time).collect()
     }
 
     /// The same for a cluster that has kinds, and no groups.
@@ -285,9 +304,7 @@ impl Groups {
 }
 
 /// Each state in which something was taken away, with its time.
-pub(super) fn disturbed_times(
-    faults: Faults<'_>,
-) -> impl Iterator<Item = (&(u64, Connectivity), Range<u64>)> {
+fn disturbed_times(faults: Faults<'_>) -> impl Iterator<Item = (&(u64, Connectivity), Range<u64>)> {
     let ends = faults.changes.iter().skip(1).map(|(time_ns, _)| *time_ns).chain([faults.end_ns]);
     let all = faults.changes.iter().zip(ends).map(|(change, end_ns)| (change, change.0..end_ns));
     all.filter(|((_, links), time)| *links != Connectivity::default() && !time.is_empty())
@@ -327,5 +344,16 @@ mod tests {
         let seconds = windows.iter().map(|(time, _)| (time.start / SECOND, time.end / SECOND));
         assert_eq!(Vec::from_iter(seconds), [(0, 3), (5, 9)]);
         assert!(groups.state().judged.borrow().len() < 10);
+    }
+
+    #[test]
+    fn the_forced_time_follows_the_statuses_during_a_fault() {
+        let groups = groups("serves = 'healthy(leader) == 1'");
+        report(&groups, 0, 1, 0..1, |_| (1, true));
+        report(&groups, 1, 5, 0..1, |_| (2, true));
+        let changes = [(3 * SECOND, Connectivity { stopped: [0].into(), ..Connectivity::default() })];
+        let summaries = groups.summaries(Faults { affected: &[], changes: &changes, end_ns: 9 * SECOND });
+        let forced = summaries[0].forced.iter().map(|time| (time.start / SECOND, time.end / SECOND));
+        assert_eq!(Vec::from_iter(forced), [(3, 5)]);
     }
 }

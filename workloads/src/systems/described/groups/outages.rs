@@ -9,7 +9,7 @@ use rafture_checker::sorting::SharedSort;
 
 use super::group::{Group, Reign};
 use super::keys::Service;
-use super::needs::{Faults, disturbed_times};
+use super::needs::Faults;
 use super::{Groups, State};
 
 /// A wait with so many writes without service is an outage in any case.
@@ -96,10 +96,10 @@ impl Groups {
         let between = group.reigns.windows(2).map(|two| two[0].time.end..two[1].time.start);
         let has_ended = group.exists() && group.leader(faults.end_ns).is_none();
         let mut all = Vec::from_iter(between.chain(has_ended.then_some(last.time.end..faults.end_ns)));
-        for (change, time) in disturbed_times(faults) {
+        for (links, time) in self.disturbances(state, group, faults) {
             let later = &group.reigns[group.reigns.partition_point(|reign| reign.time.end <= time.start)..];
             let blocked = later.iter().take_while(|reign| reign.time.start < time.end);
-            let blocked = blocked.filter(|reign| !self.can_lead(state, group, reign.node, change));
+            let blocked = blocked.filter(|reign| !self.can_lead(state, group, reign.node, time.start, links));
             all.extend(blocked.map(|reign| time.start.max(reign.time.start)..time.end.min(reign.time.end)));
         }
         // A group that has vanished and returned was not out meanwhile.
