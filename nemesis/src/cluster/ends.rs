@@ -155,8 +155,9 @@ impl Ends {
         } else if let Some(reason) = machine::reason_of_end(status, &spec.folder, self.memory_kills) {
             self.disturb(format!("{name} {reason}"));
         } else {
-            let (LastWords { lines, fatal, last, .. }, in_files) =
-                (process.last_words(), self.lives[node].last_words_in_files());
+            let LastWords { lines, fatal, last, .. } =
+                self.lives[node].better_last_words(process.last_words());
+            let in_files = self.lives[node].last_words_in_files();
             // A shell reports a signal as an exit code above 128.
             let is_orderly = matches!(status.code(), Some(0..=128))
                 && !fatal.iter().chain(&in_files.fatal).any(|cause| cause.is_panic);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::Cluster;
 use crate::logs::files::{LogFiles, Writer};
-use crate::logs::last_words::{self, LastWords};
+use crate::logs::last_words::{self, LastWords, Tone};
 use crate::logs::{Cause, FILES, LOGS, dead_threads};
 use crate::node_spec::NodeSpec;
 
@@ -20,6 +20,8 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// A runtime has written all of a report this long after its first line.
 const REPORT_TIME: Duration = Duration::from_millis(300);
+/// A line that is this much older than the end of another log is not the last thing that a process has said.
+const OLD_LINE_TIME: Duration = Duration::from_millis(500);
 
 /// A thread that has died although no fault allowed that.
 #[doc(hidden)]
@@ -149,10 +151,26 @@ impl Lives {
 
     /// How the log files of the latest process end.
     pub(super) fn last_words_in_files(&self) -> LastWords {
-        let life = self.all.last();
-        let tail =
-            life.and_then(|life| last_words::tail(&life.folder.join(FILES), life.marks[0].lengths[2]).ok());
-        last_words::read(&tail.unwrap_or_default(), "")
+        self.all.last().map(|life| life.last_words(2)).unwrap_or_default()
+    }
+
+    /// The end of another log, if that explains an exit better than `usual`. A notice from the start is often all of the standard error.
+    pub(super) fn better_last_words(&self, usual: LastWords) -> LastWords {
+        let is_open = usual.fatal.is_none() && usual.tone != Tone::Error && !usual.lines.is_empty();
+        let Some(life) = self.all.last().filter(|_| is_open) else { return usual };
+        let written = |log: usize| {
+            life.marks.windows(2).rfind(|two| two[0].lengths[log] != two[1].lengths[log]).map(|two| two[1].at)
+        };
+        let usual_at = written(usize::from(life.last_words(0).lines.is_empty()));
+        let is_from_start = usual_at <= life.marks.get(1).map(|first| first.at + OLD_LINE_TIME);
+        let is_better = |(log, other): &(usize, LastWords)| match other.tone {
+            Tone::Routine => false,
+            Tone::Plain if !is_from_start => false,
+            Tone::Error if usual.tone == Tone::Routine => true,
+            Tone::Plain | Tone::Error => written(*log) > usual_at.map(|at| at + OLD_LINE_TIME),
+        };
+        let better = (1..LOGS.len()).map(|log| (log, life.last_words(log))).filter(is_better);
+        better.map(|(_, other)| other).max_by_key(|other| other.tone).unwrap_or(usual)
     }
 
     /// Notes why the latest process has crashed. Returns that cause under its final name.
@@ -173,6 +191,12 @@ impl Lives {
 }
 
 impl Life {
+    /// How one of [`LOGS`] ends.
+    fn last_words(&self, log: usize) -> LastWords {
+        let tail = last_words::tail(&self.folder.join(LOGS[log]), self.marks[0].lengths[log]);
+        last_words::read(&tail.unwrap_or_default(), "")
+    }
+
     /// Searches the lines that are at least this old.
     fn search(&mut self, node: usize, age: Duration) -> io::Result<()> {
         let Some(settled) = self.marks.iter().rfind(|mark| mark.at.elapsed() >= age) else { return Ok(()) };
@@ -194,7 +218,7 @@ impl Life {
                 search.is_excused |= mark.is_excused;
                 let cause = cause.without_script(&self.command);
                 let is_consequence = !search.dead.is_empty() && cause.message.contains("PoisonError");
-                match search.dead.iter_mut().find(|known| known.cause.name == cause.name) {
+                match search.dead.iter_mut().find(|known| known.cause.is_same(&cause)) {
                     _ if search.is_excused || is_consequence => {}
                     Some(known) => known.cause.add_earlier(cause.earlier),
                     None => search.dead.push(DeadThread { node, at: mark.at, line, cause }),
@@ -207,7 +231,7 @@ impl Life {
     /// Those before the panic that has ended the process.
     fn dead_threads(&self) -> impl Iterator<Item = &DeadThread> {
         let is_earlier =
-            move |dead: &&DeadThread| self.end.as_ref().is_none_or(|end| end.name != dead.cause.name);
+            move |dead: &&DeadThread| self.end.as_ref().is_none_or(|end| !end.is_same(&dead.cause));
         self.searches.iter().flat_map(move |search| search.dead.iter().take_while(is_earlier))
     }
 }

@@ -239,7 +239,9 @@ fn is_log(sample: &[u8]) -> bool {
         // A time of day or a level near the start of a plain line,
         r"(?m)^[^{\n]{0,40}?([0-9]{2}:[0-9]{2}:[0-9]{2}|(?-u:\b(TRACE|DEBUG|INFO|WARN|WARNING|ERROR|SEVERE|FATAL|CRITICAL)\b))",
         // or a field with a level.
-        r#"|(?i-u:(level|lvl|severity|levelname)"?[:=] ?"?(trace|debug|info|warn|err|fatal|panic))"#
+        r#"|(?i-u:(level|lvl|severity|levelname)"?[:=] ?"?(trace|debug|info|warn|err|fatal|panic))"#,
+        // Pino and Bunyan write it as a number.
+        r#"|"level": ?[1-6]0(?-u:\b)"#
     ));
     let is_binary = sample.iter().any(|&byte| byte < b' ' && !b"\t\n\r\x1b".contains(&byte));
     !is_binary && (record.is_match(&String::from_utf8_lossy(sample)) || dead_threads::may_announce(sample))
@@ -284,6 +286,7 @@ mod tests {
             ("data/server.log", "2027-01-04 08:00:00,1 started\n", true),
             ("data/var/logs/kv", "WARNING:root:slow\n", true),
             ("gc.log.0", "{\"ts\":1.5,\"level\":\"info\",\"msg\":\"a\"}\n", true),
+            ("data/kv.log", "{\"level\":30,\"msg\":\"a\"}\n", true),
             ("data/nohup.out", "thread 'a' panicked at a.rs:1:1:\nb\n", true),
             ("disk/data/db/LOG", "2027/01/04-08:00:00.1 7 opened\n", true),
             ("data/notes.txt", "named by the user\n", true),

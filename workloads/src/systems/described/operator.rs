@@ -124,17 +124,18 @@ pub fn harmless(system: &dyn System, texts: &[&str]) -> Option<String> {
     all.iter().find(|one| texts.iter().any(|text| one.pattern.0.is_match(text))).map(|one| one.reason.clone())
 }
 
-/// How the shared client process of a system has failed, or an expression of an own workload.
+/// How the shared client process of a system has failed, or an expression of an own workload, or which response was too large.
 pub fn client_failure(system: &dyn System) -> Option<String> {
     let plan = plan_of(system)?;
-    plan.processes.failure().or_else(|| plan.mistake.get().cloned())
+    plan.processes
+        .failure()
+        .or_else(|| plan.mistake.get().cloned())
+        .or_else(|| plan.limits().exceeded().cloned())
 }
 
 /// Waits for such a failure.
 pub async fn await_client_failure(system: &dyn System) -> String {
-    if plan_of(system).is_none_or(|plan| {
-        !plan.file.one_process && plan.file.workloads.0.is_empty() && plan.file.groups.0.is_empty()
-    }) {
+    if plan_of(system).is_none() {
         return std::future::pending().await;
     }
     loop {

@@ -23,6 +23,10 @@ use crate::systems::described::file::{Description, Place, Speaks};
 use crate::systems::maelstrom::extensions::TXN_ONCE;
 use crate::workload;
 
+/// A long message keeps this much of its start and of its end.
+const MESSAGE_START_LETTERS: usize = 400;
+const MESSAGE_END_LETTERS: usize = 600;
+
 /// Returns the warnings, or the first error. `file` is what `text` says. Keys without effect are removed from it if other code would
 /// take them as a sign of what the system can do.
 pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Result<Vec<String>, String> {
@@ -38,8 +42,9 @@ pub(super) fn check(file: &mut Description, leader: &Leader, text: &str) -> Resu
     if let Some((at, error)) = lint.found.iter().min() {
         return Err(located(text, *at, error));
     }
-    check_conditions(file)
-        .map_err(|(condition, error)| located(text, text.find(&condition).unwrap_or(0), &error))?;
+    check_conditions(file).map_err(|(condition, error)| {
+        located(text, text.find(condition.trim_end_matches('…')).unwrap_or(0), &error)
+    })?;
     lint.unused_in_parts(file);
     lint.lost_checks(file);
     if let Some((at, error)) = lint.found.iter().min() {
@@ -68,6 +73,15 @@ fn expressions(value: &DeValue<'_>) -> Vec<String> {
 pub(super) fn located(text: &str, at: usize, message: &str) -> String {
     let before = &text[..at];
     let column = at - before.rfind('\n').map_or(0, |end| end + 1) + 1;
+    // A message can quote a key or a value of any length. Its end has the hint.
+    let letters = Vec::from_iter(message.char_indices().map(|(at, _)| at));
+    let message =
+        match letters.len().checked_sub(MESSAGE_END_LETTERS).filter(|&end| end > MESSAGE_START_LETTERS) {
+            Some(end) => {
+                format!("{}…{}", &message[..letters[MESSAGE_START_LETTERS]], &message[letters[end]..])
+            }
+            None => message.to_owned(),
+        };
     format!("{}:{column}: {message}", before.matches('\n').count() + 1)
 }
 
@@ -84,7 +98,7 @@ impl Lint<'_> {
     pub(super) fn note(&mut self, path: &[&str], rest: &str) {
         let (mut table, mut at) = (Some(&self.document), 0);
         for name in path {
-            let entry = table.into_iter().flatten().find(|(key, _)| key.get_ref() == name);
+            let entry = table.and_then(|table| table.get_key_value(*name));
             let Some((key, value)) = entry else { return };
             (table, at) = (value.get_ref().as_table(), key.span().start);
         }
@@ -525,7 +539,9 @@ impl Lint<'_> {
             return;
         }
         let sample: Vec<_> = workload::all().iter().flat_map(|one| workload::sample(&**one)).collect();
-        let is_own = |f: &str| file.workloads.0.iter().any(|(_, own)| own.action(f).is_some());
+        let own = file.workloads.0.iter().flat_map(|(_, own)| &own.operations.0);
+        let own = BTreeSet::from_iter(own.map(|(f, _)| f.as_str()));
+        let is_own = |f: &str| own.contains(f);
         let is_built_in = |f: &str| sample.iter().any(|operation| operation.f == f);
         if let Some(f) = file.operations.iter().flatten().find(|f| is_own(f) && !is_built_in(f)) {
             self.needless(&["operations"], &format!(" for `{f}`: it lists only built-in operations"));
