@@ -32,7 +32,7 @@ fn a_description_beyond_a_limit_is_refused_in_one_short_line() {
     let numbered =
         |count: usize, line: &str| String::from_iter((0..count).map(|n| line.replace('#', &n.to_string())));
     for (old, new, expected) in [
-        ("result | length", "1+".repeat(30_000) + "1", "exceeds the limit of 500 operators"),
+        ("result | length", "1+".repeat(30_000) + "1", "exceeds the limit of 250 operators"),
         ("operations.take = {}", numbered(5001, "operations.f# = {}\n"), "more than 5000 entries"),
         ("[node]", numbered(51, "[kinds.k#]\ncount = 1\n") + "[node]", "more than 50 kinds"),
         ("[node]", format!("[kinds.a]\ncount = [{}]\n[node]", numbered(5000, "1#, ")), "from 1 to 1000"),

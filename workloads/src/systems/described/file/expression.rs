@@ -32,7 +32,7 @@ const OF_RESPONSE: [&str; 9] =
 const FILLED: &str = "filled";
 const BYTES_MAX: usize = 64 << 10;
 /// Each operator adds a level to the tree of an expression, and the language walks that tree by recursion.
-const OPERATORS_MAX: usize = 500;
+const OPERATORS_MAX: usize = 250;
 const BRACKETS_DEPTH_MAX: usize = 32;
 /// A message quotes this much of an expression.
 const SHOWN_LETTERS_MAX: usize = 300;
@@ -540,7 +540,13 @@ mod tests {
         }
         assert!(value(&format!("{}1", "not ".repeat(OPERATORS_MAX)), "").is_ok());
         assert_eq!(value(&nested(BRACKETS_DEPTH_MAX), ""), Ok(json!(BRACKETS_DEPTH_MAX + 1)));
-        let long = [chain("+1", 501), chain(".a", 9000), chain("[0]", 9000), "-".repeat(9000), nested(33)];
+        let long = [
+            chain("+1", OPERATORS_MAX + 1),
+            chain(".a", 9000),
+            chain("[0]", 9000),
+            "-".repeat(9000),
+            nested(33),
+        ];
         for source in long.into_iter().chain([format!("'{}'", "x".repeat(BYTES_MAX))]) {
             let error = value(&source, "").expect_err("a limit");
             assert!(error.contains("exceeds the limit of") && error.len() < 400, "{error}");
