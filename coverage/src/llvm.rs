@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::gaps::names_consensus;
 use crate::profile::FileProfile;
 use crate::program::Program;
-use crate::setup::Setup;
+use crate::setup::{Setup, in_registry};
 use crate::tool::{entries, output};
 
 pub(crate) const BUILD_RUST: &str =
@@ -18,8 +18,9 @@ pub(crate) const BUILD_C: &str =
 pub(crate) const ENDING: &str = ".profraw";
 const PROFDATA: &str = "llvm-profdata";
 const HINT: &str = "it must have the compiler's version of LLVM: `rustup component add llvm-tools`, or `apt-get install llvm`";
-/// Other people's code is in these folders.
-const FOREIGN: [&str; 5] = ["/rustc/", "/.rustup/", "/.cargo/", "/usr/include/", "/usr/lib/"];
+/// Other people's code is in these folders. `CARGO_HOME` and `RUSTUP_HOME` can have any name, so the folders inside them decide.
+const FOREIGN: [&str; 6] =
+    ["/rustc/", "/rustlib/", "/git/checkouts/", "/usr/include/", "/usr/local/include/", "/usr/lib/"];
 
 /// `%c` maps the file. With `%m` each program has its own, and a restart adds to it.
 pub(crate) fn variable(folder: &Path, node: &str) -> (OsString, OsString) {
@@ -84,8 +85,8 @@ fn parse(lcov: &str, setup: &Setup) -> Vec<FileProfile> {
     let mut files = Vec::new();
     for record in lcov.split("end_of_record") {
         let Some(path) = record.lines().find_map(|line| line.strip_prefix("SF:")) else { continue };
-        let foreign = FOREIGN.iter().find_map(|folder| path.split_once(folder));
-        if foreign.is_some_and(|(_, rest)| !names_consensus(rest)) {
+        let foreign = FOREIGN.iter().find_map(|folder| Some(path.split_once(folder)?.1));
+        if foreign.or_else(|| in_registry(path)).is_some_and(|rest| !names_consensus(rest)) {
             continue;
         }
         let (name, path) = setup.locate(Path::new(path));
@@ -118,11 +119,19 @@ mod tests {
         let paths = [
             "/own/a.rs",
             "/rustc/1/b.rs",
-            "/h/.cargo/registry/src/x/tokio-1/c.rs",
-            "/h/.cargo/registry/src/x/openraft-1/d.rs",
+            "/h/.cargo/registry/src/x-0123456789abcdef/tokio-1/c.rs",
+            "/usr/local/cargo/registry/src/x-0123456789abcdef/tokio-1/c.rs",
+            "/raft/cargo/git/checkouts/tokio-1/2/c.rs",
+            "/usr/local/rustup/toolchains/1/lib/rustlib/src/e.rs",
+            "/usr/local/include/f.h",
+            "/own/registry/src/store/g.rs",
+            "/h/.cargo/registry/src/x-0123456789abcdef/openraft-1/d.rs",
         ];
         let files = parse(&paths.map(record).concat(), &Setup::default());
-        assert_eq!(Vec::from_iter(files.iter().map(|file| &*file.name)), ["/own/a.rs", "openraft-1/d.rs"]);
+        assert_eq!(
+            Vec::from_iter(files.iter().map(|file| &*file.name)),
+            ["/own/a.rs", "/own/registry/src/store/g.rs", "openraft-1/d.rs"]
+        );
         assert_eq!(Vec::from_iter(files[0].lines.clone()), [(1, true), (2, false), (3, false)]);
     }
 }

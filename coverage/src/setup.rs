@@ -143,9 +143,16 @@ impl Setup {
         let path = found.unwrap_or_else(|| path.to_owned());
         let text = path.to_string_lossy();
         let in_root = self.roots.iter().find_map(|root| path.strip_prefix(root).ok()?.to_str());
-        let in_registry = || Some(text.split_once("/registry/src/")?.1.split_once('/')?.1);
-        (in_root.or_else(in_registry).unwrap_or(&text).to_owned(), path.clone())
+        (in_root.or_else(|| in_registry(&text)).unwrap_or(&text).to_owned(), path.clone())
     }
+}
+
+/// The crate and the file, if the path is in Cargo's sources of a registry: `CARGO_HOME/registry/src/HOST-HASH/CRATE/FILE`.
+pub(crate) fn in_registry(path: &str) -> Option<&str> {
+    let (registry, rest) = path.rsplit_once("/registry/src/")?.1.split_once('/')?;
+    // The user can have a crate with the name `registry`.
+    let (_, hash) = registry.rsplit_once('-')?;
+    (hash.len() == 16 && u64::from_str_radix(hash, 16).is_ok()).then_some(rest)
 }
 
 /// The classes that a file declares outside of any other.
