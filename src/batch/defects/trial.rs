@@ -160,10 +160,10 @@ impl Trial {
         }
     }
 
-    /// Searches as `rafture sim --adaptor --strict` does with one thread, without the self-checks.
+    /// Searches as `rafture sim --adaptor` does with one thread, without the self-checks. A warning is no find.
     fn search_as_library(&mut self, defect: &Defect) -> Result<(), ProtocolError> {
         let (began, nodes) = (cpu_time(), &mut Host::new(BuiltIn::new(defect.rules)));
-        let mut subject = Subject::of(nodes)?.strict();
+        let mut subject = Subject::of(nodes)?;
         subject.fix_setting(SELF_CHECKS, "false").expect("the node has this setting");
         let mut search = rafture_simulator::Search::new(&subject, self.task.seed);
         while self.finding.is_none() && (self.runs == 0 || !self.left().is_zero()) {
@@ -180,7 +180,7 @@ impl Trial {
                 sentence: found.violation.sentence().into(),
                 faults: rafture_simulator::play(nodes, &subject, &found.case, true)?.schedule(),
                 command: format!(
-                    "rafture sim --adaptor rafture{planted} --set {SELF_CHECKS}=false --strict --first {seed} --seeds {runs} --threads 1"
+                    "rafture sim --adaptor rafture{planted} --set {SELF_CHECKS}=false --first {seed} --seeds {runs} --threads 1"
                 ),
             });
         }

@@ -17,6 +17,8 @@ use super::bugs::{Aim, Row};
 enum Outcome {
     /// A search has its signature, and the good version is clean of it for at least as long.
     Found,
+    /// The same, but only as a warning. A search with default flags passes, so the bug does not count as found.
+    Warned,
     /// Only a written case or schedule shows it.
     Reproduced,
     /// A search has its signature, but the good version has not been searched for as long.
@@ -34,6 +36,7 @@ struct Evidence {
     written: Option<Attempt>,
     good_case: Option<Attempt>,
     has_good: bool,
+    is_warning: bool,
 }
 
 impl Evidence {
@@ -45,6 +48,7 @@ impl Evidence {
             written: stored(Kind::Written),
             good_case: stored(Kind::GoodCase),
             has_good: row.bug.good.is_some(),
+            is_warning: row.bug.warning,
         }
     }
 
@@ -64,7 +68,7 @@ impl Evidence {
         if self.good_search.iter().chain(&self.good_case).any(shows) {
             Outcome::Mistaken
         } else if self.finds().next().is_some() {
-            Outcome::Found
+            if self.is_warning { Outcome::Warned } else { Outcome::Found }
         } else if self.searches.iter().any(shows) {
             Outcome::Unconfirmed
         } else if is_written {
@@ -82,6 +86,7 @@ impl Evidence {
         let seconds: Vec<f64> = self.finds().map(|search| search.processor_seconds).collect();
         let mut result = vec![match outcome {
             Outcome::Found => format!("**found** {} of {}", seconds.len(), self.searches.len()),
+            Outcome::Warned => format!("only a warning, in {} of {}", seconds.len(), self.searches.len()),
             Outcome::Reproduced => "reproduced".into(),
             Outcome::Unconfirmed => "not confirmed".into(),
             Outcome::Mistaken | Outcome::Missed => "missed".into(),
@@ -158,9 +163,9 @@ fn head(has_good: bool, outcomes: &[(Row<'_>, Outcome)]) -> String {
     let systems: BTreeSet<&str> = with(Outcome::Found).map(|row| row.system.name.as_str()).collect();
     let [default, masked, aimed] = [Aim::Default, Aim::Masked, Aim::Aimed]
         .map(|aim| with(Outcome::Found).filter(|row| row.aim() == aim).count());
-    let warnings = match with(Outcome::Found).filter(|row| row.bug.warning).count() {
+    let warnings = match with(Outcome::Warned).count() {
         0 => String::new(),
-        count => format!(" Without `--strict`, a search only warns of {count} of them, marked `warning`."),
+        count => format!(" A search only warns of {count} more."),
     };
     format!(
         "Of the bugs that have {} fixed version, rafture finds **{} of {}**, in {}: **{default} without masks**, {masked} with other bugs masked,\n\
@@ -197,7 +202,7 @@ fn first_cells(row: Row<'_>) -> String {
 
 fn note(Row { bug, .. }: Row<'_>, evidence: &Evidence, skipped: &Skipped) -> Option<String> {
     let mut note = String::new();
-    if evidence.outcome() != Outcome::Found {
+    if !matches!(evidence.outcome(), Outcome::Found | Outcome::Warned) {
         note.extend(
             skipped
                 .get(bug.id.as_str())
@@ -221,7 +226,7 @@ fn verdict(judged: &[(Row<'_>, Evidence)]) -> Verdict {
     let verdicts: Vec<Verdict> = tried
         .map(|(row, evidence)| match evidence.outcome() {
             _ if row.bug.missed.is_some() => Verdict::Valid,
-            Outcome::Found | Outcome::Reproduced => Verdict::Valid,
+            Outcome::Found | Outcome::Warned | Outcome::Reproduced => Verdict::Valid,
             Outcome::Mistaken => Verdict::Invalid,
             Outcome::Unconfirmed | Outcome::Missed | Outcome::NotSearched => Verdict::Unknown,
         })
@@ -285,8 +290,11 @@ mod tests {
                 written,
                 good_case,
                 has_good: true,
+                is_warning: false,
             };
             assert_eq!(evidence.outcome(), outcome, "{:?}", evidence.cells());
+            let warned = if outcome == Outcome::Found { Outcome::Warned } else { outcome };
+            assert_eq!(Evidence { is_warning: true, ..evidence }.outcome(), warned);
         }
     }
 }
