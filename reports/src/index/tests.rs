@@ -120,7 +120,7 @@ fn links_and_hidden_folders_are_not_runs() {
 fn a_damaged_index_or_one_of_another_version_is_built_again() {
     let store = store_of(3);
     let no_database =
-        "not a database, and as long as the header of one, which has a hundred bytes: ".repeat(2);
+        "not a database, but with the rest of our table `runs` and its `results_mtime_ns`: ".repeat(2);
     let written = |bytes: &[u8]| fs::write(store.path().join(FILE), bytes).expect("a write");
     let cut = || {
         let file = fs::File::options().write(true).open(store.path().join(FILE)).expect("an index");
@@ -132,7 +132,7 @@ fn a_damaged_index_or_one_of_another_version_is_built_again() {
     };
     let damages: [&dyn Fn(); 5] = [
         &|| written(no_database.as_bytes()),
-        &|| written(b"SQLite format 3\0and then nothing of the kind"),
+        &|| written(b"SQLite format 3\0and then only results_mtime_ns"),
         &cut,
         &|| changed("DROP TABLE runs; CREATE VIEW runs AS SELECT 1; PRAGMA user_version = 77"),
         &|| changed("DROP TABLE runs"),
@@ -144,6 +144,26 @@ fn a_damaged_index_or_one_of_another_version_is_built_again() {
         damage();
         Index::record(&store.path().join("register/20260724T091501-1")).expect("recorded");
         assert_eq!(everything(&synced(store.path())).len(), 3, "recorded after damage {number}");
+    }
+}
+
+#[test]
+fn a_file_of_another_program_with_the_name_of_the_index_stays_as_it_is() {
+    let database = |version: u32| {
+        move |file: &Path| {
+            let sql = format!("CREATE TABLE runs (loss); PRAGMA user_version = {version}");
+            Connection::open(file).and_then(|database| database.execute_batch(&sql)).expect("a database");
+        }
+    };
+    let writers: [&dyn Fn(&Path); 3] =
+        [&database(0), &database(7), &|file| fs::write(file, "notes").expect("a file")];
+    for write in writers {
+        let store = store_of(3);
+        write(&store.path().join(FILE));
+        let before = fs::read(store.path().join(FILE)).expect("a file");
+        Index::record(&store.path().join("register/20260724T091501-1")).expect("no error");
+        assert_eq!(everything(&synced(store.path())).len(), 3);
+        assert!(fs::read(store.path().join(FILE)).expect("a file") == before);
     }
 }
 
