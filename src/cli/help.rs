@@ -70,6 +70,9 @@ fn shorten(command: Command) -> Command {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::Path;
+
     use super::*;
     use crate::cli::program;
     use crate::cli::tests::visible_commands;
@@ -77,6 +80,27 @@ mod tests {
     fn help(line: &str) -> String {
         let parsed = arrange(program()).term_width(100).try_get_matches_from(line.split(' '));
         parsed.expect_err("the help").to_string()
+    }
+
+    /// `REWRITE=1` writes the snapshots again. Read their diff before you commit it.
+    #[test]
+    fn each_help_is_that_of_its_snapshot() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/help");
+        let commands = visible_commands("rafture", &program());
+        for (line, _) in &commands {
+            let both =
+                ["-h", "--help"].map(|flag| format!("$ {line} {flag}\n{}", help(&format!("{line} {flag}"))));
+            let today =
+                String::from_iter(both.join("\n").lines().map(|line| format!("{}\n", line.trim_end())));
+            let file = folder.join(format!("{}.txt", line.replace(' ', "-")));
+            if std::env::var_os("REWRITE").is_some() {
+                fs::write(&file, &today).expect("a snapshot");
+            }
+            let stored = fs::read_to_string(&file).unwrap_or_default();
+            let difference = stored.lines().zip(today.lines()).find(|(stored, today)| stored != today);
+            assert!(stored == today, "{} differs: {difference:#?} (hint: REWRITE=1)", file.display());
+        }
+        assert_eq!(fs::read_dir(folder).expect("snapshots").count(), commands.len(), "a command is gone");
     }
 
     #[test]
