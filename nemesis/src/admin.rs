@@ -187,6 +187,11 @@ pub trait ClusterAdmin {
     #[doc(hidden)]
     fn add_writes(&self, _count: u64) {}
 
+    /// The nodes whose latest status says that they do not vote.
+    fn learners(&self) -> Vec<usize> {
+        Vec::new()
+    }
+
     /// Pauses the clients, or lets them go on.
     fn set_load(&self, _is_on: bool) {}
 

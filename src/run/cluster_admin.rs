@@ -273,6 +273,10 @@ impl ClusterAdmin for SystemAdmin {
         self.recorder.add_writes(count as usize);
     }
 
+    fn learners(&self) -> Vec<usize> {
+        self.observer.as_ref().map(Observer::learners_now).unwrap_or_default()
+    }
+
     fn set_load(&self, is_on: bool) {
         let (mut pauses, now_ns) = (self.load_pauses.borrow_mut(), self.recorder.now());
         match pauses.last_mut().filter(|pause| pause.end == u64::MAX) {

@@ -154,6 +154,14 @@ impl Observer {
         self.state().monitor.learners().clone()
     }
 
+    /// The nodes whose latest answer says that they do not vote.
+    pub fn learners_now(&self) -> Vec<usize> {
+        let latest = &self.state().latest;
+        (0..latest.len())
+            .filter(|&node| latest[node].as_ref().is_some_and(|one| one.sample.learner))
+            .collect()
+    }
+
     /// The highest progress of any node so far. `None` if the nodes report none.
     pub fn progress(&self) -> Option<u64> {
         self.state().highest

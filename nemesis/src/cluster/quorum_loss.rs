@@ -37,7 +37,9 @@ pub(crate) struct Obstacles {
 /// Follows a cluster. Times are those of the monotonic clock, and `u64::MAX` is an end that has not come yet.
 #[derive(Debug, Default)]
 pub(crate) struct QuorumLog {
-    pub(crate) topology: Topology,
+    nodes: usize,
+    /// The nodes that do not vote at the moment.
+    learners: Vec<usize>,
     /// Killed or paused by a fault. A node that crashes by itself is not here: its downtime is the system's.
     stopped: BTreeSet<usize>,
     obstacles: Obstacles,
@@ -46,7 +48,7 @@ pub(crate) struct QuorumLog {
 
 impl QuorumLog {
     pub(super) fn new(nodes: usize) -> QuorumLog {
-        QuorumLog { topology: Topology::new(nodes), ..QuorumLog::default() }
+        QuorumLog { nodes, ..QuorumLog::default() }
     }
 
     pub(super) fn stop(&mut self, nodes: &[usize]) {
@@ -66,6 +68,19 @@ impl QuorumLog {
         self.loss.returns.extend(obstacles.faults.iter().map(|&id| (id, u64::MAX)));
         self.obstacles = obstacles;
         self.record();
+    }
+
+    pub(crate) fn set_learners(&mut self, learners: Vec<usize>) {
+        if learners != self.learners {
+            self.learners = learners;
+            self.record();
+        }
+    }
+
+    /// Whether these nodes are a majority of the voters.
+    pub(crate) fn is_majority(&self, counts: impl Fn(usize) -> bool) -> bool {
+        let voters = Vec::from_iter((0..self.nodes).filter(|node| !self.learners.contains(node)));
+        Topology::new(voters.len()).can_serve(|place| counts(voters[place]))
     }
 
     pub(super) fn on_clock(&self, clock: RunClock) -> QuorumLoss {
@@ -94,10 +109,10 @@ impl QuorumLog {
 
     /// Whether some node could lead and serve. Its followers need not reach each other, and any of them may forward requests.
     fn has_majority(&self, now: &Connectivity) -> bool {
-        let count = self.topology.nodes();
+        let count = self.nodes;
         (0..count).any(|leader| {
             let follows = |node| now.connects(leader, node);
-            self.topology.can_serve(follows)
+            self.is_majority(follows)
                 && (0..count).any(|node| follows(node) && now.connects(node, Link::clients(count)))
         })
     }
@@ -123,6 +138,16 @@ mod tests {
         let ring = [(0, 2), (0, 3), (1, 3), (1, 4), (2, 4)];
         assert!(has_majority(5, &[], &ring));
         assert!(!has_majority(5, &[0, 2], &ring));
+    }
+
+    #[test]
+    fn only_voters_make_a_majority() {
+        for (stopped, has_majority) in [(&[0][..], false), (&[1, 2], true)] {
+            let mut log = QuorumLog::new(3);
+            log.set_learners(vec![1, 2]);
+            log.stop(stopped);
+            assert_eq!(log.loss.times.is_empty(), has_majority);
+        }
     }
 
     #[test]

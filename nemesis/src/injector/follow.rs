@@ -130,6 +130,7 @@ impl Injector<'_> {
             return Err(InjectorError::Disturbed(disturbance.to_owned()));
         }
         let cluster = &mut *self.context.cluster;
+        cluster.quorum.set_learners(self.context.admin.learners());
         if let Some(crashed) = &self.on_crash
             && (!cluster.crashes().is_empty()
                 || self.is_fatal.is_some_and(|is_fatal| cluster.dead_threads_so_far().iter().any(is_fatal)))
@@ -165,8 +166,7 @@ impl Injector<'_> {
                 let new_entries = u64::from(hiding.is_empty());
                 let count = self.context.cluster.len();
                 let healthy: Vec<usize> = (0..count).filter(|node| !affected.contains(node)).collect();
-                let has_majority =
-                    self.context.cluster.quorum.topology.can_serve(|node| healthy.contains(&node));
+                let has_majority = self.context.cluster.quorum.is_majority(|node| healthy.contains(&node));
                 if !self.context.admin.parts().map_or(has_majority, |parts| parts.can_serve(&healthy)) {
                     return Ok(true);
                 }
