@@ -155,6 +155,24 @@ fn nodes_run_on_other_machines_and_nothing_is_left_there() {
     assert_eq!(results["checkers"]["groups"]["groups"]["each"].as_array().map(Vec::len), Some(2));
     assert!(results["faults"]["kill"]["proven"].as_u64() > Some(0), "{results:#}");
 
+    // The log files there are searched, wherever `logs` says that they are.
+    let outside = folder.join("events-n1").display().to_string();
+    let server = crate::command::in_repository("tests/night-cases/misspelled-log-hides-fatal/server.py");
+    let store = crate::command::in_repository("tests/server");
+    for (file, logs, code) in [("server.log", "", 1), (&*outside, &*outside, 1), ("events", "event", 3)] {
+        let start = format!(
+            "'env', 'PYTHONPATH={}', 'EVENTS={file}', 'python3', '{}'",
+            store.display(),
+            server.display()
+        );
+        let logs = if logs.is_empty() { String::new() } else { format!("logs = ['{logs}']\n") };
+        let text =
+            include_str!("../night-cases/common/store.toml").replace("\"python3\", \"server.py\"", &start);
+        let description = folder.write("logs.toml", format!("fatal = ['FATAL']\n{logs}{text}"));
+        let flags = format!("--system {} --faults none --time-limit 1s --rate 20", description.display());
+        end(&mut command_of(folder.path(), &flags)).with_code(code);
+    }
+
     // Without a partition there is no packet filter, and the healing must not ask for one.
 
     end(&mut command_of(folder.path(), "--faults none --time-limit 1s --rate 100")).with_code(0);

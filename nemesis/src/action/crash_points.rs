@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::context::{Context, POLL_INTERVAL};
-use super::disks::{disks, set_conditions};
+use super::disks::{disks, set_conditions, without_load};
 use crate::disk::{Loss, Trap};
 use crate::error::ClusterError;
 use crate::fault::effect::Injection;
@@ -65,7 +65,10 @@ fn note_ends(injection: &mut Injection, context: &mut Context<'_>) {
             let is_long = injection.steps.is_multiple_of(4);
             let pause = injection.random_delay(if is_long { 100..800 } else { 0..60 });
             injection.progress.restarts.push((node, Instant::now() + pause));
-            injection.progress.facts.push(fact);
+            match context.cluster.has_stored_load(node) {
+                true => injection.progress.facts.push(fact),
+                false => injection.progress.miss = Some(without_load(context, &[node])),
+            }
         }
     }
 }

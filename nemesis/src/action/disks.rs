@@ -86,11 +86,17 @@ pub(super) async fn prove_with_load(
 ) -> Proof {
     let loaded = Vec::from_iter(nodes.iter().copied().filter(|&node| context.cluster.has_stored_load(node)));
     if loaded.is_empty() {
-        let names = Vec::from_iter(nodes.iter().map(|&node| context.cluster.name(node))).join(" ");
-        let hint = "hint: the server must keep its data in `{folder}`";
-        return Err(format!("the load has written nothing to the disk of {names} ({hint})"));
+        return Err(without_load(context, nodes));
     }
     prove(context, &loaded, probe).await
+}
+
+/// Why a fault of these disks does not count.
+pub(super) fn without_load(context: &Context<'_>, nodes: &[usize]) -> String {
+    let names = Vec::from_iter(nodes.iter().map(|&node| context.cluster.name(node))).join(" ");
+    format!(
+        "the load has written nothing to the disk of {names} (hint: the server must keep its data in `{{folder}}`)"
+    )
 }
 
 /// Runs a probe on the disk of each node. The fault is proven if all of them show it.

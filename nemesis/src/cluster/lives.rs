@@ -250,7 +250,9 @@ impl Cluster {
                 lives.remote_logs.clone_from(&named);
                 // What these files hold before the start is from another run.
                 shell.fetch_logs(&named, folder)?;
-                named.iter_mut().filter(|one| one.starts_with('/')).for_each(|one| one.insert_str(0, ".."));
+                for outside in named.iter_mut().filter(|one| one.starts_with('/') || one.starts_with("../")) {
+                    *outside = format!("../{}", outside.trim_start_matches("../").trim_start_matches('/'));
+                }
             }
             lives.files = Some(LogFiles::new(folder, named));
         }

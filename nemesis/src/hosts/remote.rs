@@ -377,7 +377,7 @@ impl RemoteShell {
     }
 
     /// Copies the files here that may be logs by their names, and those that match one of these patterns. A pattern is absolute, or begins
-    /// in the data folder. The copy of `/var/log/a` is `var/log/a`.
+    /// in the data folder. The copy of `/var/log/a` is `var/log/a`, and that of `../../a` is `a`.
     pub(crate) fn fetch_logs(&self, named: &[String], to: &Path) -> io::Result<()> {
         let for_shell = |pattern: &String| {
             let path =

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::Cluster;
@@ -41,7 +41,12 @@ pub(crate) fn with_disk(script: &str, test: impl FnOnce(&mut Cluster, &Path)) {
     let node = folder.path().join("n1");
     let disks = Disks::open(std::slice::from_ref(&node)).expect("a disk");
     let hosts = Hosts::open(NetworkChoice::Proxy, 1).expect("proxies need nothing");
-    test(&mut start(folder.path(), hosts, Some(disks), &[script]), &node);
+    let mut cluster = start(folder.path(), hosts, Some(disks), &[script]);
+    // A fault counts only on a disk that the load has written to.
+    cluster.starts().set_ready(0, Instant::now());
+    let later = SystemTime::now() + Duration::from_secs(60);
+    fs::File::create(node.join("data/load")).and_then(|file| file.set_modified(later)).expect("a file");
+    test(&mut cluster, &node);
 }
 
 /// Carries out a schedule, which ends after `limit` unless it has an end. Returns the ledger.

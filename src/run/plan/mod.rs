@@ -86,6 +86,7 @@ impl RunPlan {
         }
         validation::check_flags(&arguments, &*system)?;
         let schedule = faults::schedule(&mut arguments, &*system)?;
+        validation::check_targets(&arguments, &*system)?;
         validation::check_schedule(&arguments, &schedule)?;
         Ok(RunPlan {
             rafture: env!("CARGO_PKG_VERSION").into(),

@@ -46,7 +46,10 @@ impl RunPlan {
             (verdict::CRASHES, true),
             (verdict::LIVENESS, true),
             (verdict::RECOVERY, true),
-            (verdict::INVARIANTS, arguments.reads_traces(system)),
+            (
+                verdict::INVARIANTS,
+                arguments.reads_traces(system) || arguments.wants_self_checks() == Some(true),
+            ),
             (verdict::OBSERVER, Switch::value(&arguments.observer) == Some(true)),
             (
                 verdict::AVAILABILITY,

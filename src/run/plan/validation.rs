@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use rafture_checker::consistency::Consistency;
-use rafture_nemesis::fault::Requirement;
+use rafture_nemesis::fault::{Fault, NodeNumber, Requirement, Target};
 use rafture_nemesis::hosts::{NODES_MAX, NetworkChoice};
 use rafture_nemesis::schedule::Schedule;
 use rafture_node::rules::Defect;
@@ -48,6 +48,29 @@ pub(super) fn check_flags(arguments: &Arguments, system: &dyn System) -> Result<
     for path in arguments.with.iter().chain(&arguments.kernel) {
         let found = path.metadata();
         found.map_err(|source| Error::UnreadableFile(path.clone(), source, ""))?;
+    }
+    Ok(())
+}
+
+/// Refuses a fault between clients and nodes that `--faults` aims at nodes without clients.
+pub(super) fn check_targets(arguments: &Arguments, system: &dyn System) -> Result<(), Error> {
+    let with_clients = Outline::of(system, arguments.nodes).client_nodes;
+    for spec in arguments.faults.iter().flat_map(|list| list.iter()).map(|listed| listed.spec) {
+        let Some(target) = spec.target else { continue };
+        let fault = Fault { kind: spec.kind, shape: spec.shape, strength: spec.strength, target };
+        let is_idle = match target {
+            Target::Node(NodeNumber(number)) => !with_clients.contains(&(number - 1)),
+            _ => spec
+                .kind
+                .scope()
+                .is_some_and(|scope| systems::described::operator::lacks_clients(system, scope)),
+        };
+        require(
+            !(fault.concerns_clients() && is_idle),
+            &format!(
+                "`{spec}` can have no effect, because no client goes to its target (hint: a kind without `clients = false`)"
+            ),
+        )?;
     }
     Ok(())
 }

@@ -11,12 +11,14 @@ use crate::run::plan::{Item, Owed};
 
 /// A reason names at most this many items.
 const NAMED_MAX: usize = 5;
+const PROMISE_HINT: &str =
+    " (hint: `rafture doctor` tries the status, and lists the parts that each check needs)";
 pub(in crate::run) const NO_NAMED_LOG: &str =
     "no entry of `logs` has matched a file of any node (hint: a relative path begins in `{folder}`)";
 
 /// Hinders the checker of each item that has no evidence. `is_complete` says whether the run has reached its last steps.
 pub(super) fn settle(owed: &Owed, checks: &mut Checks, is_complete: bool) {
-    let mut missing: BTreeMap<&str, (Hindrance, Vec<String>)> = BTreeMap::new();
+    let mut missing: BTreeMap<&str, (Hindrance, Vec<String>, Option<&str>)> = BTreeMap::new();
     for item in owed {
         let mut reports = checks.values().filter_map(|check| check.evidence_of(item));
         let has_run = matches!(item, Item::Checker(name) if checks.contains_key(name));
@@ -29,16 +31,18 @@ pub(super) fn settle(owed: &Owed, checks: &mut Checks, is_complete: bool) {
             // Whatever has ended the run early is the better reason.
             None => (Hindrance::Violation, lack(item)),
         };
-        let (worst, reasons) = missing.entry(checker(item)).or_insert((kind, Vec::new()));
+        let (worst, reasons, hint) = missing.entry(checker(item)).or_insert((kind, Vec::new(), None));
+        *hint = matches!(item, Item::Promise(_)).then_some(PROMISE_HINT);
         *worst = kind.max(*worst);
         reasons.push(reason);
     }
-    for (name, (kind, mut reasons)) in missing {
+    for (name, (kind, mut reasons, hint)) in missing {
         let more = reasons.len().saturating_sub(NAMED_MAX);
         reasons.truncate(NAMED_MAX);
         reasons.extend((more > 0).then(|| format!("so on for {more} more")));
+        let reason = reasons.join(", and ") + hint.unwrap_or_default();
         let check = checks.remove(name).unwrap_or_else(|| Check::proved(0, "nothing"));
-        checks.insert(name.into(), check.hindered(Some(Obstacle::new(kind, reasons.join(", and ")))));
+        checks.insert(name.into(), check.hindered(Some(Obstacle::new(kind, reason))));
     }
 }
 
@@ -59,14 +63,7 @@ fn lack(item: &Item) -> String {
     match item {
         Item::Checker(name) => format!("the checker `{name}` had nothing to judge"),
         Item::Check(name) => format!("the check `{name}` never ran"),
-        Item::Promise(promise) => {
-            let parts =
-                Vec::from_iter(promise.needs().iter().map(|group| group.join("` or `"))).join("` and `");
-            format!(
-                "the promise `{}` was not checked (hint: its check needs `{parts}` in the status, and `rafture doctor` lists what else is missing)",
-                promise.title()
-            )
-        }
+        Item::Promise(promise) => format!("the promise `{}` was not checked", promise.title()),
         Item::Logs => NO_NAMED_LOG.into(),
         Item::Fault(kind) => format!("`{kind}` never took effect"),
         Item::Operation(f) => format!("no `{f}` operation succeeded"),

@@ -113,6 +113,19 @@ pub fn asked_promises(system: &dyn System) -> Vec<Promise> {
     of_groups.chain([&plan.file.promises]).flat_map(Promises::asked).collect()
 }
 
+/// Whether a description has a kind or a table of groups with this name, and no client goes to its nodes.
+pub fn lacks_clients(system: &dyn System, scope: &str) -> bool {
+    let Some(plan) = plan_of(system) else { return false };
+    let (file, name) = (&plan.file, scope.split('/').next().unwrap_or(scope));
+    let of_table = file
+        .groups
+        .0
+        .iter()
+        .position(|(table, _)| table == name)
+        .map(|table| file.setup(file.kind_of_table(table)));
+    of_table.or(file.setups().find(|setup| setup.name == name)).is_some_and(|setup| !setup.has_clients)
+}
+
 /// The patterns of `logs` in the description of a system.
 pub fn log_files(system: &dyn System) -> Vec<String> {
     plan_of(system).map(|plan| plan.file.logs.clone()).unwrap_or_default()

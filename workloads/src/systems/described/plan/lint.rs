@@ -775,19 +775,20 @@ mod tests {
 
     #[test]
     fn a_key_without_effect_is_an_error_if_it_would_have_added_a_check() {
-        let (begin, status) = ("client = 'http'\nnode.command = ['a']", "status.ask.path = '/'\nstatus");
+        let (begin, status) =
+            ("client = 'http'\nnode.command = ['a']\nhttp.read.path = '/'", "status.ask.path = '/'\nstatus");
         for (rest, expected) in [
-            ("[http.csa]\npath = '/'".to_owned(), "3:7: `http.csa` has no effect: no workload has"),
-            ("operations = ['raed']".into(), "3:1: `operations` has no effect for `raed`"),
-            ("local-exec = ['c']".into(), "3:1: `local-exec` has no effect"),
+            ("http.csa.path = '/'".to_owned(), "4:6: `http.csa` has no effect: no workload has"),
+            ("operations = ['raed']".into(), "4:1: `operations` has no effect for `raed`"),
+            ("local-exec = ['c']".into(), "4:1: `local-exec` has no effect"),
             (
                 format!("{status}.hash = 'answer'"),
-                "4:8: `status.hash` has no effect without `applied` or `hash-at`",
+                "5:8: `status.hash` has no effect without `applied` or `hash-at`",
             ),
-            (format!("{status}.vote = 'answer'"), "4:8: `status.vote` has no effect without `term`"),
+            (format!("{status}.vote = 'answer'"), "5:8: `status.vote` has no effect without `term`"),
             (
                 "[groups.a]\nask.path = '/'\nrole = 'answer'\npromises.pre-vote = true".into(),
-                "6:1: `groups.a.promises` has no effect for `pre-vote` without `term`",
+                "7:1: `groups.a.promises` has no effect for `pre-vote` without `term`",
             ),
         ] {
             let error = Plan::parse(&format!("{begin}\n{rest}"), Path::new("")).err().expect(&rest);

@@ -1,0 +1,2 @@
+#!/usr/bin/env python3
+__import__("a_driver")
