@@ -113,10 +113,15 @@ impl Question<'_> {
         };
         // A line at which the failed run has panicked too is another place.
         let has_moved = |Failure { signature, reference, .. }: &Failure| {
-            symptom.has_moved_from(signature) && !reference.signatures.contains(&symptom.signature)
+            let is_other = [&*symptom.signature, symptom.most_exact()]
+                .iter()
+                .any(|one| reference.signatures.contains(*one));
+            (symptom.has_moved_from(signature) || symptom.words() == signature) && !is_other
         };
         match self.failure {
-            Some(failure) if failure.signature == symptom.signature => Role::Failure,
+            Some(failure) if [&*symptom.signature, symptom.most_exact()].contains(&&*failure.signature) => {
+                Role::Failure
+            }
             _ if is_accepted => Role::Accepted,
             Some(failure) if is_renamed(failure) || has_moved(failure) => Role::Failure,
             _ => Role::Open,

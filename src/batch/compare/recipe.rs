@@ -76,12 +76,17 @@ impl Failure {
                 "the run `{shown}` is {verdict}, and has no violation (hint: leave it out to compare recovery times)"
             ),
         )?;
-        let signature = signature.unwrap_or(&all[0]).to_owned();
-        let Some(Symptom { check, .. }) = symptoms.into_iter().find(|one| one.signature == signature) else {
-            let message = format!("the run `{shown}` has no `{signature}` (hint: it has {})", all.join(", "));
+        // A night adds the line to the signature of a crash if another of its runs has crashed elsewhere.
+        let wanted = signature.unwrap_or(&all[0]);
+        let Some(found) =
+            symptoms.into_iter().find(|one| [&*one.signature, one.most_exact()].contains(&wanted))
+        else {
+            let message = format!("the run `{shown}` has no `{wanted}` (hint: it has {})", all.join(", "));
             return Err(Error::Argument(message));
         };
-        let has_earlier_name = Proof::of(&results).work.is_none();
+        let has_earlier_name =
+            Proof::of(&results).work.is_none() || found.is_crash() && found.exact.is_none();
+        let Symptom { signature, check, .. } = found;
         // The history only adds to what is known of the old build, and it may have been deleted.
         let service = read_history(&path.join("history.jsonl"))
             .map(|history| observe::service(&results, &history, &faults));
@@ -91,7 +96,7 @@ impl Failure {
         let mut own: Arguments = read_json(&path.join("plan.json"))?;
         own.system = system_here(&own, path, typed)?.as_str().into();
         let shrunk = night_of(path, &results)
-            .and_then(|night| night.shrunk(&signature, &format!("{}/{}", results.name, results.run)));
+            .and_then(|night| night.shrunk(wanted, &format!("{}/{}", results.name, results.run)));
         let (recipe, known) = match shrunk {
             Some(shrunk) => {
                 let flag = |(name, value): &(String, String)| {
