@@ -25,7 +25,7 @@ fn check(seed: u64, is_exploring: bool) {
         ("two", 2, "", 0),
     ] {
         server.write("switches", switches);
-        let flags = format!("--night a --shard {shard}/2 --store {store} --time-budget 10s --stop-after 1");
+        let flags = format!("--night a --shard {shard}/2 --store {store} --time-budget 20s --stop-after 1");
         server.end(&format!("campaign night.toml {flags}")).with_code(code);
     }
     for (stores, code) in [("one", 2), ("bug broken", 1), ("broken one two", 0), ("bug broken one two", 1)] {

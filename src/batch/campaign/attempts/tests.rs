@@ -94,7 +94,7 @@ fn attempts_in_any_order_and_grouping_make_one_night_with_all_violations() {
 
         let is_violated = |end| matches!(end, End::Violated | End::KilledAfterViolation);
         for (id, _) in drawn.iter().enumerate().filter(|(_, (_, end))| is_violated(*end)) {
-            assert!(at_once.terminal().contains(&format!("1 × `history/of-{id}`")), "{context}");
+            assert!(at_once.terminal().contains(&format!("1 × history/of-{id} ")), "{context}");
         }
         let has_violation = drawn.iter().any(|(_, end)| is_violated(*end));
         let is_complete = (1..=of).all(|number| drawn.contains(&(number, End::Passed)));
