@@ -26,7 +26,8 @@ pub fn check(history: &History, question: &Question, limits: &Limits<'_>) -> Res
         return sessions::check(history, question, limits);
     }
     if transactions::decides(model, consistency) {
-        let (outcome, _) = transactions::examine(history, (model, consistency), initial, limits)?;
+        let (mut outcome, _) = transactions::examine(history, (model, consistency), initial, limits)?;
+        confirm_read_committed(history, question, limits, &mut outcome)?;
         return refuted_by_weaker(history, question, limits, outcome);
     }
     if consistency == Consistency::Linearizable {
@@ -103,17 +104,35 @@ fn require_times(history: &History, consistency: Consistency) -> Result<(), Shap
     Err(ShapeError { line: None, message })
 }
 
-/// The same outcome, unless the history violates a weaker consistency model.
+/// For registers, `read-committed` demands more than the dependency graph shows. An outcome names that level only if it holds.
+fn confirm_read_committed(
+    history: &History,
+    question: &Question,
+    limits: &Limits<'_>,
+    outcome: &mut Outcome,
+) -> Result<(), ShapeError> {
+    let consistency = Consistency::ReadCommitted;
+    if outcome.holds == Some(consistency.to_string())
+        && sessions::decides(question.model, consistency)
+        && sessions::check(history, &Question { consistency, ..*question }, limits)?.verdict != Verdict::Valid
+    {
+        outcome.holds = Some(Consistency::ReadUncommitted.to_string());
+    }
+    Ok(())
+}
+
+/// The same outcome, unless it is unknown and the history violates a weaker consistency model.
 ///
-/// The dependencies that are known between transactions on registers can be too few to refute a strong model, but enough to refute
-/// a weak one, which has an exact algorithm.
+/// The search for an order of transactions on registers can take too long, but the weak models have fast and exact algorithms.
 fn refuted_by_weaker(
     history: &History,
     question: &Question,
     limits: &Limits<'_>,
     outcome: Outcome,
 ) -> Result<Outcome, ShapeError> {
-    if outcome.verdict != Verdict::Valid || outcome.scope.is_none() || question.model != ModelKind::RwRegister
+    if outcome.verdict != Verdict::Unknown
+        || question.model != ModelKind::RwRegister
+        || (limits.out_of_time)()
     {
         return Ok(outcome);
     }

@@ -80,8 +80,8 @@ pub struct Outcome {
     /// Numbers that say how much was checked, or how well the system did: `enqueued`, `dequeued`, …
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub figures: BTreeMap<String, u64>,
-    /// Only for transactions: the strongest consistency models that no found anomaly violates, joined by `and`. `none`
-    /// if every one is violated.
+    /// Only for transactions: the strongest consistency models that were checked and hold, joined by `and`. `none` if
+    /// every one is violated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holds: Option<String>,
     /// The counterexample of an `invalid` verdict.

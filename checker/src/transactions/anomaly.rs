@@ -173,6 +173,9 @@ pub enum IsolationLevel {
     Serializable,
 }
 
+/// A consistency model of transactions: its isolation, and the order that it respects.
+pub(super) type Level = (IsolationLevel, CycleOrder);
+
 /// The levels that a dependency graph decides, strongest first.
 const LEVELS: [(Consistency, IsolationLevel, CycleOrder); 8] = [
     (Consistency::StrictSerializable, IsolationLevel::Serializable, CycleOrder::Realtime),
@@ -186,7 +189,7 @@ const LEVELS: [(Consistency, IsolationLevel, CycleOrder); 8] = [
 ];
 
 /// `None` if a dependency graph does not decide this consistency model.
-pub(super) fn level(consistency: Consistency) -> Option<(IsolationLevel, CycleOrder)> {
+pub(super) fn level(consistency: Consistency) -> Option<Level> {
     let found = LEVELS.iter().find(|(level, ..)| *level == consistency);
     found.map(|&(_, isolation, order)| (isolation, order))
 }
@@ -241,16 +244,10 @@ impl Anomalies {
         forbidden.map(|(_, (_, evidence))| evidence.clone()).collect()
     }
 
-    /// The strongest levels that forbid none of the anomalies. Without `is_timed`, those with real time were not checked.
-    pub(super) fn holds(&self, is_timed: bool) -> Vec<Consistency> {
-        let holds = |level: Consistency| !self.0.keys().any(|anomaly| anomaly.is_forbidden_by(level));
-        let mut strongest: Vec<(Consistency, IsolationLevel, CycleOrder)> = Vec::new();
-        for (level, isolation, order) in LEVELS {
-            let is_weaker = strongest.iter().any(|other| isolation <= other.1 && order <= other.2);
-            if holds(level) && !is_weaker && (is_timed || order != CycleOrder::Realtime) {
-                strongest.push((level, isolation, order));
-            }
-        }
-        strongest.into_iter().map(|(level, ..)| level).collect()
+    /// The levels that forbid none of the anomalies, strongest first. Without `is_timed`, those with real time cannot be checked.
+    pub(super) fn unrefuted(&self, is_timed: bool) -> Vec<(Consistency, Level)> {
+        let levels = LEVELS.into_iter().filter(|&(.., order)| is_timed || order != CycleOrder::Realtime);
+        let allowed = levels.filter(|level| !self.0.keys().any(|anomaly| anomaly.is_forbidden_by(level.0)));
+        allowed.map(|(consistency, isolation, order)| (consistency, (isolation, order))).collect()
     }
 }

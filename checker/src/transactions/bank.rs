@@ -68,7 +68,7 @@ pub(super) fn find(history: &History, allows_negative: bool) -> Result<Found, Sh
             failure(history, Anomaly::WrongBalance, operations.into_iter(), sentence)
         });
     }
-    Ok(Found { anomalies, engine: "balances", keys: accounts, unclear: None, order: None })
+    Ok(Found::of(anomalies, "balances", accounts, None))
 }
 
 /// The sum that the bank began with. The first read has it, unless a transfer was under way: then the first sum that is read twice is more

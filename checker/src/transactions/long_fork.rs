@@ -60,7 +60,7 @@ pub(super) fn find(history: &History) -> Result<Found, ShapeError> {
             }
         }
     }
-    Ok(Found { anomalies, engine: "forks", keys: transactions.keys.len(), unclear, order: None })
+    Ok(Found::of(anomalies, "forks", transactions.keys.len(), unclear))
 }
 
 /// Each reader has the register that only this reader saw as written.

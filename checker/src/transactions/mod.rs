@@ -4,8 +4,9 @@
 //! 2. `graph` stores them as edges, `components` and `cycles` find cycles.
 //! 3. `anomaly` names the cycles and knows the levels that forbid them. `explain` describes them in sentences.
 //!
-//! Each reported anomaly is certain. Appends to lists reveal all dependencies. Registers reveal only a part of them, so short histories of
-//! registers are also searched for an order of commits (`order_search`). `serial_order` constructs an order that proves a history valid.
+//! Each reported anomaly is certain. Appends to lists reveal all dependencies, so a graph without a cycle proves a level, and
+//! `serial_order` makes a witness of it. Registers reveal only a part of them. So snapshot isolation and serializability of registers hold
+//! only if `order_search` finds an order of commits. It keeps that order in `precedence`, and `no_order` explains why there is none.
 //! `conflicts` finds writes that snapshot isolation forbids although nobody read them. `visibility` decides read atomic and causal
 //! consistency of lists. `bank` and `long_fork` are workloads with their own rules.
 
@@ -21,7 +22,9 @@ mod graph;
 mod list_append;
 mod long_fork;
 mod micro_ops;
+mod no_order;
 mod order_search;
+mod precedence;
 mod rw_register;
 mod serial_order;
 mod visibility;
@@ -33,13 +36,13 @@ use crate::models::{LISTS, ModelKind, REGISTERS};
 pub use crate::old_names::transactions::*;
 use crate::question::{Examined, Limits, Outcome, ShapeError};
 use crate::verdict::Verdict;
-use anomaly::Anomalies;
+use anomaly::{Anomalies, Level};
 pub use anomaly::{Anomaly, CycleKind, CycleOrder, IsolationLevel};
 use conflicts::Conflict;
 use dependencies::Dependencies;
 use graph::EdgeKind;
 use micro_ops::Transactions;
-use order_search::{OrderSearch, Role, SearchResult};
+use order_search::{Effort, Member, SearchResult};
 use visibility::Visibility;
 
 /// The initial value of registers; `None` if the objects are lists.
@@ -55,6 +58,19 @@ struct Found {
     unclear: Option<String>,
     /// A serial order that explains the history, if the caller wants one and it was found.
     order: Option<Vec<u32>>,
+    /// The strongest levels that were checked completely, and hold.
+    proven: Vec<Consistency>,
+}
+
+impl Found {
+    /// A result that proves no level yet.
+    fn of(anomalies: Anomalies, engine: &'static str, keys: usize, unclear: Option<String>) -> Found {
+        Found { anomalies, engine, keys, unclear, order: None, proven: Vec::new() }
+    }
+
+    fn proves(&self, consistency: Consistency) -> bool {
+        self.proven.iter().any(|proven| proven.implies(consistency))
+    }
 }
 
 /// Whether this module decides `consistency` for `model`.
@@ -119,7 +135,7 @@ fn check_keys(
     let keys = check(&transactions.split(), Consistency::StrictSerializable);
     let engine = whole.engine.clone().max(keys.engine.clone());
     match keys.verdict {
-        Verdict::Valid => Outcome { consistency, engine, scope: whole.scope.or(keys.scope), ..whole },
+        Verdict::Valid => Outcome { consistency, engine, ..whole },
         _ => Outcome { consistency, engine, holds: whole.holds, ..keys },
     }
 }
@@ -169,8 +185,11 @@ fn out_of_time(progress: &str) -> String {
 }
 
 fn outcome(history: &History, (model, consistency): (ModelKind, Consistency), found: Found) -> Outcome {
-    let Found { anomalies, engine, keys, unclear, order } = found;
-    let holds: Vec<String> = anomalies.holds(history.is_timed()).iter().map(Consistency::to_string).collect();
+    let Found { anomalies, engine, keys, unclear, order, proven } = found;
+    let holds = match &proven[..] {
+        [] => anomalies.unrefuted(history.is_timed()).is_empty().then(|| "none".to_owned()),
+        _ => Some(Vec::from_iter(proven.iter().map(Consistency::to_string)).join(" and ")),
+    };
     let failure = anomalies.violation(consistency);
     let reason = unclear.filter(|_| failure.is_none());
     let verdict = match (&failure, &reason) {
@@ -178,17 +197,9 @@ fn outcome(history: &History, (model, consistency): (ModelKind, Consistency), fo
         (None, Some(_)) => Verdict::Unknown,
         (None, None) => Verdict::Valid,
     };
-    let needs_order =
-        anomaly::level(consistency).is_some_and(|level| level.0 >= IsolationLevel::SnapshotIsolation);
     let scope = match model {
         ModelKind::Bank | ModelKind::BankOverdraft => Some("totals and balances"),
         ModelKind::LongFork => Some("long forks"),
-        // No violation is known, but no order was found either.
-        ModelKind::RwRegister
-            if verdict == Verdict::Valid && needs_order && order.is_none() && engine == DEPENDENCIES =>
-        {
-            Some("known dependencies")
-        }
         _ => None,
     };
     Outcome {
@@ -198,7 +209,7 @@ fn outcome(history: &History, (model, consistency): (ModelKind, Consistency), fo
         keys,
         reason,
         anomalies: anomalies.counts(),
-        holds: Some(if holds.is_empty() { "none".to_owned() } else { holds.join(" and ") }),
+        holds,
         failure,
         witness: order.into_iter().collect(),
         ..Outcome::valid(history, model.to_string(), consistency)
@@ -217,10 +228,10 @@ fn find_cycles(
             None => list_append::infer(transactions, limits.out_of_time),
             Some(initial) => rw_register::infer(transactions, initial, limits.out_of_time),
         };
-    let (engine, keys) = (DEPENDENCIES, transactions.keys.len());
+    let (engine, keys) = ("graph", transactions.keys.len());
     if (limits.out_of_time)() {
         unclear.get_or_insert_with(|| out_of_time("the search for cycles began"));
-        return (Found { anomalies, engine, keys, unclear, order: None }, Vec::new());
+        return (Found::of(anomalies, engine, keys, unclear), Vec::new());
     }
     let operations = (0..transactions.len() as u32).map(|at| transactions.operation(at));
     edges.add_orders(operations, transactions.history.is_timed());
@@ -229,9 +240,8 @@ fn find_cycles(
     for (&anomaly, (count, cycle)) in &cycles.shortest {
         anomalies.insert(anomaly, *count, explain::cycle(transactions, initial, anomaly, cycle));
     }
-    let level = anomaly::level(consistency).expect("`decides` was asked");
     let writes = if cycles.write_skews.is_empty() { Vec::new() } else { sorted(unordered) };
-    let mut is_complete = cycles.is_complete;
+    let (mut is_complete, mut undecided) = (cycles.is_complete, Vec::new());
     for order in [CycleOrder::None, CycleOrder::Process, CycleOrder::Realtime] {
         for (_, component) in cycles.write_skews.iter().filter(|(of, _)| *of == order) {
             is_complete &= !(limits.out_of_time)();
@@ -245,10 +255,7 @@ fn find_cycles(
                     anomalies.insert(anomaly, 1, explain::conflict(transactions, initial, anomaly, &facts));
                 }
                 Conflict::Unclear => {
-                    // The verdict of registers says that it may miss something.
-                    if initial.is_none() && level == (IsolationLevel::SnapshotIsolation, order) {
-                        unclear.get_or_insert_with(|| TOO_MANY_UNREAD.to_owned());
-                    }
+                    undecided.push((IsolationLevel::SnapshotIsolation, order));
                     break;
                 }
             }
@@ -257,61 +264,71 @@ fn find_cycles(
     if !is_complete {
         unclear.get_or_insert_with(|| out_of_time("all kinds of cycles were checked"));
     }
-    let mut found = Found { anomalies, engine, keys, unclear, order: None };
-    let is_refuted = found.anomalies.violation(consistency).is_some();
-    if limits.witness && found.unclear.is_none() && found.anomalies.is_empty() {
-        found.order = serial_order::find(&graph, transactions, &is_committed, initial);
+    let mut found = Found::of(anomalies, engine, keys, unclear);
+    if limits.witness && initial.is_none() && found.unclear.is_none() && found.anomalies.is_empty() {
+        found.order = serial_order::find(&graph, transactions, &is_committed);
     }
-    let is_explained = found.order.is_some() || is_refuted || level.0 < IsolationLevel::SnapshotIsolation;
-    if let Some(initial) =
-        initial.filter(|_| !is_explained && transactions.history.operations.len() <= SEARCHED_MAX)
-    {
-        search(&mut found, transactions, initial, level, limits.out_of_time);
+    drop(graph);
+    for (candidate, level) in found.anomalies.unrefuted(transactions.history.is_timed()) {
+        // The levels of split transactions say nothing about the history.
+        if found.proves(candidate) || transactions.is_split && candidate != consistency {
+            continue;
+        }
+        let holds = match initial.filter(|_| level.0 >= IsolationLevel::SnapshotIsolation) {
+            Some(initial) => {
+                search(&mut found, (transactions, initial), level, candidate == consistency, limits)
+            }
+            None => found.unclear.is_none() && !undecided.contains(&level),
+        };
+        found.proven.extend(holds.then_some(candidate));
     }
+    let level = anomaly::level(consistency).expect("`decides` was asked");
+    if initial.is_some() && level.0 >= IsolationLevel::SnapshotIsolation && found.proves(consistency) {
+        found.engine = SEARCH;
+    }
+    found.unclear = match found.unclear.take() {
+        _ if found.proves(consistency) => None,
+        None if initial.is_none() => Some(TOO_MANY_UNREAD.to_owned()),
+        None if (limits.out_of_time)() => Some(out_of_time("an order of the transactions was found")),
+        None => Some(TOO_MANY_ORDERS.to_owned()),
+        reason => reason,
+    };
     (found, sorted(cycles.read_skewed))
 }
 
 const TOO_MANY_UNREAD: &str =
     "appends that nobody read have too many possible orders to try them all (hint: read all keys at the end)";
 
-/// The name of the algorithm that uses only the dependency graph.
-const DEPENDENCIES: &str = "graph";
+const TOO_MANY_ORDERS: &str = "the writes have too many possible orders to try them all \
+    (hint: fewer clients, more keys, or a read of each key before it is written)";
 
-/// Longer histories of registers are not searched for an order of commits.
-const SEARCHED_MAX: usize = 1000;
+/// The name of the algorithm that also searches for an order of commits.
+const SEARCH: &str = "graph+search";
 
-/// The search stops after this many states, because it takes exponential time in the worst case.
-const STATES_MAX: usize = 20_000;
-
-/// Searches for an order of commits. It decides what the dependency graph does not: the version order of registers is only partly known.
+/// Whether transactions on registers have an order of commits at this level. If the level `is_asked` and has none, that is an anomaly.
 fn search(
     found: &mut Found,
-    transactions: &Transactions<'_>,
-    initial: Datum,
-    level: (IsolationLevel, CycleOrder),
-    out_of_time: &dyn Fn() -> bool,
-) {
-    // Split transactions are independent if they have different keys.
-    let parts = if transactions.is_split { transactions.keys.len() as u32 } else { 1 };
-    let mut orders = Vec::new();
-    for part in 0..parts {
-        let is_part = |at: u32| !transactions.is_split || transactions.micro_ops(at)[0].key == part;
-        let role = |at: u32| if is_part(at) { Role::Complete } else { Role::Absent };
-        match OrderSearch::new(transactions, initial, level, &role).run(STATES_MAX, out_of_time) {
-            SearchResult::Order(order) => orders.extend(order),
-            SearchResult::NoOrder => {
-                let anomaly = Anomaly::NoOrder(level.1, level.0);
-                let evidence =
-                    || order_search::explain((transactions, &role), initial, level, anomaly, out_of_time);
-                found.anomalies.add(anomaly, evidence);
-                found.engine = "graph+search";
-                return;
+    registers: (&Transactions<'_>, Datum),
+    level: Level,
+    is_asked: bool,
+    limits: &Limits<'_>,
+) -> bool {
+    let all = (0..registers.0.len() as u32).map(|transaction| Member { transaction, only_writes: false });
+    let (members, effort) = (Vec::from_iter(all), if is_asked { Effort::Full } else { Effort::Brief });
+    match order_search::find(registers, &members, (level, effort), limits.out_of_time) {
+        SearchResult::Order(order) => {
+            // Only an order in real time is a witness.
+            if limits.witness && level == (IsolationLevel::Serializable, CycleOrder::Realtime) {
+                found.order = Some(order);
             }
-            SearchResult::Unclear => return,
+            return true;
         }
+        SearchResult::NoOrder if is_asked => {
+            let evidence = || no_order::explain(registers, members, level, limits.out_of_time);
+            found.anomalies.add(Anomaly::NoOrder(level.1, level.0), evidence);
+            found.engine = SEARCH;
+        }
+        SearchResult::NoOrder | SearchResult::Unclear => {}
     }
-    found.engine = "graph+search";
-    found.unclear = None;
-    // Only an order in real time is a witness.
-    found.order = Some(orders).filter(|_| level == (IsolationLevel::Serializable, CycleOrder::Realtime));
+    false
 }

@@ -1,24 +1,28 @@
 //! Searches for an order that explains transactions on registers: for serializability and for snapshot isolation.
 //!
-//! The dependency graph has only a part of the version order of registers, so it can miss a violation. This search misses none, but its
-//! time is exponential in the worst case.
+//! The dependency graph has only a part of the version order of registers, so it can miss a violation. This search misses none.
 //!
 //! A transaction has two events: at its snapshot it reads, at its commit it writes. A serial order has both together. Under snapshot
 //! isolation, other transactions may commit between them, unless they write the same register (Berenson et al. 1995).
+//!
+//! The search begins with the order of the completions, and replays it. If a read finds a wrong value, another write stands between the
+//! read and its writer. That write must come before the writer or after the read (Papadimitriou 1979). The search chooses one of the two
+//! edges, and replays the part that has moved. An order counts only when its replay has reached the end.
+//!
+//! If both edges close a cycle, the search goes back to the latest choice that is part of these cycles (Prosser 1993). So it never tries
+//! the choices of independent parts in combination. Its time is nearly linear for most histories, and exponential in the worst case.
 
-use hashbrown::{HashMap, HashSet};
-
-use super::anomaly::{Anomaly, CycleOrder, IsolationLevel};
-use super::explain;
+use super::anomaly::{CycleOrder, IsolationLevel, Level};
 use super::micro_ops::Transactions;
-use crate::failure::Failure;
+use super::precedence::Precedence;
 use crate::history::{Datum, Outcome};
-use crate::sorting::SharedSort;
+use crate::lists::{Lists, sorted};
+use crate::models::Numbering;
 
 /// What a search found.
 #[derive(Debug, PartialEq)]
 pub(super) enum SearchResult {
-    /// The committed transactions, in the order of their commits.
+    /// The transactions that may have committed, in the order of their commits.
     Order(Vec<u32>),
     /// There is no order.
     NoOrder,
@@ -26,387 +30,393 @@ pub(super) enum SearchResult {
     Unclear,
 }
 
-/// The part of a transaction that a search considers.
+/// A transaction that a search considers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Member {
+    pub(super) transaction: u32,
+    /// Whether its reads need no explanation.
+    pub(super) only_writes: bool,
+}
+
+/// How long a search may take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Effort {
+    /// No verdict depends on the search.
+    Brief,
+    /// Another search follows if this one finds no order.
+    Guess,
+    Full,
+}
+
+impl Effort {
+    /// A step takes a few nanoseconds.
+    fn steps(self, transactions: usize) -> usize {
+        match self {
+            Effort::Brief => 1_000_000 + 1000 * transactions,
+            Effort::Guess => 100_000_000 + 10_000 * transactions,
+            Effort::Full => 1_000_000_000 + 10_000 * transactions,
+        }
+    }
+}
+
+/// The clock is read once in this many steps.
+const STEPS_PER_CHECK: usize = 1 << 14;
+
+/// Each possible writer of a read counts as this many steps, which limits the memory for values that are written again and again.
+const STEPS_PER_WRITER: usize = 64;
+
+/// The transaction that has written the initial values. The others are numbered in order of completion.
+const INITIAL: u32 = 0;
+
+/// Searches for an order of these transactions.
+pub(super) fn find(
+    (transactions, initial): (&Transactions<'_>, Datum),
+    members: &[Member],
+    (level, effort): (Level, Effort),
+    out_of_time: &dyn Fn() -> bool,
+) -> SearchResult {
+    let Some(problem) = Problem::of(transactions, initial, members, level) else {
+        return SearchResult::NoOrder;
+    };
+    let search = |has_timely_writes: bool, effort: Effort| {
+        let (events, edges) = problem.edges(transactions, level.1, has_timely_writes);
+        let Some(precedence) = Precedence::of(events, &edges) else {
+            return SearchResult::NoOrder;
+        };
+        drop(edges);
+        let search = Search {
+            spans: problem.spans(transactions, &precedence),
+            current: problem.initial.iter().map(|&version| (INITIAL, version)).collect(),
+            assigned: hashbrown::HashMap::new(),
+            problem: &problem,
+            precedence,
+            choices: Vec::new(),
+            replayed: 0,
+            replaced: Vec::new(),
+        };
+        search.run(effort.steps(members.len()), out_of_time)
+    };
+    // Most systems commit their writes in real time, even if their reads are stale. To assume that spares the search many wrong choices.
+    if level.1 != CycleOrder::Realtime
+        && transactions.history.is_timed()
+        && let found @ SearchResult::Order(_) = search(true, effort.min(Effort::Guess))
+    {
+        return found;
+    }
+    search(false, effort)
+}
+
+/// A register and one of its values, both by number. No two registers have a version with the same number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    /// Its reads and its writes.
-    Complete,
-    /// Only its writes. Its reads need no explanation.
-    Writes,
-    /// Nothing.
-    Absent,
+struct Access {
+    key: u32,
+    version: u32,
 }
 
-/// A value of a register, by number.
-type Version = u32;
-
-#[derive(Debug, Default)]
-struct Transaction {
-    /// Its number in the history.
-    number: u32,
-    /// What it read of other transactions, as registers and versions.
-    reads: Vec<(u32, Version)>,
-    /// Its last write to each register.
-    writes: Vec<(u32, Version)>,
-    /// Whether it certainly committed.
-    is_needed: bool,
-    /// The previous transaction that must commit first, because both are of one client.
-    before: Option<usize>,
-    invoked_at: u32,
-    /// `u32::MAX` if the outcome is unknown.
-    completed_at: u32,
+struct Problem {
+    /// The number in the history of each transaction after [`INITIAL`].
+    numbers: Vec<u32>,
+    /// What each transaction read of other transactions.
+    reads: Lists<Access>,
+    /// The last write of each transaction to each register.
+    writes: Lists<Access>,
+    /// The transactions that wrote each version.
+    writers: Lists<u32>,
+    /// The first version of each register.
+    initial: Vec<u32>,
+    /// The number of events of a transaction: 1 if its snapshot is its commit, else 2.
+    width: u32,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum State {
-    Waiting,
-    /// It has a snapshot, and must still commit.
-    Open,
-    Committed,
-}
-
-pub(super) struct OrderSearch {
-    /// Sorted by completion.
-    transactions: Vec<Transaction>,
-    level: (IsolationLevel, CycleOrder),
-    /// The initial version of each register.
-    initial: Vec<Version>,
-    versions: usize,
-    /// Whether a transaction contradicts itself, so that no order can explain it.
-    is_contradictory: bool,
-}
-
-impl OrderSearch {
-    /// Prepares a search at this level.
-    pub(super) fn new(
+impl Problem {
+    /// `None` if a transaction contradicts itself.
+    fn of(
         transactions: &Transactions<'_>,
         initial: Datum,
-        level: (IsolationLevel, CycleOrder),
-        role: &dyn Fn(u32) -> Role,
-    ) -> OrderSearch {
-        let mut numbers: HashMap<(u32, Datum), Version> = HashMap::new();
-        let mut version = |key: u32, value: Datum| {
-            let next = numbers.len() as Version;
-            *numbers.entry((key, value)).or_insert(next)
-        };
-        let keys = transactions.keys.len() as u32;
-        let initial = (0..keys).map(|key| version(key, initial)).collect();
-        let mut search =
-            OrderSearch { transactions: Vec::new(), level, initial, versions: 0, is_contradictory: false };
-        for number in 0..transactions.len() as u32 {
-            let operation = transactions.operation(number);
-            let role = role(number);
-            if operation.outcome == Outcome::Fail || role == Role::Absent {
-                continue;
+        members: &[Member],
+        level: Level,
+    ) -> Option<Problem> {
+        let members =
+            members.iter().filter(|member| transactions.outcome(member.transaction) != Outcome::Fail);
+        let members = sorted(members.map(|&member| (completion(transactions, member.transaction), member)));
+        let (mut keys, mut versions) = (Numbering::default(), Numbering::default());
+        let (mut reads, mut writes) = (Lists::<Access>::default(), Lists::<Access>::default());
+        reads.end();
+        writes.end();
+        for (_, member) in &members {
+            for micro_op in transactions.micro_ops(member.transaction) {
+                if micro_op.is_read && member.only_writes {
+                    continue;
+                }
+                let key = keys.number(micro_op.key);
+                let access = Access { key, version: versions.number((key, micro_op.value)) };
+                let own = writes.last().iter_mut().find(|write| write.key == key);
+                match (micro_op.is_read, own, reads.last().iter().find(|read| read.key == key)) {
+                    (false, Some(own), _) => *own = access,
+                    (false, None, _) => writes.push(access),
+                    (true, Some(&mut known), _) | (true, None, Some(&known)) => {
+                        (known == access).then_some(())?
+                    }
+                    (true, None, None) => reads.push(access),
+                }
             }
-            let mut transaction = Transaction {
-                number,
-                is_needed: operation.outcome == Outcome::Ok,
-                invoked_at: operation.invoked_at,
-                completed_at: u32::MAX,
-                ..Transaction::default()
+            reads.end();
+            writes.end();
+        }
+        let initial =
+            Vec::from_iter((0..keys.values().len() as u32).map(|key| versions.number((key, initial))));
+        let of = |writer: u32| writes.get(writer).iter().map(move |write| (write.version, writer));
+        let written = initial.iter().map(|&version| (version, INITIAL));
+        let writers =
+            Lists::group(versions.values().len(), written.chain((0..writes.len() as u32).flat_map(of)));
+        // The writer of a value may be missing in an excerpt. Then the read says nothing.
+        let mut known = Lists::default();
+        for reader in 0..reads.len() as u32 {
+            for &read in reads.get(reader) {
+                match writers.get(read.version) {
+                    [] if transactions.history.is_excerpt => {}
+                    writers if writers.iter().all(|&writer| writer == reader) => return None,
+                    _ => known.push(read),
+                }
+            }
+            known.end();
+        }
+        let numbers = members.iter().map(|(_, member)| member.transaction).collect();
+        let width = if level.0 == IsolationLevel::Serializable { 1 } else { 2 };
+        Some(Problem { numbers, reads: known, writes, writers, initial, width })
+    }
+
+    fn snapshot(&self, transaction: u32) -> u32 {
+        transaction * self.width
+    }
+
+    fn commit(&self, transaction: u32) -> u32 {
+        (transaction + 1) * self.width - 1
+    }
+
+    /// The number of events, and the edges that every order has. Nothing must follow a transaction with unknown outcome, unless it was
+    /// read. So it stays at the end, where it has no effect.
+    ///
+    /// `has_timely_writes` adds real time among the commits that write.
+    fn edges(
+        &self,
+        transactions: &Transactions<'_>,
+        order: CycleOrder,
+        has_timely_writes: bool,
+    ) -> (usize, Vec<(u32, u32)>) {
+        let (mut edges, mut latest) = (Vec::new(), hashbrown::HashMap::new());
+        // Real time is a chain of junctions, one for each completion.
+        let (junctions, mut completions) = (self.snapshot(self.reads.len() as u32), Vec::new());
+        for (&number, at) in self.numbers.iter().zip(1..) {
+            let (snapshot, commit, operation) =
+                (self.snapshot(at), self.commit(at), transactions.operation(number));
+            edges.extend((snapshot != commit).then_some((snapshot, commit)));
+            if order == CycleOrder::Process {
+                // An operation with unknown outcome is the last one of its client.
+                edges.extend(latest.insert(operation.process, commit).map(|before| (before, snapshot)));
+            }
+            let timely = match order {
+                CycleOrder::Realtime => Some(snapshot),
+                _ => (has_timely_writes && !self.writes.get(at).is_empty()).then_some(commit),
             };
-            if transaction.is_needed {
-                transaction.completed_at = operation.completed_at().unwrap_or(u32::MAX);
+            if let Some(event) = timely {
+                let done = completions.partition_point(|&completed| completed < operation.invoked_at) as u32;
+                edges.extend((done > 0).then(|| (junctions + done - 1, event)));
+                let junction = junctions + completions.len() as u32;
+                edges.extend((junction > junctions).then(|| (junction - 1, junction)));
+                edges.push((commit, junction));
+                completions.push(completion(transactions, number));
             }
-            for micro_op in transactions.micro_ops(number) {
-                let (key, read) = (micro_op.key, version(micro_op.key, micro_op.value));
-                let own = transaction.writes.iter_mut().find(|write| write.0 == key);
-                let earlier = transaction.reads.iter().find(|read| read.0 == key).copied();
-                match (micro_op.is_read, own, earlier) {
-                    (false, Some(own), _) => own.1 = read,
-                    (false, None, _) => transaction.writes.push((key, read)),
-                    (true, ..) if role == Role::Writes => {}
-                    (true, Some(own), _) => search.is_contradictory |= own.1 != read,
-                    (true, None, Some(earlier)) => search.is_contradictory |= earlier.1 != read,
-                    (true, None, None) => transaction.reads.push((key, read)),
+            for read in self.reads.get(at) {
+                if let &[writer] = self.writers.get(read.version) {
+                    edges.push((self.commit(writer), snapshot));
                 }
             }
-            search.transactions.push(transaction);
         }
-        search.versions = numbers.len();
-        if transactions.history.is_excerpt {
-            search.leave_out_unwritten();
-        }
-        search.leave_out_unread();
-        search.order_clients(transactions);
-        search
+        (junctions as usize + completions.len(), edges)
     }
 
-    /// Leaves out transactions with unknown outcome whose writes nobody read.
-    fn leave_out_unread(&mut self) {
-        let reads = self.transactions.iter().flat_map(|transaction| &transaction.reads);
-        let read: HashSet<Version> = reads.map(|read| read.1).collect();
-        self.transactions.retain(|transaction| {
-            transaction.is_needed || transaction.writes.iter().any(|write| read.contains(&write.1))
-        });
-    }
-
-    /// Leaves out reads of values whose writes were not recorded.
-    fn leave_out_unwritten(&mut self) {
-        let writes = self.transactions.iter().flat_map(|transaction| &transaction.writes);
-        let known: HashSet<Version> =
-            writes.map(|write| write.1).chain(self.initial.iter().copied()).collect();
-        for transaction in &mut self.transactions {
-            transaction.reads.retain(|read| known.contains(&read.1));
-        }
-    }
-
-    fn order_clients(&mut self, transactions: &Transactions<'_>) {
-        self.transactions.order_by_key(|transaction| (transaction.completed_at, transaction.number));
-        if self.level.1 != CycleOrder::Process {
-            return;
-        }
-        // An operation with unknown outcome is the last one of its client.
-        let mut latest: HashMap<u64, usize> = HashMap::new();
-        for (at, transaction) in self.transactions.iter_mut().enumerate() {
-            let process = transactions.operation(transaction.number).process;
-            transaction.before = latest.insert(process, at);
-        }
-    }
-
-    /// Searches until it has seen this many different states, or until the time is up.
-    pub(super) fn run(&self, states_max: usize, out_of_time: &dyn Fn() -> bool) -> SearchResult {
-        if self.is_contradictory {
-            return SearchResult::NoOrder;
-        }
-        let mut progress = Progress {
-            search: self,
-            states: vec![State::Waiting; self.transactions.len()],
-            current: self.initial.clone(),
-            unread: vec![0; self.versions],
-            unwritten: vec![0; self.versions],
-            left: self.transactions.iter().filter(|transaction| transaction.is_needed).count(),
-            order: Vec::new(),
-            seen: HashSet::new(),
-            states_max,
-            out_of_time,
-            is_stopped: false,
+    /// When each transaction has probably committed: after its invocation, and before it or one of its readers completed. Only the order
+    /// in which choices are tried depends on these times.
+    fn spans(&self, transactions: &Transactions<'_>, first: &Precedence) -> Vec<(i64, i64)> {
+        let span = |(&number, at): (&u32, u32)| match transactions.history.is_timed() {
+            true => {
+                (transactions.operation(number).invoked_at.into(), completion(transactions, number).into())
+            }
+            false => (first.place(self.commit(at)).into(), first.place(self.commit(at)).into()),
         };
-        for transaction in &self.transactions {
-            transaction.reads.iter().for_each(|read| progress.unread[read.1 as usize] += 1);
-            transaction.writes.iter().for_each(|write| progress.unwritten[write.1 as usize] += 1);
+        let mut spans: Vec<(i64, i64)> =
+            [(-1, -1)].into_iter().chain(self.numbers.iter().zip(1..).map(span)).collect();
+        for reader in (0..spans.len()).rev() {
+            for read in self.reads.get(reader as u32) {
+                if let &[writer] = self.writers.get(read.version) {
+                    spans[writer as usize].1 = spans[writer as usize].1.min(spans[reader].1);
+                }
+            }
         }
-        if progress.complete() {
-            return SearchResult::Order(progress.order);
-        }
-        if progress.is_stopped { SearchResult::Unclear } else { SearchResult::NoOrder }
+        spans
     }
 }
 
-/// A part of an order.
-struct Progress<'s> {
-    search: &'s OrderSearch,
-    states: Vec<State>,
-    /// The current version of each register.
-    current: Vec<Version>,
-    /// How many transactions must still read each version.
-    unread: Vec<u32>,
-    /// How many transactions can still write each version.
-    unwritten: Vec<u32>,
-    /// How many transactions must still commit.
-    left: usize,
-    /// The numbers of the transactions that have committed.
-    order: Vec<u32>,
-    /// States from which there is no order.
-    seen: HashSet<(Vec<State>, Vec<Version>)>,
-    states_max: usize,
-    out_of_time: &'s dyn Fn() -> bool,
-    /// Whether a limit was reached.
-    is_stopped: bool,
+/// The position of the completion; `u32::MAX` if the outcome is unknown.
+fn completion(transactions: &Transactions<'_>, transaction: u32) -> u32 {
+    let operation = transactions.operation(transaction);
+    operation.completed_at().filter(|_| operation.outcome == Outcome::Ok).unwrap_or(u32::MAX)
 }
 
-impl Progress<'_> {
-    /// Extends the order until all transactions have a place. Returns whether that is possible.
-    fn complete(&mut self) -> bool {
-        if self.left == 0 {
-            return true;
-        }
-        let search = self.search;
-        // Transactions that were invoked later must wait. They are sorted by completion.
-        let waiting = self.states.iter().position(|&state| state != State::Committed);
-        let deadline = waiting.map_or(u32::MAX, |at| search.transactions[at].completed_at);
-        // A transaction that only reads never prevents another one, so it takes its place as soon as it can.
-        if let Some(reader) = (0..self.states.len())
-            .find(|&at| search.transactions[at].writes.is_empty() && self.may_read(at, deadline))
-        {
-            self.take_snapshot(reader);
-            self.commit(reader);
-            let is_possible = self.complete();
-            if !is_possible {
-                self.undo_commit(reader, &[]);
-                self.drop_snapshot(reader);
-            }
-            return is_possible;
-        }
-        self.is_stopped |= self.seen.len() >= self.states_max || (self.out_of_time)();
-        if self.is_stopped || !self.seen.insert((self.states.clone(), self.current.clone())) {
-            return false;
-        }
-        let is_serial = search.level.0 == IsolationLevel::Serializable;
-        for at in 0..self.states.len() {
-            let transaction = &search.transactions[at];
-            let was_open = self.states[at] == State::Open;
-            if !was_open && !self.may_read(at, deadline) {
-                continue;
-            }
-            if !was_open && !is_serial && !transaction.reads.is_empty() {
-                self.take_snapshot(at);
-                if self.complete() {
-                    return true;
+/// Edges of which every order has one. The choice has the same number as its edge in [`Precedence`].
+struct Choice {
+    /// The edges that were not tried yet, the likeliest last.
+    edges: Vec<(u32, u32)>,
+    /// The earlier choices that have made this one necessary, or have excluded its other edges.
+    causes: Vec<u32>,
+    /// The reader and the register, if the edges lead from the possible writers to that read.
+    read: Option<(u32, u32)>,
+}
+
+struct Search<'p> {
+    problem: &'p Problem,
+    precedence: Precedence,
+    /// See [`Problem::spans`].
+    spans: Vec<(i64, i64)>,
+    choices: Vec<Choice>,
+    /// For reads with several possible writers: the chosen writer, and the number of that choice.
+    assigned: hashbrown::HashMap<(u32, u32), (u32, u32)>,
+    /// How many events of the order were replayed.
+    replayed: u32,
+    /// The last writer of each register after these events, and its version.
+    current: Vec<(u32, u32)>,
+    /// For each write of these events: its position, its register, and the entry of `current` that it replaced.
+    replaced: Vec<(u32, u32, (u32, u32))>,
+}
+
+impl Search<'_> {
+    fn run(mut self, steps_max: usize, out_of_time: &dyn Fn() -> bool) -> SearchResult {
+        let (problem, mut next_check) = (self.problem, 0);
+        while let Some(&event) = self.precedence.order().get(self.replayed as usize) {
+            self.precedence.steps += 1;
+            if self.precedence.steps >= next_check {
+                if self.precedence.steps > steps_max || out_of_time() {
+                    return SearchResult::Unclear;
                 }
-                self.drop_snapshot(at);
-                continue;
+                next_check = self.precedence.steps + STEPS_PER_CHECK;
             }
-            if !was_open {
-                self.take_snapshot(at);
+            let Some(choice) = self.replay(event) else { continue };
+            if !self.choose(choice) {
+                return SearchResult::NoOrder;
             }
-            if self.may_write(at) {
-                let old: Vec<Version> =
-                    transaction.writes.iter().map(|&(key, _)| self.current[key as usize]).collect();
-                self.commit(at);
-                if self.complete() {
-                    return true;
+        }
+        assert!(self.precedence.is_sorted(), "the order respects clients and real time");
+        let commits =
+            self.precedence.order().iter().filter(|&&event| event == problem.commit(event / problem.width));
+        let number = |event: &u32| problem.numbers.get((event / problem.width).checked_sub(1)? as usize);
+        SearchResult::Order(commits.filter_map(number).copied().collect())
+    }
+
+    /// Carries out the next event. If that is not possible, it returns the ways to change the order.
+    fn replay(&mut self, event: u32) -> Option<Choice> {
+        let (problem, at) = (self.problem, event / self.problem.width);
+        let is_transaction = (at as usize) < problem.reads.len();
+        if is_transaction && event == problem.snapshot(at) {
+            let is_wrong = |read: &&Access| self.current[read.key as usize].1 != read.version;
+            if let Some(&read) = problem.reads.get(at).iter().find(is_wrong) {
+                return Some(self.wrong_read(at, read));
+            }
+        }
+        if is_transaction && event == problem.commit(at) {
+            let mut writers = problem.writes.get(at).iter().map(|write| self.current[write.key as usize].0);
+            let snapshot = self.precedence.place(problem.snapshot(at));
+            if let Some(other) =
+                writers.find(|&other| self.precedence.place(problem.commit(other)) > snapshot)
+            {
+                let edges = self.by_chance([self.before(other, at), self.before(at, other)]);
+                return Some(Choice { edges, causes: Vec::new(), read: None });
+            }
+            for &Access { key, version } in problem.writes.get(at) {
+                let old = std::mem::replace(&mut self.current[key as usize], (at, version));
+                self.replaced.push((self.replayed, key, old));
+            }
+        }
+        self.replayed += 1;
+        None
+    }
+
+    fn wrong_read(&mut self, reader: u32, Access { key, version }: Access) -> Choice {
+        let problem = self.problem;
+        let (writer, causes) = match (problem.writers.get(version), self.assigned.get(&(reader, key))) {
+            (&[writer], _) => (writer, Vec::new()),
+            (_, Some(&(writer, choice))) => (writer, vec![choice]),
+            (writers, None) => {
+                self.precedence.steps += STEPS_PER_WRITER * writers.len();
+                let (invoked, due) = self.spans[reader as usize];
+                let distance = |writer: u32| {
+                    let (begin, end) = self.spans[writer as usize];
+                    (begin > due, (end - invoked).abs())
+                };
+                let others = writers.iter().filter(|&&writer| writer != reader);
+                let nearest = sorted(others.map(|&writer| (distance(writer), writer))).into_iter();
+                let edges =
+                    nearest.rev().map(|(_, writer)| (problem.commit(writer), problem.snapshot(reader)));
+                return Choice { edges: edges.collect(), causes: Vec::new(), read: Some((reader, key)) };
+            }
+        };
+        let other = self.current[key as usize].0;
+        let after_read = match problem.writes.get(reader).iter().any(|write| write.key == key) {
+            true => self.before(reader, other),
+            false => (problem.snapshot(reader), problem.commit(other)),
+        };
+        let edges = match writer {
+            INITIAL => vec![after_read],
+            _ => self.by_chance([after_read, self.before(other, writer)]),
+        };
+        Choice { edges, causes, read: None }
+    }
+
+    /// The edge between two transactions that write the same register, and therefore do not overlap.
+    fn before(&self, earlier: u32, later: u32) -> (u32, u32) {
+        (self.problem.commit(earlier), self.problem.snapshot(later))
+    }
+
+    /// The two edges, the likelier one last. That is the `usual` one, unless real time leaves more room for the other. Reads are stale
+    /// more often than writes change places.
+    fn by_chance(&self, [usual, other]: [(u32, u32); 2]) -> Vec<(u32, u32)> {
+        let span = |event: u32| self.spans[(event / self.problem.width) as usize];
+        let room = |(from, to): (u32, u32)| span(to).1 - span(from).0;
+        if room(other) > room(usual).max(0) { vec![usual, other] } else { vec![other, usual] }
+    }
+
+    /// Adds an edge of this choice, or else changes an earlier choice that is a cause. Returns false if nothing is left to change.
+    fn choose(&mut self, mut choice: Choice) -> bool {
+        loop {
+            while let Some((from, to)) = choice.edges.pop() {
+                match self.precedence.push(from, to) {
+                    Ok(changed) => {
+                        self.rewind(changed.unwrap_or(u32::MAX));
+                        let source = (from / self.problem.width, self.choices.len() as u32);
+                        self.assigned.extend(choice.read.map(|read| (read, source)));
+                        self.choices.push(choice);
+                        return true;
+                    }
+                    Err(cycle) => choice.causes.extend(cycle),
                 }
-                self.undo_commit(at, &old);
             }
-            if !was_open {
-                self.drop_snapshot(at);
+            self.precedence.steps += choice.causes.len();
+            let mut causes = sorted(choice.causes);
+            let Some(latest) = causes.pop() else { return false };
+            self.precedence.truncate(latest as usize);
+            for read in self.choices[latest as usize..].iter().filter_map(|undone| undone.read) {
+                self.assigned.remove(&read);
             }
+            choice = self.choices.drain(latest as usize..).next().expect("a cause is an earlier choice");
+            choice.causes.extend(causes);
         }
-        false
     }
 
-    /// Whether a transaction can have its snapshot now. `deadline` is when the first of the others completed that must still commit.
-    fn may_read(&self, at: usize, deadline: u32) -> bool {
-        let transaction = &self.search.transactions[at];
-        let is_in_time = || match self.search.level.1 {
-            CycleOrder::None => true,
-            CycleOrder::Process => {
-                transaction.before.is_none_or(|before| self.states[before] == State::Committed)
-            }
-            CycleOrder::Realtime => transaction.invoked_at < deadline,
-        };
-        self.states[at] == State::Waiting
-            && transaction.reads.iter().all(|&(key, version)| self.current[key as usize] == version)
-            && is_in_time()
-    }
-
-    /// Whether a transaction can commit now: it replaces no version that is still to be read, and no open transaction writes the
-    /// same register.
-    fn may_write(&self, at: usize) -> bool {
-        let all = &self.search.transactions;
-        let is_free = |&(key, version): &(u32, Version)| {
-            let current = self.current[key as usize];
-            let is_lost = current != version
-                && self.unread[current as usize] > 0
-                && self.unwritten[current as usize] == 0;
-            let is_open = |other: usize| other != at && self.states[other] == State::Open;
-            let writes = |other: usize| all[other].writes.iter().any(|write| write.0 == key);
-            !is_lost && !(0..all.len()).any(|other| is_open(other) && writes(other))
-        };
-        all[at].writes.iter().all(is_free)
-    }
-
-    fn take_snapshot(&mut self, at: usize) {
-        let reads = &self.search.transactions[at].reads;
-        reads.iter().for_each(|read| self.unread[read.1 as usize] -= 1);
-        self.states[at] = State::Open;
-    }
-
-    fn drop_snapshot(&mut self, at: usize) {
-        let reads = &self.search.transactions[at].reads;
-        reads.iter().for_each(|read| self.unread[read.1 as usize] += 1);
-        self.states[at] = State::Waiting;
-    }
-
-    fn commit(&mut self, at: usize) {
-        let transaction = &self.search.transactions[at];
-        for &(key, version) in &transaction.writes {
-            self.unwritten[version as usize] -= 1;
-            self.current[key as usize] = version;
-        }
-        self.states[at] = State::Committed;
-        self.left -= usize::from(transaction.is_needed);
-        self.order.push(transaction.number);
-    }
-
-    /// Takes a commit back. `old` are the versions that it replaced.
-    fn undo_commit(&mut self, at: usize, old: &[Version]) {
-        let transaction = &self.search.transactions[at];
-        for (&(key, version), &old) in transaction.writes.iter().zip(old) {
-            self.unwritten[version as usize] += 1;
+    /// Takes back the events from this position on.
+    fn rewind(&mut self, position: u32) {
+        self.replayed = self.replayed.min(position);
+        while let Some((_, key, old)) = self.replaced.pop_if(|write| write.0 >= position) {
             self.current[key as usize] = old;
         }
-        self.states[at] = State::Open;
-        self.left += usize::from(transaction.is_needed);
-        self.order.pop();
     }
-}
-
-/// With more states than this, a part of a history counts as explainable.
-const PART_STATES_MAX: usize = 2000;
-
-/// The evidence that there is no order: few transactions that no order explains. There are more of them if the time runs out. `anomaly` is
-/// its name.
-pub(super) fn explain(
-    (transactions, role): (&Transactions<'_>, &dyn Fn(u32) -> Role),
-    initial: Datum,
-    level: (IsolationLevel, CycleOrder),
-    anomaly: Anomaly,
-    out_of_time: &dyn Fn() -> bool,
-) -> Failure {
-    let mut roles: Vec<Role> = (0..transactions.len() as u32).map(role).collect();
-    let has_none = |roles: &[Role]| {
-        let search = OrderSearch::new(transactions, initial, level, &|number| roles[number as usize]);
-        search.run(PART_STATES_MAX, out_of_time) == SearchResult::NoOrder
-    };
-    // First as few reads as possible, then as few writes. A write that was read must stay: without it, the read has no explanation.
-    for less in [Role::Writes, Role::Absent] {
-        let read = read_versions(transactions, &roles);
-        let may_change = |number: usize, role: Role| match less {
-            Role::Writes => role == Role::Complete,
-            _ => role == Role::Writes && !writes_any(transactions, number as u32, &read),
-        };
-        let mut length = roles.len().next_power_of_two();
-        while length > 0 && !out_of_time() {
-            for start in (0..roles.len()).step_by(length) {
-                let mut fewer = roles.clone();
-                let end = (start + length).min(fewer.len());
-                let numbers = (start..end).filter(|&number| may_change(number, roles[number]));
-                numbers.for_each(|number| fewer[number] = less);
-                if fewer != roles && has_none(&fewer) {
-                    roles = fewer;
-                }
-            }
-            length /= 2;
-        }
-    }
-    let involved = (0..transactions.len() as u32).filter(|&number| {
-        roles[number as usize] != Role::Absent && transactions.outcome(number) != Outcome::Fail
-    });
-    let operations: Vec<_> = involved.map(|number| transactions.operation(number)).collect();
-    let order = match level.1 {
-        CycleOrder::None => "no order",
-        CycleOrder::Process => "no order that respects the order of each client",
-        CycleOrder::Realtime => "no order that respects real time",
-    };
-    let these = match operations.len() {
-        1 => "this transaction".to_owned(),
-        count => format!("these {count} transactions"),
-    };
-    let sentence = format!("{order} explains what {these} read");
-    explain::failure(transactions.history, anomaly, operations.into_iter(), sentence)
-}
-
-/// The registers and values that complete transactions read.
-fn read_versions(transactions: &Transactions<'_>, roles: &[Role]) -> HashSet<(u32, Datum)> {
-    let complete = (0..transactions.len() as u32).filter(|&number| roles[number as usize] == Role::Complete);
-    let micro_ops = complete.flat_map(|number| transactions.micro_ops(number));
-    micro_ops.filter(|micro_op| micro_op.is_read).map(|micro_op| (micro_op.key, micro_op.value)).collect()
-}
-
-fn writes_any(transactions: &Transactions<'_>, number: u32, versions: &HashSet<(u32, Datum)>) -> bool {
-    let mut writes = transactions.micro_ops(number).iter().filter(|micro_op| !micro_op.is_read);
-    writes.any(|write| versions.contains(&(write.key, write.value)))
 }
