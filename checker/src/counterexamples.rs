@@ -93,7 +93,13 @@ fn of_objects(
             let Some(failure) = check(operations.clone()) else { return false };
             let culprit = culprit(&failure);
             let read = operations.iter().position(|one| Some(one.invoked_at) == culprit && is_read(one));
+            let is_mismatch = |one: &Operation| Some(one.invoked_at) == culprit && history.is_mismatch(one);
             all.push(failure);
+            // Wrong mismatches are all of one kind.
+            if operations.iter().any(is_mismatch) {
+                operations.retain(|one| !history.is_mismatch(one));
+                return true;
+            }
             if round == 0 && read.is_some() {
                 let mut changes = operations.clone();
                 changes.iter_mut().filter(|one| is_read(one)).for_each(forget_outcome);
@@ -101,7 +107,7 @@ fn of_objects(
             }
             match read {
                 Some(place) => forget_outcome(&mut operations[place]),
-                None => keep_before(culprit.unwrap_or(0), operations),
+                None => keep_before(history, culprit.unwrap_or(0), operations),
             }
             true
         });
@@ -110,8 +116,10 @@ fn of_objects(
 }
 
 /// After a wrong change, the state of a key is not known. So this keeps the history as it was before the event `end`.
-fn keep_before(end: u32, operations: &mut Vec<Operation>) {
-    operations.retain(|one| one.invoked_at < end);
+fn keep_before(history: &History, end: u32, operations: &mut Vec<Operation>) {
+    // A later write may explain a mismatch that completed after the end.
+    operations
+        .retain(|one| one.invoked_at < end && !(history.is_mismatch(one) && one.completed_at() > Some(end)));
     let open =
         operations.iter_mut().filter(|one| one.outcome == Outcome::Ok && one.completed_at() > Some(end));
     open.for_each(forget_outcome);

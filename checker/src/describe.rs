@@ -93,6 +93,9 @@ impl<'h> Describer<'h> {
         match (history.f(operation), history.values.as_list(operation.argument)) {
             ("read" | "get", _) if operation.outcome == Outcome::Ok => format!("read {}", of_key(result)),
             ("write" | "put", _) => format!("wrote {}", of_key(argument)),
+            ("cas", Some(&[old, _])) if history.is_mismatch(operation) => {
+                format!("was refused a compare-and-set because {object} was not {}", self.value(old))
+            }
             ("cas", Some(&[old, new])) => {
                 format!("changed {object} from {} to {}", self.value(old), self.value(new))
             }

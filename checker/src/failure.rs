@@ -171,7 +171,11 @@ pub fn label(history: &History, operation: &Operation) -> String {
         _ if argument.is_null() => format!("{f} → ?"),
         _ => format!("{f} {}", shown(argument)),
     };
-    if outcome == Outcome::Fail { label + " (failed)" } else { label }
+    match outcome {
+        Outcome::Fail if history.is_mismatch(operation) => label + " (mismatch)",
+        Outcome::Fail => label + " (failed)",
+        Outcome::Ok | Outcome::Info => label,
+    }
 }
 
 /// Whether the operation has neither an argument nor a result.

@@ -15,6 +15,7 @@
 //! - `sessions`: consistency models that do not depend on real time;
 //! - `revisions`: the calls of etcd's API, in the order of their revisions;
 //! - [`check`](mod@check): the entry point, which selects the engine;
+//! - [`vacuity`]: whether any answer in a history could have shown a violation;
 //! - [`online`]: the linearizability of a history that still grows;
 //! - [`witness`]: whether an order that an engine returned is really valid;
 //! - [`statistics`]: how many operations succeeded;
@@ -56,6 +57,7 @@ pub mod sorting;
 pub mod statistics;
 pub mod trace;
 pub mod transactions;
+pub mod vacuity;
 pub mod verdict;
 pub mod witness;
 #[doc(hidden)]

@@ -4,13 +4,14 @@
 //! observe. What remains is a short history with the same verdict ([`OnlineChecker::check`]).
 //!
 //! It does not replace the full check. A violation that it finds is certain, but the full check explains it. It
-//! supports only registers, and only keys where no value is written twice; it reports what it could not check.
+//! supports only registers, and only keys where no value is written twice; it reports what it could not check. That
+//! includes a compare-and-set that has found another value: any write can explain it, also one that was dropped.
 
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
 
-use crate::history::{Datum, Event, EventKind, Process, RecordedEvent, Values};
+use crate::history::{Datum, Event, EventKind, MISMATCH, Process, RecordedEvent, Values};
 use crate::models::{ModelKind, Numbering};
 use crate::monitors::{Decision, RegisterCall, Timed, compact_register, decide_register};
 pub use crate::old_names::online::*;
@@ -33,7 +34,7 @@ pub struct OnlineChecker {
     violation_ns: u64,
     /// The time of the latest event.
     latest_ns: u64,
-    /// Whether an event did not belong to an operation of a register.
+    /// Whether an event did not belong to an operation of a register, or was a mismatch.
     has_unsupported: bool,
     /// When `values` takes more bytes than this, values that are no longer used are removed.
     values_bytes_max: usize,
@@ -114,6 +115,8 @@ impl OnlineChecker {
             self.invoke(process, at, event);
         } else if let Some((key, number)) = self.pending.remove(&process) {
             self.failed += u64::from(event.kind == EventKind::Fail);
+            self.has_unsupported |=
+                self.values.as_text(event.error).is_some_and(|error| error.ends_with(MISMATCH));
             let register = self.keys.get_mut(&key).expect("the invocation created the key");
             register.complete(number, at, event.kind, event.value);
             if register.operations.len() > register.operations_max {
@@ -273,6 +276,7 @@ impl Register {
                 RegisterCall::Read(value) => RegisterCall::Read(new(value)),
                 RegisterCall::Write(value) => RegisterCall::Write(new(value)),
                 RegisterCall::Cas(old, value) => RegisterCall::Cas(new(old), new(value)),
+                RegisterCall::Mismatch(old) => RegisterCall::Mismatch(new(old)),
             };
         }
     }

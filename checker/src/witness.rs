@@ -1,9 +1,9 @@
 //! Verifies a witness: whether an order of operations really explains a history.
 //!
 //! This is the definition in its simplest form, and it shares no code with the engines. Successful operations occur
-//! exactly once, operations with unknown outcome at most once, and failed operations never. No operation comes after
-//! one that was invoked later than it completed. And a single copy of the object returns the same results in this
-//! order.
+//! exactly once, operations with unknown outcome at most once, and failed operations never. A compare-and-set that has
+//! found another value counts as a successful read. No operation comes after one that was invoked later than it completed.
+//! And a single copy of the object returns the same results in this order.
 
 mod etcd;
 mod locks;
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::history::{History, Outcome};
+use crate::history::{History, Operation, Outcome};
 use crate::models::ModelKind;
 pub use program::verify_program;
 
@@ -23,7 +23,9 @@ pub use program::verify_program;
 /// # Errors
 /// The rule that is violated, in one line.
 pub fn verify(history: &History, of: (ModelKind, &Value), orders: &[Vec<u32>]) -> Result<(), String> {
-    verify_positions(history, orders)?;
+    verify_positions(history, orders, &|operation| {
+        operation.outcome == Outcome::Ok || history.is_mismatch(operation)
+    })?;
     let mut keys = BTreeSet::new();
     for order in orders {
         let (mut state, mut key) = (initial_state(of), None);
@@ -40,6 +42,7 @@ pub fn verify(history: &History, of: (ModelKind, &Value), orders: &[Vec<u32>]) -
                 [operation.argument, operation.result].map(|value| history.values.to_json(value));
             let next = match locks::lock(of.0) {
                 Some(lock) => locks::step(lock, &mut state, (history, operation)),
+                None if history.is_mismatch(operation) => (state != argument[0]).then_some(()),
                 None => step(of, &mut state, (f, &argument, is_known.then_some(&result))),
             };
             if next.is_none() {
@@ -50,8 +53,13 @@ pub fn verify(history: &History, of: (ModelKind, &Value), orders: &[Vec<u32>]) -
     Ok(())
 }
 
-/// Verifies what holds for every model: which operations occur, and that they respect real time.
-fn verify_positions(history: &History, orders: &[Vec<u32>]) -> Result<(), String> {
+/// Verifies what holds for every model: which operations occur, and that they respect real time. Operations
+/// for which `has_result` is true must occur.
+fn verify_positions(
+    history: &History,
+    orders: &[Vec<u32>],
+    has_result: &dyn Fn(&Operation) -> bool,
+) -> Result<(), String> {
     let mut missing: BTreeSet<usize> = (0..history.operations.len()).collect();
     for order in orders {
         let mut latest = 0;
@@ -61,16 +69,16 @@ fn verify_positions(history: &History, orders: &[Vec<u32>]) -> Result<(), String
             if !missing.remove(&place) {
                 return wrong("occurs twice");
             }
-            if operation.outcome == Outcome::Fail {
+            if operation.outcome == Outcome::Fail && !has_result(operation) {
                 return wrong("failed");
             }
-            if operation.outcome == Outcome::Ok && operation.completed_at() < Some(latest) {
+            if has_result(operation) && operation.completed_at() < Some(latest) {
                 return wrong("completed before the invocation of an operation that precedes it");
             }
             latest = latest.max(operation.invoked_at);
         }
     }
-    let missed = missing.into_iter().find(|&place| history.operations[place].outcome == Outcome::Ok);
+    let missed = missing.into_iter().find(|&place| has_result(&history.operations[place]));
     missed.map_or(Ok(()), |place| Err(format!("operation {place} succeeded but is missing")))
 }
 

@@ -8,6 +8,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+/// The `error` of a failed `cas` that has certainly found another value than the expected one. Other text may stand before it.
+pub const MISMATCH: &str = "cas-mismatch";
+
 /// A line of `history.jsonl`. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {

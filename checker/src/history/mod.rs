@@ -11,7 +11,7 @@ mod values;
 
 pub use crate::old_names::history::*;
 pub use doubts::OtherReading;
-pub use event::{Event, EventKind, Process, ProcessName};
+pub use event::{Event, EventKind, MISMATCH, Process, ProcessName};
 pub use formats::{FieldMap, Format, JepsenStore, ParsedHistory, Reader, parse_jsonl};
 pub use operation::{History, Name, Operation, Outcome};
 pub use order::ClockSteps;

@@ -10,7 +10,7 @@ use super::answers::check_answer;
 use super::doubts;
 use super::order::{Indices, LineOrder};
 use super::values::{Datum, Values};
-use super::{Event, EventKind, Process, ProcessName, RecordedEvent};
+use super::{Event, EventKind, MISMATCH, Process, ProcessName, RecordedEvent};
 use crate::lines::ParseError;
 
 /// The function of an operation (`read`, `write`, …), by its number in the history.
@@ -42,7 +42,8 @@ pub struct Operation {
     line: u32,
     /// The number of the node plus one; 0 if it is unknown.
     node: u32,
-    /// The number of its error plus one; 0 if it has none, or one that only says that the outcome is unknown.
+    /// The number of its error plus one; 0 if it has none, or one that only says that the outcome is unknown. Or
+    /// [`MISMATCH_NUMBER`].
     error: u16,
     /// `Ok`, `Fail` or `Info`.
     pub outcome: Outcome,
@@ -52,6 +53,8 @@ pub struct Operation {
 
 const NEVER_NS: u64 = u64::MAX;
 const NEVER: u32 = u32::MAX;
+/// The error [`MISMATCH`] has a number of its own, because the list of errors can be full.
+const MISMATCH_NUMBER: u16 = u16::MAX;
 
 impl Operation {
     pub(super) fn use_positions_as_times(&mut self) {
@@ -374,12 +377,16 @@ impl History {
             EventKind::Ok => !doubts::is_no_error(error),
             EventKind::Info | EventKind::Invoke => doubts::may_be_answer(error, self.lacks_outcomes),
         });
-        let error = if is_kept { number_of(event.error, &mut self.errors) } else { 0 };
+        let error = match self.values.as_text(event.error) {
+            Some(error) if event.kind == EventKind::Fail && error.ends_with(MISMATCH) => MISMATCH_NUMBER,
+            _ if is_kept => number_of(event.error, &mut self.errors) as u16,
+            _ => 0,
+        };
         let operation = &mut self.operations[number];
         operation.completed_ns = event.time;
         operation.completed_at = at;
         operation.line = line;
-        operation.error = error as u16;
+        operation.error = error;
         if node != 0 {
             operation.node = node;
         }
@@ -498,8 +505,19 @@ impl History {
         self.kept_error(operation).filter(|_| operation.outcome == Outcome::Fail)
     }
 
+    /// Whether this is a `cas` that has certainly found another value than the expected one. That is an observation, like a read. In an
+    /// excerpt it proves nothing, because the write of that other value may be missing.
+    pub fn is_mismatch(&self, operation: &Operation) -> bool {
+        (operation.error, operation.outcome) == (MISMATCH_NUMBER, Outcome::Fail)
+            && self.f(operation) == "cas"
+            && !self.is_excerpt
+    }
+
     /// The error of a failed operation, or one that casts doubt on another outcome.
     pub(super) fn kept_error(&self, operation: &Operation) -> Option<&str> {
+        if operation.error == MISMATCH_NUMBER {
+            return Some(MISMATCH);
+        }
         let number = operation.error.checked_sub(1)?;
         self.values.as_text(self.errors[number as usize])
     }

@@ -15,6 +15,8 @@
 //! - Of equal open calls, the first to complete is linearized first, and an uncertain call last.
 //! - An uncertain call is linearized only if an open call needs the state that it makes.
 //! - A state that a later call needs is not left if no remaining call can produce it again.
+//!
+//! A read that *avoids* a state needs any other one. While it waits, every write may be the one that it observes.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -81,6 +83,7 @@ pub(super) struct BreadthFirst<'p, T, const N: usize> {
     classes_anywhere: Vec<u32>,
     /// A cache: what is useful, by the states that open calls need, in ascending order.
     useful: HashMap<Vec<u32>, Rc<Useful>>,
+    everything: Rc<Useful>,
     /// Empty lists that keep their memory, because every step needs them.
     states_buffer: Vec<u32>,
     classes_buffer: Vec<u32>,
@@ -127,6 +130,11 @@ impl<'p, T: Clone + Eq, const N: usize> BreadthFirst<'p, T, N> {
             classes_needing: HashMap::new(),
             classes_anywhere: Vec::new(),
             useful: HashMap::new(),
+            everything: Rc::new(Useful {
+                anything: true,
+                states: Vec::new(),
+                classes: vec![true; problem.classes.len()],
+            }),
             states_buffer: Vec::new(),
             classes_buffer: Vec::new(),
             steps: 0,
@@ -215,7 +223,7 @@ impl<'p, T: Clone + Eq, const N: usize> BreadthFirst<'p, T, N> {
             was_linearized_in_some |= was_linearized;
             was_hidden_in_some |= !was_linearized;
             if is_blind_write && !was_linearized {
-                if self.is_needed(makes) {
+                if self.is_needed(makes) || self.may_be_avoided(&at.state) {
                     waiting.push(Configuration { settled: at.settled.without(bit), ..at.clone() });
                 }
                 at.trail = self.step(at.trail, TrailStep::Hidden, origin);
@@ -433,8 +441,20 @@ impl<'p, T: Clone + Eq, const N: usize> BreadthFirst<'p, T, N> {
             || self.now.open.iter().any(|open| open.hints.needs == state)
     }
 
+    /// Whether an open or a later call avoids the state, or one that the open calls can lead to. The completing write may have to
+    /// replace that state.
+    fn may_be_avoided(&self, state: &T) -> bool {
+        let (avoided, open) = (&self.problem.avoided_until, &self.now.open);
+        let next = open[1..].iter().flat_map(|other| [other.hints.needs, other.hints.makes]);
+        let is_avoided = |state: u32| avoided.get(&state).is_some_and(|&until| until > open[0].completed);
+        !avoided.is_empty() && (self.model.number)(state).into_iter().chain(next).any(is_avoided)
+    }
+
     /// What the open calls of this configuration may be waiting for.
     fn useful(&mut self, at: &Configuration<T, N>) -> Rc<Useful> {
+        if self.now.open.iter().any(|open| open.hints.avoids != NONE && !at.settled.intersects(open.bit)) {
+            return Rc::clone(&self.everything);
+        }
         let states = &mut self.states_buffer;
         states.clear();
         for open in &self.now.open {

@@ -77,8 +77,8 @@ impl<'h> Keys<'h> {
     /// How far a search got on a key, as text. `rank` is the number of completed operations that were ordered.
     pub(super) fn progress(&self, number: usize, rank: usize) -> String {
         let (history, name) = (self.history, self.names[number]);
-        let is_ok = |&&place: &&u32| history.operations[place as usize].outcome == Outcome::Ok;
-        let of = self.places.get(number as u32).iter().filter(is_ok).count();
+        let is_completed = |one: &&Operation| one.outcome == Outcome::Ok || history.is_mismatch(one);
+        let of = self.operations(number).filter(is_completed).count();
         let on_key = match name.is_null() {
             true => String::new(),
             false => format!(" on key {}", history.values.to_json(name)),
@@ -109,6 +109,9 @@ impl<'h, M: Model> Key<'h, M> {
             let call = shaped.map_err(|message| ShapeError { line: operation.line(), message })?;
             let completed = match operation.outcome {
                 Outcome::Ok => operation.completed_at(),
+                Outcome::Fail if history.is_mismatch(operation) && model.is_read(&call) => {
+                    operation.completed_at()
+                }
                 // A read without a result constrains nothing.
                 Outcome::Info if !model.is_read(&call) => None,
                 Outcome::Info | Outcome::Fail => continue,

@@ -72,7 +72,12 @@ fn register_values(keys: &Keys<'_>, number: usize) -> Vec<Datum> {
         _ => None,
     });
     let early = found.into_iter().chain(unknown).filter(|&(_, invoked, _)| invoked < first_write);
-    distinct([Datum::NULL].into_iter().chain(early.map(|(.., value)| value)))
+    // A compare-and-set from `null` can show that something else was there. Its own pair stands for that value.
+    let mismatches = keys.operations(number).filter(|operation| keys.history.is_mismatch(operation));
+    let is_from_null =
+        |pair: &Datum| matches!(keys.history.values.as_list(*pair), Some([old, _]) if old.is_null());
+    let other = mismatches.map(|operation| operation.argument).find(is_from_null);
+    distinct([Datum::NULL].into_iter().chain(other).chain(early.map(|(.., value)| value)))
 }
 
 /// The initial strings that can make a difference: what a `get` returned before the first `put`, without any appends at

@@ -26,13 +26,15 @@ pub(super) struct Hints {
     /// The state that the call needs, and the state that it makes, by number; see [`Model::needs`] and [`Model::makes`].
     pub(super) needs: u32,
     pub(super) makes: u32,
+    /// See [`Model::avoids`].
+    pub(super) avoids: u32,
     pub(super) is_read: bool,
 }
 
 impl Hints {
     pub(super) fn of<M: Model>(model: &M, call: &M::Call) -> Hints {
         let (needs, makes) = (model.needs(call).unwrap_or(NONE), model.makes(call).unwrap_or(NONE));
-        Hints { needs, makes, is_read: model.is_read(call) }
+        Hints { needs, makes, avoids: model.avoids(call).unwrap_or(NONE), is_read: model.is_read(call) }
     }
 
     /// Whether the call replaces the state without depending on it.
@@ -42,7 +44,7 @@ impl Hints {
 
     /// Whether the model does not say how the call depends on the state.
     pub(super) fn is_opaque(self) -> bool {
-        self.needs == NONE && self.makes == NONE
+        self.needs == NONE && self.makes == NONE && self.avoids == NONE
     }
 }
 
@@ -72,6 +74,8 @@ pub(super) struct Problem<'k> {
     pub(super) makers: Vec<u32>,
     /// Whether an uncertain call needs each state.
     pub(super) needed_by_uncertain: Vec<bool>,
+    /// The states that completed calls avoid, each with the last completion of such a call.
+    pub(super) avoided_until: HashMap<u32, u32>,
     /// Whether there is a completed call for which the model has no hints.
     pub(super) has_opaque: bool,
     /// Whether the model says for all calls what they need, and for all calls except reads what they make. Only then
@@ -90,7 +94,10 @@ impl<'k> Problem<'k> {
         let mut completions: Vec<u32> =
             (0..timed.len() as u32).filter(|&at| timed[at as usize].completed.is_some()).collect();
         completions.sort_unstable_by_key(|&at| timed[at as usize].completed);
+        let avoided = completions.iter().map(|&at| &timed[at as usize]);
+        let avoided = avoided.map(|timed| (hints[timed.call as usize].avoids, timed.deadline()));
         let mut problem = Problem {
+            avoided_until: avoided.filter(|&(state, _)| state != NONE).collect(),
             timed,
             hints,
             width: width(timed, &completions),
@@ -126,8 +133,8 @@ impl<'k> Problem<'k> {
     }
 
     /// The origins of the calls with unknown outcome that may have been observed, in order of invocation. Any other one
-    /// can be removed from every valid order: no call needs the state that it makes, and the next call that changes the
-    /// state overwrites it. Reads without a result constrain nothing.
+    /// can be removed from every valid order: no call needs the state that it makes or avoids the state that it replaces, and the
+    /// next call that changes the state overwrites it. Reads without a result constrain nothing.
     fn uncertain(&self) -> Vec<u32> {
         let is_open = |&at: &u32| self.timed[at as usize].completed.is_none() && !self.hints(at).is_read;
         let mut open: Vec<u32> = (0..self.timed.len() as u32).filter(is_open).collect();
@@ -135,8 +142,12 @@ impl<'k> Problem<'k> {
             let needed = self.completions.iter().map(|&at| self.hints(at).needs);
             let observed = observed_states(needed, open.iter().map(|&at| self.hints(at)));
             open.retain(|&at| {
-                let makes = self.hints(at).makes;
-                makes == NONE || observed.contains(&makes)
+                let Hints { needs, makes, .. } = self.hints(at);
+                let may_replace_avoided = match needs {
+                    NONE => !self.avoided_until.is_empty(),
+                    needs => self.avoided_until.contains_key(&needs),
+                };
+                makes == NONE || observed.contains(&makes) || may_replace_avoided
             });
         }
         open

@@ -5,7 +5,9 @@
 //! - `depth_first` works for every model. Without hints, a breadth-first search would have to keep too many
 //!   configurations.
 
-use super::problem::{Hints, Machine, Problem};
+use hashbrown::HashSet;
+
+use super::problem::{Hints, Machine, NONE, Problem};
 use super::slots::Slots;
 use super::{beam, depth_first};
 use crate::models::{Model, Numbering};
@@ -77,8 +79,9 @@ pub(super) fn search_keeping<M: Model>(
     bounds: &Bounds<'_>,
 ) -> (SearchEnd, u64) {
     let mut calls = Numbering::default();
-    let timed: Vec<_> = timed.iter().map(|timed| timed.with(calls.number(timed.call.clone()))).collect();
+    let mut timed: Vec<_> = timed.iter().map(|timed| timed.with(calls.number(timed.call.clone()))).collect();
     let hints: Vec<Hints> = calls.values().iter().map(|call| Hints::of(model, call)).collect();
+    unify_unobserved(&mut timed, &hints);
     let problem = Problem::new(&timed, &hints, model.number(&model.initial()));
     let (width, most) = (problem.width, Slots::<8>::COUNT);
     if width > most {
@@ -96,5 +99,21 @@ pub(super) fn search_keeping<M: Model>(
     match problem.has_opaque {
         true => depth_first::search(&machine, &problem, bounds),
         false => beam::search(&machine, &problem, keeps_order, bounds),
+    }
+}
+
+/// Every write can explain a call that avoids a state. Writes whose own states no call needs or avoids are all alike in that, so they get
+/// one number. Otherwise the search would try them in every combination.
+fn unify_unobserved(timed: &mut [Timed<u32>], hints: &[Hints]) {
+    if hints.iter().all(|call| call.avoids == NONE) || hints.iter().any(|call| call.is_opaque()) {
+        return;
+    }
+    let observed: HashSet<u32> = hints.iter().flat_map(|call| [call.needs, call.avoids]).collect();
+    let mut first = None;
+    for Timed { call, .. } in timed {
+        let hints = hints[*call as usize];
+        if hints.is_blind_write() && !observed.contains(&hints.makes) {
+            *call = *first.get_or_insert(*call);
+        }
     }
 }

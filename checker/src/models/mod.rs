@@ -57,7 +57,8 @@ pub(crate) trait ModelTask {
 pub enum ModelKind {
     /// `read`, `write` and `delete`; initially `null`.
     Register,
-    /// `read`, `write`, `delete` and `cas [old, new]`; initially `null`. A `cas` that finds another value must be a `fail`.
+    /// `read`, `write`, `delete` and `cas [old, new]`; initially `null`. A `cas` that finds another value must be a `fail`; see
+    /// [`History::is_mismatch`].
     CasRegister,
     /// `get`, `put`, `append` and `delete` of strings under keys; initially `""`.
     Kv,

@@ -92,6 +92,11 @@ pub trait Model {
         None
     }
 
+    /// The number of the only state in which the read `call` is impossible, if there is only one.
+    fn avoids(&self, _call: &Self::Call) -> Option<u32> {
+        None
+    }
+
     /// The number of the state after `call`, if it is the same wherever `call` is possible. A call that has `makes` but
     /// not `needs` must be possible in every state.
     fn makes(&self, _call: &Self::Call) -> Option<u32> {

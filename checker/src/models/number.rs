@@ -22,6 +22,8 @@ pub enum NumberCall {
     Write(Option<i64>),
     /// The number was the first one and becomes the second one.
     Cas(Option<i64>, Option<i64>),
+    /// A compare-and-set has found another number than this one.
+    Mismatch(Option<i64>),
     /// The number grows. The second number is the new value, if the answer contains it.
     Add(i64, Option<i64>),
 }
@@ -50,6 +52,9 @@ impl Model for NumberRegister {
             ("read", _) => number(result).map(NumberCall::Read),
             ("write", _) => number(argument).map(NumberCall::Write),
             ("delete", _) => deleted(history, operation).map(|_| NumberCall::Write(None)),
+            ("cas", Some(&[old, _])) if history.is_mismatch(operation) => {
+                number(old).map(NumberCall::Mismatch)
+            }
             ("cas", Some(&[old, new])) => Ok(NumberCall::Cas(number(old)?, number(new)?)),
             ("add" | "incr", _) => {
                 let is_answer = operation.outcome == Outcome::Ok && result != argument;
@@ -75,6 +80,7 @@ impl Model for NumberRegister {
             NumberCall::Read(number) => (state == number).then_some(state),
             NumberCall::Write(number) => Some(number),
             NumberCall::Cas(old, new) => (state == old).then_some(new),
+            NumberCall::Mismatch(old) => (state != old).then_some(state),
             NumberCall::Add(number, answer) => {
                 let sum = state.unwrap_or(0).wrapping_add(number);
                 answer.is_none_or(|answer| answer == sum).then_some(Some(sum))
@@ -83,7 +89,7 @@ impl Model for NumberRegister {
     }
 
     fn is_read(&self, call: &NumberCall) -> bool {
-        matches!(call, NumberCall::Read(_))
+        matches!(call, NumberCall::Read(_) | NumberCall::Mismatch(_))
     }
 
     fn show(&self, _: &History, state: &Option<i64>) -> String {

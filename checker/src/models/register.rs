@@ -35,6 +35,9 @@ impl Model for Register {
             "write" => Ok(RegisterCall::Write(self.values.number(operation.argument))),
             "delete" => Ok(RegisterCall::Write(self.values.number(deleted(history, operation)?))),
             "cas" if self.has_cas => match history.values.as_list(operation.argument) {
+                Some(&[old, _]) if history.is_mismatch(operation) => {
+                    Ok(RegisterCall::Mismatch(self.values.number(old)))
+                }
                 Some(&[old, new]) => Ok(RegisterCall::Cas(self.values.number(old), self.values.number(new))),
                 _ => {
                     let argument = history.values.to_json(operation.argument);
@@ -61,11 +64,12 @@ impl Model for Register {
             RegisterCall::Read(value) => (state == value).then_some(state),
             RegisterCall::Write(value) => Some(value),
             RegisterCall::Cas(old, new) => (state == old).then_some(new),
+            RegisterCall::Mismatch(old) => (state != old).then_some(state),
         }
     }
 
     fn is_read(&self, call: &RegisterCall) -> bool {
-        matches!(call, RegisterCall::Read(_))
+        matches!(call, RegisterCall::Read(_) | RegisterCall::Mismatch(_))
     }
 
     fn show(&self, history: &History, &state: &u32) -> String {
@@ -83,14 +87,21 @@ impl Model for Register {
     fn needs(&self, call: &RegisterCall) -> Option<u32> {
         match *call {
             RegisterCall::Read(value) | RegisterCall::Cas(value, _) => Some(value),
-            RegisterCall::Write(_) => None,
+            RegisterCall::Write(_) | RegisterCall::Mismatch(_) => None,
+        }
+    }
+
+    fn avoids(&self, call: &RegisterCall) -> Option<u32> {
+        match *call {
+            RegisterCall::Mismatch(old) => Some(old),
+            RegisterCall::Read(_) | RegisterCall::Write(_) | RegisterCall::Cas(..) => None,
         }
     }
 
     fn makes(&self, call: &RegisterCall) -> Option<u32> {
         match *call {
             RegisterCall::Write(value) | RegisterCall::Cas(_, value) => Some(value),
-            RegisterCall::Read(_) => None,
+            RegisterCall::Read(_) | RegisterCall::Mismatch(_) => None,
         }
     }
 }

@@ -48,6 +48,8 @@ pub enum RegisterCall {
     Write(u32),
     /// A successful compare-and-set from the first value to the second.
     Cas(u32, u32),
+    /// A compare-and-set that has found another value than this one.
+    Mismatch(u32),
 }
 
 /// An operation on a counter.

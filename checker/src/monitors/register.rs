@@ -8,6 +8,8 @@
 //! The history is linearizable iff the calls within each cluster can be ordered, and no two clusters must each precede
 //! the other. To find such a pair, it is enough to sort the clusters by the start of their zones.
 
+mod mismatches;
+
 use super::{Decision, RegisterCall, Timed};
 
 const NONE: u32 = u32::MAX;
@@ -45,8 +47,10 @@ impl Cluster {
 
 /// Decides a register whose values are numbers below `values`; 0 is the initial value. `None` if a value was written
 /// twice, or the initial value was written again. Writes with unknown outcome count only if their value was observed.
+///
+/// A mismatch does not identify a write. So with mismatches, the result is also `None` if the monitor finds no order and no violation.
 pub fn decide_register(timed: &[Timed<RegisterCall>], values: usize) -> Option<Decision> {
-    Some(Register::of(timed, values)?.map_or_else(Decision::Violation, |register| register.decide()))
+    Register::of(timed, values)?.map_or_else(|core| Some(Decision::Violation(core)), Register::decide)
 }
 
 /// Compacts the history of a linearizable register while the history still grows. Whatever calls follow, the compacted
@@ -103,6 +107,8 @@ struct Register<'t> {
     next_read: Vec<u32>,
     /// Further compare-and-sets that replace a value that already has a `taker`.
     other_takers: Vec<u32>,
+    /// The completed mismatches, each as its expected value and its call.
+    mismatches: Vec<(u32, u32)>,
 }
 
 impl<'t> Register<'t> {
@@ -114,6 +120,7 @@ impl<'t> Register<'t> {
             of_value: vec![none; values],
             next_read: vec![NONE; timed.len()],
             other_takers: Vec::new(),
+            mismatches: Vec::new(),
         };
         let mut uncertain = Vec::new();
         // Backwards, so that each list of reads is in order of invocation.
@@ -125,7 +132,8 @@ impl<'t> Register<'t> {
                 }
                 (RegisterCall::Write(_) | RegisterCall::Cas(..), None) => uncertain.push(at),
                 (RegisterCall::Write(_) | RegisterCall::Cas(..), Some(_)) => register.link(at)?,
-                (RegisterCall::Read(_), None) => {}
+                (RegisterCall::Mismatch(old), Some(_)) => register.mismatches.push((old, at)),
+                (RegisterCall::Read(_) | RegisterCall::Mismatch(_), None) => {}
             }
         }
         for at in register.observed(&uncertain) {
@@ -147,7 +155,7 @@ impl<'t> Register<'t> {
     fn taken(&self, at: u32) -> Option<u32> {
         match self.timed[at as usize].call {
             RegisterCall::Cas(old, _) => Some(old),
-            RegisterCall::Write(_) | RegisterCall::Read(_) => None,
+            RegisterCall::Write(_) | RegisterCall::Read(_) | RegisterCall::Mismatch(_) => None,
         }
     }
 
@@ -157,7 +165,7 @@ impl<'t> Register<'t> {
         let taken = self.taken(at);
         let made = match self.timed[at as usize].call {
             RegisterCall::Write(value) | RegisterCall::Cas(_, value) => value,
-            RegisterCall::Read(_) => unreachable!("reads make nothing"),
+            RegisterCall::Read(_) | RegisterCall::Mismatch(_) => unreachable!("reads make nothing"),
         };
         if made == 0 || self.of_value[made as usize].maker != NONE || taken == Some(made) {
             return None;
@@ -181,7 +189,7 @@ impl<'t> Register<'t> {
         let mut maker_of: Vec<(u32, u32)> = (uncertain.iter())
             .filter_map(|&at| match self.timed[at as usize].call {
                 RegisterCall::Write(value) | RegisterCall::Cas(_, value) => Some((value, at)),
-                RegisterCall::Read(_) => None,
+                RegisterCall::Read(_) | RegisterCall::Mismatch(_) => None,
             })
             .collect();
         maker_of.sort_unstable();
@@ -205,7 +213,7 @@ impl<'t> Register<'t> {
         observed
     }
 
-    fn decide(&self) -> Decision {
+    fn decide(self) -> Option<Decision> {
         let mut clusters = Vec::new();
         let mut reached = 0;
         for value in self.roots() {
@@ -214,18 +222,42 @@ impl<'t> Register<'t> {
                     reached += length;
                     clusters.push(cluster);
                 }
-                Err(core) => return Decision::Violation(core),
+                Err(core) => return Some(Decision::Violation(core)),
             }
         }
         let made = self.of_value.iter().filter(|of_value| of_value.maker != NONE).count();
         if reached < made + 1 {
-            return Decision::Violation(self.cycle(&clusters));
+            return Some(Decision::Violation(self.cycle(&clusters)));
         }
         clusters.sort_unstable_by_key(Cluster::start);
         match self.conflict(&clusters) {
-            Some(core) => Decision::Violation(core),
-            None => Decision::Linearizable(self.order(&clusters)),
+            Some(core) => Some(Decision::Violation(core)),
+            None if self.mismatches.is_empty() => Some(Decision::Linearizable(self.order(&clusters))),
+            None => match mismatches::order(&self, &clusters) {
+                Some(order) => Some(Decision::Linearizable(order)),
+                None => self.enclosed_mismatch().map(Decision::Violation),
+            },
         }
+    }
+
+    /// The first mismatch whose expected value was there both before and after it, with the calls that show this.
+    fn enclosed_mismatch(mut self) -> Option<Vec<u32>> {
+        self.mismatches.sort_unstable();
+        let timed = |at: u32| &self.timed[at as usize];
+        let enclosed = self.mismatches.chunk_by(|one, other| one.0 == other.0).filter_map(|mismatches| {
+            let value = mismatches[0].0;
+            let ValueCalls { maker, taker, .. } = self.of_value[value as usize];
+            let before = self.calls_of(value).min_by_key(|&at| timed(at).deadline());
+            let observers = self.reads(value).chain((taker != NONE).then_some(taker));
+            let last = observers.max_by_key(|&at| timed(at).invoked)?;
+            let is_enclosed = |&&(_, at): &&(u32, u32)| {
+                (maker == NONE || before.is_some_and(|before| timed(before).deadline() < timed(at).invoked))
+                    && timed(at).deadline() < timed(last).invoked
+            };
+            let &(_, mismatch) = mismatches.iter().find(is_enclosed)?;
+            Some([mismatch, before.unwrap_or(NONE), last])
+        });
+        Some(self.with_reasons(enclosed.min()?))
     }
 
     /// The first values of all clusters: the initial value, and all values of plain writes.

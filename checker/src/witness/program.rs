@@ -15,7 +15,7 @@ pub fn verify_program(
     model: &mut ProgramModel,
     orders: &[Vec<u32>],
 ) -> Result<Option<String>, String> {
-    if let Err(rule) = verify_positions(history, orders) {
+    if let Err(rule) = verify_positions(history, orders, &|operation| operation.outcome == Outcome::Ok) {
         return Ok(Some(rule));
     }
     model.begin()?;

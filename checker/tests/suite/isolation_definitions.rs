@@ -10,6 +10,7 @@ use rafture_checker::verdict::Verdict;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::claims::repeat_values;
 use crate::database::{GeneratedHistory, Isolation, MicroOp, Shape, Transaction, generated};
 use crate::transactions::{mutate, shape};
 
@@ -36,6 +37,9 @@ fn small_histories_have_the_verdict_of_the_definition() {
         }
         if number % 4 == 0 {
             made = with_chain(&mut random);
+        }
+        if !made.lists && number % 5 == 0 {
+            repeat_values(&mut made);
         }
         let (history, model) =
             (made.history(), if made.lists { ModelKind::Append } else { ModelKind::RwRegister });

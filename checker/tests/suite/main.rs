@@ -1,6 +1,7 @@
 //! All tests of the checker are one program, so that they are built and run quickly.
 
 mod by_construction;
+mod claims;
 mod coverage;
 mod database;
 mod every_order;
@@ -19,6 +20,7 @@ mod leftovers;
 mod linearizability;
 mod locks;
 mod maelstrom;
+mod mismatches;
 mod monitors;
 mod old_names;
 mod online;

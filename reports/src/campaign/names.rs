@@ -21,7 +21,7 @@ const ANOMALIES: &str = "stale read, lost write, lost or stale, lost update, non
     watch not reliable, watch not reliable below a compaction, watch not reliable at a compaction, watch not atomic, \
     watch event not requested, watch event with wrong prev_kv, watch progress before the start revision, garbage read, \
     duplicate elements, G1a, dirty update, G1b, incompatible order, internal, non-repeatable read, long fork, wrong total, \
-    wrong balance, negative balance, unexplained read";
+    wrong balance, wrong mismatch, negative balance, unexplained read";
 
 /// The time limits of a run, apart from those among the rules of Raft.
 const LIMITS: &str = "outage, no recovery, write outage, read outage, key outage, member does not join, node does not come back, shortfall";

@@ -22,8 +22,8 @@ const NAMES_MAX: usize = 1000;
 
 /// The reader forgets values that take more than this, since no operation needs them.
 const VALUES_BYTES_MAX: usize = 1 << 20;
-/// The error with which a history marks a [`Request::is_mismatch`].
-const MISMATCH: &str = "another value is stored";
+/// The errors with which a history marks a [`Request::is_mismatch`].
+const MISMATCHES: [&str; 2] = ["another value is stored", rafture_checker::history::MISMATCH];
 /// The same for an operation of an own workload. The reason follows it.
 const DECLINED: &str = "declined: ";
 
@@ -256,7 +256,7 @@ impl Reader {
                 && self
                     .values
                     .as_text(event.error)
-                    .is_some_and(|error| error == MISMATCH || error.starts_with(DECLINED));
+                    .is_some_and(|error| MISMATCHES.contains(&error) || error.starts_with(DECLINED));
             operation.node = node.or(operation.node);
             let rank = (operation.latency_ns().unwrap_or(0), Reverse(at));
             self.note_slow(rank, invocation, line);

@@ -108,6 +108,8 @@ pub struct ParsedHistory {
     pub format: Format,
     /// What all registers hold at first, if the format says so.
     pub initial: Option<Datum>,
+    /// The numbers of last lines that have no line end, one for each such file. The program that wrote it may have stopped within the line.
+    pub unended_lines: Vec<usize>,
     /// Notices for the user that are not errors, one line each.
     pub notices: Vec<String>,
 }
@@ -123,6 +125,7 @@ pub struct Reader {
     source: Option<Source>,
     decoder: Decoder,
     notices: Vec<String>,
+    unended_lines: Vec<usize>,
     /// Text that has arrived and is not read yet. It ends within an event.
     unread: Vec<u8>,
     /// The position where `unread` begins.
@@ -157,6 +160,7 @@ impl Reader {
             source: None,
             decoder: Decoder::default(),
             notices: Vec::new(),
+            unended_lines: Vec::new(),
             unread: Vec::new(),
             position: Position::default(),
             unread_min: HEAD_BYTES,
@@ -233,6 +237,11 @@ impl Reader {
     fn end_file(&mut self) -> Result<(), ParseError> {
         self.read_end()?;
         let (unread, position) = (std::mem::take(&mut self.unread), std::mem::take(&mut self.position));
+        let end = position.after(&unread);
+        // These two formats have brackets that show their end.
+        if end.columns > 0 && !matches!(self.format, Some(Format::JsonArray | Format::EtcdReport)) {
+            self.unended_lines.push(end.line() as usize);
+        }
         let (history, events) = (&mut self.history, &mut self.events);
         let notices = match self.source.take().expect("the format was found") {
             Source::Lines(lines) => lines.finish((history, events), &unread, position),
@@ -302,7 +311,7 @@ impl Reader {
     pub fn finish(mut self) -> Result<ParsedHistory, ParseError> {
         let is_merged = self.events.file_client.is_some();
         if is_merged { self.end_client() } else { self.end_file() }?;
-        let Reader { mut history, mut events, format, mut notices, .. } = self;
+        let Reader { mut history, mut events, format, mut notices, unended_lines, .. } = self;
         let format = format.expect("the format was found");
         history.is_excerpt = history.indices.begin_late();
         if let Some(disorder) = history.indices.disorder() {
@@ -345,7 +354,7 @@ impl Reader {
             unused.map(|names| format!("not used: {names} (hint: `--map` names fields, or ignores them)")),
         );
         let events = history.recorded_events.take().unwrap_or_default();
-        Ok(ParsedHistory { initial: history.initial, history, events, format, notices })
+        Ok(ParsedHistory { initial: history.initial, history, events, format, unended_lines, notices })
     }
 }
 

@@ -43,6 +43,7 @@ impl<'k, 'h> AnyKey<'k, 'h> {
 pub(super) trait Calls {
     fn is_read(&self, at: usize) -> bool;
     fn needs(&self, at: usize) -> Option<u32>;
+    fn avoids(&self, at: usize) -> Option<u32>;
     fn makes(&self, at: usize) -> Option<u32>;
     fn element_effect(&self, at: usize) -> ElementEffect;
     fn text_effect(&self, at: usize) -> Option<TextEffect>;
@@ -80,6 +81,10 @@ impl<M: Model> Calls for Key<'_, M> {
 
     fn needs(&self, at: usize) -> Option<u32> {
         self.model.needs(&self.timed[at].call)
+    }
+
+    fn avoids(&self, at: usize) -> Option<u32> {
+        self.model.avoids(&self.timed[at].call)
     }
 
     fn makes(&self, at: usize) -> Option<u32> {

@@ -17,6 +17,7 @@
 //! | | `lost write` | a later write had succeeded before the read, and no operation ever observed it, or none at the end |
 //! | | `stale read` | the value had been replaced before the read |
 //! | | `lost update` | two compare-and-sets replaced the same value |
+//! | | `wrong mismatch` | a compare-and-set was refused, although the expected value was stored |
 //! | several registers | the first five | for one of the registers that were read |
 //! | | `intermediate read` | the transaction that wrote the value replaced it itself |
 //! | | `fractured read` | only a part of the writes of a transaction was observed |
@@ -138,6 +139,7 @@ impl Counterexample<'_, '_> {
             .or_else(|| self.collection_anomaly())
             .or_else(|| self.text_anomaly())
             .or_else(|| self.transaction_anomaly())
+            .or_else(|| self.wrong_mismatch())
             .unwrap_or_else(|| self.no_order())
     }
 
@@ -180,6 +182,7 @@ impl Counterexample<'_, '_> {
             (_, "read" | "get" | "dequeue" | "pop") => {
                 format!("{state}, but this {f} returned {}", self.describer.value(operation.result))
             }
+            _ if history.is_mismatch(operation) => format!("{state}, so this compare-and-set had to succeed"),
             (_, "cas") => match history.values.as_list(operation.argument) {
                 Some(&[old, _]) => {
                     format!("{state}, but this compare-and-set expected {}", self.describer.value(old))
@@ -302,7 +305,9 @@ fn necessity(found: &Counterexample<'_, '_>, minimal: bool, shown: usize) -> Str
     let unknown = found.kept.iter().filter(is_unknown_remove).count();
     let mut text = match (minimal, found.kept.len() - unknown) {
         (true, 1) => "This operation alone is not linearizable.".to_owned(),
-        (true, count) => format!("Remove any of these {count} operations and the rest is linearizable."),
+        (true, count) => format!(
+            "Each of these {count} operations is needed: without it and the results that depend on it, the rest is linearizable."
+        ),
         (false, count) => {
             format!("These {count} operations are not linearizable. Some of them may be unnecessary.")
         }

@@ -52,6 +52,13 @@ impl Counterexample<'_, '_> {
         ))
     }
 
+    /// `None` if the counterexample has no compare-and-set that has found another value.
+    pub(super) fn wrong_mismatch(&self) -> Option<Finding> {
+        let is_mismatch = |&at: &usize| self.key.history.is_mismatch(self.key.operation(at));
+        let mismatch = self.operation([self.culprit].into_iter().chain(self.kept()).find(is_mismatch)?);
+        Some(("wrong mismatch", format!("{mismatch}, but no order has another value there at that time")))
+    }
+
     /// An operation that came between the writes of the culprit's value and the culprit, and wrote or read another value.
     /// Prefers writes, and among these the last one.
     fn between(&self, needed: u32) -> Option<usize> {

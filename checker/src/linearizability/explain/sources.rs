@@ -7,11 +7,16 @@
 use hashbrown::HashMap;
 
 use super::any_key::AnyKey;
+use crate::monitors::Timed;
 use crate::sorting::SharedSort;
 
 /// All calls that make a state, by state.
 pub(super) struct Sources {
     makers: HashMap<u32, Makers>,
+    /// The makers of all states together.
+    any: Makers,
+    /// The completed calls that need each state, in order of invocation.
+    observers: HashMap<u32, Vec<usize>>,
     /// The completion of each of these calls in ascending order, with the latest invocation up to there.
     over: Vec<(u32, u32)>,
     initial: Option<u32>,
@@ -27,28 +32,54 @@ struct Makers {
     open: Vec<usize>,
 }
 
+impl Makers {
+    fn add(&mut self, at: usize, completed: Option<u32>) {
+        let Some(completed) = completed else { return self.open.push(at) };
+        self.latest.push(self.latest.last().map_or(completed, |&latest| latest.max(completed)));
+        self.completed.push(at);
+    }
+
+    /// The makers whose state the call `at` may have seen. Those that completed before `overwritten_before` were overwritten.
+    fn visible(&self, timed: &[Timed<()>], at: usize, overwritten_before: u32) -> Vec<usize> {
+        let places = (0..began(timed, &self.completed, at)).rev();
+        let completed = places.take_while(|&place| self.latest[place] >= overwritten_before);
+        let completed = completed.map(|place| self.completed[place]);
+        let completed = completed.filter(|&maker| timed[maker].deadline() >= overwritten_before);
+        let open = self.open[..began(timed, &self.open, at)].iter().copied();
+        completed.chain(open).filter(|&maker| maker != at).collect()
+    }
+}
+
+/// How many of these calls were invoked before the call `at` completed.
+fn began(timed: &[Timed<()>], calls: &[usize], at: usize) -> usize {
+    calls.partition_point(|&other| timed[other].invoked < timed[at].deadline())
+}
+
 impl Sources {
     /// `None` if the model does not say what some call makes, or what some read observed.
     pub(super) fn of(key: &AnyKey<'_, '_>) -> Option<Sources> {
-        let mut sources = Sources { makers: HashMap::new(), over: Vec::new(), initial: Some(key.initial?) };
+        let mut sources = Sources {
+            makers: HashMap::new(),
+            any: Makers::default(),
+            observers: HashMap::new(),
+            over: Vec::new(),
+            initial: Some(key.initial?),
+        };
         for (at, timed) in key.timed.iter().enumerate() {
+            if let Some(needed) = key.calls.needs(at).filter(|_| timed.completed.is_some()) {
+                sources.observers.entry(needed).or_default().push(at);
+            }
             let Some(made) = key.calls.makes(at) else {
-                let says_what = timed.completed.is_none() || key.calls.needs(at).is_some();
+                let says_what =
+                    timed.completed.is_none() || key.calls.needs(at).or(key.calls.avoids(at)).is_some();
                 if key.calls.is_read(at) && says_what {
                     continue;
                 }
                 return None;
             };
-            let makers = sources.makers.entry(made).or_default();
-            match timed.completed {
-                Some(completed) => {
-                    let latest = makers.latest.last().map_or(completed, |&latest| latest.max(completed));
-                    makers.completed.push(at);
-                    makers.latest.push(latest);
-                    sources.over.push((completed, timed.invoked));
-                }
-                None => makers.open.push(at),
-            }
+            sources.makers.entry(made).or_default().add(at, timed.completed);
+            sources.any.add(at, timed.completed);
+            sources.over.extend(timed.completed.map(|completed| (completed, timed.invoked)));
         }
         sources.over.order();
         let mut latest = 0;
@@ -64,34 +95,39 @@ impl Sources {
     /// which is another anomaly.
     pub(super) fn of_call(&self, key: &AnyKey<'_, '_>, at: usize) -> Vec<usize> {
         let (timed, own) = (&key.timed, &key.timed[at]);
-        let Some(needed) = key.calls.needs(at) else {
-            return Vec::new();
-        };
         let before = self.over.partition_point(|&(completed, _)| completed < own.invoked);
         let last_over = before.checked_sub(1).map(|last| self.over[last].1);
-        let is_first = self.initial == Some(needed) && last_over.is_none();
-        let Some(makers) = self.makers.get(&needed) else {
+        if let Some(avoided) = key.calls.avoids(at) {
+            return self.enclosing(timed, at, avoided).unwrap_or_else(|| {
+                let mut visible = self.any.visible(timed, at, last_over.unwrap_or(0));
+                visible.retain(|&maker| key.calls.makes(maker) != Some(avoided));
+                visible
+            });
+        }
+        let Some((needed, makers)) =
+            key.calls.needs(at).and_then(|needed| self.makers.get_key_value(&needed))
+        else {
             return Vec::new();
         };
-        let began = |of: &[usize]| of.partition_point(|&other| timed[other].invoked < own.deadline());
-        let overwritten_before = last_over.unwrap_or(0);
-        let count = began(&makers.completed);
-        let mut sources: Vec<usize> = Vec::new();
-        for place in (0..count).rev() {
-            if makers.latest[place] < overwritten_before {
-                break;
-            }
-            let maker = makers.completed[place];
-            if maker != at && timed[maker].deadline() >= overwritten_before {
-                sources.push(maker);
-            }
-        }
-        sources.extend(makers.open[..began(&makers.open)].iter().filter(|&&maker| maker != at));
+        let is_first = self.initial == Some(*needed) && last_over.is_none();
+        let mut sources = makers.visible(timed, at, last_over.unwrap_or(0));
         if sources.is_empty() && !is_first {
-            let closest = count.checked_sub(1).map(|last| makers.completed[last]);
+            let closest =
+                began(timed, &makers.completed, at).checked_sub(1).map(|last| makers.completed[last]);
             let first = makers.completed.first().or(makers.open.first()).copied();
             sources.extend(closest.or(first).filter(|&maker| maker != at));
         }
         sources
+    }
+
+    /// The only write of a state before the call `at`, and a read of that state after it. These two prove that no other write can explain
+    /// a call that avoids the state.
+    fn enclosing(&self, timed: &[Timed<()>], at: usize, state: u32) -> Option<Vec<usize>> {
+        let makers =
+            self.makers.get(&state).filter(|makers| makers.open.is_empty() && self.initial != Some(state))?;
+        let &[maker] = &makers.completed[..] else { return None };
+        let observers = self.observers.get(&state)?;
+        let &later = observers.get(began(timed, observers, at))?;
+        (timed[maker].deadline() < timed[at].invoked).then(|| vec![maker, later])
     }
 }

@@ -166,6 +166,9 @@ impl Porcupine {
         let mut calls = std::mem::take(&mut self.calls);
         refuse_other_numbering(&history.values, &calls)?;
         history.lacks_outcomes |= !calls.is_empty();
+        // A key without a version does not exist.
+        history.initial =
+            calls.iter().any(|call| call.version.is_some()).then_some(Datum::NULL).or(history.initial);
         let notices =
             [unknown_errors(&history.values, &calls), versions::translate(&mut history.values, &mut calls)?];
         let mut events: Vec<(u64, bool, usize)> = Vec::new();

@@ -6,7 +6,7 @@
 
 use super::super::super::operation::History;
 use super::super::super::values::{Datum, Values};
-use super::super::super::{EventKind, doubts};
+use super::super::super::{EventKind, MISMATCH, doubts};
 use super::super::events::Events;
 use super::super::field_names::{Meaning, Reason, Role};
 use super::super::names;
@@ -125,6 +125,10 @@ pub(super) fn answer(
     } else if has_result && is_refused && !is_unknown && call.error.is_null() && is_empty(values, value) {
         // Lookups in Go say so that a key is missing.
         call.error = values.text("ok: false");
+    }
+    // Porcupine's model of etcd and the model of the labs allow these refusals only if another value or version is stored.
+    if call.outcome == EventKind::Fail && (is_cas && error.is_none() || call.version.is_some()) {
+        call.error = values.text(MISMATCH);
     }
     let version = fields.take(&["version"]);
     call.result = Datum::NULL;

@@ -11,7 +11,7 @@ use super::super::super::values::{Datum, Values};
 use super::Call;
 use crate::lines::ParseError;
 
-const NOTICE: &str = "a `put` with a version is read as a compare-and-set of `[version, value]`; a refused one only has no effect";
+const NOTICE: &str = "a `put` with a version is read as a compare-and-set of `[version, value]`";
 
 /// Makes reads and compare-and-sets of the operations, if they have versions. Then it returns a notice.
 ///
