@@ -114,7 +114,7 @@ pub fn interpret(operation: &Operation, reply: Reply, node_at: impl Fn(&str) -> 
             return known_error(text, node_at).unwrap_or_else(|| outcome::unknown_error(operation, text));
         }
         (Access::Expect(_), Reply::Null) | (Access::Release(_), Reply::Integer(0)) => {
-            return Attempt::Completed(Unexpected.into());
+            return Attempt::Completed(operation.unmet());
         }
         // A compare-and-set has two steps, but is one command.
         (Access::Expect(_), reply) => is_done(reply).then(|| vec![Value::Null; steps.len()]),

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use rafture_checker::effect::Effect;
-use rafture_checker::history::{Event, EventKind, Process};
+use rafture_checker::history::{Event, EventKind, MISMATCH, Process};
 use serde_json::{Value, json};
 
 use crate::footprint::Footprint;
@@ -88,6 +88,24 @@ pub struct Unexpected;
 impl From<Unexpected> for Completion {
     fn from(_: Unexpected) -> Completion {
         Completion::Fail("another value is stored".into())
+    }
+}
+
+/// A `cas` has certainly found another value than the expected one. The checker takes that for an observation, so a wrong one accuses a
+/// correct server. A refusal that may have another cause, such as a conflict or an old version, is only [`Unexpected`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Mismatch;
+
+impl From<Mismatch> for Completion {
+    fn from(_: Mismatch) -> Completion {
+        Completion::Fail(MISMATCH.into())
+    }
+}
+
+impl Completion {
+    /// Whether the condition of the operation did not hold: [`Unexpected`] or [`Mismatch`].
+    pub fn is_unexpected(&self) -> bool {
+        *self == Unexpected.into() || *self == Mismatch.into()
     }
 }
 
@@ -239,6 +257,11 @@ impl Operation {
     /// Success, if no step returned anything.
     pub fn done(&self) -> Completion {
         self.succeed(vec![Value::Null; self.steps.len()])
+    }
+
+    /// The failure of an operation whose condition is certainly false for the stored value.
+    pub fn unmet(&self) -> Completion {
+        if self.f == "cas" { Mismatch.into() } else { Unexpected.into() }
     }
 
     /// Whether the operation changes nothing.

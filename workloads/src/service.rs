@@ -10,7 +10,7 @@ use rafture_checker::effect::Effect;
 use serde::{Deserialize, Serialize};
 
 use crate::footprint::{Footprint, Kind};
-use crate::operation::{Completion, DECLINED, Operation, Unexpected};
+use crate::operation::{Completion, DECLINED, Operation};
 
 /// The account forgets half of its keys when it has this many. A workload may use each key only once.
 const KEYS_MAX: usize = 4096;
@@ -82,7 +82,7 @@ struct Requests {
 pub(crate) fn is_service(completion: &Completion) -> bool {
     match completion {
         Completion::Ok(_) => true,
-        Completion::Fail(reason) => reason.starts_with(DECLINED) || *completion == Unexpected.into(),
+        Completion::Fail(reason) => reason.starts_with(DECLINED) || completion.is_unexpected(),
         Completion::Info(_) => false,
     }
 }
@@ -233,6 +233,7 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::operation::Unexpected;
 
     const TENTH: u64 = 100_000_000;
 

@@ -17,7 +17,7 @@ use super::client::{self, Attempt, Protocol, Refusal};
 use super::outcome::{self, NoEffect};
 use super::{Client, Layout, NodeLayout, Route};
 use crate::node_commands;
-use crate::operation::{Access, Completion, Operation, Step, Unexpected};
+use crate::operation::{Access, Completion, Operation, Step};
 
 /// Marks the end of an answer.
 const END: &str = "--end--";
@@ -250,7 +250,7 @@ impl Protocol for SqlProtocol {
                     Err(attempt) => attempt,
                 };
             }
-            Ok(None) => Attempt::Completed(Unexpected.into()),
+            Ok(None) => Attempt::Completed(operation.unmet()),
             Err(error) => session.interpret(operation, error),
         };
         // Without a commit, the transaction has no effect in any case.

@@ -182,7 +182,7 @@ impl GrpcProtocol {
             {
                 let is_committed =
                     self.commit(channel, vec![has_value(key, *old)], vec![put(key, new)]).await?;
-                Ok(if is_committed { operation.done() } else { Unexpected.into() })
+                Ok(if is_committed { operation.done() } else { operation.unmet() })
             }
             [Step { key, access: Access::Changes(after) }] => {
                 // Its changes are reported as any others, so the checker sees that they come twice.

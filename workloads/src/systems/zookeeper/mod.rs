@@ -366,10 +366,17 @@ impl Protocol for ZooKeeperProtocol {
                 .write(session, key, &self.sizes.padded(*value, operation))
                 .await
                 .map(|()| Some(Value::Null)),
-            [Step { key, access: Access::Expect(old) }, Step { access: Access::Write(new), .. }] => self
-                .replace(session, key, *old, &self.sizes.padded(*new, operation))
-                .await
-                .map(|is_replaced| is_replaced.then_some(Value::Null)),
+            [Step { key, access: Access::Expect(old) }, Step { access: Access::Write(new), .. }] => {
+                match self.read(session, key).await {
+                    Ok((stored, _)) if stored != *old => return Attempt::Completed(operation.unmet()),
+                    Ok((_, version)) => {
+                        let error =
+                            self.set(session, key, &self.sizes.padded(*new, operation), version).await;
+                        error.map(|error| (error == 0).then_some(Value::Null))
+                    }
+                    Err(error) => Err(error),
+                }
+            }
             [Step { key, access: Access::Insert(element) }] => {
                 self.insert(session, key, *element).await.map(|()| Some(Value::Null))
             }
@@ -480,12 +487,6 @@ impl ZooKeeperProtocol {
             error = self.set(session, key, value, ANY_VERSION).await?;
         }
         if error == 0 { Ok(()) } else { Err(unknown_error(error)) }
-    }
-
-    /// Sets a key that has the value `old`. Returns whether it had.
-    async fn replace(&mut self, session: &mut Session, key: &str, old: u64, new: &str) -> io::Result<bool> {
-        let (stored, version) = self.read(session, key).await?;
-        Ok(stored == old && self.set(session, key, new, version).await? == 0)
     }
 
     async fn set(&mut self, session: &mut Session, key: &str, value: &str, version: i32) -> io::Result<i32> {

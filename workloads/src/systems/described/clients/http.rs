@@ -4,17 +4,18 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use rafture_checker::history::MISMATCH;
 
 use super::prober::{Prober, grpc_at, http_at};
 use super::responses::{self, Exchange};
-use crate::operation::{Access, Completion, Operation, Step, Unexpected};
+use crate::operation::{Access, Completion, Mismatch, Operation, Step, Unexpected};
 use crate::systems::client::{Attempt, Protocol, Refusal};
 use crate::systems::complaints::is_conditional;
 use crate::systems::described::file::LeaderPage;
 use crate::systems::described::file::expression::{Fill, shown};
 use crate::systems::described::file::request::{Request, Requests, has_result};
 use crate::systems::described::file::values::filled;
-use crate::systems::described::own;
+use crate::systems::described::own::{self, OwnModel, OwnWorkload};
 use crate::systems::described::plan::Plan;
 use crate::systems::grpc::GrpcClient;
 use crate::systems::http_client::{self, CallError, HttpClient, Response};
@@ -29,6 +30,8 @@ pub(super) struct HttpProtocol {
     is_local: bool,
     /// Whether the operations are those of an own workload.
     is_own: bool,
+    /// Whether a `cas` is that of a built-in model. In other own workloads, it can mean anything.
+    has_usual_cas: bool,
 }
 
 /// The connection for operations, and what sends the probes of `before` to the same node.
@@ -108,11 +111,13 @@ impl HttpProtocol {
             requests: Arc::clone(requests),
             is_local: false,
             is_own: false,
+            has_usual_cas: true,
         }
     }
 
-    pub(super) fn for_own(self, is_own: bool) -> HttpProtocol {
-        HttpProtocol { is_own, ..self }
+    pub(super) fn for_own(self, own: Option<&OwnWorkload>) -> HttpProtocol {
+        let has_usual_cas = own.is_none_or(|own| matches!(own.own_model(), Some(OwnModel::BuiltIn(_))));
+        HttpProtocol { is_own: own.is_some(), has_usual_cas, ..self }
     }
 
     pub(super) fn local(self) -> HttpProtocol {
@@ -206,9 +211,15 @@ impl HttpProtocol {
         let mut attempt = responses::interpret(exchange);
         if let Attempt::Refused(refusal) = &mut attempt {
             refusal.leader = self.leader(exchange);
-        } else if self.is_own && attempt == Attempt::Completed(Unexpected.into()) {
+        } else if let Attempt::Completed(completion) = &mut attempt
+            && self.is_own
+            && completion.is_unexpected()
+        {
             let response = &exchange.response;
-            attempt = Attempt::Completed(declined(&format!("{} {}", response.label(), response.body)));
+            *completion = match self.has_usual_cas && *completion == Mismatch.into() {
+                true => declined(MISMATCH),
+                false => declined(&format!("{} {}", response.label(), response.body)),
+            };
         }
         attempt
     }
@@ -220,7 +231,10 @@ impl HttpProtocol {
         let exchange = self.send(connection, &read, String::new()).await?;
         match self.interpret(&exchange) {
             Attempt::Completed(Completion::Ok(value)) if value == cas.value[0] => {}
-            Attempt::Completed(Completion::Ok(_)) => return Err(Attempt::Completed(Unexpected.into())),
+            Attempt::Completed(Completion::Ok(_)) if self.is_own => {
+                return Err(Attempt::Completed(Unexpected.into()));
+            }
+            Attempt::Completed(Completion::Ok(_)) => return Err(Attempt::Completed(Mismatch.into())),
             attempt => return Err(attempt),
         }
         let version = self.requests["read"].version.as_ref().expect("it was checked");

@@ -65,7 +65,7 @@ pub(super) fn new(
     let seen = (!plan.reports_leader()).then(|| seen.clone());
     let client = match &plan.clients {
         Clients::Http(requests) => {
-            start(HttpProtocol::new(layout, plan, requests).for_own(own.is_some()), nodes, route, seen)
+            start(HttpProtocol::new(layout, plan, requests).for_own(own), nodes, route, seen)
         }
         Clients::Resp(dialect) => {
             let greeting = if matches!(route, Route::Fixed(_)) { &dialect.follower_reads[..] } else { &[] };

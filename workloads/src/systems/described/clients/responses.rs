@@ -105,7 +105,10 @@ pub(super) fn interpret(exchange: &Exchange<'_>) -> Attempt {
         }
     }
     if !described.refused.iter().any(has) && described.mismatch.iter().any(has) {
-        return Attempt::Completed(Unexpected.into());
+        // With these lists, a description can name the conflicts among the responses with one status.
+        let mut others = described.fail.iter().chain(&described.unknown);
+        let is_other = others.any(|sign| !matches!(sign, Sign::Status(_)) && has(sign));
+        return Attempt::Completed(if is_other { Unexpected.into() } else { exchange.unmet() });
     }
     let listed = NoEffect { refusals: &described.refused, failures: &described.fail };
     if let Some(attempt) = listed.find(has, &shown) {
@@ -182,6 +185,10 @@ fn interpret_success(exchange: &Exchange<'_>, answer: &Value, shown: String, is_
     }
     let result = match found {
         Some(result) => decoded(result, described.decode),
+        // Protobuf leaves out a `false` too, which may have another cause than the value.
+        None if described.missing_without_result && operation.f == "cas" => {
+            return Attempt::Completed(Unexpected.into());
+        }
         None if described.missing_without_result => return missing(exchange, &shown),
         None => {
             let hint = "hint: correct `result`; if this says that the key does not exist, set `missing-without-result = true`";
@@ -229,6 +236,11 @@ impl Exchange<'_> {
 
     fn may_mismatch(&self) -> bool {
         self.is_own || is_conditional(self.operation)
+    }
+
+    /// The failure if the description says that the condition did not hold. The version may have changed although the value has not.
+    fn unmet(&self) -> Completion {
+        if self.described.mentions("{version}") { Unexpected.into() } else { self.operation.unmet() }
     }
 
     fn pointer(&self) -> String {
@@ -325,7 +337,9 @@ fn missing(exchange: &Exchange<'_>, shown: &str) -> Attempt {
     };
     match operation.steps.iter().map(nothing).collect() {
         Some(results) => outcome::success(operation, results, shown),
-        None if exchange.may_mismatch() => Attempt::Completed(Unexpected.into()),
+        // An own `cas` may expect that the key is missing.
+        None if exchange.is_own => Attempt::Completed(Unexpected.into()),
+        None if exchange.may_mismatch() => Attempt::Completed(exchange.unmet()),
         None => Attempt::Completed(Completion::Fail(outcome::excerpt(shown).into())),
     }
 }
@@ -471,6 +485,7 @@ mod tests {
                 }
                 Attempt::Completed(Completion::Ok(_)) => "ok".into(),
                 Attempt::Completed(end) if end == Unexpected.into() => "mismatch".into(),
+                Attempt::Completed(end) if end.is_unexpected() => "observed".into(),
                 Attempt::Completed(Completion::Fail(_)) => "fail".into(),
                 Attempt::Completed(Completion::Info(_)) => "misfit".into(),
                 Attempt::Refused(_) => "refused".into(),
@@ -567,7 +582,7 @@ mod tests {
             ("200 true", "ok"),
             ("200", "ok"),
             ("200 false", "mismatch"),
-            ("404", "mismatch"),
+            ("404", "observed"),
             ("200 0", "misfit"),
             (r#"200 {"swapped":false}"#, "misfit"),
         ];
@@ -710,7 +725,12 @@ mod tests {
             ("200 nope, disk full", "fail"),
         ];
         check(&cas, "fail = ['nope', 9, 507, 'did not match']", &answers);
-        check(&cas, "mismatch = [500]", &[("500", "mismatch"), ("409", "fail")]);
+        check(&cas, "mismatch = [500]", &[("500", "observed"), ("409", "fail")]);
+        check(
+            &cas,
+            "mismatch = [409]\nfail = ['aborted']",
+            &[("409", "observed"), ("409 aborted", "mismatch")],
+        );
         check(&Operation::write("k", 5), "", &[("409", "fail")]);
     }
 

@@ -234,7 +234,7 @@ fn understood(completion: Completion, expected: Option<&Completion>) -> Result<S
         (_, Some(expected)) if completion != *expected => {
             Err(format!("{}; expected `{}`", shown(&completion), shown(expected)))
         }
-        (_, None) if completion != Unexpected.into() => Err(shown(&completion)),
+        (_, None) if !completion.is_unexpected() => Err(shown(&completion)),
         _ => Ok(shown(&completion)),
     }
 }
