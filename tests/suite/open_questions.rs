@@ -147,19 +147,19 @@ fn an_error_that_may_be_an_answer_is_not_dropped() {
     };
     for output in [r#""Err":"ErrGone""#, r#""Error":404"#, r#""Value":"","Ok":false"#] {
         history(&porcupine("a", output), "", 2, "may be the answer");
-        history(&porcupine("b", output), "", 0, "not understood");
+        history(&porcupine("b", output), "", 3, "not understood");
     }
     for output in [
         r#""Err":"context deadline exceeded""#,
         r#""Err":"leader not found""#,
         r#""Err":"ErrGone","Unknown":true"#,
     ] {
-        history(&porcupine("a", output), "", 0, "succeeded (1 tried)");
+        history(&porcupine("a", output), "", 3, "no read succeeded");
     }
     for (first, f, completion, code) in [
         (":f :write :value 1", "read", ":type :fail :error :not-found", 2),
         (":f :write :value 1", "read", ":type :info :error \"NoSuchKey\"", 2),
-        (":f :write :value 1", "read", ":type :fail :error :timeout", 0),
+        (":f :write :value 1", "read", ":type :fail :error :timeout", 3),
         (":f :enqueue :value 1", "dequeue", ":type :fail :error :empty", 2),
         (":f :add :value 1", "read", ":type :fail :error :key-does-not-exist", 2),
     ] {
@@ -178,7 +178,7 @@ fn an_ok_with_an_error_accuses_nobody() {
 #[test]
 fn a_valid_says_what_the_history_did_not_test() {
     case("check-one-kind-never-succeeds", 0, "partly vacuous: no `cas` succeeded (20 tried)");
-    history(&log(&[(0, "write", "1", "1")]), "", 0, "partly vacuous: nothing was read");
+    history(&log(&[(0, "write", "1", "1")]), "", 3, "no read succeeded, so the history proves nothing");
     let whole = history(&log(&[(0, "write", "1", "1"), (0, "read", "nil", "1")]), "", 0, "valid");
     assert!(!whole.contains("vacuous"), "{whole}");
 }

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use rafture_checker::check::Outcome;
+use rafture_checker::consistency::Consistency;
 use rafture_checker::effect::Effect;
-use rafture_checker::history::{self, ClockSteps, Datum, History, Operation, OtherReading};
+use rafture_checker::history::{
+    self, ClockSteps, Datum, Format, History, Operation, OtherReading, ParsedHistory,
+};
 use rafture_checker::models::ModelKind;
 use rafture_checker::statistics::{self, Counts};
+use rafture_checker::vacuity::{BLIND, missing_answer};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::plain;
 
 /// The verdict of another reading of the file. `None` if that reading does not fit the model.
 pub(super) type Recheck<'a> = &'a dyn Fn(&History, ModelKind) -> Option<Verdict>;
-
-/// Operations that return nothing which could show a loss.
-const BLIND: [&str; 9] =
-    ["write", "put", "append", "add", "delete", "enqueue", "push", "broadcast", "remove"];
 
 /// Makes a violation `unknown`, because `why` may explain it.
 pub(super) fn excuse(outcome: &mut Outcome, why: &str, hint: &str) {
@@ -151,8 +151,47 @@ fn never_read(outcome: &Outcome) -> u64 {
     outcome.figures.get("never read").copied().unwrap_or(0)
 }
 
+/// Makes a verdict vacuous if no answer in the history could have shown a violation. The `model` is `None` if the user's checker judges.
+pub(super) fn vacuity(
+    outcome: &mut Outcome,
+    history: &History,
+    model: Option<ModelKind>,
+    consistency: Consistency,
+) {
+    let has_success = history.operations.iter().any(|operation| operation.outcome == history::Outcome::Ok);
+    let missing = match outcome.verdict {
+        Verdict::Invalid => None,
+        _ if !has_success => Some("no operation succeeded"),
+        Verdict::Valid => missing_answer(history, model, consistency),
+        _ => None,
+    };
+    if let Some(missing) = missing {
+        (outcome.verdict, outcome.holds) = (Verdict::Vacuous, None);
+        outcome.reason = Some(format!("{missing}, so the history proves nothing"));
+    }
+}
+
+/// Adds to a violation that it rests on a last line without a line end.
+pub(super) fn last_line(outcome: &mut Outcome, recorded: &ParsedHistory) {
+    let Some(failure) = &outcome.failure else { return };
+    // In these formats, a transaction has the number of its first line.
+    let has_long_operations = matches!(recorded.format, Format::Awdit | Format::Plume);
+    let last_operation = recorded.history.operations.iter().filter_map(Operation::line).max();
+    let is_shown = |&&line: &&usize| {
+        let line = if has_long_operations { last_operation } else { Some(line) };
+        failure.operations.iter().any(|operation| operation.line == line)
+    };
+    if let Some(line) = recorded.unended_lines.iter().find(is_shown) {
+        let doubt = format!(
+            "the violation rests on the last line, which has no line end and may be cut off (hint: if line {line} is not complete, remove it)"
+        );
+        outcome.reason =
+            Some(outcome.reason.iter().fold(doubt, |doubt, reason| format!("{reason}; {doubt}")));
+    }
+}
+
 /// Adds to a `valid` what the history was not able to show.
-pub(super) fn gaps(outcome: &mut Outcome, history: &History, is_built_in: bool) {
+pub(super) fn gaps(outcome: &mut Outcome, history: &History) {
     if outcome.verdict != Verdict::Valid {
         return;
     }
@@ -164,9 +203,7 @@ pub(super) fn gaps(outcome: &mut Outcome, history: &History, is_built_in: bool) 
         _ => format!("only {ok} of {invoked} `{f}` succeeded"),
     };
     let mut gaps: Vec<String> = statistics::untested(&counts, &kinds).into_iter().map(sentence).collect();
-    if is_built_in && kinds.iter().all(|f| BLIND.contains(f)) {
-        gaps.push("nothing was read".into());
-    } else if never_read(outcome) > 0 {
+    if never_read(outcome) > 0 {
         gaps.push(format!("nobody read {} of the elements", never_read(outcome)));
     }
     if !gaps.is_empty() {

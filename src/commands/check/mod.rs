@@ -17,7 +17,7 @@ use std::time::Duration;
 use clap::Args;
 use rafture_checker::check::{self, Limits, Outcome};
 use rafture_checker::consistency::Consistency;
-use rafture_checker::history::{self, Datum, FieldMap, Format, History, Operation, ParsedHistory, Reader};
+use rafture_checker::history::{Datum, FieldMap, Format, History, ParsedHistory, Reader};
 use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::{drawing, plain};
@@ -37,7 +37,6 @@ use own_model::OwnModel;
 use own_workload::OwnWorkloads;
 use promise::Promise;
 
-const NO_SUCCESS: &str = "no operation succeeded, so the history proves nothing";
 const PAGE: OutputKind = OutputKind {
     flag: "--html",
     starts: &["<!DOCTYPE html>"],
@@ -197,13 +196,14 @@ impl Question {
         })
     }
 
-    /// The values that registers may have at first.
-    fn initials(&self, recorded: &mut ParsedHistory) -> Vec<Datum> {
-        match (&self.initial, recorded.format) {
-            (Some(value), _) => vec![recorded.history.values.intern(value)],
-            (None, Format::Jsonl | Format::Awdit) => vec![Datum::NULL],
-            (None, Format::Plume) => vec![recorded.initial.unwrap_or(Datum::NULL)],
-            (None, _) => {
+    /// The values that registers may have at first. There is a guess only if neither the format nor the workload defines that value.
+    fn initials(&self, recorded: &mut ParsedHistory, promise: Option<&Promise>) -> Vec<Datum> {
+        match (&self.initial, recorded.initial, recorded.format) {
+            (Some(value), ..) => vec![recorded.history.values.intern(value)],
+            (None, Some(initial), _) => vec![initial],
+            (None, None, Format::Jsonl | Format::Awdit | Format::Plume) => vec![Datum::NULL],
+            _ if promise.is_some_and(Promise::begins_empty) => vec![Datum::NULL],
+            _ => {
                 let zero = Datum::integer(0).expect("a small integer");
                 check::initial_values(&recorded.history, &[Datum::NULL, zero])
             }
@@ -293,10 +293,10 @@ fn read_and_check(
     budget.note_read(recorded.history.operations.len());
     let warn = |notice: &String| tracing::warn!("{name}: {}", plain(notice));
     recorded.notices.iter().for_each(warn);
-    let initials = question.initials(&mut recorded);
+    let promise = Promise::beside(file).filter(|_| question.program.is_none());
+    let initials = question.initials(&mut recorded, promise.as_ref());
     let history = &recorded.history;
     let mut model = question.program.is_none().then(|| question.model(file, history)).transpose()?;
-    let promise = model.and_then(|_| Promise::beside(file));
     if let (Some(promise), None) = (&promise, question.model) {
         model = model.map(|guessed| promise.model(guessed));
     }
@@ -399,11 +399,9 @@ fn read_and_check(
         }
     }
     let history = &recorded.history;
-    if outcome.verdict != Verdict::Invalid && !history.operations.iter().any(has_succeeded) {
-        outcome.verdict = Verdict::Vacuous;
-        outcome.reason = Some(NO_SUCCESS.into());
-    }
-    doubts::gaps(&mut outcome, history, model.is_some());
+    doubts::vacuity(&mut outcome, history, model, consistency);
+    doubts::gaps(&mut outcome, history);
+    doubts::last_line(&mut outcome, &recorded);
     if let Some((_, name)) = &arguments.consistency {
         outcome.consistency.clone_from(name);
     }
@@ -429,10 +427,6 @@ fn accused(outcome: &Outcome) -> Option<u64> {
 fn has_initial_value(model: ModelKind) -> bool {
     use ModelKind::{CasRegister, MultiRegister, Number, Register};
     matches!(model, Register | CasRegister | MultiRegister | Number) || model.is_transactional()
-}
-
-fn has_succeeded(operation: &Operation) -> bool {
-    operation.outcome == history::Outcome::Ok
 }
 
 /// Writes the witness and the page, if they were asked for.

@@ -5,13 +5,14 @@ use std::path::Path;
 use rafture_checker::check::Limits;
 use rafture_checker::consistency::Consistency;
 use rafture_checker::history::{Datum, Reader};
+use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
-use rafture_workloads::systems::described::own::{self, OwnWorkload};
+use rafture_workloads::systems::described::own::{self, OwnModel, OwnWorkload};
 use rafture_workloads::systems::{self, package};
 use rafture_workloads::workload::{self, Workload};
 
 use super::budget::Budget;
-use super::{Answer, CheckArguments, has_succeeded, memory_bytes};
+use super::{Answer, CheckArguments, doubts, memory_bytes};
 use crate::error::{Error, require, shown};
 use crate::history_reader::{self, ReadingLimits, Stopped, folder_of_run};
 use crate::own_checker::OwnChecker;
@@ -120,11 +121,9 @@ impl OwnWorkloads {
             let checker = OwnChecker::start(workload, arguments.time_limit.0 / 2)?;
             let unjudged = |reason| Error::Argument(format!("{}: could not judge: {reason}", shown(file)));
             let mut outcome = checker.check(history, &limits).map_err(unjudged)?;
-            if outcome.verdict == Verdict::Valid && !history.operations.iter().any(has_succeeded) {
-                outcome.verdict = Verdict::Vacuous;
-                outcome.reason = Some(super::NO_SUCCESS.into());
-            }
             let consistency = outcome.consistency.parse().unwrap_or(Consistency::Linearizable);
+            doubts::vacuity(&mut outcome, history, built_in_model(workload), consistency);
+            doubts::last_line(&mut outcome, &recorded);
             let flags = format!("--workload {}", workload.name());
             let flags =
                 arguments.system.iter().fold(flags, |flags, system| format!("--system {system} {flags}"));
@@ -142,5 +141,13 @@ impl OwnWorkloads {
             .into_iter()
             .find(|answer| answer.outcome.verdict == worst)
             .expect("there is a workload")))
+    }
+}
+
+/// The built-in model of a workload, if nothing else judges it.
+fn built_in_model(workload: &OwnWorkload) -> Option<ModelKind> {
+    match workload.own_model() {
+        Some(OwnModel::BuiltIn(model)) if workload.judges() == model.to_string() => Some(model),
+        _ => None,
     }
 }

@@ -18,6 +18,9 @@ const CONSISTENCY_FLAGS: [&str; 5] = [
     "--isolation",
 ];
 
+/// The workloads of Maelstrom whose keys do not exist at first.
+const EMPTY_AT_FIRST: [&str; 2] = ["lin-kv", "txn-rw-register"];
+
 /// The promise of one test.
 pub(super) struct Promise {
     /// The file that has it.
@@ -36,6 +39,15 @@ impl Promise {
         let mut logs = ["jepsen.log", "jepsen.log.gz", "jepsen.log.zst"].into_iter();
         Promise::of_plan(folder.join("plan.json"))
             .or_else(|| logs.find_map(|name| Promise::of_log(folder.join(name))))
+            .or_else(|| Promise::of_store(&folder))
+    }
+
+    /// Maelstrom keeps a run in `store/WORKLOAD/TIME`.
+    fn of_store(run: &Path) -> Option<Promise> {
+        let source = run.canonicalize().ok()?;
+        let workload =
+            source.parent()?.file_name()?.to_str().filter(|name| EMPTY_AT_FIRST.contains(name))?.to_owned();
+        Some(Promise { source, names: Vec::new(), workload, is_elle: true })
     }
 
     fn of_plan(source: PathBuf) -> Option<Promise> {
@@ -65,6 +77,11 @@ impl Promise {
             ("g-counter" | "pn-counter", ModelKind::Counter) => ModelKind::EventualCounter,
             _ => guessed,
         }
+    }
+
+    /// Whether the workload defines that registers hold nothing at first.
+    pub(super) fn begins_empty(&self) -> bool {
+        EMPTY_AT_FIRST.contains(&&*self.workload)
     }
 
     /// The strongest of the promised consistency models that apply to `model`.
