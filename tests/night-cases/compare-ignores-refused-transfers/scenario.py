@@ -1,6 +1,7 @@
 """Tests a fix that refuses most writes."""
 
-from steps import expect, failed_run
+from steps import failed_run, rafture
 
 run = failed_run("--system store.toml")
-expect(1, f"compare {run} --new ./new.py --jobs 2 --time-budget 60s")
+code, output = rafture(f"compare {run} --new ./new.py --jobs 2 --time-budget 40s")
+assert code in (1, 2) and "`transfer` operations" in output, output[-300:]
