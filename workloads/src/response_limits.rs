@@ -7,8 +7,11 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use serde_json::Value;
 
-/// Each client can hold one response, and parsed JSON takes up to 16 times as much memory.
+/// Each client can hold one response.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// Once parsed, an object of JSON takes more than 600 bytes, and any value takes 32.
+const OBJECTS_MAX: usize = 100_000;
+const VALUES_MAX: usize = 1_000_000;
 /// A result above this size counts for [`LARGE_RESULTS_BYTES_MAX`].
 const LARGE_BYTES: usize = 256 << 10;
 /// Results go into the history, which the checkers hold in memory.
@@ -24,9 +27,14 @@ pub(crate) struct ResponseLimits {
 }
 
 impl ResponseLimits {
-    /// Notes that a response has more than [`RESPONSE_BYTES_MAX`], and returns the error for it.
+    /// Notes that a response is too large, and returns the error for it.
     pub(crate) fn refuse(&self) -> String {
-        self.note(format!("a response has more than {} MiB", RESPONSE_BYTES_MAX >> 20))
+        self.note(format!("a response has {}", too_large()))
+    }
+
+    /// The text of a response, unless it is too large to be parsed.
+    pub(crate) fn text(&self, bytes: &[u8]) -> Result<String, String> {
+        if is_too_large(bytes) { Err(self.refuse()) } else { Ok(String::from_utf8_lossy(bytes).into_owned()) }
     }
 
     /// An error if the history has no room for this result.
@@ -53,6 +61,19 @@ impl ResponseLimits {
         self.exceeded.get_or_init(|| error.clone());
         error
     }
+}
+
+/// Braces and commas in strings count too, because a string may be parsed as well.
+pub(crate) fn is_too_large(response: &[u8]) -> bool {
+    let has_more = |sign: u8, most: usize| {
+        response.len() > most && response.iter().filter(|byte| **byte == sign).nth(most).is_some()
+    };
+    response.len() > RESPONSE_BYTES_MAX || has_more(b'{', OBJECTS_MAX) || has_more(b',', VALUES_MAX)
+}
+
+/// The limits of one response, in words.
+pub(crate) fn too_large() -> String {
+    format!("more than {} MiB, {OBJECTS_MAX} objects or {VALUES_MAX} values", RESPONSE_BYTES_MAX >> 20)
 }
 
 fn size(value: &Value) -> usize {

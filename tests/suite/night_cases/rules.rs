@@ -19,12 +19,11 @@ cases! {
 
 #[test]
 #[ignore = "second tier: waits for a cluster"]
-fn an_endless_status_and_many_large_results_end_a_run() {
+fn an_endless_status_and_a_response_of_many_objects_end_a_run() {
     let status = "[status]\nask.command = ['yes']\nterm = 'answer.term'\n[node]";
     check("response_without_end", &[("store.toml", "[node]", status)]);
-    let large = "web.serve(sys.argv[1], lambda *_: (200, '\"%s\"' % ('7' * 12_000_000)))\ndef answer";
-    let limit = ("case.txt", "a response has more than 16 MiB", "more than 128 MiB in all");
-    check("response_without_end", &[("server.py", "def answer", large), limit]);
+    let objects = "web.serve(sys.argv[1], lambda *_: (200, str([{}] * 100_001)))\ndef answer";
+    check("response_without_end", &[("server.py", "def answer", objects)]);
 }
 
 #[test]

@@ -168,7 +168,7 @@ impl HttpClient {
         if let Some(encoding @ ("gzip" | "deflate")) = encoding.filter(|_| !body.is_empty()) {
             body = unpack(encoding, &body, RESPONSE_BYTES_MAX, &self.endpoint.limits)?;
         }
-        let body = String::from_utf8_lossy(&body).into_owned();
+        let body = self.endpoint.limits.text(&body)?;
         Ok(Response { status, grpc: None, headers, body, may_be_cut })
     }
 

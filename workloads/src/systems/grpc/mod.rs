@@ -107,6 +107,7 @@ impl GrpcClient {
                 .map_err(CallError::NoResponse)?,
             _ => message,
         };
+        let body = self.endpoint.limits.text(body.as_bytes()).map_err(CallError::NoResponse)?;
         let (grpc, mut headers) = (Some(code as u16), received.headers);
         // The body stays the message alone, because the lists of a description match its words.
         let details =

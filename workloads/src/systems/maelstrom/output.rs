@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::ChildStdout;
 
-use crate::response_limits::RESPONSE_BYTES_MAX;
+use crate::response_limits::{RESPONSE_BYTES_MAX, is_too_large, too_large};
 use crate::systems::outcome::excerpt;
 
 /// A program that has not gone on with a line for this long has forgotten its end.
@@ -47,14 +47,13 @@ impl Output {
         let count = end.unwrap_or(bytes.len());
         self.line.extend_from_slice(&bytes[..count]);
         self.reader.consume(count + usize::from(end.is_some()));
+        if self.line.len() > RESPONSE_BYTES_MAX || end.is_some() && is_too_large(&self.line) {
+            let error = format!("the program wrote a line of {}", too_large());
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, error));
+        }
         if end.is_some() {
             self.unfinished = None;
             return Ok(Some(String::from_utf8_lossy(&std::mem::take(&mut self.line)).into_owned()));
-        }
-        if self.line.len() > RESPONSE_BYTES_MAX {
-            let error =
-                format!("the program wrote more than {} MiB without a newline", RESPONSE_BYTES_MAX >> 20);
-            return Err(io::Error::new(io::ErrorKind::FileTooLarge, error));
         }
         let begin = || excerpt(&String::from_utf8_lossy(&self.line));
         self.unfinished.get_or_insert_with(|| Unfinished { since: Instant::now(), begin: begin() });

@@ -282,10 +282,8 @@ async fn by_command(words: &[String], limits: &ResponseLimits) -> Result<Returne
 
 async fn read_all(pipe: Option<impl AsyncRead + Unpin>, limits: &ResponseLimits) -> Result<String, String> {
     let (mut pipe, mut bytes) = (pipe.expect("a pipe").take(RESPONSE_BYTES_MAX as u64 + 1), Vec::new());
-    match pipe.read_to_end(&mut bytes).await.map_err(|error| error.to_string())? {
-        0..=RESPONSE_BYTES_MAX => Ok(String::from_utf8_lossy(&bytes).into_owned()),
-        _ => Err(limits.refuse()),
-    }
+    pipe.read_to_end(&mut bytes).await.map_err(|error| error.to_string())?;
+    limits.text(&bytes)
 }
 
 fn json(reply: Reply) -> Value {
