@@ -126,10 +126,12 @@ fn one_wrong_group_of_100_is_named_and_its_signature_has_no_group() {
 
 #[test]
 #[ignore = "second tier: needs Python"]
-fn a_group_may_vanish_and_one_without_a_request_is_counted() {
+fn a_group_that_vanishes_with_its_keys_is_an_outage_and_one_without_a_request_is_counted() {
     let flags = format!("{SHORT} --nodes 3 --faults none");
+    reserve(load(true));
     let Some(run) = run_shards(&[("\"none\"", "\"vanishes\"")], &flags) else { return };
-    run.assert_ends(0, "");
+    let checkers = &run.assert_ends(1, "in `shard/57`")["checkers"];
+    assert_eq!(checkers["groups"]["verdict"], "vacuous", "`of-key` puts no key into the new group");
     let named = |name: &str| groups(&run).iter().find(|group| group["name"] == name).expect(name);
     assert_eq!(named("shard/57")["members"].as_array().map(Vec::len), Some(0));
     let unasked = groups(&run).iter().filter(|group| group["requests"] == 0);

@@ -34,6 +34,8 @@ pub(crate) enum Item {
     Fault(String),
     /// This kind of operation must succeed.
     Operation(String),
+    /// An operation must succeed in this group. Only the run can add it, from `of-key` and the statuses.
+    Group(String),
 }
 
 pub(crate) type Owed = BTreeSet<Item>;
@@ -99,7 +101,9 @@ impl RunPlan {
 pub(super) fn describe(owed: &Owed) -> String {
     let word = |item: &Item| match item {
         Item::Checker(_) => None,
-        Item::Check(name) | Item::Fault(name) | Item::Operation(name) => Some(name.clone()),
+        Item::Check(name) | Item::Fault(name) | Item::Operation(name) | Item::Group(name) => {
+            Some(name.clone())
+        }
         Item::Promise(promise) => Some(promise.title().into()),
         Item::Logs => Some("logs".into()),
     };

@@ -8,7 +8,6 @@ use rafture_workloads::load::{Durability, Written};
 use serde_json::json;
 
 use super::check::Check;
-use super::parts::Parts;
 use super::{Evidence, keys};
 
 /// What the report says instead of this checker, if the system has taken none of these keys.
@@ -24,10 +23,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let all = counted((kept + lost.len() + missing + open) as u64, "key");
     let seen = format!("{kept} of {all} that were written once");
     let unread = format!("{} of {all} that were written once could not be read at the end", open + missing);
-    let is_explained = evidence.healed_ns.is_none()
-        || evidence.service.is_some_and(|proof| !proof.unserved.is_empty())
-        || evidence.parts.is_some_and(Parts::has_lost_group)
-        || !keys::excuses(evidence, u64::MAX, None).is_empty();
+    let is_explained = keys::is_silence_explained(evidence);
     let check = match (lost.is_empty() && open + missing > 0, is_explained) {
         (false, _) => Check::proved((kept + lost.len()) as u64, seen),
         // Other checks judge why a key has no service.

@@ -28,7 +28,9 @@ const NAMED_MAX: usize = 5;
 /// The result of the proof of service at the end of a run.
 pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u64) -> Check {
     let mut by_name: BTreeMap<&str, Vec<&Streak>> = BTreeMap::new();
-    for streak in proof.unserved.iter().filter(|streak| has_lasted(streak, proof, healed_ns)) {
+    let (doubtful, certain): (Vec<_>, Vec<_>) =
+        proof.unserved.iter().partition(|one| may_be_absent(evidence, &one.key));
+    for streak in certain.into_iter().filter(|streak| has_lasted(streak, proof, healed_ns)) {
         let works_elsewhere =
             proof.served.iter().any(|(f, is_read, _)| (f, is_read) == (&streak.f, &streak.is_read));
         let name = match streak.is_read {
@@ -59,6 +61,12 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
         counted(proof.keys as u64, "key")
     );
     let check = match proof.unserved.first() {
+        Some(_) if !doubtful.is_empty() && excuses(evidence, u64::MAX, None).is_empty() => {
+            let circumstance = format!("until the end of the run{}", their_groups(evidence, &doubtful));
+            let sentence = sentence(&doubtful, &(doubtful[0].time().start..proof.time.end), &circumstance);
+            let hint = "hint: if such a key may be absent, list that answer under `missing` or `mismatch`";
+            Check::unjudged(Hindrance::TooLittle, format!("{sentence} ({hint})")).having_seen(seen)
+        }
         // The machine is slow, or the system refuses many requests.
         Some(streak) if by_name.is_empty() && excuses(evidence, u64::MAX, None).is_empty() => {
             let sentence = sentence(&[streak], &streak.time(), "when the run had to end");
@@ -72,9 +80,33 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
         None if proof.served.is_empty() => {
             Check::unjudged(Hindrance::TooLittle, "the run ended before it could ask for service on a key")
         }
+        _ if by_name.is_empty() && !proof.failing.is_empty() => {
+            let lack = |(f, reason): &(String, String)| {
+                format!("no `{f}` got service at the end, and the last one had failed ({reason})")
+            };
+            let reasons = Vec::from_iter(proof.failing.iter().map(lack));
+            Check::unjudged(Hindrance::TooLittle, reasons.join(", and ")).having_seen(seen)
+        }
         _ => Check::proved((proof.served.len() + proof.unserved.len()) as u64, seen),
     };
     check.unless(blame(evidence, slow)).remarking(remarks)
+}
+
+/// Whether a correct server may lack the group of a key. Only the user knows if an own operation or an own fault removes groups, or
+/// if an own workload works on other keys than its usual ones.
+fn may_be_absent(evidence: &Evidence<'_>, key: &str) -> bool {
+    evidence.parts.is_some_and(|Parts { groups, .. }| {
+        let is_own = |fault: &FaultSpan| fault.applied_ns.is_some() && groups.is_own_fault(&fault.kind);
+        let has_own =
+            evidence.workloads.iter().any(|one| one.as_own().is_some()) || evidence.faults.iter().any(is_own);
+        has_own && groups.may_lack(key)
+    })
+}
+
+/// Whether another check judges why some keys got no answer at the end, or a fault allows it.
+pub(super) fn is_silence_explained(evidence: &Evidence<'_>) -> bool {
+    evidence.service.is_none_or(|proof| !proof.unserved.is_empty())
+        || !excuses(evidence, u64::MAX, None).is_empty()
 }
 
 /// Whether the proof has asked again and again, for most of its time.
@@ -230,7 +262,7 @@ pub(in crate::run) fn dead_times(streaks: &[Streak], end_ns: u64) -> Vec<Range<u
 }
 
 /// The first few of these names. `None` if there is none.
-fn listed<'n>(names: impl Iterator<Item = &'n str>) -> Option<String> {
+pub(super) fn listed<'n>(names: impl Iterator<Item = &'n str>) -> Option<String> {
     let mut all = Vec::from_iter(names.filter(|one| !one.is_empty()));
     all.sort_unstable();
     all.dedup();
@@ -307,6 +339,17 @@ mod tests {
             });
             assert_eq!(found, expected, "{f}, {served:?}, {fault_kind}");
         }
+    }
+
+    #[test]
+    fn a_kind_that_has_failed_and_was_never_asked_again_is_not_proved() {
+        let service = ServiceProof { failing: vec![("release".into(), "500".into())], ..proof(&["acquire"]) };
+        let (found, reasons) =
+            verdict(|evidence| Evidence { service: Some(Box::leak(Box::new(service))), ..evidence });
+        assert!(
+            found == Verdict::Vacuous && reasons[0].starts_with("no `release` got service"),
+            "{reasons:?}"
+        );
     }
 
     #[test]

@@ -11,7 +11,7 @@ use rafture_reports::results::{REMARKS, SHORTFALL};
 use serde_json::json;
 
 use super::machine::{self, Slowness, blame};
-use super::{Check, Evidence};
+use super::{Check, Evidence, keys};
 
 /// Operations with a condition. Their failure can be the right answer.
 const CONDITIONAL: [&str; 3] = ["cas", "acquire", "release"];
@@ -93,8 +93,9 @@ pub(super) fn reach(evidence: &Evidence<'_>) -> Option<Check> {
         ));
     }
     if gaps.unfinished > 0 {
-        remarks.push(format!(
-            "{} of the last reads got no answer, so a loss at the end can be hidden",
+        let sentences = if keys::is_silence_explained(evidence) { &mut remarks } else { &mut reasons };
+        sentences.push(format!(
+            "{} of the last operations got no answer, so a loss at the end can be hidden",
             gaps.unfinished
         ));
     }
@@ -234,6 +235,17 @@ mod tests {
         let (found, reasons) = judged(asked(["n1", "n2", "n3"]), gaps);
         assert!(
             found == Verdict::Vacuous && reasons[0].starts_with("n3 did not answer the last"),
+            "{reasons:?}"
+        );
+    }
+
+    #[test]
+    fn a_run_whose_last_operations_got_no_answer_is_vacuous() {
+        let mut gaps = Gaps::default();
+        gaps.unfinished = 4;
+        let (found, reasons) = verdict(|evidence| Evidence { gaps: Box::leak(Box::new(gaps)), ..evidence });
+        assert!(
+            found == Verdict::Vacuous && reasons[0].starts_with("4 of the last operations"),
             "{reasons:?}"
         );
     }

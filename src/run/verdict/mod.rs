@@ -252,7 +252,9 @@ pub(super) fn judge(owed: &Owed, evidence: &Evidence<'_>) -> Checks {
     ];
     let named = all.into_iter().filter_map(|(name, check)| Some((name.to_owned(), check?)));
     let mut checks = named.chain(histories).chain(failure).collect();
-    owed::settle(owed, &mut checks, evidence.healed_ns.is_some());
+    // Only the statuses of the run show which groups there are.
+    let owed = owed.iter().cloned().chain(evidence.parts.into_iter().flat_map(Parts::owed)).collect();
+    owed::settle(&owed, &mut checks, evidence.healed_ns.is_some());
     misfits::judge(evidence, &mut checks);
     evidence.downtime.explain(&mut checks);
     name_other_causes(evidence, &mut checks);

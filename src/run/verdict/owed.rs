@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use rafture_reports::groups::GROUPS;
 use rafture_reports::results::findings::{Hindrance, Obstacle};
 
 use super::{CRASHES, Check, Checks, FAULTS, OBSERVER, OPERATIONS, OWN_CHECKS};
@@ -55,6 +56,7 @@ fn checker(item: &Item) -> &str {
         Item::Logs => CRASHES,
         Item::Fault(_) => FAULTS,
         Item::Operation(_) => OPERATIONS,
+        Item::Group(_) => GROUPS,
     }
 }
 
@@ -67,6 +69,7 @@ fn lack(item: &Item) -> String {
         Item::Logs => NO_NAMED_LOG.into(),
         Item::Fault(kind) => format!("`{kind}` never took effect"),
         Item::Operation(f) => format!("no `{f}` operation succeeded"),
+        Item::Group(name) => format!("no operation succeeded in `{name}`"),
     }
 }
 

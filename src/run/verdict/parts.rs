@@ -6,17 +6,15 @@ use std::ops::Range;
 use rafture_checker::liveness::AffectedSpan;
 use rafture_reports::counted;
 use rafture_reports::groups::{self, DRAWN_MAX, GROUPS, GroupFigures};
-use rafture_reports::results::findings::Hindrance;
+use rafture_reports::results::findings::{Hindrance, Obstacle};
 use rafture_topology::Connectivity;
 use rafture_workloads::systems::System;
-use rafture_workloads::systems::described::groups::{Faults, Groups, Outage, Outline, Summary};
+use rafture_workloads::systems::described::groups::{Faults, Groups, Outage, Outline, Reach, Summary};
 
-use super::{Check, Evidence, rounded};
+use super::{Check, Evidence, keys, rounded};
 use crate::run::RunPlan;
+use crate::run::plan::Item;
 use crate::run::record::Record;
-
-/// A remark names so many groups.
-const NAMED_MAX: usize = 5;
 
 pub(in crate::run) struct Parts<'a> {
     pub(super) groups: &'a Groups,
@@ -27,19 +25,23 @@ pub(in crate::run) struct Parts<'a> {
     changes: &'a [(u64, Connectivity)],
     /// When the load ended.
     end_ns: u64,
+    /// The groups that the load had to reach. A run that has ended early has none, because it has a better reason.
+    reach: Vec<Reach>,
     unasked_keys: usize,
 }
 
 impl<'a> Parts<'a> {
     /// `None` if the cluster is one group of equal nodes.
     pub(in crate::run) fn of(plan: &RunPlan, system: &dyn System, record: &'a Record) -> Option<Parts<'a>> {
+        let groups = record.groups.as_ref()?;
         let mut parts = Parts {
-            groups: record.groups.as_ref()?,
+            groups,
             summaries: Vec::new(),
             client_nodes: Outline::of(system, plan.arguments.nodes).client_nodes,
             are_checked: plan.arguments.has_observer(),
             changes: &record.availability.quorum_loss.changes,
             end_ns: record.availability.end_ns,
+            reach: record.healed_ns.map(|healed_ns| groups.reach(healed_ns)).unwrap_or_default(),
             unasked_keys: record.ending.unasked_keys,
         };
         parts.summaries = parts.groups.summaries(parts.faults(&[], parts.end_ns));
@@ -53,9 +55,9 @@ impl<'a> Parts<'a> {
         Faults { affected, changes: self.changes, end_ns }
     }
 
-    /// Whether a group whose keys are known has vanished. Those keys can no longer be read.
-    pub(super) fn has_lost_group(&self) -> bool {
-        self.summaries.iter().any(|group| group.requests.is_some() && group.members.is_empty())
+    /// The groups that this run owes.
+    pub(super) fn owed(&self) -> impl Iterator<Item = Item> {
+        self.reach.iter().map(|one| Item::Group(one.group.clone()))
     }
 
     /// The times in which the faults kept a group with data from serving.
@@ -80,26 +82,38 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
         Some(problem) => Check::unjudged(Hindrance::Harness, problem).having_seen(seen),
         None => Check::proved((figures.each.len() + kinds.len()) as u64, seen),
     };
-    check.remarks.extend(figures.each.first().filter(|worst| worst.outages > 0).map(|_| figures.headline()));
-    // A run that ended early has a better reason.
-    if let Some(healed_ns) = evidence.healed_ns {
-        let has_keys = |one: &&Summary| one.requests.is_some() && !one.members.is_empty();
-        let unserved = parts.summaries.iter().filter(has_keys).filter(|one| one.served_ns < Some(healed_ns));
-        let names = Vec::from_iter(unserved.map(|one| format!("`{}`", one.name)));
-        if !names.is_empty() {
-            let (count, first) =
-                (counted(names.len() as u64, "group"), names[..names.len().min(NAMED_MAX)].join(", "));
-            check.remarks.push(format!("{count} served no request after the healing, such as {first}"));
-        }
-        if parts.unasked_keys > 0 {
-            let count = counted(parts.unasked_keys as u64, "key");
-            check.remarks.push(format!(
-                "the time was over before {count} got their last requests (hint: a higher --serve-within)"
-            ));
-        }
+    // The recovery times of the run are those of its only group.
+    check.remarks.extend((figures.each.len() > 1 && figures.disturbed() > 0).then(|| figures.headline()));
+    for one in &parts.reach {
+        let successes = if one.is_listed { one.successes } else { 0 };
+        check.tested(Item::Group(one.group.clone()), successes, Some(why_untested(one)));
     }
     check.set(GROUPS, figures);
-    Some(check)
+    let gap = unproved(evidence, parts).filter(|_| !keys::is_silence_explained(evidence));
+    Some(check.hindered(gap.map(|reason| Obstacle::new(Hindrance::TooLittle, reason))))
+}
+
+fn why_untested(Reach { group, is_listed, requests, .. }: &Reach) -> String {
+    match (is_listed, requests) {
+        (false, _) => format!(
+            "`of-key` puts keys into `{group}`, which no node reports (hint: it must give an id of `each`)"
+        ),
+        (true, 0) => format!(
+            "no key that `of-key` puts into `{group}` got a request (hint: a group without keys belongs in another table)"
+        ),
+        (true, _) => format!("no operation succeeded in `{group}`"),
+    }
+}
+
+/// What the proof of service has not reached, although it has worked before.
+fn unproved(evidence: &Evidence<'_>, parts: &Parts<'_>) -> Option<String> {
+    if parts.reach.is_empty() {
+        let count = counted(parts.unasked_keys as u64, "further key");
+        return (parts.unasked_keys > 0).then(|| format!("{count} got no service after the healing"));
+    }
+    let silent = parts.reach.iter().filter(|one| one.successes > 0 && one.served_ns < evidence.healed_ns);
+    let names = keys::listed(silent.map(|one| &*one.group))?;
+    Some(format!("{names} served no request after the healing"))
 }
 
 fn figures(evidence: &Evidence<'_>, parts: &Parts<'_>) -> GroupFigures {

@@ -34,6 +34,8 @@ pub(super) struct Known {
     pub(super) time_ns: u64,
     /// It is empty before the group has appeared, and after it has vanished.
     pub(super) members: Vec<usize>,
+    /// The members that do not say that they are learners.
+    pub(super) voters: Vec<usize>,
     /// The last node that has led.
     pub(super) leader: Option<usize>,
     /// The status with the highest term. Within one term, that of the leader.
@@ -81,7 +83,13 @@ impl Group {
         Group {
             table,
             id,
-            history: vec![Known { time_ns: 0, members: fixed.clone(), leader: None, answer: Value::Null }],
+            history: vec![Known {
+                time_ns: 0,
+                members: fixed.clone(),
+                voters: fixed.clone(),
+                leader: None,
+                answer: Value::Null,
+            }],
             reigns: Vec::new(),
             leading_life: None,
             led: None,
@@ -224,8 +232,12 @@ impl Group {
             self.named.clone().unwrap_or(if self.id.is_some() { present } else { self.fixed.clone() });
         known.members.sort_unstable();
         known.members.dedup();
+        let votes = |number: &usize| self.nodes.get(number).is_none_or(|node| !node.latest.sample.learner);
+        known.voters = known.members.iter().copied().filter(votes).collect();
         let last = self.now();
-        if (&known.members, known.leader, &known.answer) != (&last.members, last.leader, &last.answer) {
+        if (&known.members, &known.voters, known.leader, &known.answer)
+            != (&last.members, &last.voters, last.leader, &last.answer)
+        {
             self.history.push(known);
         }
     }
@@ -323,6 +335,17 @@ mod tests {
             (replica.sample.term, replica.sample.role) = (Some(term), leads.then_some(Role::Leader));
             group.hear(node, response, &replica, &Names(BTreeMap::new()));
             assert_eq!(group.now().answer["isr"], expected, "second {second}");
+        }
+    }
+
+    #[test]
+    fn a_learner_is_a_member_but_no_voter() {
+        let mut group = Group::new(0, None, Promises::default(), vec![0, 1, 2]);
+        for (learner, voters) in [(true, &[0, 1][..]), (false, &[0, 1, 2])] {
+            let mut replica = Replica::default();
+            replica.sample.learner = learner;
+            group.hear(2, Answer::default(), &replica, &Names(BTreeMap::new()));
+            assert_eq!((group.now().members.len(), &group.now().voters[..]), (3, voters));
         }
     }
 

@@ -90,7 +90,7 @@ pub(super) struct Service {
     writes: u64,
     acknowledged_ns: u64,
     /// When a request that got service was last invoked.
-    pub(super) served_ns: Option<u64>,
+    served_ns: Option<u64>,
     /// The writes without service since the last acknowledgement.
     pub(super) open: Option<Wait>,
     pub(super) waits: Vec<Wait>,

@@ -247,6 +247,11 @@ impl Groups {
             .collect()
     }
 
+    /// Whether the description defines this kind of fault.
+    pub fn is_own_fault(&self, kind: &str) -> bool {
+        self.file().faults.contains_key(kind)
+    }
+
     /// Whether the description has `[groups]`.
     pub fn are_observed(&self) -> bool {
         !self.file().groups.0.is_empty()
@@ -328,11 +333,11 @@ impl Groups {
         ))
     }
 
-    /// Each group with its members over time, for the checks of samples.
+    /// Each group with its voters over time, for the checks of samples.
     pub fn for_checks(&self) -> Vec<samples::Group> {
         let checked = |(name, group): (&String, &Group)| {
             let mut periods =
-                Vec::from_iter(group.history.iter().map(|known| (known.time_ns, &known.members)));
+                Vec::from_iter(group.history.iter().map(|known| (known.time_ns, &known.voters)));
             periods.dedup_by_key(|(_, members)| *members);
             let period = |(from_ns, members): (u64, &Vec<usize>)| samples::Period {
                 from_ns,

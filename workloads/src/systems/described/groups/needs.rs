@@ -74,7 +74,7 @@ impl Groups {
             return Ok(false);
         }
         let Some(serves) = &table.serves else {
-            return Ok(is_majority(known.members.iter().copied(), healthy) && self.have_plain_kinds(healthy));
+            return Ok(is_majority(known.voters.iter().copied(), healthy) && self.have_plain_kinds(healthy));
         };
         let uses = |variable: &str| self.0.used[group.table].contains(variable);
         // No node has said it yet.

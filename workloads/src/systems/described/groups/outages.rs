@@ -33,8 +33,6 @@ pub struct Summary {
     pub members: Vec<usize>,
     /// `None` if it is not known which keys it has.
     pub requests: Option<u64>,
-    /// When a request that got service was last invoked.
-    pub served_ns: Option<u64>,
     pub outages: Vec<Outage>,
     /// The times in which it lacked what it needs.
     pub forced: Vec<Range<u64>>,
@@ -72,7 +70,6 @@ impl Groups {
                 members: group.now().members.clone(),
                 requests: (has_data && self.know_keys())
                     .then(|| service.map_or(0, |service| service.requests)),
-                served_ns: service.and_then(|service| service.served_ns),
                 outages: times.into_iter().map(outage).collect(),
                 forced,
                 reigns: group.reigns.clone(),
