@@ -263,6 +263,8 @@ mod tests {
                 label: label.into(),
                 nodes: vec![node.into()],
                 planned_ns: 2_000_000_000,
+                applied_ns: Some(2_000_000_000),
+                proven_ns: Some(2_000_000_000),
                 undone_ns: Some(4_000_000_000),
                 ..FaultSpan::default()
             };
