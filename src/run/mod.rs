@@ -475,6 +475,7 @@ fn conclude(
             leaders: if is_calm { &shown_leaders } else { &[] },
             faults: &faults,
             fault_kinds: &fault_kinds,
+            visits: record.visits.len() as u64,
             assumptions: &record.assumptions,
             deaths: &record.deaths,
             named_logs: record.named_logs,

@@ -18,8 +18,8 @@ use tokio::sync::watch;
 
 use crate::command::{Folder, at_once, end, rafture};
 
-const HISTORY: &str = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"write","value":1}
-{"index":1,"time":2,"process":0,"type":"ok","f":"write","value":1}
+const HISTORY: &str = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"read","value":null}
+{"index":1,"time":2,"process":0,"type":"ok","f":"read","value":null}
 "#;
 
 /// The arguments of a subcommand, as a program gets them that embeds it. `DIR` stands for `folder`.
@@ -101,7 +101,7 @@ fn a_plan_has_its_flags_and_the_judge_its_functions() {
     );
 
     let events = parse_jsonl(HISTORY.as_bytes()).expect("events");
-    assert_eq!(judge::figures(&events, &[], &leaders).operations["write"].ok, 1);
+    assert_eq!(judge::figures(&events, &[], &leaders).operations["read"].ok, 1);
 }
 
 /// A log in memory is lost when all nodes are killed. A log that is not synced needs a power loss, so it is not found without faults.

@@ -54,7 +54,8 @@ fn a_number_may_fall_only_between_operations_that_overlap() {
         ("take a 1 1, take a 1 3, take b 1 1, latest a null 2", 1, "forgotten: `result` must not fall"),
         ("take a 1 1, latest a null null", 1, "from 1 to none"),
         ("take a 1 1, take b 1 1", 3, "no two operations to compare"),
-        ("take a 1 1, take a 1 \"2\"", 254, "could not judge: the rule `given-twice` cannot judge"),
+        ("take a 1 1, take a 1 \"2\"", 0, "valid"),
+        ("take a 1 1, take a 1 \"two\"", 254, "could not judge: the rule `given-twice` cannot judge"),
         ("take a 1 1, give a 1 1", 254, "has no operation `give`"),
     ] {
         check(&folder, "tickets", operations).assert_says(code, text);
@@ -109,7 +110,7 @@ fn a_mistake_in_a_workload_gets_one_line_with_its_place() {
         ("keep.seen", "keep.client", "cannot have this name"),
         ("keep.seen", "forget = 'sean', keep.seen", "`sean`, which no operation keeps"),
         (", resp = [\"SADD\", \"{key}\", \"{value}\"]", "", "has no command"),
-        ("of = \"take\"", "of = \"takes\"", "(hint: take, latest)"),
+        ("of = \"take\"", "of = \"takes\"", "(hint: latest, take)"),
         ("grows = ", "always = 'true', grows = ", "exactly one of"),
         ("model = \"register.py\"", "", "nothing that judges it"),
         ("\"cas-register\"", "\"cas-registr\"", "names no file"),

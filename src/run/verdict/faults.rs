@@ -11,9 +11,6 @@ use crate::run::plan::{Item, Owed};
 
 /// A fault that could not be injected or undone is a failure of the suite. `None` if the run has no faults.
 pub(super) fn judge(evidence: &Evidence<'_>, owed: &Owed) -> Option<Check> {
-    if evidence.faults.is_empty() && evidence.fault_kinds.is_empty() {
-        return None;
-    }
     let (all, proven) =
         (evidence.faults.len(), evidence.faults.iter().filter(|fault| fault.proven()).count());
     let rest = if proven < all { "; `faults.jsonl` says why the rest did not" } else { "" };
@@ -34,6 +31,10 @@ pub(super) fn judge(evidence: &Evidence<'_>, owed: &Owed) -> Option<Check> {
                 &format!("; faults took synced data from {forgetful}, so the cluster may lack a quorum");
         }
         return Some(Check::unjudged(Hindrance::Harness, reason).having_seen(seen));
+    }
+    if evidence.fault_kinds.is_empty() {
+        // A situation can consist of waits alone.
+        return (evidence.visits > 0).then(|| Check::proved(evidence.visits, seen));
     }
     let (counts, mut check) = (fault_counts(evidence.faults), Check::proved(proven as u64, seen));
     let (mut left_out, mut refused) = (Vec::new(), None);

@@ -112,6 +112,8 @@ pub(super) struct Evidence<'a> {
     pub(super) faults: &'a [FaultSpan],
     /// Kinds of faults in the schedule.
     pub(super) fault_kinds: &'a [String],
+    /// The number of its attempts to reach a situation.
+    pub(super) visits: u64,
     /// What the power losses assumed beyond ext4. A violation may depend on it.
     pub(super) assumptions: &'a [String],
     pub(super) deaths: &'a Deaths,

@@ -98,6 +98,7 @@ fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checke
         leaders: &[],
         faults: &[proven],
         fault_kinds: &kinds,
+        visits: 0,
         assumptions: &[],
         deaths: &Deaths::default(),
         named_logs: 0,

@@ -375,9 +375,13 @@ fn a_node_need_not_catch_up_while_the_others_are_still_starting() {
 #[test]
 fn a_promise_has_the_name_of_its_rule_and_its_id_but_not_both_at_once() {
     let read = |table: Value| serde_json::from_value::<Promises>(table).map_err(|error| error.to_string());
-    let expected = Ok(Promises::default().without(&[Promise::OneLeader]).with(&[Promise::Transfer]));
-    assert_eq!(read(json!({ "election-safety": false, "leadership-transfer": true })), expected);
-    assert_eq!(read(json!({ "one-leader": false, "transfer": true })), expected);
+    let by_id = read(json!({ "one-leader": false, "transfer": true })).expect("promises");
+    assert_eq!(
+        [Promise::OneLeader, Promise::Term, Promise::Transfer].map(|one| by_id.has(one)),
+        [false, true, true]
+    );
+    assert_eq!(Vec::from_iter(by_id.asked()), [Promise::Transfer]);
+    assert_eq!(read(json!({ "election-safety": false, "leadership-transfer": true })), Ok(by_id));
     let twice = read(json!({ "one-leader": false, "election-safety": true }));
     assert!(twice.is_err_and(|error| error.contains("two names of one rule")));
     // This rule has two checks.
