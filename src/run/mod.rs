@@ -193,7 +193,7 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
         true => Place::Machine(exact::prepare(plan, &*system, &rafture)?),
         false => Place::Here(check_requirements(plan, &*system)?.into()),
     };
-    plan.arguments.checks.as_deref().map(own_checks::warn_of_drivers).transpose()?;
+    plan.arguments.checks.as_deref().map(own_checks::warn_of_others).transpose()?;
     let owed = plan.owed(&*system)?;
     let store = Store::open(&plan.arguments.store)?;
     clean_up(store.path())?;

@@ -35,8 +35,6 @@ use crate::error::Error;
 const ANYTIME: &str = "anytime_";
 /// What runs at the end, in this order.
 const LAST: [&str; 2] = ["eventually_", "finally_"];
-/// The programs of Antithesis that make load, and are no checks.
-const DRIVERS: [&str; 4] = ["first_", "parallel_driver_", "serial_driver_", "singleton_driver_"];
 /// What checks call or import.
 const HELPER: &str = "helper_";
 /// The time between two rounds of the checks that run at any time.
@@ -80,24 +78,21 @@ pub(super) enum Finding {
 pub(super) fn programs(folder: &Path) -> Result<Vec<PathBuf>, Error> {
     let mut programs = Vec::new();
     for file in files(folder)? {
-        let is_other = DRIVERS.iter().chain([&HELPER]).any(|prefix| name(&file).starts_with(prefix));
+        let has_check =
+            |folder| Ok::<_, Error>(files(folder)?.iter().any(|one| has_prefix(one) && is_program(one)));
         let hint = match (has_prefix(&file), is_program(&file)) {
             (true, true) => {
                 programs.push(file);
                 continue;
             }
-            _ if is_other => continue,
-            _ if file.is_dir()
-                && !files(&file)?.iter().any(|inner| has_prefix(inner) && is_program(inner)) =>
-            {
-                continue;
+            _ if file.is_dir() && !name(&file).starts_with(HELPER) && has_check(&file)? => {
+                "move its checks into the folder of `--checks`"
             }
-            _ if file.is_dir() => "move its checks into the folder of `--checks`",
-            (true, false) => "`chmod +x` makes it executable",
-            (false, true) => {
-                "begin its name with `anytime_`, `eventually_` or `finally_`, or with `helper_` if it is no check"
+            (true, false) if !file.is_dir() => "`chmod +x` makes it executable",
+            (false, true) if is_misspelled(&file) => {
+                "begin its name with `anytime_`, `eventually_` or `finally_`"
             }
-            (false, false) => continue,
+            _ => continue,
         };
         return Err(Error::Argument(format!("`{}` would not be run (hint: {hint})", file.display())));
     }
@@ -110,9 +105,12 @@ pub(super) fn programs(folder: &Path) -> Result<Vec<PathBuf>, Error> {
     }
 }
 
-/// Warns of the programs in a folder of checks that would make load in Antithesis.
-pub(super) fn warn_of_drivers(folder: &Path) -> Result<(), Error> {
-    for file in files(folder)?.iter().filter(|file| DRIVERS.iter().any(|one| name(file).starts_with(one))) {
+/// Warns of the programs in a folder of checks that are not run, such as the drivers of Antithesis.
+pub(super) fn warn_of_others(folder: &Path) -> Result<(), Error> {
+    for file in files(folder)?
+        .iter()
+        .filter(|file| is_program(file) && !has_prefix(file) && !name(file).starts_with(HELPER))
+    {
         tracing::warn!(
             "`{}` is not run (hint: only `anytime_*`, `eventually_*` and `finally_*` are)",
             file.display()
@@ -164,6 +162,16 @@ fn is_program(file: &Path) -> bool {
 
 fn has_prefix(file: &Path) -> bool {
     LAST.iter().chain([&ANYTIME]).any(|prefix| name(file).starts_with(prefix))
+}
+
+fn is_misspelled(file: &Path) -> bool {
+    let name = name(file).to_lowercase();
+    let is_near = |word: &str| {
+        LAST.iter()
+            .chain([&ANYTIME])
+            .any(|prefix| strsim::levenshtein(word, prefix.trim_end_matches('_')) <= 2)
+    };
+    !name.starts_with(HELPER) && name.split(|letter: char| !letter.is_alphabetic()).any(is_near)
 }
 
 pub(super) fn name(file: &Path) -> String {
@@ -313,6 +321,8 @@ mod tests {
             ("lib/b", 0o755, Some(1)),
             ("finally_b", 0o644, None),
             ("finaly_b", 0o755, None),
+            ("01-Eventually-b.py", 0o755, None),
+            ("common.sh", 0o755, Some(1)),
             ("more/finally_b", 0o755, None),
         ] {
             let folder = tempfile::tempdir().expect("a folder");

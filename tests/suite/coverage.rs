@@ -189,7 +189,7 @@ fn shards_add_up_unless_their_builds_differ_and_the_action_names_changed_lines()
 
     folder.edit("main.go", "case 1000", "case 2000");
     shell(&folder, GO);
-    shard(1, "one").assert_says(254, "has counts of another build of `store`");
+    shard(1, "one").assert_says(254, "has tested another build of the server");
     shard(2, "other").with_code(0);
     merged("other").assert_says(254, "have counts of different builds of `store`");
 }

@@ -155,7 +155,7 @@ impl Problem {
                     (false, Some(own), _) => *own = access,
                     (false, None, _) => writes.push(access),
                     (true, Some(&mut known), _) | (true, None, Some(&known)) => {
-                        (known == access).then_some(())?
+                        (known == access).then_some(())?;
                     }
                     (true, None, None) => reads.push(access),
                 }

@@ -59,7 +59,9 @@ pub(super) fn check_targets(arguments: &Arguments, system: &dyn System) -> Resul
         let Some(target) = spec.target else { continue };
         let fault = Fault { kind: spec.kind, shape: spec.shape, strength: spec.strength, target };
         let is_idle = match target {
-            Target::Node(NodeNumber(number)) => !with_clients.contains(&(number - 1)),
+            Target::Node(NodeNumber(number)) => {
+                (1..=arguments.nodes).contains(&number) && !with_clients.contains(&(number - 1))
+            }
             _ => spec
                 .kind
                 .scope()

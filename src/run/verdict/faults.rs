@@ -43,7 +43,7 @@ pub(super) fn judge(evidence: &Evidence<'_>, owed: &Owed) -> Option<Check> {
         let why_not = (count.proven == 0).then(|| without_effect(evidence, kind, count.applied > 0));
         match &why_not {
             Some(_) if owed.contains(&item) => {
-                refused = refused.or(is_refused(evidence, kind).then_some(kind))
+                refused = refused.or(is_refused(evidence, kind).then_some(kind));
             }
             Some(why) => {
                 check.remarks.push(format!("a default fault was left out: {why}"));
@@ -51,7 +51,7 @@ pub(super) fn judge(evidence: &Evidence<'_>, owed: &Owed) -> Option<Check> {
             }
             None => {}
         }
-        check.tested(item, count.proven as u64, why_not);
+        check.tested(item, count.proven, why_not);
     }
     refused.into_iter().for_each(|kind| check.set("refused", kind));
     if !left_out.is_empty() {

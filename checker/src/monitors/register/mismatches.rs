@@ -75,7 +75,7 @@ impl<'r, 't> Schedule<'r, 't> {
                 }
                 (RegisterCall::Write(made), None) if is_spare(made) => spare_writes.push_back(at),
                 (RegisterCall::Cas(old, made), None) if is_spare(made) => {
-                    _ = spare_swaps.entry(old).or_insert(at)
+                    _ = spare_swaps.entry(old).or_insert(at);
                 }
                 _ => {}
             }

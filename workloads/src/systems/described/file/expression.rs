@@ -302,7 +302,7 @@ fn exceeded_limit(code: &str) -> Option<String> {
             Token::Ident(_) | Token::Str(_) | Token::String(_) | Token::Comma | Token::Colon => {}
             Token::Int(_) | Token::Int128(_) | Token::Float(_) => {}
             Token::ParenOpen | Token::BracketOpen | Token::BraceOpen => {
-                (operators, depth) = (operators + 1, depth + 1)
+                (operators, depth) = (operators + 1, depth + 1);
             }
             Token::ParenClose | Token::BracketClose | Token::BraceClose => depth = depth.saturating_sub(1),
             _ => operators += 1,

@@ -791,7 +791,7 @@ mod tests {
                 "7:1: `groups.a.promises` has no effect for `pre-vote` without `term`",
             ),
         ] {
-            let error = Plan::parse(&format!("{begin}\n{rest}"), Path::new("")).err().expect(&rest);
+            let error = Plan::parse(&format!("{begin}\n{rest}"), Path::new("")).expect_err(&rest);
             assert!(error.starts_with(expected), "{error}");
         }
     }

@@ -200,7 +200,8 @@ fn by_number(all: &Value, options: &Kwargs) -> Result<Option<Vec<Value>>, Error>
         }
         None => items(item).unwrap_or_else(|| vec![item.clone()]),
     };
-    let all = Vec::from_iter(all.as_object().and_then(|all| all.try_iter()).into_iter().flatten());
+    let all =
+        Vec::from_iter(all.as_object().and_then(minijinja::value::DynObject::try_iter).into_iter().flatten());
     let keys: Vec<Vec<Value>> = all.iter().map(key).collect();
     let numbers = keys.iter().map(|key| key.iter().map(decimal).collect::<Option<Vec<_>>>());
     match numbers.collect::<Option<Vec<_>>>() {
