@@ -26,7 +26,7 @@ pub(super) const SWITCHES: [Switch; 25] = [
     switch("go", "crash/http-panic-serving-lease-is-nil-lease-go-renew"),
     switch("race", "crash/data-race-node-go-tick"),
     switch("sanitizer", "crash/threadsanitizer-lock-order-inversion-node-cc-vote"),
-    switch("assertion", "crash/assertion-index-last-failed-log-c"),
+    switch("assertion", "crash/assertion-index-last-failed-log-c-gt"),
     switch("fatal", "crash/snapshot-checksum-mismatch"),
     switch("exit", "crash/nothing-left-to-do"),
     switch("signal", "crash/signal-8"),

@@ -16,7 +16,7 @@ cases! {
     promise_is_never_checked,
         [WITH_TERM, VALID, SILENT],
         [("case.txt", "--seed", "--observer off --seed"), VALID, SILENT],
-        [WITH_TERM, ("store.toml", "pre-vote", "transfer"), ("case.txt", "`pre-vote`", "`transfer`")],
+        [WITH_TERM, ("store.toml", "pre-vote", "transfer"), ("case.txt", "`pre-vote`", "`leadership-transfer`")],
         [WITH_TERM, ("store.toml", "pre-vote", "catch-up"), ("case.txt", "`pre-vote`", "`catch-up`")];
     #[ignore = "second tier: needs FUSE"]
     power_loss_misses_the_data,
@@ -50,7 +50,7 @@ cases! {
 
 /// Runs the store with one voter and two learners, while these nodes are paused for longer than the limit.
 fn with_learners(faults: &str, further: &[(&str, &str, &str)]) {
-    let flags = format!("--faults {faults} --time-limit 5s --serve-within 2s");
+    let flags = format!("--faults {faults} --interval 500ms --time-limit 5s --serve-within 2s");
     let changes = [WITH_TERM, ("case.txt", "--faults none --time-limit 1s", &flags), SILENT];
     check("promise_is_never_checked", &[&changes, further].concat());
 }
