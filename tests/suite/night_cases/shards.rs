@@ -50,7 +50,7 @@ fn a_build_is_compared_with_itself_only_on_request() {
 fn a_failed_run_is_no_old_side_after_a_rebuild_in_place() {
     need!(has_python());
     let folder = files("merge-lacks-a-shard");
-    folder.write("switches", "fatal");
+    folder.write("switches", "rust");
     let short = "--nodes 1 --rate 100 --faults none --time-limit 1s --recovery-time 200ms";
     folder.end(&format!("run --system store.toml {short}")).with_code(1);
     folder.write("server.py", folder.read("server.py") + "# Fixed.\n");
