@@ -231,7 +231,8 @@ mod tests {
     /// One test for both cases, because the memory is that of the whole process. There is room for what other tests use.
     #[test]
     fn work_that_uses_too_much_memory_stops_or_is_abandoned() {
-        let budget = || Arc::new(Budget::with_slack(Duration::from_secs(60), 200 << 20, 128 << 20));
+        // The time limit must not come first on a busy machine. The capacity of the vector ends the work in any case.
+        let budget = || Arc::new(Budget::with_slack(Duration::from_secs(3600), 200 << 20, 128 << 20));
         let asks = |budget: &Budget| {
             let mut memory = Vec::with_capacity(1 << 30);
             while !budget.is_spent() && memory.len() < memory.capacity() {
