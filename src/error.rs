@@ -90,14 +90,12 @@ impl Error {
     }
 }
 
-#[doc(hidden)]
-impl From<rafture_launcher::StartFailure> for Error {
-    fn from(failure: rafture_launcher::StartFailure) -> Error {
+impl From<rafture_runner::StartFailure> for Error {
+    fn from(failure: rafture_runner::StartFailure) -> Error {
         Error::Cluster(failure.0)
     }
 }
 
-#[doc(hidden)]
 impl From<TuneError> for Error {
     fn from(error: TuneError) -> Error {
         match error {

@@ -27,7 +27,6 @@ mod interrupt;
 mod line_program;
 mod maelstrom_node;
 mod model_program;
-#[doc(hidden)]
 pub mod node;
 mod old_names;
 mod output_file;
@@ -38,8 +37,6 @@ mod trials;
 pub mod tune;
 mod workers;
 
-#[doc(hidden)]
 pub use batch::campaign;
-#[doc(hidden)]
 pub use old_names::*;
 pub use rafture_nemesis::duration;

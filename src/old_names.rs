@@ -85,7 +85,6 @@ pub mod budget {
     pub type Left = super::Abandoned;
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use `rafture_checker::check::Limits`")]
 impl Budget {
     pub fn put_right(&self, reason: &str) -> String {
@@ -100,7 +99,6 @@ impl Budget {
     }
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use the variant for the cause, such as `Error::Argument` or `Error::Cluster`")]
 impl Error {
     pub fn input(error: impl Display) -> Error {

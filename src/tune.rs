@@ -11,7 +11,7 @@ use rafture_nemesis::disk::DiskCondition;
 use rafture_nemesis::hosts::{Condition, Link, NetworkChoice};
 use rafture_reports::store::{Store, UtcTime};
 use rafture_reports::tune::{self as reports, Failure, Steady, Timing, Trial};
-use rafture_sim::elections::{self, Setup};
+use rafture_simulated_node::elections::{self, Setup};
 use rafture_tune::Library;
 pub(crate) use rafture_tune::TuneArguments;
 use tokio::sync::watch;

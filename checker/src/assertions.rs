@@ -31,7 +31,6 @@ struct State {
 }
 
 /// The first time that an assertion has failed.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub struct Failed {
     /// The text that the program gives it.
@@ -110,7 +109,6 @@ impl Assertions {
     }
 
     /// The same as values.
-    #[doc(hidden)]
     pub fn failed(&self) -> impl Iterator<Item = &Failed> {
         self.0.values().filter_map(|state| state.failure.as_ref())
     }

@@ -112,7 +112,6 @@ pub struct FailureOperation {
 
 impl Failure {
     /// A violation that a rule or a program of the user has named. The last of its operations is the culprit.
-    #[doc(hidden)]
     pub fn named(anomaly: &str, sentence: String, history: &History, operations: &[&Operation]) -> Failure {
         let key = operations.first().filter(|first| operations.iter().all(|one| one.key == first.key));
         let mut shown = Vec::from_iter(operations.iter().map(|one| FailureOperation::of(history, one)));

@@ -31,10 +31,8 @@ mod accesses;
 pub mod assertions;
 pub mod check;
 pub mod consistency;
-#[doc(hidden)]
 pub mod counterexamples;
 mod describe;
-#[doc(hidden)]
 pub mod effect;
 pub mod failure;
 pub mod history;
@@ -60,7 +58,6 @@ pub mod transactions;
 pub mod vacuity;
 pub mod verdict;
 pub mod witness;
-#[doc(hidden)]
 pub mod write_gaps;
 
 pub use history::{Event, History, Operation};

@@ -45,7 +45,6 @@ pub struct Stall {
 }
 
 /// A time span in which a cluster must serve, and the nodes that were healthy in all of it.
-#[doc(hidden)]
 pub type Window = (Range<u64>, Vec<String>);
 
 /// Returns every stall that is longer than `limit`, up to `end_ns`. `successes` are the times at which operations succeeded,
@@ -184,7 +183,6 @@ pub(crate) fn majority_windows(
 /// The time spans in which the same healthy nodes were enough to serve. `are_enough` gets a time and such nodes, and its answer for the same
 /// nodes may change at each of `changes`. The time is split there and at every start and end of a fault. Neighbours that have enough healthy
 /// nodes in common are joined.
-#[doc(hidden)]
 pub fn windows(
     faults: &[AffectedSpan],
     nodes: &[String],

@@ -9,7 +9,6 @@ pub(crate) mod consistency {
     #[deprecated = "the error is a `String`"]
     pub type UnknownConsistency = String;
 
-    #[doc(hidden)]
     impl Consistency {
         #[deprecated = "filter `Consistency::all()` with `fits`"]
         pub fn names(model: crate::ModelKind) -> String {
@@ -29,7 +28,6 @@ pub(crate) mod history {
     #[deprecated = "the error is a `String`"]
     pub type PairingError = String;
 
-    #[doc(hidden)]
     impl Reader {
         #[deprecated = "use `keeping_events`"]
         pub fn with_tape(format: Option<Format>) -> Reader {
@@ -37,7 +35,6 @@ pub(crate) mod history {
         }
     }
 
-    #[doc(hidden)]
     impl History {
         #[deprecated = "use `event_count`"]
         pub fn events(&self) -> usize {
@@ -45,7 +42,6 @@ pub(crate) mod history {
         }
     }
 
-    #[doc(hidden)]
     impl Values {
         #[deprecated = "use `intern`"]
         pub fn take(&mut self, value: &serde_json::Value) -> Datum {
@@ -126,7 +122,6 @@ pub(crate) mod online {
     #[deprecated = "use `OnlineChecker`"]
     pub type Watch = OnlineChecker;
 
-    #[doc(hidden)]
     impl OnlineChecker {
         #[deprecated = "use `for_model`"]
         pub fn over(model: crate::ModelKind) -> Option<OnlineChecker> {
@@ -164,14 +159,12 @@ pub(crate) mod transactions {
     #[deprecated = "use `CycleOrder`"]
     pub type Order = CycleOrder;
 
-    #[doc(hidden)]
     impl CycleOrder {
         #[deprecated = "use `CycleOrder::None`"]
         #[expect(non_upper_case_globals, reason = "it was a variant")]
         pub const Free: CycleOrder = CycleOrder::None;
     }
 
-    #[doc(hidden)]
     impl Anomaly {
         #[deprecated = "the sentence of a `Failure` has this description"]
         pub fn plain(self) -> &'static str {

@@ -63,7 +63,6 @@ pub struct Outage {
 }
 
 /// When a cluster had to serve, and why.
-#[doc(hidden)]
 pub struct Duty<'a> {
     /// The time spans up to the given end.
     pub windows: &'a dyn Fn(u64) -> Vec<Window>,
@@ -91,7 +90,6 @@ impl Service<'_> {
     }
 
     /// The same for a cluster that needs something else than a majority of all nodes.
-    #[doc(hidden)]
     pub fn outages_despite(&self, duty: &Duty<'_>, limit: Duration, end_ns: u64) -> Vec<Outage> {
         let all = liveness::stalls_in(&completions(self.all_attempts()), (duty.windows)(end_ns), limit);
         if all.is_empty() {
@@ -212,7 +210,6 @@ impl Service<'_> {
     }
 
     /// The faults and their nodes. Those that were not undone last until `end_ns`. An idle time counts as a fault of all nodes.
-    #[doc(hidden)]
     pub fn affected(&self, end_ns: u64) -> Vec<AffectedSpan> {
         let span = |fault: &Disruption<'_>| AffectedSpan {
             from_ns: fault.from_ns,

@@ -19,7 +19,7 @@ pub struct TraceEvent {
     pub body: TraceBody,
 }
 
-rafture_trace::declare_records! {
+rafture_types::declare_records! {
     /// The change. The key `event` contains the name of the variant.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     TraceBody, role: Role

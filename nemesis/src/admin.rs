@@ -39,7 +39,6 @@ pub enum AdminCommand {
 }
 
 /// A fault that the system under test defines.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct OwnFault {
     /// Its place among those of the system.
@@ -59,7 +58,6 @@ pub struct OwnFault {
 }
 
 /// A step of an [`OwnFault`].
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 pub enum OwnStep {
     Apply,
@@ -68,7 +66,6 @@ pub enum OwnStep {
 }
 
 /// What a fault or a situation needs of its scope.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Wish<'a> {
     /// A kind, a table of groups or one group, if the fault names one.
@@ -88,7 +85,6 @@ pub struct Wish<'a> {
 }
 
 /// The kinds of nodes and the groups of a cluster that has them. Each has a name, which is its scope.
-#[doc(hidden)]
 pub trait Parts {
     /// A scope that fits, and its nodes. `None` if there is none at the moment.
     fn choose(&self, wish: Wish<'_>) -> Option<(String, Vec<usize>)>;
@@ -145,19 +141,16 @@ pub trait ClusterAdmin {
     fn execute(&self, command: AdminCommand, node: usize) -> Boxed<'_, Result<String, String>>;
 
     /// `None` if the cluster is one group of equal nodes.
-    #[doc(hidden)]
     fn parts(&self) -> Option<&dyn Parts> {
         None
     }
 
     /// [`roles`](ClusterAdmin::roles) within the scope of a fault.
-    #[doc(hidden)]
     fn roles_in(&self, _scope: Option<&'static str>) -> Boxed<'_, Roles> {
         self.roles()
     }
 
     /// [`execute`](ClusterAdmin::execute) within the scope of a fault.
-    #[doc(hidden)]
     fn execute_in(
         &self,
         _scope: Option<&str>,
@@ -168,23 +161,19 @@ pub trait ClusterAdmin {
     }
 
     /// The latest leader, and its term or 0. It is asked often while a schedule waits for an election.
-    #[doc(hidden)]
     fn latest_leader(&self) -> Boxed<'_, Option<(usize, u64)>> {
         Box::pin(async move { Some((self.roles().await.leader?, 0)) })
     }
 
     /// How many writes of the clients have succeeded so far.
-    #[doc(hidden)]
     fn acknowledged_writes(&self) -> u64 {
         0
     }
 
     /// Asks the clients to begin this many operations now, beyond their rate.
-    #[doc(hidden)]
     fn add_operations(&self, _count: u64) {}
 
     /// The same with operations that write.
-    #[doc(hidden)]
     fn add_writes(&self, _count: u64) {}
 
     /// The nodes whose latest status says that they do not vote.
@@ -196,31 +185,26 @@ pub trait ClusterAdmin {
     fn set_load(&self, _is_on: bool) {}
 
     /// Sends large writes until a node has a further file of its log, and says whether one came. `None` if the run may have no such writes.
-    #[doc(hidden)]
     fn fill_log(&self) -> Boxed<'_, Option<bool>> {
         Box::pin(std::future::ready(None))
     }
 
     /// How a node reports that it has got a snapshot from another one. `None` if it does not.
-    #[doc(hidden)]
     fn snapshot_report(&self) -> Option<TriggerEvent> {
         None
     }
 
     /// The same for entries that it has removed, because they conflict with those of its leader.
-    #[doc(hidden)]
     fn truncation_report(&self) -> Option<TriggerEvent> {
         None
     }
 
     /// The fault with this name, if the system defines it.
-    #[doc(hidden)]
     fn own_fault(&self, _name: &str) -> Option<OwnFault> {
         None
     }
 
     /// Takes a step of such a fault for a node, once and with a time limit.
-    #[doc(hidden)]
     fn execute_own(
         &self,
         name: &str,

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use rafture_duration::UNITS;
+use rafture_types::duration::UNITS;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -28,7 +28,7 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Span, String> {
-        rafture_duration::parse(text).map(Span).ok_or_else(|| error(text))
+        rafture_types::duration::parse(text).map(Span).ok_or_else(|| error(text))
     }
 }
 

@@ -27,7 +27,6 @@ pub mod clocks;
 pub mod cluster;
 mod controller;
 pub mod core_dumps;
-#[doc(hidden)]
 pub mod counters;
 pub mod disk;
 pub mod doctor;
@@ -38,7 +37,6 @@ pub mod fault;
 pub mod hosts;
 pub mod injector;
 pub mod ledger;
-#[doc(hidden)]
 pub mod logs;
 pub mod machine;
 mod node_spec;
@@ -46,7 +44,6 @@ mod preflight;
 pub mod process;
 pub mod quota;
 pub mod schedule;
-#[doc(hidden)]
 pub mod short_path;
 pub mod toml_file;
 mod topology;

@@ -21,7 +21,6 @@ use nix::unistd::{Pid, getppid};
 use crate::clocks::ProcessClocks;
 use crate::controller::{CONTROLLER_VARIABLE, controller};
 use crate::core_dumps::{self, CORE};
-#[doc(hidden)]
 use crate::counters::Counters;
 use crate::family::{Ancestry, Family, MARK_VARIABLE};
 use crate::hosts::{RemoteShell, names, remote};

@@ -91,7 +91,6 @@ pub fn parse_ledger(text: &str) -> Result<Vec<FaultSpan>, LedgerError> {
 }
 
 /// Whether this kind of fault kills nodes, and starts them again as the same members.
-#[doc(hidden)]
 pub fn restarts_nodes(kind: &str) -> bool {
     ["kill", "power-loss", "torn-write", "crash-point", "swap-addresses", "amnesia", "rollback"]
         .contains(&kind)

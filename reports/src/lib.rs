@@ -9,28 +9,22 @@
 //! server that ran.
 
 pub mod campaign;
-#[doc(hidden)]
 pub mod comparison;
 mod event_order;
 pub mod fault;
 mod figures;
-#[doc(hidden)]
 pub mod groups;
 mod index;
 mod junit;
-#[doc(hidden)]
 pub mod line_coverage;
 pub mod measure;
 mod messages;
-#[doc(hidden)]
 pub mod node_log;
 mod page;
 pub mod plot;
-#[doc(hidden)]
 pub mod recovery_time;
 pub mod results;
 pub mod store;
-#[doc(hidden)]
 pub mod story;
 pub mod terminal;
 pub mod text_drawing;

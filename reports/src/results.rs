@@ -3,14 +3,10 @@
 //! A plain record. [`crate::measure`] computes the figures. Scripts rely on the field names: add fields, but do not
 //! rename them. The name of a duration ends with its unit.
 
-#[doc(hidden)]
 pub mod details;
-#[doc(hidden)]
 pub mod findings;
 mod json;
-#[doc(hidden)]
 pub mod missed_writes;
-#[doc(hidden)]
 pub mod violations;
 
 use std::collections::BTreeMap;
@@ -114,17 +110,14 @@ pub const INTERRUPTION: &str = "interruption";
 /// The detail of the checker `faults` that lists the crash points of a run.
 pub const CRASH_POINTS: &str = "crash_points";
 /// The one that lists its attempts to reach a situation.
-#[doc(hidden)]
 pub const SITUATIONS: &str = "situations";
 /// The detail of a checker with sentences that every report shows, whatever the verdict is.
 pub const REMARKS: &str = "remarks";
 
 /// The detail of the checker `load` that says that the run did far less than it planned. It is a part of the verdict's sentence.
-#[doc(hidden)]
 pub const SHORTFALL: &str = "shortfall";
 
 /// The detail of each checker that says how much it has seen.
-#[doc(hidden)]
 pub const SEEN: &str = "seen";
 
 /// The verdict of one checker, and its details.

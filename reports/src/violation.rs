@@ -55,7 +55,6 @@ pub(crate) fn downs(results: &Results) -> Vec<Down> {
 }
 
 /// What one power loss has taken from one node.
-#[doc(hidden)]
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub struct LostFiles {
     pub node: String,
@@ -74,7 +73,6 @@ pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange])
 }
 
 /// Like [`answer`]. It also names the files in which a power loss may have taken the write.
-#[doc(hidden)]
 pub fn answer_after_losses(
     failure: &Failure,
     faults: &[FaultSpan],

@@ -52,12 +52,10 @@ use std::fmt;
 
 pub use case::Case;
 pub use diagram::diagram;
-#[doc(hidden)]
 pub use known::KnownLine;
 pub use known::{Known, signatures};
 pub use page::page;
 pub use play::{Outcome, play};
-#[doc(hidden)]
 pub use queue::Queue;
 pub use record::Event;
 pub use remote::{Exchange, Remote};

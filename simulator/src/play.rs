@@ -41,7 +41,6 @@ pub struct Outcome {
     pub(crate) warned_in: Vec<(usize, bool)>,
     pub(crate) kinds: Vec<&'static str>,
     /// After a violation of liveness: where the threads of its nodes wait.
-    #[doc(hidden)]
     pub stacks: Vec<String>,
     /// The violation is the end of the adaptor's process. It is this error unless it repeats.
     death: Option<ProtocolError>,
@@ -87,7 +86,6 @@ impl Outcome {
     }
 
     /// The events of a recorded run with their notes. A cluster that is stuck only repeats itself, so the middle of that time is left out.
-    #[doc(hidden)]
     pub fn trace(&self) -> Vec<String> {
         let (events, is_stuck) =
             (&self.events, self.violation.as_ref().is_some_and(is_stuck) || !self.stacks.is_empty());
@@ -103,7 +101,6 @@ impl Outcome {
     }
 
     /// The events of a recorded run that its picture shows.
-    #[doc(hidden)]
     pub fn story(&self, violation: &Violation) -> Vec<&Event> {
         story(&self.events, violation).shown.into_iter().map(|place| &self.events[place]).collect()
     }

@@ -74,7 +74,6 @@ impl Remote {
     }
 
     /// Whether an error of an [`Exchange`] says that the process has ended.
-    #[doc(hidden)]
     pub fn is_death(what: &str) -> bool {
         what.starts_with("ended") || what.starts_with("was killed")
     }

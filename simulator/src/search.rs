@@ -131,7 +131,6 @@ impl Finding {
     }
 
     /// What tells its case from those of other bugs: settings, requests and calls. Most faults can stand for each other, so few of them count.
-    #[doc(hidden)]
     pub fn ingredients(&self, subject: &Subject) -> BTreeSet<String> {
         let is_distinct = |name: &&str| {
             Switch::named(name).is_none_or(|one| {
@@ -184,7 +183,6 @@ impl Search {
     }
 
     /// The same search, but with hasty runs. The caller must report only what the search keeps, and never the outcome of a run.
-    #[doc(hidden)]
     #[must_use]
     pub fn hasty(self) -> Search {
         Search { may_hasten: true, ..self }
@@ -299,7 +297,6 @@ impl Search {
     }
 
     /// Takes a run with the signature of these shrunk findings that lacks an ingredient of each. It may show another bug.
-    #[doc(hidden)]
     pub fn take_unexplained(&mut self, causes: &[Finding]) -> Option<Finding> {
         let needs = Vec::from_iter(causes.iter().map(|cause| cause.ingredients(&self.subject)));
         let spares = self.spares.get_mut(causes.first()?.violation.signature())?;

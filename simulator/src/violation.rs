@@ -115,7 +115,6 @@ impl Violation {
     }
 
     /// The rule in the catalogue.
-    #[doc(hidden)]
     pub fn broken_rule(&self) -> Rule {
         self.check.rule().expect("only a check can fail")
     }

@@ -15,7 +15,7 @@ use nix::time::{ClockId, clock_getcpuclockid};
 use nix::unistd::Pid;
 use rafture_adaptor::host::{Host, Nodes};
 use rafture_node::rules::{Defect, Rules};
-use rafture_sim::adaptor::{BuiltIn, NAME};
+use rafture_simulated_node::adaptor::{BuiltIn, NAME};
 use rafture_simulator::{Remote, Subject};
 use tempfile::TempDir;
 use tokio::sync::watch;

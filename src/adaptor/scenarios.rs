@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::plain;
-use rafture_sim::scenario as built_in;
+use rafture_simulated_node::scenario as built_in;
 use rafture_simulator::Subject;
 use rafture_simulator::scenario::{self, Ending, Scenario};
 use serde_json::{Value, json};

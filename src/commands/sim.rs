@@ -9,7 +9,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::{self, FaultSpec};
 use rafture_nemesis::schedule::PlannedFault;
 use rafture_nemesis::schedule::guide::Variation;
-use rafture_sim::{Finding, Outcome, Plan, PlanOptions, Search, Strategy, run, shrink};
+use rafture_simulated_node::{Finding, Outcome, Plan, PlanOptions, Search, Strategy, run, shrink};
 use rafture_workloads::{systems, workload};
 use serde_json::json;
 

@@ -6,13 +6,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub(super) use rafture_launcher::layout;
-use rafture_launcher::{self as launcher, node_spec};
 use rafture_nemesis::cluster::Cluster;
 use rafture_nemesis::fault::Requirement;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::process::NodeSpec;
 use rafture_nemesis::short_path::ShortPath;
+pub(super) use rafture_runner::layout;
+use rafture_runner::{self as launcher, node_spec};
 use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{self, Layout, Settings, Status, System};

@@ -9,7 +9,7 @@ use rafture_checker::trace::{Role, Trace, TraceBody};
 use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::injector::Visit;
 use rafture_reports::{FaultSpan, RunFolder};
-use rafture_topology::Connectivity;
+use rafture_types::topology::Connectivity;
 use rafture_workloads::systems::System;
 use rafture_workloads::systems::described::groups::Groups;
 use rafture_workloads::systems::described::operator::{LogFacts, NodeFact, log_facts};

@@ -265,7 +265,7 @@ impl Examination<'_> {
                 };
                 tracing::info!("starting, {} s of {limit:?}: {}", began.elapsed().as_secs(), plain(&waiting));
                 let end =
-                    ["stderr", "stdout"].iter().find_map(|log| rafture_launcher::log_end(&place.folder, log));
+                    ["stderr", "stdout"].iter().find_map(|log| rafture_runner::log_end(&place.folder, log));
                 if let Some(end) = end.filter(|end| shown.as_ref() != Some(end)) {
                     tracing::info!(
                         "    {} logs: {}",

@@ -5,33 +5,31 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 17] = [
-    ("checker/topology", &[]),
-    ("node/trace", &[]),
-    ("nemesis/duration", &[]),
+const PARTS: [(&str, &[&str]); 15] = [
+    ("types", &[]),
     ("node/decision", &[]),
-    ("node", &["decision", "trace"]),
-    ("checker", &["topology", "trace"]),
-    ("nemesis", &["duration", "topology"]),
-    ("workloads", &["checker", "duration", "topology"]),
+    ("node", &["decision", "types"]),
+    ("checker", &["types"]),
+    ("nemesis", &["types"]),
+    ("workloads", &["checker", "types"]),
     ("reports", &["checker"]),
     ("simulator/adaptor", &[]),
     ("simulator", &["adaptor", "checker"]),
-    ("simulator/builtin", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
+    ("simulated-node", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
     ("nemesis/exact", &[]),
-    ("nemesis/launcher", &["nemesis", "workloads", "reports"]),
+    ("runner", &["nemesis", "workloads", "reports"]),
     ("coverage", &["nemesis", "reports"]),
-    ("tune/measured", &["nemesis", "reports", "sim"]),
+    ("tune/measured", &["nemesis", "reports", "simulated-node"]),
     (
         "tune",
         &[
             "adaptor",
             "checker",
-            "launcher",
+            "runner",
             "measured",
             "nemesis",
             "reports",
-            "sim",
+            "simulated-node",
             "simulator",
             "workloads",
         ],
@@ -184,7 +182,7 @@ fn pure_parts_do_no_io() {
         "node/src/testing/self_checks",
         "checker/src",
         "simulator/src",
-        "simulator/builtin/src",
+        "simulated-node/src",
     ];
     for folder in pure {
         for path in sources(&root().join(folder)) {
@@ -194,7 +192,7 @@ fn pure_parts_do_no_io() {
             for line in lines {
                 // A simulated disk returns the same errors as a real disk.
                 let is_allowed =
-                    |word: &str| word == "std::io" && path.ends_with("simulator/builtin/src/disk.rs");
+                    |word: &str| word == "std::io" && path.ends_with("simulated-node/src/disk.rs");
                 let found = forbidden.iter().find(|word| line.contains(**word) && !is_allowed(word));
                 assert_eq!(found, None, "{}: {line}", path.display());
             }

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
-use rafture_launcher::StartFailure;
 use rafture_nemesis::error::ClusterError;
+use rafture_runner::StartFailure;
 
 /// Why a measurement failed.
 #[derive(Debug, thiserror::Error)]

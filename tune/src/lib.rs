@@ -34,7 +34,6 @@ mod timing;
 mod vendor;
 mod work;
 
-#[doc(hidden)]
 pub use {
     arguments::{Plan, TuneArguments},
     error::Error,

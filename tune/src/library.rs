@@ -5,7 +5,7 @@
 
 use rafture_adaptor::host::Nodes;
 use rafture_reports::tune::{Configuration, Failure, Timing};
-use rafture_sim::elections::{Cause, Setup, Stalls, Trial};
+use rafture_simulated_node::elections::{Cause, Setup, Stalls, Trial};
 use rafture_simulator::elections::{self, Cluster, Stall};
 use rafture_simulator::{ProtocolError, Subject};
 use rand::SeedableRng;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rafture_measured::text;
 use rafture_nemesis::hosts::{Condition, Link};
 use rafture_reports::tune::NetworkFacts;
-use rafture_sim::elections::{Delay, Distribution, LinkSpec};
+use rafture_simulated_node::elections::{Delay, Distribution, LinkSpec};
 
 use crate::error::Error;
 use crate::timing::milliseconds;

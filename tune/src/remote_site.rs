@@ -1,7 +1,7 @@
 //! What longer election timeouts at a remote site change: how often its nodes lead, and how long outages are. It is simulated.
 
 use rafture_reports::tune::{Section, Spread, Timing, duration};
-use rafture_sim::elections::{Failure, Settled};
+use rafture_simulated_node::elections::{Failure, Settled};
 use serde_json::{Value, json};
 
 use super::simulated::Simulator;

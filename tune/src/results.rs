@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rafture_reports::tune::recommend;
 use rafture_reports::tune::statistics::rate_interval;
 use rafture_reports::tune::{Elections, Failure, Setting, Source, Steady, Timing, Trial};
-use rafture_sim::elections;
+use rafture_simulated_node::elections;
 
 use super::Measured;
 

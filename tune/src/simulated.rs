@@ -9,8 +9,8 @@ use std::time::Duration;
 use rafture_measured::{Measurements, Model, stretched};
 use rafture_reports::tune::statistics::share_interval;
 use rafture_reports::tune::{Failure, Source, Spread, Steady, Target, Timing, Trial};
-use rafture_sim::elections::closed_form::split_vote_share;
-use rafture_sim::elections::{self, Cause, Conditions, Distribution, Settled, Setup};
+use rafture_simulated_node::elections::closed_form::split_vote_share;
+use rafture_simulated_node::elections::{self, Cause, Conditions, Distribution, Settled, Setup};
 use serde_json::{Value, json};
 
 use crate::error::Error;

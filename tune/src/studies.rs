@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use rafture_reports::plot::{Chart, Line, LineStyle};
 use rafture_reports::tune::statistics::{quantile, quantile_interval, share_interval};
 use rafture_reports::tune::{Experiment, Tuning};
-use rafture_sim::elections::closed_form::split_vote_share;
-use rafture_sim::elections::{Delay, Failure, LinkSpec, Setup};
+use rafture_simulated_node::elections::closed_form::split_vote_share;
+use rafture_simulated_node::elections::{Delay, Failure, LinkSpec, Setup};
 use serde_json::{Value, json};
 
 use crate::error::Error;

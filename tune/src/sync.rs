@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use rafture_nemesis::disk::DiskCondition;
 use rafture_nemesis::duration::Span;
-use rafture_sim::elections::{Delay, Distribution};
+use rafture_simulated_node::elections::{Delay, Distribution};
 
 use crate::error::Error;
 

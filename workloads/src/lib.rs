@@ -61,7 +61,6 @@ pub mod operation_timeout;
 pub mod recorder;
 pub mod resp;
 mod response_limits;
-#[doc(hidden)]
 pub mod service;
 pub mod systems;
 pub mod workload;

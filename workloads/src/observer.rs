@@ -107,7 +107,6 @@ impl Observer {
     ///
     /// # Errors
     /// If the file cannot be created.
-    #[doc(hidden)]
     pub fn with_groups(
         system: &dyn System,
         layout: &Arc<Layout>,
@@ -168,7 +167,6 @@ impl Observer {
     }
 
     /// Whether the status of the nodes says where their snapshots end.
-    #[doc(hidden)]
     pub fn sees_snapshots(&self) -> bool {
         self.state().latest.iter().flatten().any(|answer| answer.sample.snapshot.is_some())
     }
@@ -199,7 +197,6 @@ impl Observer {
     }
 
     /// Whether the latest answer of one of these nodes says that it leads. `None` if no node has ever said that.
-    #[doc(hidden)]
     pub fn has_leader_among(&self, nodes: &[usize]) -> Option<bool> {
         let state = self.state();
         let mut answers = nodes.iter().filter_map(|&node| state.latest[node].as_ref());
@@ -212,14 +209,12 @@ impl Observer {
     }
 
     /// The node and the term of the last of [`Observer::leaders`]. While this is called again and again, the nodes are asked more often.
-    #[doc(hidden)]
     pub fn latest_leader(&self) -> Option<(usize, u64)> {
         self.hurry();
         self.state().leaders.last().map(|&(_, node, term)| (node, term))
     }
 
     /// For a moment, the nodes are asked more often.
-    #[doc(hidden)]
     pub fn hurry(&self) {
         self.state().hurry_until_ns = (self.0.surroundings.clock)() + HURRY_NS;
     }

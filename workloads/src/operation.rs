@@ -117,7 +117,6 @@ pub const WRONG_ANSWER: &str = "wrong answer: ";
 pub const UNKNOWN_ERROR: &str = "unknown error: ";
 
 /// What the reason of a failure begins with if the server has decided against an operation of an own workload.
-#[doc(hidden)]
 pub const DECLINED: &str = "declined: ";
 
 /// What a client knows when it stops waiting.
@@ -294,7 +293,6 @@ impl Operation {
 }
 
 /// Whether a success of this kind of operation shows that the cluster serves. It does not if a node answers without a quorum.
-#[doc(hidden)]
 pub fn shows_service(f: &str) -> bool {
     Effect::named(f) != Effect::Local
 }

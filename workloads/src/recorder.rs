@@ -94,20 +94,17 @@ impl Recorder {
     }
 
     /// The same for a cluster that may have kinds or groups.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_groups(self, groups: Option<Groups>) -> Recorder {
         Recorder { groups, ..self }
     }
 
     /// Asks an open loop to begin this many operations now, beyond its rate. A closed loop is always busy, and ignores it.
-    #[doc(hidden)]
     pub fn add_operations(&self, count: usize) {
         self.extra.add_permits(count);
     }
 
     /// The same with operations that write, as far as the workloads have those.
-    #[doc(hidden)]
     pub fn add_writes(&self, count: usize) {
         self.extra_writes.add_permits(count);
     }
@@ -237,13 +234,11 @@ impl Recorder {
     }
 
     /// The times without an acknowledged write so far.
-    #[doc(hidden)]
     pub fn write_gaps(&self) -> WriteGaps {
         self.lock().write_gaps.clone()
     }
 
     /// The times in which a key got no service, so far.
-    #[doc(hidden)]
     pub fn streaks(&self) -> Vec<Streak> {
         self.service(Account::streaks)
     }

@@ -40,7 +40,6 @@ pub(super) struct LineOrder {
 }
 
 /// A history in the order of its lines, whose times go back.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ClockSteps {
     /// It has no times.
@@ -53,7 +52,6 @@ pub struct ClockSteps {
 
 impl History {
     /// The history as it was if the clock of its recorder was set back. `None` if nothing suggests that.
-    #[doc(hidden)]
     pub fn with_clock_steps(&self) -> Option<ClockSteps> {
         let LineOrder { positions, steps } = self.line_order.as_ref()?;
         let mut history = self.clone();

@@ -324,7 +324,6 @@ impl ModelKind {
 }
 
 /// The argument of a `dequeue` that may return an element again.
-#[doc(hidden)]
 pub const AT_LEAST_ONCE: &str = "at-least-once";
 
 pub(crate) fn delivers_at_least_once(history: &History, operation: &Operation) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 use serde::{Deserialize, Serialize};
 
 /// The times in which nodes were learners, in nanoseconds since the start of the run. A node that has reported no role is a voter.

@@ -6,7 +6,6 @@
 //! - [`samples`] come from any system with a status, but show only some moments, and only the memory.
 //! - The simulator, a crate of its own, sees the status after each step and knows when each write ends.
 
-#[doc(hidden)]
 pub mod learners;
 pub mod rules;
 pub mod samples;

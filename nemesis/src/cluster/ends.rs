@@ -34,7 +34,6 @@ pub struct Crash {
 }
 
 /// How a node exited unexpectedly.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct Exit {
     /// Such as `signal 11`.
@@ -316,7 +315,6 @@ impl Cluster {
     }
 
     /// Each crash with its cause and its sentence.
-    #[doc(hidden)]
     pub fn exits(&self) -> impl Iterator<Item = (&Crash, &Exit, &String)> {
         let Ends { times, exits, crashes, .. } = &self.ends;
         times.iter().zip(exits).zip(crashes).map(|((crash, exit), sentence)| (crash, exit, sentence))

@@ -24,7 +24,6 @@ const REPORT_TIME: Duration = Duration::from_millis(300);
 const OLD_LINE_TIME: Duration = Duration::from_millis(500);
 
 /// A thread that has died although no fault allowed that.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct DeadThread {
     /// The number of its node.
@@ -272,7 +271,6 @@ impl Cluster {
     }
 
     /// Searches all logs so far. A panic that has ended its process is a crash, and not among these.
-    #[doc(hidden)]
     pub fn dead_threads(&mut self) -> io::Result<Vec<DeadThread>> {
         for node in 0..self.len() {
             let (lives, folder) = (&mut self.ends.lives[node], &self.nodes[node].launch.spec.folder);
@@ -287,7 +285,6 @@ impl Cluster {
     }
 
     /// The same while the nodes run. It leaves out the latest lines, whose report may not be complete.
-    #[doc(hidden)]
     pub fn dead_threads_so_far(&mut self) -> Vec<DeadThread> {
         // The search at the end of the run meets the same error.
         self.search_logs(REPORT_TIME).unwrap_or_default()
@@ -310,7 +307,6 @@ impl Cluster {
     }
 
     /// Whether any process of a node has written to any log.
-    #[doc(hidden)]
     pub fn has_logged(&self, node: usize) -> bool {
         self.ends.lives[node].all.iter().any(|life| life.marks.len() > 1)
     }

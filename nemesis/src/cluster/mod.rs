@@ -68,7 +68,6 @@ pub struct Cluster {
     /// The program that nodes are upgraded to.
     pub upgrade: Option<PathBuf>,
     /// It gets the counters of the nodes that start from now on.
-    #[doc(hidden)]
     pub collector: Option<Arc<dyn Collector>>,
 }
 
@@ -217,7 +216,6 @@ impl Cluster {
     }
 
     /// When the faults have left no majority so far.
-    #[doc(hidden)]
     pub fn quorum_loss(&self, clock: RunClock) -> QuorumLoss {
         self.quorum.on_clock(clock)
     }
@@ -229,13 +227,11 @@ impl Cluster {
     }
 
     /// Whether a process of a node listens for clients, according to the kernel.
-    #[doc(hidden)]
     pub fn listens(&mut self, node: usize) -> bool {
         self.nodes[node].process.as_mut().is_some_and(Process::listens)
     }
 
     /// Whether a node still takes the steps before its program.
-    #[doc(hidden)]
     pub fn is_in_setup(&self, node: usize) -> bool {
         self.process(node).is_some_and(Process::is_in_setup)
     }

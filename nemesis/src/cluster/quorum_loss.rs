@@ -5,14 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use rafture_topology::{Connectivity, Topology};
+use rafture_types::topology::{Connectivity, Topology};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::{RunClock, monotonic_ns};
 use crate::topology::Link;
 
 /// What the faults of a run did to its majority. Times are nanoseconds since the start of the run.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct QuorumLoss {
     /// The times without a majority, in order.

@@ -288,13 +288,11 @@ impl Disks {
     }
 
     /// When a node has lost unsynced data, by the machine's monotonic clock, and in which files.
-    #[doc(hidden)]
     pub fn losses(&self, node: usize) -> &[(u64, Vec<PathBuf>)] {
         &self.disks[node].losses
     }
 
     /// What all power losses so far have assumed beyond ext4, each as a clause.
-    #[doc(hidden)]
     pub fn assumptions(&self) -> BTreeSet<String> {
         self.disks.iter().flat_map(|disk| &disk.assumptions).map(ToString::to_string).collect()
     }

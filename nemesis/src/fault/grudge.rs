@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

@@ -31,24 +31,21 @@ mod own;
 mod processes;
 mod requirement;
 mod scope;
-#[doc(hidden)]
 pub mod steering;
 mod text;
 
 use std::ops::Deref;
 
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 pub use crate::topology::{NamedLink, NodeNumber};
 pub use grudge::{HALVES, ISOLATE, MOVING};
 pub use info::{FaultInfo, Simulated};
-#[doc(hidden)]
 pub use own::declare_own;
 pub use requirement::{Available, Requirement};
 pub(crate) use scope::OTHER;
-#[doc(hidden)]
 pub use scope::declare_scopes;
 pub use text::{FaultError, parse};
 
@@ -146,7 +143,6 @@ pub struct Fault {
 }
 
 /// Every built-in kind of fault.
-#[doc(hidden)]
 pub fn kinds() -> impl Iterator<Item = FaultKind> + Clone {
     FAMILIES.into_iter().flatten().map(|info| FaultKind(info.name, None))
 }

@@ -39,7 +39,6 @@ const COLORS: [&str; 5] = ["#7b5ea7", "#2a9d8f", "#b5651d", "#c71585", "#556b2f"
 ///
 /// # Errors
 /// A sentence about the first fault whose name is taken, or whose target is wrong.
-#[doc(hidden)]
 pub fn declare_own(faults: &[(String, Option<String>)]) -> Result<(), String> {
     let mut declared = Vec::new();
     for (name, target) in faults {
@@ -86,7 +85,6 @@ impl OwnFault {
 
 impl FaultKind {
     /// The kind with this name in a plan or a ledger. These are read without their system, so any name is taken.
-    #[doc(hidden)]
     pub fn recorded(name: &str) -> FaultKind {
         FaultKind(interned(name), None)
     }

@@ -55,20 +55,17 @@ pub(super) fn split(target: &str) -> Result<(&str, Option<&str>), FaultError> {
 
 impl FaultKind {
     /// The kind of node or the group to which a fault is limited.
-    #[doc(hidden)]
     pub fn scope(self) -> Option<&'static str> {
         self.1
     }
 
     /// The same kind of fault with this scope.
-    #[doc(hidden)]
     #[must_use]
     pub fn within(self, scope: Option<&str>) -> FaultKind {
         FaultKind(self.0, scope.map(interned))
     }
 
     /// The same without a scope. Rules about faults of one kind hold across scopes, because those can share nodes.
-    #[doc(hidden)]
     #[must_use]
     pub fn anywhere(self) -> FaultKind {
         self.within(None)

@@ -146,7 +146,6 @@ pub(super) fn has_count(kind: FaultKind, shape: Shape) -> bool {
 
 impl Situation {
     /// `None` if no fact of the nodes shows it.
-    #[doc(hidden)]
     pub fn proof(self) -> Option<Proof> {
         let all = [
             (FAR_BEHIND, Proof::InstalledSnapshot),
@@ -166,7 +165,6 @@ impl Situation {
     }
 
     /// What a cluster lacks for it, as the end of a sentence. `kinds` is their number, and `groups` is 0, 1, or more for several groups.
-    #[doc(hidden)]
     pub fn lack(self, kinds: usize, groups: usize) -> Option<&'static str> {
         match self {
             TWO_GROUPS if groups < 2 => Some("several groups"),
@@ -177,7 +175,6 @@ impl Situation {
     }
 
     /// Whether a follower must get a snapshot in it.
-    #[doc(hidden)]
     pub fn needs_snapshot(self) -> bool {
         self.proof() == Some(Proof::InstalledSnapshot)
     }
@@ -212,19 +209,16 @@ impl FaultSpec {
     }
 
     /// The situation that it begins, if any.
-    #[doc(hidden)]
     pub fn situation(&self) -> Option<Situation> {
         if let Steering::Situation(situation) = self.steering()? { Some(situation) } else { None }
     }
 
     /// The number of operations of a wait, or the writes that a follower misses in a situation.
-    #[doc(hidden)]
     pub fn count(&self) -> Option<u64> {
         if let Some(Strength::Operations(count)) = self.strength { Some(count) } else { None }
     }
 
     /// Whether it is a situation or a wait.
-    #[doc(hidden)]
     pub fn steers(&self) -> bool {
         self.steering().is_some()
     }
@@ -237,13 +231,11 @@ impl FaultSpec {
 
 impl Fault {
     /// Whether it is a situation or a wait.
-    #[doc(hidden)]
     pub fn steers(&self) -> bool {
         self.steering().is_some()
     }
 
     /// Whether it is a situation, or its second attempt.
-    #[doc(hidden)]
     pub fn is_situation(&self) -> bool {
         matches!(self.steering(), Some(Steering::Situation(_) | Steering::Retry(_)))
     }

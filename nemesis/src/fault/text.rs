@@ -167,7 +167,6 @@ impl FromStr for FaultSpec {
 impl FaultSpec {
     /// The fault with this text, if its system is not at hand. It takes any name for a kind, and `n0` for a node, as Maelstrom does.
     /// Another part that is wrong stays open.
-    #[doc(hidden)]
     pub fn recorded(text: &str) -> FaultSpec {
         let (fault, target) = split(text, '@');
         let (fault, strength) = split(fault, '=');
@@ -185,13 +184,11 @@ impl FaultSpec {
     }
 
     /// Whether its kind has this name.
-    #[doc(hidden)]
     pub fn is(&self, kind: &str) -> bool {
         self.kind.0 == kind
     }
 
     /// Whether `other` has all that this one names.
-    #[doc(hidden)]
     pub fn covers(&self, other: &FaultSpec) -> bool {
         let FaultSpec { kind, shape, strength, target } = *self;
         let kind = kind.within(kind.scope().or(other.kind.scope()));

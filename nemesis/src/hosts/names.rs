@@ -18,7 +18,6 @@ impl Hosts {
     ///
     /// # Errors
     /// When this machine allows no mount.
-    #[doc(hidden)]
     pub fn name_nodes(&mut self) -> io::Result<()> {
         let Ok(namespaces) = self.namespaces() else { return Ok(()) };
         let lines = namespaces

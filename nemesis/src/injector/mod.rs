@@ -32,7 +32,6 @@ use crate::fault::{Fault, FaultKind, NodeNumber, Strength, Target};
 use crate::ledger::{Ledger, LedgerLine, LedgerTrigger, State};
 use crate::schedule::{PlannedFault, Schedule};
 use crate::trigger::{RaftEvent, TriggerEvent, TriggerMatch};
-#[doc(hidden)]
 pub use steer::Visit;
 
 /// How long a fault that is aimed at the leader waits for one.
@@ -83,14 +82,12 @@ pub struct Injector<'a> {
     /// Is set to true when a node ends by itself.
     pub on_crash: Option<watch::Sender<bool>>,
     /// The dead threads that count as such a crash.
-    #[doc(hidden)]
     pub is_fatal: Option<&'a dyn Fn(&DeadThread) -> bool>,
     /// Whether faults are skipped while a node of a system that starts slowly needs time; see [`Cluster::starts`].
     pub waits_for_starts: bool,
     /// Whether a fault takes a random node if no node is known to have its role. The ledger then names no role.
     pub may_drop_roles: bool,
     /// If the cluster has not recovered from a situation after this time, the faults end, so that the checkers can judge it.
-    #[doc(hidden)]
     pub patience: Duration,
 }
 

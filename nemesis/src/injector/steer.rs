@@ -142,7 +142,6 @@ impl Stage {
 
 impl Injector<'_> {
     /// The situations that the schedule has begun so far.
-    #[doc(hidden)]
     pub fn visits(&self) -> &[Visit] {
         &self.stage.visits
     }

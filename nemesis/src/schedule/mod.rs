@@ -25,10 +25,8 @@ pub mod random;
 pub mod record;
 pub mod reduce;
 mod sequences;
-#[doc(hidden)]
 pub mod steered;
 mod syntax;
-#[doc(hidden)]
 pub mod timed;
 pub mod window;
 
@@ -132,7 +130,6 @@ impl PlannedFault {
 
 impl Schedule {
     /// Its faults, without the situations and waits that steer them, and without the second attempts that may be left out.
-    #[doc(hidden)]
     pub fn injected(&self) -> impl Iterator<Item = Fault> {
         let is_retry = |planned: &&PlannedFault| matches!(planned.fault.steering(), Some(Steering::Retry(_)));
         let retries = Vec::from_iter(self.faults.iter().filter(is_retry));

@@ -46,10 +46,8 @@ const COMPACTIONS: [Compaction; 5] = [
     Compaction::Restart,
 ];
 /// In a second attempt, the follower misses this many times as many writes.
-#[doc(hidden)]
 pub const RETRY_FACTOR: u64 = 4;
 /// The writes that it misses in a usual first attempt.
-#[doc(hidden)]
 pub const USUAL_WRITES: u64 = 160;
 
 /// The situations of a list, and the faults that they may use.
@@ -68,7 +66,6 @@ pub struct Tour {
 
 /// One of the sequences of a situation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)]
 pub struct SequenceId(usize);
 
 /// The attempts at one situation, each with times from 0.
@@ -134,14 +131,12 @@ impl Tour {
     }
 
     /// The same tour with only one attempt at each situation.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_retries(self) -> Tour {
         Tour { has_retries: false, ..self }
     }
 
     /// The sequence that the seed takes for a situation. `None` if none is possible.
-    #[doc(hidden)]
     pub fn sequence(&self, situation: Situation) -> Option<SequenceId> {
         Some(self.visit(situation, situation.spec()).ok()?.sequence)
     }

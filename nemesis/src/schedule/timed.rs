@@ -47,7 +47,8 @@ impl Sequence {
         if list.split(',').count() > STEPS_MAX {
             return Err(format!("a sequence has at most {STEPS_MAX} faults (hint: --schedule)"));
         }
-        let ms = |text: &str| u32::try_from(rafture_duration::parse(text)?.as_millis()).ok().map(u64::from);
+        let ms =
+            |text: &str| u32::try_from(rafture_types::duration::parse(text)?.as_millis()).ok().map(u64::from);
         let steps = list.split(',').map(str::trim).map(|text| {
             let (fault, times) = split(text);
             let spec = fault.parse::<FaultSpec>().map_err(|error| error.to_string())?;

@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::raft::{Configuration, HardState, NodeId, Recovered, Role, Snapshot, Status, Write};
 use crate::replica::{Effect, Event, Observer, State};
 
-rafture_trace::declare_records! {
+rafture_types::declare_records! {
     /// An event inside a replica.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
     TraceRecord, role: &'static str

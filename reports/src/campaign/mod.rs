@@ -4,26 +4,19 @@
 //! for the terminal, `page` as HTML.
 
 mod causes;
-#[doc(hidden)]
 pub mod coverage;
-#[doc(hidden)]
 pub mod earlier;
-#[doc(hidden)]
 pub mod earlier_wording;
-#[doc(hidden)]
 pub mod failures;
-#[doc(hidden)]
 pub mod names;
 mod overview;
 mod page;
 #[cfg(test)]
 mod properties;
-#[doc(hidden)]
 pub mod signature;
 mod situations;
 mod stored;
 mod text;
-#[doc(hidden)]
 pub mod verdict;
 
 use std::collections::BTreeMap;
@@ -249,7 +242,6 @@ impl Entry {
     }
 
     /// Whether the run says something about the system, if none of its violations is accepted.
-    #[doc(hidden)]
     pub fn is_conclusive(&self) -> bool {
         verdict::is_conclusive(self.verdict)
     }

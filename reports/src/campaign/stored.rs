@@ -25,7 +25,6 @@ use crate::wording::counted;
 const QUOTED_MAX: usize = 3;
 
 /// The file of one run in the folder of a night.
-#[doc(hidden)]
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct StoredEntry {
     #[serde(flatten)]
@@ -37,7 +36,6 @@ pub struct StoredEntry {
 }
 
 /// What a night knows of a run beyond its entry. It is empty for searches, and for the runs of earlier releases.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Facts {
@@ -64,7 +62,6 @@ pub struct Facts {
 }
 
 /// What a night was given, and what it has decided by itself.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Setup {
@@ -92,7 +89,6 @@ pub struct Setup {
 }
 
 /// The content of `summary.json`.
-#[doc(hidden)]
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct StoredNight {
     #[serde(flatten)]

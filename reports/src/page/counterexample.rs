@@ -51,7 +51,6 @@ pub fn counterexample_html(of: &Counterexample<'_>) -> String {
 }
 
 /// The page for a workload that a description defines. It names no guarantee, because only the user knows it.
-#[doc(hidden)]
 pub fn own_counterexample_html(of: &Counterexample<'_>) -> String {
     page(of, None)
 }

@@ -141,7 +141,6 @@ pub struct Visit {
 
 impl CheckerResult {
     /// Its details as types.
-    #[doc(hidden)]
     pub fn typed(&self) -> Details<'_> {
         Details(&self.details)
     }
@@ -149,13 +148,11 @@ impl CheckerResult {
 
 impl Results {
     /// The details of the checker with this name, if the run has it.
-    #[doc(hidden)]
     pub fn details_of(&self, checker: &str) -> Option<Details<'_>> {
         self.checkers.get(checker).map(CheckerResult::typed)
     }
 
     /// The details of each checker.
-    #[doc(hidden)]
     pub fn all_details(&self) -> impl Iterator<Item = Details<'_>> {
         self.checkers.values().map(CheckerResult::typed)
     }

@@ -138,7 +138,6 @@ impl Violation {
     }
 
     /// The earliest violation of each name among the counterexamples of one history. `names` has one for each.
-    #[doc(hidden)]
     pub fn of_failures(failures: &[Failure], names: &[&str]) -> Vec<Violation> {
         let mut all = Vec::<Violation>::new();
         for (failure, &name) in failures.iter().zip(names) {
@@ -160,13 +159,11 @@ impl Violation {
 
 impl CheckerResult {
     /// What this checker has found. It is empty in the runs of release 0.3.0 and before.
-    #[doc(hidden)]
     pub fn found(&self) -> Vec<Violation> {
         self.typed().found().unwrap_or_default()
     }
 
     /// Adds to these.
-    #[doc(hidden)]
     pub fn add_found(&mut self, more: Vec<Violation>) {
         if !more.is_empty() {
             let more = more.into_iter().map(distinguished).collect();
@@ -177,7 +174,6 @@ impl CheckerResult {
 
 impl Results {
     /// What all checkers have found.
-    #[doc(hidden)]
     pub fn found(&self) -> Vec<Violation> {
         self.checkers.values().flat_map(CheckerResult::found).collect()
     }

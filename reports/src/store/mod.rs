@@ -153,7 +153,6 @@ impl Store {
     ///
     /// # Errors
     /// If the name is wrong, or the store cannot be written.
-    #[doc(hidden)]
     pub fn create_comparison(&self, name: &str, started: SystemTime) -> Result<PathBuf, StoreError> {
         check_name(name)?;
         let parent = self.path.join(name).join("comparisons");

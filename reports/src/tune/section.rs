@@ -7,7 +7,6 @@ use crate::page::{figures, picture, prose};
 use crate::plot::{Chart, draw_chart};
 
 /// The title of the section that stands before the recommendation. It has only paragraphs.
-#[doc(hidden)]
 pub const DIAGNOSIS: &str = "Diagnosis";
 
 /// One further result.

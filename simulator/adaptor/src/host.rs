@@ -99,14 +99,12 @@ pub trait Nodes {
     /// See [`Adaptor::crash`].
     fn crash(&mut self, at: Moment, power_loss: bool) -> Result<(), Stop>;
     /// The further abilities of an adaptor that is a program.
-    #[doc(hidden)]
     fn program(&mut self) -> Option<&mut dyn Program> {
         None
     }
 }
 
 /// What the protocol has beyond [`Adaptor`].
-#[doc(hidden)]
 pub trait Program {
     /// The notes of the last reply.
     fn take_notes(&mut self) -> Vec<String>;

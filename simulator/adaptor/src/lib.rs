@@ -29,7 +29,6 @@ use std::fmt::Debug;
 
 pub use description::{Description, Exception, Network};
 pub use input::{Change, Crash, Input, Start};
-#[doc(hidden)]
 pub use panics::catch;
 pub use serde_json::Value;
 pub use serve::serve;
@@ -37,7 +36,6 @@ pub use status::{Progress, Role, Status};
 pub use step::{Answer, Step};
 
 /// The name and the text of each file in `src`. `rafture init` writes them into a new adaptor, which then needs no checkout of rafture.
-#[doc(hidden)]
 pub const SOURCES: &[(&str, &str)] = &[
     ("description.rs", include_str!("description.rs")),
     ("host.rs", include_str!("host.rs")),

@@ -12,7 +12,6 @@
 //! `course` explains failures in the terms of the labs.
 
 mod agreement;
-#[doc(hidden)]
 pub mod course;
 mod elections;
 mod lab;

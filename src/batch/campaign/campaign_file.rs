@@ -10,7 +10,7 @@ use std::time::Duration;
 use rafture_nemesis::schedule::file::Position;
 use rafture_nemesis::toml_file::{self, Key, Keys, TomlError, Value, whole_number};
 use rafture_reports::store;
-use rafture_sim::adaptor::SELF_CHECKS;
+use rafture_simulated_node::adaptor::SELF_CHECKS;
 use rafture_workloads::systems;
 use toml::de::DeValue;
 

@@ -13,8 +13,8 @@ use rafture_reports::Results;
 use rafture_reports::results::CheckerResult;
 use rafture_reports::results::details::BrokenRule;
 use rafture_reports::store::UtcTime;
-use rafture_sim::adaptor::{BuiltIn, SELF_CHECKS};
-use rafture_sim::{Finding, Plan, Strategy, shrink};
+use rafture_simulated_node::adaptor::{BuiltIn, SELF_CHECKS};
+use rafture_simulated_node::{Finding, Plan, Strategy, shrink};
 use rafture_simulator::{ProtocolError, Subject};
 use serde::{Deserialize, Serialize};
 
@@ -144,7 +144,7 @@ impl Trial {
 
     fn simulate(&mut self, defect: &Defect, strategy: Strategy) {
         let began = cpu_time();
-        let search = rafture_sim::Search::new(self.task.seed * SEEDS_APART, strategy);
+        let search = rafture_simulated_node::Search::new(self.task.seed * SEEDS_APART, strategy);
         for (plan, outcome) in search.runs(|seed| Plan::of_seed(seed, defect.rules)) {
             self.seconds = (cpu_time() - began).as_secs_f64();
             self.count_run(outcome.acknowledged, outcome.finding.is_none());

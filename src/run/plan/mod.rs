@@ -33,7 +33,7 @@ use crate::error::Error;
 pub(super) use faults::has_inferred_leader;
 use faults::{choose_faults, end_at, unknown_role};
 pub(crate) use owed::{Item, Owed};
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 
 /// Name of the schedule in the folder of its run.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.toml";

@@ -3,7 +3,6 @@
 use super::{Plan, RunArguments};
 
 /// The plan had the flags as fields of its own, such as `plan.seed`.
-#[doc(hidden)]
 impl std::ops::Deref for Plan {
     type Target = RunArguments;
 
@@ -12,7 +11,6 @@ impl std::ops::Deref for Plan {
     }
 }
 
-#[doc(hidden)]
 #[deprecated(note = "the results of a run have the checkers, the reasons and the figures")]
 pub mod judge {
     use std::collections::BTreeMap;

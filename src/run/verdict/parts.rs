@@ -7,7 +7,7 @@ use rafture_checker::liveness::AffectedSpan;
 use rafture_reports::counted;
 use rafture_reports::groups::{self, DRAWN_MAX, GROUPS, GroupFigures};
 use rafture_reports::results::findings::{Hindrance, Obstacle};
-use rafture_topology::Connectivity;
+use rafture_types::topology::Connectivity;
 use rafture_workloads::systems::System;
 use rafture_workloads::systems::described::groups::{Faults, Groups, Outage, Outline, Reach, Summary};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rafture_sim::elections::Distribution;
+use rafture_simulated_node::elections::Distribution;
 
 /// The upper end of a range that has none.
 const OPEN: u64 = u64::MAX;

@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args};
 use rafture_nemesis::duration::{Range, Span, time_limit};
 use rafture_reports::text_drawing::plain;
-use rafture_sim::elections::Distribution;
+use rafture_simulated_node::elections::Distribution;
 
 pub use durations::{Durations, stretched};
 use products::Product;

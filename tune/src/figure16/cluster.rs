@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rafture_nemesis::disk;
 use rafture_reports::tune::{Failure, Timing, Trial, Tuning};
-use rafture_sim::elections::Delay;
+use rafture_simulated_node::elections::Delay;
 
 use super::published::{CURVES, LINK, NODES, SYNC};
 use crate::error::Error;

@@ -4,7 +4,7 @@
 //! paper says about its servers only that a broadcast took about 15 ms. The delays here were inferred: with them ten of the eleven curves fit.
 
 use rafture_reports::tune::{self, Source, Timing, Trial};
-use rafture_sim::elections::{Delay, Failure, LinkSpec, Setup};
+use rafture_simulated_node::elections::{Delay, Failure, LinkSpec, Setup};
 
 use crate::results::record;
 use crate::{seed, simulate};

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_nemesis::trigger::Tail;
-use rafture_sim::elections::Trial;
+use rafture_simulated_node::elections::Trial;
 use rafture_workloads::systems::elections::{ElectionEvent, ElectionRole, EventTime};
 use rafture_workloads::systems::{Layout, System};
 

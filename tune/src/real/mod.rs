@@ -23,10 +23,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use rafture_launcher::LatenessMonitor;
 use rafture_nemesis::disk::{self, DiskCondition};
 use rafture_nemesis::hosts::{Condition, Link, NetworkChoice};
 use rafture_reports::tune::{Failure, Source, Steady, Timing, Trial};
+use rafture_runner::LatenessMonitor;
 use rafture_workloads::systems::{self, Options, System};
 use tokio::sync::watch;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_reports::tune::Failure;
-use rafture_sim::elections::Trial;
+use rafture_simulated_node::elections::Trial;
 use rafture_workloads::systems::{self, Status};
 use tokio::time::{Instant, sleep};
 

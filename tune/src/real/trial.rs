@@ -6,7 +6,7 @@ use std::time::Duration;
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_nemesis::hosts::Link;
 use rafture_reports::tune::Failure;
-use rafture_sim::elections::Trial;
+use rafture_simulated_node::elections::Trial;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};

@@ -34,15 +34,12 @@ use crate::systems::described::groups::Outline;
 use crate::systems::described::own::OwnWorkload;
 use crate::systems::{Boxed, Client, Layout, Route, System, client_for};
 use crate::workload::{Age, Chooser, Generator, Pin, Workload};
-#[doc(hidden)]
 pub use filler::fill_log;
 pub use last_operations::finish;
 use open_loop::Schedule;
 pub use probes::Probes;
-#[doc(hidden)]
 pub use proof::ServiceProof;
 pub use replicas::{Replicas, compare_replicas};
-#[doc(hidden)]
 pub use write_once::{Durability, WriteOnce, Written};
 
 /// The most operations that an open loop has open at once. Later ones wait, and their waiting counts as latency.
@@ -83,7 +80,6 @@ pub struct Gaps {
 }
 
 /// The clients of a load that has ended.
-#[doc(hidden)]
 pub struct Clients {
     workers: Vec<Worker>,
     /// One for each workload.
@@ -113,7 +109,6 @@ pub async fn drive(
 }
 
 /// The same, but the clients stay, for the proof of service.
-#[doc(hidden)]
 pub async fn drive_clients(
     load: &Load,
     system: &dyn System,

@@ -29,7 +29,6 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const DRAWS: usize = 100;
 
 /// The probe writes of one run.
-#[doc(hidden)]
 pub struct Probes<'a> {
     system: &'a dyn System,
     writes: Writes,

@@ -16,12 +16,10 @@ mod compression;
 pub mod described;
 pub mod elections;
 mod grpc;
-#[doc(hidden)]
 pub mod guarantees;
 mod http_client;
 pub mod maelstrom;
 pub(crate) mod outcome;
-#[doc(hidden)]
 pub mod package;
 mod sql;
 pub mod timing;
@@ -80,7 +78,6 @@ pub trait System: Send + Sync {
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client>;
 
     /// Its description, if it has one. All further properties of a system are read from there.
-    #[doc(hidden)]
     fn as_description(&self) -> Option<described::Description> {
         None
     }
@@ -99,7 +96,6 @@ pub trait System: Send + Sync {
         Leadership::Reported
     }
     /// Whether clients have seen that this node carries out writes. It decides among nodes that may all lead.
-    #[doc(hidden)]
     fn accepts_writes(&self, _node: usize) -> bool {
         false
     }
@@ -559,7 +555,6 @@ pub fn supported_workloads(system: &dyn System) -> Vec<&'static str> {
 ///
 /// # Errors
 /// A message that lists all names.
-#[doc(hidden)]
 pub fn workloads(system: &dyn System, names: &str) -> Result<Vec<Box<dyn Workload>>, String> {
     workload::named_beside(names, &described::own::all(system))
 }
@@ -591,7 +586,6 @@ fn missing_program(program: &str, package: &str) -> Option<String> {
 
 /// The path of an existing file for a process with another working directory. A link at its end stays, because the Python of a virtual
 /// environment finds its packages by the path under which it was started.
-#[doc(hidden)]
 pub fn absolute(file: &Path) -> std::io::Result<PathBuf> {
     let (real, folder) = (file.canonicalize()?, file.parent().filter(|folder| *folder != Path::new("")));
     match file.file_name() {
@@ -656,7 +650,6 @@ pub fn leader_of(statuses: &[Option<Status>]) -> Option<(usize, Status)> {
 }
 
 /// Like [`leader_of`]. Within one term, or without terms, a node that accepts writes comes first.
-#[doc(hidden)]
 pub fn likeliest_leader(system: &dyn System, statuses: &[Option<Status>]) -> Option<(usize, Status)> {
     leading(statuses).max_by_key(|&(node, status)| (status.term, system.accepts_writes(node)))
 }

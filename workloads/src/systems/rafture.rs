@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rafture_checker::samples::Promises;
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;

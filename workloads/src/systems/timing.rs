@@ -45,7 +45,6 @@ pub fn others(timing: &Timing) -> Vec<(&'static str, Result<TimingConfig, String
 }
 
 /// The same where a follower can take `reply` to answer an append. A timing with which a system cannot work there is raised.
-#[doc(hidden)]
 pub fn others_with_reply(
     timing: &Timing,
     reply: Duration,

@@ -71,7 +71,6 @@ pub trait Workload: Send + Sync {
         None
     }
     /// Itself, if a description defines it. Then it has its own clients and its own checker.
-    #[doc(hidden)]
     fn as_own(&self) -> Option<&OwnWorkload> {
         None
     }
@@ -86,7 +85,6 @@ pub fn named(names: &str) -> Result<Vec<Box<dyn Workload>>, String> {
 }
 
 /// The same for a system that has these workloads of its own.
-#[doc(hidden)]
 pub fn named_beside(names: &str, own: &[OwnWorkload]) -> Result<Vec<Box<dyn Workload>>, String> {
     let find = |name: &str| {
         if let Some(found) = own.iter().find(|one| one.name() == name) {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 
 use super::Answer;
 

@@ -27,7 +27,6 @@ use crate::sorting::inserted;
 use crate::trace::Role;
 use coverage::Coverage;
 pub use events::{events, situations};
-#[doc(hidden)]
 pub use groups::{Group, Period, check_groups};
 pub use promises::{Promise, Promises};
 pub use safety::Monitor;

@@ -78,7 +78,6 @@ impl Promise {
     }
 
     /// Its name for people, from the catalogue of rules. A file may have this name or the id.
-    #[doc(hidden)]
     pub fn title(self) -> &'static str {
         SAMPLES.title(self.name())
     }

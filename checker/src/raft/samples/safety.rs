@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 
 use super::majority::{Lacked, Majority, Reached};
 use super::{Answer, Promise, Promises, Sample, Violation, Violations};
@@ -73,7 +73,6 @@ impl Monitor {
     }
 
     /// A monitor for a group whose members may change. It leaves out the checks that count a majority.
-    #[doc(hidden)]
     pub fn for_any_members(promises: Promises) -> Monitor {
         Monitor::new(promises, usize::MAX)
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 
 use super::cluster::{Applied, Cluster};
 use super::{Invariant, Violations};

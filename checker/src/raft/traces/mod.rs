@@ -91,7 +91,6 @@ impl Invariant {
     }
 
     /// Its name for people, from the catalogue of rules.
-    #[doc(hidden)]
     pub fn title(self) -> &'static str {
         TRACES.title(self.name())
     }

@@ -21,14 +21,10 @@
 mod admin;
 mod clients;
 mod file;
-#[doc(hidden)]
 pub mod groups;
 mod health;
-#[doc(hidden)]
 pub mod kits;
-#[doc(hidden)]
 pub mod operator;
-#[doc(hidden)]
 pub mod own;
 mod plan;
 mod secrets;
@@ -43,7 +39,6 @@ use plan::Plan;
 pub use secrets::Secrets;
 pub use shipped::{SHIPPED, Shipped};
 use system::Described;
-#[doc(hidden)]
 pub use system::Description;
 
 /// A description with comments, as `rafture init` writes it.
@@ -99,7 +94,6 @@ pub(super) fn packages(system: &str) -> Result<Vec<Package>, String> {
 impl dyn super::System + '_ {
     /// A line for each key of its description that has no effect. This is about a file and no capability of a system, so it is no method
     /// of the trait.
-    #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         let name = self.name();
         let Some(plan) = system::plan_of(self) else { return Vec::new() };

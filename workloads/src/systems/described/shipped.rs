@@ -19,7 +19,6 @@ pub struct Shipped {
     /// The name and the text of its client process, if it has one. The description expects the file beside it.
     pub script: Option<(&'static str, &'static str)>,
     /// The same for files that must be on the disk: a step compiles them, or a script imports them.
-    #[doc(hidden)]
     pub sources: &'static [(&'static str, &'static str)],
 }
 

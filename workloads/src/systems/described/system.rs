@@ -31,7 +31,6 @@ use crate::systems::{
 const START_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a description says. Only this crate can read it.
-#[doc(hidden)]
 pub struct Description(pub(super) Arc<Plan>, pub(super) Arc<Health>);
 
 /// The plan of a system, if it is a description.

@@ -11,7 +11,6 @@ use rafture_checker::samples::Promise;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-#[doc(hidden)]
 pub use super::clients::inferred_leader::HEARD_TIME;
 use super::file::status::StatusDescription;
 use super::groups::Subject;
@@ -105,7 +104,6 @@ impl Trial {
     }
 
     /// Sets the options, which were checked, and lists all that the description has.
-    #[doc(hidden)]
     pub fn options(&self, chosen: &Options) -> Vec<Finding> {
         let mut findings = Vec::new();
         for option in self.0.options() {
@@ -126,7 +124,6 @@ impl Trial {
     }
 
     /// What a cluster that is starting still lacks.
-    #[doc(hidden)]
     pub async fn waiting(&self, layout: &Layout) -> String {
         if !self.0.is_set_up.load(std::sync::atomic::Ordering::Relaxed) {
             return "the steps of `start.before-cluster` still run".into();
@@ -146,14 +143,12 @@ impl Trial {
     }
 
     /// The values that the steps have kept for the first node.
-    #[doc(hidden)]
     pub fn kept(&self, layout: &Layout) -> Vec<Finding> {
         let kept = self.0.plan.kept(&layout.nodes[0]).into_iter();
         kept.map(|(name, value)| Finding::new(format!("kept {{{name}}}"), Ok(excerpt(&value)))).collect()
     }
 
     /// Applies, proves and undoes a fault of the description.
-    #[doc(hidden)]
     pub async fn fault(
         operator: &Operator,
         fault: &DescribedFault,
@@ -232,7 +227,6 @@ impl Trial {
     }
 
     /// Whether the other nodes name the same members after `removed` has left. `None` if the status has no members.
-    #[doc(hidden)]
     pub async fn members(&self, layout: &Arc<Layout>, removed: usize) -> Option<Finding> {
         self.0.plan.file.status.as_ref().filter(|status| {
             status.parts().contains(&"members") && self.0.plan.file.promises.has(Promise::Members)
@@ -271,7 +265,6 @@ impl Trial {
     }
 
     /// The same in a group, which the operator of the cluster needs.
-    #[doc(hidden)]
     pub async fn command_in(
         &self,
         layout: &Layout,

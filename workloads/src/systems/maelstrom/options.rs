@@ -65,7 +65,8 @@ impl MaelstromOptions {
 
 /// A number without a unit is milliseconds, as in Maelstrom.
 fn latency(text: &str) -> Option<Duration> {
-    let latency = rafture_duration::parse(text).or_else(|| rafture_duration::parse(&format!("{text}ms")))?;
+    let latency = rafture_types::duration::parse(text)
+        .or_else(|| rafture_types::duration::parse(&format!("{text}ms")))?;
     (latency <= LATENCY_MAX).then_some(latency)
 }
 

@@ -7,7 +7,6 @@ use super::recipe::{Recipe, Tool};
 
 const JACOCO_VERSION: &str = "0.8.16";
 
-#[doc(hidden)]
 impl Package {
     /// A second package of the same version. That of a Go module has a program with instruments, and that of a Maven artifact has
     /// [sources](Package::sources). `None` for a package that comes ready-made.

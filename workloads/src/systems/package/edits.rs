@@ -21,7 +21,6 @@ const MARKS_FILE: &str = "rafture_marks.go";
 const MARKS_CODE: &str = include_str!("marks/marks.go");
 const MARK: &str = "{mark}";
 /// The variable that names the file to which the marks of a program are appended.
-#[doc(hidden)]
 pub const MARKS_VARIABLE: &str = "RAFTURE_MARKS";
 
 /// Replaces one piece of text in a source file.
@@ -59,7 +58,6 @@ impl Package {
     ///
     /// # Errors
     /// If it is no Go module, or an edit names a file outside of it.
-    #[doc(hidden)]
     pub fn edited(mut self, edits: Vec<(String, Edit)>) -> Result<Package, String> {
         if self.recipe.tool != Tool::Go {
             return Err(format!("{} cannot be edited, because it is no Go module", self.title()));
@@ -74,7 +72,6 @@ impl Package {
     }
 
     /// The program in which this switch is on.
-    #[doc(hidden)]
     pub fn switched(&self, switch: &str) -> PathBuf {
         self.folder.join("switches").join(switch).join(&self.recipe.program)
     }

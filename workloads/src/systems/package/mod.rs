@@ -23,7 +23,6 @@ use std::path::{Path, PathBuf};
 
 use super::{described, is_program, maelstrom, zookeeper};
 pub use cache::{CACHE_VARIABLE, COMPLETE, user_cache};
-#[doc(hidden)]
 pub use edits::{Edit, MARKS_VARIABLE};
 pub use recipe::{Recipe, check_word};
 pub(super) use versioned::Versioned;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rafture_checker::samples::Promises;
-use rafture_topology::Topology;
+use rafture_types::topology::Topology;
 use tokio::time::timeout;
 
 use super::client::{self, Attempt, Protocol, Refusal};

@@ -40,7 +40,7 @@ impl TryFrom<String> for Time {
 
     fn try_from(text: String) -> Result<Time, String> {
         let allowed = Duration::from_millis(1)..=Duration::from_secs(3600);
-        let time = rafture_duration::parse(&text).filter(|time| allowed.contains(time));
+        let time = rafture_types::duration::parse(&text).filter(|time| allowed.contains(time));
         let hint = || format!("`{text}` is no duration from 1ms to 1h (hint: \"500ms\", \"2s\", \"1m\")");
         time.map(Time).ok_or_else(hint)
     }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use rafture_checker::liveness::{self, AffectedSpan, Window};
-use rafture_topology::{Connectivity, Topology};
+use rafture_types::topology::{Connectivity, Topology};
 use serde_json::{Value, json};
 
 use super::group::Group;

@@ -13,7 +13,6 @@ use crate::workload::{self, Workload};
 
 impl Trial {
     /// Proves that the nodes form one cluster: they have one leader, and a write at one node can be read through each other one.
-    #[doc(hidden)]
     pub async fn cluster(&self, layout: &Arc<Layout>, workload: &dyn Workload) -> Finding {
         // Only the checker of an own workload knows what its reads must return.
         let sample = if workload.as_own().is_some() { Vec::new() } else { workload::sample(workload) };

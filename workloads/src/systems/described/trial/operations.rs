@@ -25,7 +25,6 @@ const LATE_WRITE: Duration = Duration::from_secs(2);
 
 impl Trial {
     /// Measures the start of the client process, if there is one. The time limits of the other trials follow from that.
-    #[doc(hidden)]
     pub async fn client_process(&self, layout: &Arc<Layout>) -> Option<Finding> {
         let (plan, deadline) = (&self.0.plan, Instant::now() + PATIENCE);
         plan.client_command().first()?;
@@ -136,7 +135,6 @@ impl Trial {
     }
 
     /// Sends one of each described operation that these workloads do not have.
-    #[doc(hidden)]
     pub async fn further_operations(
         &self,
         layout: &Arc<Layout>,

@@ -18,7 +18,6 @@ const STEPS_MAX: usize = 500;
 
 impl Trial {
     /// Shows one request of each kind. The keys are those of workload number `place` in a run.
-    #[doc(hidden)]
     pub async fn own_operations(
         &self,
         layout: &Arc<Layout>,

@@ -15,7 +15,6 @@ mod nodes;
 mod start;
 mod start_failure;
 
-#[doc(hidden)]
 pub use {
     lateness::LatenessMonitor,
     nodes::{cluster, layout, layout_on, node_spec, settings},

@@ -1,12 +1,11 @@
 //! The nodes of a cluster, and which of them must be healthy for it to serve.
 //!
 //! The nemesis and the checkers must agree on this, or a fault that leaves no quorum would be blamed on the system. Neither of them
-//! imports the other, so it is a crate of its own. Only the crates of rafture use it, and it may change with each release.
+//! imports the other.
 
 use std::collections::BTreeSet;
 
 /// A cluster whose nodes are all voters of one group. Nodes have numbers from 0.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Topology {
     nodes: usize,
@@ -40,7 +39,6 @@ impl Topology {
 }
 
 /// Which nodes and links the faults have taken away at one moment. The clients have the number after the last node.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Connectivity {
     /// The nodes that cannot take part in a commit.

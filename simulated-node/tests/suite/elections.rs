@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::thread;
 
-use rafture_sim::elections::closed_form::split_vote_share;
-use rafture_sim::elections::{Delay, Failure, LinkSpec, Settled, Setup, Trial};
+use rafture_simulated_node::elections::closed_form::split_vote_share;
+use rafture_simulated_node::elections::{Delay, Failure, LinkSpec, Settled, Setup, Trial};
 
 const MS: u64 = 1_000_000;
 

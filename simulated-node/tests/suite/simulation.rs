@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use rafture_node::rules::{Defect, Rules};
-use rafture_sim::{Finding, Outcome, Plan, PlanOptions, Search, Strategy, run, scenario, shrink};
+use rafture_simulated_node::{Finding, Outcome, Plan, PlanOptions, Search, Strategy, run, scenario, shrink};
 
 /// How long the test searches for each planted bug.
 const RUNS_FOR_A_BUG: usize = 2000;

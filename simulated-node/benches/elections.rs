@@ -3,7 +3,7 @@
 use std::env;
 use std::time::Instant;
 
-use rafture_sim::elections::{Delay, Failure, LinkSpec, Settled, Setup};
+use rafture_simulated_node::elections::{Delay, Failure, LinkSpec, Settled, Setup};
 
 const MS: u64 = 1_000_000;
 

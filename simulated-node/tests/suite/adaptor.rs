@@ -4,7 +4,7 @@ use std::panic::catch_unwind;
 
 use rafture_adaptor::host::Host;
 use rafture_node::rules::{Defect, Rules};
-use rafture_sim::adaptor::{BuiltIn, SELF_CHECKS};
+use rafture_simulated_node::adaptor::{BuiltIn, SELF_CHECKS};
 use rafture_simulator::{Case, Finding, Search, Subject, Test, play, replay, shrink};
 
 fn rules(id: &str) -> Rules {
