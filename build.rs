@@ -4,6 +4,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
+use walkdir::WalkDir;
+
 const ADAPTORS: &str = "adaptors";
 const EXAMPLES: &str = "examples/.bundled";
 /// What builds and runs leave among the adaptors.
@@ -23,20 +25,15 @@ fn main() -> io::Result<()> {
 }
 
 fn add(folder: &Path, list: &mut String) -> io::Result<()> {
-    let mut entries = fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()?;
-    entries.sort_by_key(fs::DirEntry::file_name);
-    for entry in entries {
-        let (name, path) = (entry.file_name(), entry.path());
-        if name.to_str().is_none_or(|name| name.starts_with('.') || LEFT_OUT.contains(&name)) {
-            continue;
-        }
-        if entry.file_type()?.is_dir() {
-            add(&path, list)?;
-        } else if entry.file_type()?.is_file()
+    let is_wanted = |name: &str| !name.starts_with('.') && !LEFT_OUT.contains(&name);
+    let entries = WalkDir::new(folder).sort_by_file_name().into_iter();
+    for entry in entries.filter_entry(|entry| entry.file_name().to_str().is_some_and(is_wanted)) {
+        let entry = entry?;
+        if entry.file_type().is_file()
             // Anything else is a compiled program that somebody has left there.
-            && let Ok(text) = String::from_utf8(fs::read(&path)?)
+            && let Ok(text) = String::from_utf8(fs::read(entry.path())?)
         {
-            let _ = writeln!(list, "({path:?}, {text:?}),");
+            let _ = writeln!(list, "({:?}, {text:?}),", entry.path());
         }
     }
     Ok(())

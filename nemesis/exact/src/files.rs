@@ -237,8 +237,7 @@ fn interpreter(program: &Path) -> io::Result<Option<Vec<PathBuf>>> {
 
 /// The program that a name means on the command line.
 pub fn in_search_path(name: &str) -> Option<PathBuf> {
-    let folders = std::env::var_os("PATH")?;
-    std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|path| path.is_file())
+    which::which(name).ok()
 }
 
 #[cfg(test)]

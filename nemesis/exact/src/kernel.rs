@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use walkdir::{DirEntry, WalkDir};
+
 use crate::error::{MachineError, at};
 use crate::work_folder::WorkFolder;
 
@@ -110,18 +112,12 @@ fn unpack_package(cache: &Path) -> Result<(), MachineError> {
 impl Kernel {
     /// The modules that a cluster needs, each after those that it depends on.
     pub(crate) fn needed_modules(&self) -> Result<Vec<Module>, MachineError> {
-        let mut files = Vec::new();
-        list(&self.modules.join("kernel"), &mut files);
+        let entries = WalkDir::new(self.modules.join("kernel")).follow_links(true).into_iter().flatten();
+        let files =
+            Vec::from_iter(entries.filter(|entry| entry.file_type().is_file()).map(DirEntry::into_path));
         let (mut loaded, mut modules) = (BTreeSet::new(), Vec::new());
         MODULES.iter().try_for_each(|name| add_module(name, &files, &mut loaded, &mut modules))?;
         Ok(modules)
-    }
-}
-
-fn list(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let path = entry.path();
-        if path.is_dir() { list(&path, files) } else { files.push(path) }
     }
 }
 

@@ -156,9 +156,7 @@ async fn restart_with(
     end_gently(context, &[node]).await?;
     context.cluster.start(node)?;
     // The name of a program is looked up in `PATH`.
-    let folders = std::env::var_os("PATH").unwrap_or_default();
-    let places =
-        std::env::split_paths(&folders).map(|folder| folder.join(program)).chain([program.to_owned()]);
+    let places = which::which_all(program).into_iter().flatten().chain([program.to_owned()]);
     let files: Vec<PathBuf> = places.filter_map(|place| place.canonicalize().ok()).collect();
     // For a script, the kernel reports its interpreter or the program that it has become, such as Java.
     let is_script = files.first().is_some_and(|file| {

@@ -13,6 +13,8 @@ use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use walkdir::WalkDir;
+use wildmatch::WildMatch;
 
 /// Prefix of the controller's own files in the data folder. Listings leave them out.
 const OWN: &str = ".rafture-";
@@ -38,23 +40,17 @@ pub struct Bit {
 /// All regular files below a folder, sorted by their relative paths. Files of the controller are left out.
 pub(super) fn files_below(folder: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
     let mut found = Vec::new();
-    let mut left = vec![PathBuf::new()];
-    while let Some(inner) = left.pop() {
-        for entry in fs::read_dir(folder.join(&inner))? {
-            let entry = entry?;
-            let path = inner.join(entry.file_name());
+    for entry in WalkDir::new(folder).sort_by_file_name() {
+        let entry = match entry {
+            Ok(entry) => entry,
             // A program may have removed it meanwhile.
-            let Ok(metadata) = entry.metadata() else {
-                continue;
-            };
-            if metadata.is_dir() {
-                left.push(path);
-            } else if metadata.is_file() && !is_own(&path) {
-                found.push((path, metadata));
-            }
-        }
+            Err(error) if error.depth() > 0 => continue,
+            Err(error) => return Err(error.into()),
+        };
+        let path = entry.path().strip_prefix(folder).expect("a path below the folder");
+        let metadata = fs::symlink_metadata(entry.path()).ok().filter(fs::Metadata::is_file);
+        found.extend(metadata.filter(|_| !is_own(path)).map(|metadata| (path.to_owned(), metadata)));
     }
-    found.sort_by(|one, other| one.0.cmp(&other.0));
     Ok(found)
 }
 
@@ -127,19 +123,11 @@ fn nonzero_near(path: &Path, at: u64, end: u64) -> Option<u64> {
 
 /// Whether a path, or the name of its file, matches a pattern. `*` stands for any text, `?` for any character.
 pub(crate) fn matches(pattern: &str, path: &Path) -> bool {
-    let is_match = |text: &[u8]| glob(pattern.as_bytes(), text);
-    is_match(path.as_os_str().as_encoded_bytes())
-        || path.file_name().is_some_and(|name| is_match(name.as_encoded_bytes()))
-}
-
-fn glob(pattern: &[u8], text: &[u8]) -> bool {
-    match (pattern.split_first(), text.split_first()) {
-        (None, _) => text.is_empty(),
-        (Some((b'*', rest)), _) => (0..=text.len()).any(|skipped| glob(rest, &text[skipped..])),
-        (Some((b'?', rest)), Some((_, others))) => glob(rest, others),
-        (Some((one, rest)), Some((other, others))) => one == other && glob(rest, others),
-        (Some(_), None) => false,
-    }
+    let pattern = WildMatch::new(pattern);
+    [Some(path.as_os_str()), path.file_name()]
+        .iter()
+        .flatten()
+        .any(|text| pattern.matches(&text.to_string_lossy()))
 }
 
 #[cfg(test)]
@@ -152,6 +140,7 @@ mod tests {
         assert!(is_match("*", "a/b.wal") && is_match("*.wal", "a/b.wal") && is_match("a/*", "a/b.wal"));
         assert!(is_match("b.w?l", "a/b.wal") && is_match("*/b*", "a/b.wal"));
         assert!(!is_match("a", "a/b.wal") && !is_match("*.wa", "a/b.wal") && !is_match("?", "ab"));
+        assert!(!is_match(&format!("{}b", "*a".repeat(40)), &"a".repeat(80)), "no exponential search");
     }
 
     /// Sixteen bytes in a megabyte of zeros are found. Between files, the choice depends on their sizes.

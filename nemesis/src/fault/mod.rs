@@ -16,7 +16,7 @@
 //! | `steering` | situations and waits, which are written like faults |
 //!
 //! The rest is the same for all: this file has the data types, `info` says what a table entry contains, `text` reads and writes
-//! `kill:gentle@leader`, `scope` limits a fault to a kind of node or a group,
+//! `kill:gentle@leader`, `scope` limits a fault to a kind of node or a group, `vocabulary` has the names that a system adds,
 //! [`grudge`] chooses nodes and links, `effect` is the result of all choices, and `requirement` what it needs.
 
 mod addresses;
@@ -33,6 +33,7 @@ mod requirement;
 mod scope;
 pub mod steering;
 mod text;
+mod vocabulary;
 
 use std::ops::Deref;
 
@@ -43,11 +44,10 @@ use serde::{Deserialize, Serialize};
 pub use crate::topology::{NamedLink, NodeNumber};
 pub use grudge::{HALVES, ISOLATE, MOVING};
 pub use info::{FaultInfo, Simulated};
-pub use own::declare_own;
 pub use requirement::{Available, Requirement};
 pub(crate) use scope::OTHER;
-pub use scope::declare_scopes;
 pub use text::{FaultError, parse};
+pub use vocabulary::Vocabulary;
 
 /// All families. Their order is the order in which messages and `rafture sim` list the kinds.
 const FAMILIES: [&[FaultInfo]; 6] =
@@ -65,7 +65,7 @@ type Name = &'static str;
 /// A kind of fault by its name, such as `kill`. It dereferences to the [`FaultInfo`] in the table of its family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(into = "String")]
-// The second field is the scope of the fault. It belongs to the target, but `Target` and `Fault` are released and cannot grow.
+// The second field is the scope of the fault.
 pub struct FaultKind(Name, Option<Name>);
 
 /// A variant of a kind by its name, such as `gentle` of `kill:gentle`. The families define them.
@@ -188,7 +188,7 @@ impl FaultSpec {
         }
         let cards = (self.kind.deck)(self, nodes, random).into_iter();
         let fault = |(shape, target)| Fault {
-            kind: own::with_usual_scope(self.kind),
+            kind: self.kind,
             shape,
             // A duration is a matter of the schedule.
             strength: self

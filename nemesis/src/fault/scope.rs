@@ -2,8 +2,6 @@
 //!
 //! Only names are known here. [`Parts`](crate::admin::Parts) says which nodes they mean.
 
-use std::cell::RefCell;
-
 use serde::{Deserialize, Serialize};
 
 use super::own::interned;
@@ -11,47 +9,6 @@ use super::{Fault, FaultError, FaultKind, Name, Shape, Strength, Target};
 
 /// As a scope: another group than that of the situation. As the shape of a partition: the nodes of all other kinds.
 pub(crate) const OTHER: Name = "other";
-
-thread_local! {
-    /// The names of the kinds, and those of the tables of groups. As for [`super::own`], faults are parsed without their system.
-    static DECLARED: RefCell<[Vec<Name>; 2]> = const { RefCell::new([Vec::new(), Vec::new()]) };
-}
-
-/// Sets the scopes that this thread parses.
-///
-/// # Errors
-/// A sentence about the first name that a fault could not use.
-pub fn declare_scopes(kinds: &[String], groups: &[String]) -> Result<(), String> {
-    let partition = FaultKind::recorded("partition");
-    if let Some(name) = kinds.iter().find(|name| partition.shapes.iter().any(|shape| shape.0 == *name)) {
-        return Err(format!("`kinds.{name}` has the name of a shape of `partition` (hint: another name)"));
-    }
-    DECLARED.set([kinds, groups].map(|names| names.iter().map(|name| interned(name)).collect()));
-    Ok(())
-}
-
-/// The shapes of a partition that cut its target off from one kind.
-pub(super) fn kinds_as_shapes() -> Vec<Shape> {
-    let kinds = DECLARED.with_borrow(|[kinds, _]| kinds.clone());
-    let other = (kinds.len() > 1).then_some(OTHER);
-    kinds.into_iter().chain(other).map(Shape).collect()
-}
-
-/// Splits a text such as `leader:stream/3`. Without declared scopes, all of it is the target.
-pub(super) fn split(target: &str) -> Result<(&str, Option<&str>), FaultError> {
-    let mut known = DECLARED.with_borrow(|all| all.concat());
-    let Some((target, scope)) = target.split_once(':').filter(|_| !known.is_empty()) else {
-        return Ok((target, None));
-    };
-    let is_known = match scope.split_once('/') {
-        Some((table, id)) => !id.is_empty() && DECLARED.with_borrow(|[_, groups]| groups.contains(&table)),
-        None => scope == OTHER || known.contains(&scope),
-    };
-    known.dedup();
-    let unknown =
-        || FaultError::Unknown { what: "kind or group", name: scope.into(), known: known.join(", ") };
-    is_known.then_some((target, Some(scope))).ok_or_else(unknown)
-}
 
 impl FaultKind {
     /// The kind of node or the group to which a fault is limited.
@@ -129,20 +86,22 @@ impl TryFrom<StoredFault> for Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::FaultSpec;
+    use crate::fault::{FaultSpec, Vocabulary};
 
     #[test]
     fn a_scope_survives_commands_and_plans_and_a_wrong_one_is_named() {
-        let error = |text: &str| text.parse::<FaultSpec>().expect_err(text).to_string();
-        assert!(error("kill@all:store").starts_with("unknown target `all:store`"));
-        declare_scopes(&["store".into(), "gateway".into()], &["shard".into()]).expect("free names");
+        let without = "kill@all:store".parse::<FaultSpec>();
+        assert!(without.is_err_and(|error| error.to_string().starts_with("unknown target `all:store`")));
+        let names = Vocabulary::new(&[], vec!["store".into(), "gateway".into()], vec!["shard".into()]);
+        let names = names.expect("free names");
+        let error = |text: &str| names.fault(text).expect_err(text).to_string();
         for text in [
             "kill@all:store",
             "pause@majority:shard/a:1",
             "partition:gateway@leader:shard",
             "situation:restart@all:shard",
         ] {
-            let spec: FaultSpec = text.parse().expect(text);
+            let spec = names.fault(text).expect(text);
             assert_eq!((spec.to_string(), FaultSpec::recorded(text).to_string()), (text.into(), text.into()));
             let fault = Fault {
                 kind: spec.kind,
@@ -161,6 +120,6 @@ mod tests {
         assert!(error("partition:shard@one").starts_with("unknown shape `shard`"));
         assert!(FaultSpec::recorded("kill@all").covers(&FaultSpec::recorded("kill@all:store")));
         assert!(!FaultSpec::recorded("kill@all:gateway").covers(&FaultSpec::recorded("kill@all:store")));
-        assert!(declare_scopes(&["ring".into()], &[]).is_err());
+        assert!(Vocabulary::new(&[], vec!["ring".into()], Vec::new()).is_err());
     }
 }

@@ -12,8 +12,8 @@ use thiserror::Error;
 use super::grudge::RING;
 use super::info::Strengths;
 use super::{
-    FAMILIES, Fault, FaultKind, FaultSpec, NamedLink, NodeNumber, Shape, Strength, Target, kinds, links, own,
-    scope, steering,
+    FAMILIES, Fault, FaultKind, FaultSpec, NamedLink, NodeNumber, Shape, Strength, Target, Vocabulary, kinds,
+    links, steering,
 };
 use crate::duration::as_text;
 
@@ -78,15 +78,12 @@ const TARGETS: [(Target, &str); 9] = [
     (Target::LeaderAndMinority, "leader-and-minority"),
 ];
 
-/// Reads a list of faults such as `kill,partition:bridge@leader`. `none` is the empty list.
+/// Reads a list of built-in faults, as [`Vocabulary::faults`] does.
 ///
 /// # Errors
 /// At the first fault that is not possible, with what is.
 pub fn parse(text: &str) -> Result<Vec<FaultSpec>, FaultError> {
-    match text.trim() {
-        "" | "none" => Ok(Vec::new()),
-        list => list.split(',').map(|fault| fault.trim().parse()).collect(),
-    }
+    Vocabulary::default().faults(text)
 }
 
 /// The value with this name, or an error with all names.
@@ -112,10 +109,27 @@ impl FromStr for FaultSpec {
     type Err = FaultError;
 
     fn from_str(text: &str) -> Result<FaultSpec, FaultError> {
+        Vocabulary::default().fault(text)
+    }
+}
+
+impl Vocabulary {
+    /// Reads a list of faults such as `kill,partition:bridge@leader`. `none` is the empty list.
+    ///
+    /// # Errors
+    /// At the first fault that is not possible, with what is.
+    pub fn faults(&self, text: &str) -> Result<Vec<FaultSpec>, FaultError> {
+        match text.trim() {
+            "" | "none" => Ok(Vec::new()),
+            list => list.split(',').map(|fault| self.fault(fault.trim())).collect(),
+        }
+    }
+
+    pub(crate) fn fault(&self, text: &str) -> Result<FaultSpec, FaultError> {
         let (fault, target) = split(text, '@');
         let (fault, strength) = split(fault, '=');
         let (kind, shape) = split(fault, ':');
-        let (target, scope) = target.map(scope::split).transpose()?.unzip();
+        let (target, scope) = target.map(|target| self.split_scope(target)).transpose()?.unzip();
         if let Some((shape, (kind, shapes))) = shape.and_then(|shape| Some((shape, steering::named(kind)?))) {
             let shape = find(kind.0, shapes.iter().map(|shape| (*shape, shape.0)), shape)?;
             target.map(|name| find("target", [((), "all")].into_iter(), name)).transpose()?;
@@ -134,8 +148,9 @@ impl FromStr for FaultSpec {
             let kind = kind.within(scope.flatten());
             return Ok(FaultSpec { kind, shape: Some(shape), strength: strength.transpose()?, target: None });
         }
-        let kind = kind.parse::<FaultKind>()?.within(scope.flatten());
-        let further = if kind.0 == "partition" { scope::kinds_as_shapes() } else { Vec::new() };
+        let kind = find("fault", kinds().chain(self.own_kinds()).map(|kind| (kind, kind.0)), kind)?
+            .within(scope.flatten());
+        let further = if kind.0 == "partition" { self.kinds_as_shapes() } else { Vec::new() };
         let shape = match shape {
             Some(_) if kind.shapes.is_empty() => return Err(FaultError::Shape(kind)),
             Some(name) => {
@@ -207,7 +222,7 @@ impl From<Fault> for FaultSpec {
 impl FromStr for FaultKind {
     type Err = FaultError;
     fn from_str(text: &str) -> Result<FaultKind, FaultError> {
-        find("fault", kinds().chain(own::declared()).map(|kind| (kind, kind.0)), text)
+        find("fault", kinds().map(|kind| (kind, kind.0)), text)
     }
 }
 

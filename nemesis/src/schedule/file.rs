@@ -47,7 +47,7 @@ pub struct ScheduleFileError {
 /// The first thing that is wrong with it.
 pub fn read(text: &str, settings: Settings) -> Result<ParsedSchedule, ScheduleFileError> {
     let located = |TomlError { at, message }| ScheduleFileError { position: Position::of(text, at), message };
-    let document = syntax::parse(text).map_err(located)?;
+    let document = syntax::parse(text, &settings.names).map_err(located)?;
     let (schedule, positions) = expand(&document, text, &settings).map_err(located)?;
     Ok(ParsedSchedule {
         schedule,

@@ -12,6 +12,7 @@ use super::syntax::{Document, FaultEntry, LocatedSpec, Phase, Position, Sequence
 use super::window::{Window, conflict, windows};
 use super::{Anchor, PlannedFault, Schedule};
 use crate::fault::NodeNumber;
+use crate::fault::Vocabulary;
 use crate::toml_file::TomlError;
 
 /// More faults than any run needs.
@@ -28,12 +29,14 @@ pub struct Settings {
     pub seed: u64,
     /// Mean time between random faults, unless the file has an interval.
     pub interval: Duration,
+    /// The faults and scopes that the system defines.
+    pub names: Vocabulary,
 }
 
 impl Settings {
-    /// For a cluster of `nodes`.
+    /// For a cluster of `nodes`, with only the built-in faults.
     pub fn new(nodes: usize, seed: u64, interval: Duration) -> Settings {
-        Settings { nodes, seed, interval }
+        Settings { nodes, seed, interval, names: Vocabulary::default() }
     }
 }
 

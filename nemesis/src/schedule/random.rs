@@ -371,7 +371,7 @@ impl PlannedFault {
 
 /// Whether the seed decides all targets, variants and strengths.
 pub(super) fn are_open(specs: &[FaultSpec]) -> bool {
-    specs.iter().all(|spec| *spec == FaultSpec::of(spec.kind))
+    specs.iter().all(|spec| spec.kind.is_own() || *spec == FaultSpec::of(spec.kind))
 }
 
 /// How long a fault lasts, in milliseconds. Some are shorter than an election timeout.

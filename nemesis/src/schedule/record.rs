@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use toml_writer::{ToTomlValue, TomlStringBuilder};
+
 use super::phases::span;
 use super::{Anchor, PlannedFault, Schedule};
 use crate::fault::grudge::{ONE_WAY, RING};
@@ -93,9 +95,8 @@ impl PlannedFault {
     }
 }
 
-/// A TOML string. Its escapes are those of JSON, except for one character.
 fn quoted(text: &str) -> String {
-    serde_json::to_string(text).expect("a text can be written as JSON").replace('\u{7f}', "\\u007f")
+    TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
 #[cfg(test)]

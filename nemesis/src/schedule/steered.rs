@@ -17,7 +17,7 @@ use super::timed::FAULTS_MAX;
 use super::{Anchor, PlannedFault, Schedule};
 use crate::fault::grudge::CLIENTS;
 use crate::fault::steering::{Fact, Situation, Steering};
-use crate::fault::{Fault, FaultSpec, NamedLink, NodeNumber, Requirement, Strength, Target};
+use crate::fault::{Fault, FaultSpec, NamedLink, NodeNumber, Requirement, Strength, Target, Vocabulary};
 
 /// The checkers compare with the time before the first fault.
 const LEAD_MS: u64 = 500;
@@ -56,6 +56,7 @@ pub struct Tour {
     /// Each with its entry in the list. That may have a scope, and the writes that a follower must miss.
     situations: Vec<(Situation, FaultSpec)>,
     allowed: Vec<FaultSpec>,
+    names: Vocabulary,
     nodes: usize,
     failover_ms: u64,
     seed: u64,
@@ -127,7 +128,22 @@ impl Tour {
             }
         }
         let failover_ms = failover.as_millis().min(u32::MAX.into()) as u64;
-        Ok(Tour { situations, allowed, nodes, failover_ms, seed, has_retries: true, haste: 1 })
+        Ok(Tour {
+            situations,
+            allowed,
+            names: Vocabulary::default(),
+            nodes,
+            failover_ms,
+            seed,
+            has_retries: true,
+            haste: 1,
+        })
+    }
+
+    /// The same tour for a system whose own faults have default scopes.
+    #[must_use]
+    pub fn with_names(self, names: Vocabulary) -> Tour {
+        Tour { names, ..self }
     }
 
     /// The same tour with only one attempt at each situation.
@@ -280,8 +296,10 @@ impl Tour {
     /// `None` if the list allows no alternative of the step, and `Some(None)` if the step is left out.
     #[expect(clippy::option_option, reason = "leaving a step out is one of its alternatives")]
     fn choose(&self, step: &Step, scale: f64, random: &mut ChaCha8Rng) -> Option<Option<Fault>> {
-        let mut all =
-            Vec::from_iter(step.alternatives().map(|spec| Some(spec?.deck(self.nodes.max(3), random)[0])));
+        let mut all = Vec::from_iter(
+            step.alternatives()
+                .map(|spec| Some(self.names.completed(spec?).deck(self.nodes.max(3), random)[0])),
+        );
         all.shuffle(random);
         all.extend(step.is_optional().then_some(None));
         let is_possible = |fault: &Fault| {
@@ -373,14 +391,17 @@ mod tests {
     /// The reader refuses faults that exclude each other.
     #[test]
     fn each_situation_can_be_recorded_and_read_again() {
-        crate::fault::declare_scopes(&["controller".into(), "broker".into()], &[]).expect("free names");
+        let names = Vocabulary::new(&[], vec!["controller".into(), "broker".into()], Vec::new());
+        let names = names.expect("free names");
         for (situation, seed) in SITUATIONS.iter().flat_map(|one| (0..40).map(move |seed| (one.spec(), seed)))
         {
             let needs_five = ["missed", "minority"].iter().any(|name| situation.to_string().ends_with(name));
             let nodes = if needs_five { 5 } else { 3 + seed as usize % 3 };
             let tour = tour(&format!("{situation},{FAULTS}"), nodes, seed).expect("a list");
             let schedule = tour.schedule(tour.needs().expect("it is possible").0).expect("it fits");
-            let again = read(&record::write(&schedule, ""), Settings::new(nodes, 1, Duration::from_secs(1)));
+            let settings =
+                Settings { names: names.clone(), ..Settings::new(nodes, 1, Duration::from_secs(1)) };
+            let again = read(&record::write(&schedule, ""), settings);
             assert_eq!(
                 again.map(|file| file.schedule).map_err(|error| error.to_string()),
                 Ok(schedule.clone())

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use toml::de::DeValue;
 
-use crate::fault::FaultSpec;
+use crate::fault::{FaultSpec, Vocabulary};
 use crate::toml_file::{self, Keys, TomlError, Value, array, seed, start, text, whole_number};
 use crate::trigger::{self, Trigger, TriggerEvent, parse_event, parse_node};
 
@@ -95,14 +95,14 @@ const FAULT_KEYS: [&str; 10] =
     ["name", "fault", "at", "after", "for", "when", "within", "until", "recovery", "seed"];
 
 /// Parses a schedule file.
-pub(super) fn parse(text: &str) -> Result<Document, TomlError> {
+pub(super) fn parse(text: &str, names: &Vocabulary) -> Result<Document, TomlError> {
     let parsed = toml_file::parse(text)?;
     let keys = Keys::new(parsed.get_ref(), 0, &DOCUMENT_KEYS)?;
     let document = Document {
         seed: keys.get("seed").map(seed).transpose()?,
         end: keys.get("end").map(end).transpose()?,
-        phases: keys.tables("phase", &PHASE_KEYS, phase)?,
-        faults: keys.tables("fault", &FAULT_KEYS, fault_entry)?,
+        phases: keys.tables("phase", &PHASE_KEYS, |keys| phase(keys, names))?,
+        faults: keys.tables("fault", &FAULT_KEYS, |keys| fault_entry(keys, names))?,
     };
     if document.phases.is_empty() && document.faults.is_empty() && document.end.is_none() {
         let hint = "(hint: [[phase]] with lasts = \"10s\" and random = \"kill,pause\")";
@@ -116,15 +116,19 @@ fn end(value: Value<'_>) -> Result<EndEntry, TomlError> {
     Ok(EndEntry { at_ms: keys.time("at")?.unwrap_or(0), after: keys.name("after")? })
 }
 
-fn phase(keys: &Keys<'_>) -> Result<Phase, TomlError> {
+fn phase(keys: &Keys<'_>, names: &Vocabulary) -> Result<Phase, TomlError> {
     keys.name("name")?;
     let phase = Phase {
         at: keys.at,
         lasts_ms: keys.length("lasts")?,
-        specs: keys.get("faults").map(specs_without_trigger).transpose()?.unwrap_or_default(),
-        random: keys.get("random").map(|value| random_faults(value, keys)).transpose()?,
-        sequence: keys.get("sequence").map(sequence).transpose()?.unwrap_or_default(),
-        faults: keys.tables("fault", &PHASE_FAULT_KEYS, fault_entry)?,
+        specs: keys
+            .get("faults")
+            .map(|value| specs_without_trigger(value, names))
+            .transpose()?
+            .unwrap_or_default(),
+        random: keys.get("random").map(|value| random_faults(value, keys, names)).transpose()?,
+        sequence: keys.get("sequence").map(|value| sequence(value, names)).transpose()?.unwrap_or_default(),
+        faults: keys.tables("fault", &PHASE_FAULT_KEYS, |keys| fault_entry(keys, names))?,
         repeat: keys.get("repeat").map(whole_number).transpose()?,
         until_ms: keys.time("until")?,
         seed: keys.get("seed").map(seed).transpose()?,
@@ -143,15 +147,15 @@ fn phase(keys: &Keys<'_>) -> Result<Phase, TomlError> {
     Ok(phase)
 }
 
-fn random_faults(value: Value<'_>, keys: &Keys<'_>) -> Result<RandomFaults, TomlError> {
+fn random_faults(value: Value<'_>, keys: &Keys<'_>, names: &Vocabulary) -> Result<RandomFaults, TomlError> {
     Ok(RandomFaults {
         at: start(value),
-        specs: specs_without_trigger(value)?.into_iter().map(|located| located.spec).collect(),
+        specs: specs_without_trigger(value, names)?.into_iter().map(|located| located.spec).collect(),
         interval: keys.length("interval")?.map(Duration::from_millis),
     })
 }
 
-fn sequence(value: Value<'_>) -> Result<Vec<SequenceItem>, TomlError> {
+fn sequence(value: Value<'_>, names: &Vocabulary) -> Result<Vec<SequenceItem>, TomlError> {
     let items =
         array(value, "an array such as [{ fault = \"kill\", for = \"1s\" }, { wait = \"1s\" }]")?.iter();
     let item = |value: Value<'_>| {
@@ -159,12 +163,12 @@ fn sequence(value: Value<'_>) -> Result<Vec<SequenceItem>, TomlError> {
             let keys = Keys::of_value(value, &["wait"])?;
             return Ok(SequenceItem::Wait(keys.length("wait")?.unwrap_or(0)));
         }
-        Ok(SequenceItem::Fault(fault_entry(&Keys::of_value(value, &SEQUENCE_KEYS)?)?))
+        Ok(SequenceItem::Fault(fault_entry(&Keys::of_value(value, &SEQUENCE_KEYS)?, names)?))
     };
     items.map(item).collect()
 }
 
-fn fault_entry(keys: &Keys<'_>) -> Result<FaultEntry, TomlError> {
+fn fault_entry(keys: &Keys<'_>, names: &Vocabulary) -> Result<FaultEntry, TomlError> {
     let needed =
         |key: &str, hint: &str| TomlError::new(keys.at, format!("a fault needs `{key}` (hint: {hint})"));
     let faults = keys.get("fault").ok_or_else(|| needed("fault", "fault = \"kill@leader\""))?;
@@ -172,7 +176,7 @@ fn fault_entry(keys: &Keys<'_>) -> Result<FaultEntry, TomlError> {
     if when.is_none() && keys.get("within").is_some() {
         return Err(keys.error("within", "`within` needs `when` (hint: when = \"leader-elected\")"));
     }
-    let specs = if when.is_some() { specs(faults)? } else { specs_without_trigger(faults)? };
+    let specs = if when.is_some() { specs(faults, names)? } else { specs_without_trigger(faults, names)? };
     // Each fault may say itself how long it lasts.
     let lengths: Option<Vec<u64>> = specs.iter().map(|located| located.spec.length_ms()).collect();
     let longest_ms = lengths.and_then(|lengths| lengths.into_iter().max());
@@ -226,7 +230,7 @@ fn trigger(value: Value<'_>, entry: &Keys<'_>) -> Result<Trigger, TomlError> {
 }
 
 /// Faults as in `--faults`, in one text or in an array of texts.
-fn specs(value: Value<'_>) -> Result<Vec<LocatedSpec>, TomlError> {
+fn specs(value: Value<'_>, names: &Vocabulary) -> Result<Vec<LocatedSpec>, TomlError> {
     let texts = match value.get_ref() {
         DeValue::Array(values) => values.iter().collect(),
         _ => vec![value],
@@ -239,7 +243,7 @@ fn specs(value: Value<'_>) -> Result<Vec<LocatedSpec>, TomlError> {
             let indent = part.len() - part.trim_start().len();
             let fault = part.trim();
             if !fault.is_empty() && list.trim() != "none" {
-                specs.push(spec(fault, at + indent)?);
+                specs.push(spec(fault, at + indent, names)?);
             }
             at += part.len() + 1;
         }
@@ -247,17 +251,17 @@ fn specs(value: Value<'_>) -> Result<Vec<LocatedSpec>, TomlError> {
     Ok(specs)
 }
 
-fn spec(text: &str, at: usize) -> Result<LocatedSpec, TomlError> {
+fn spec(text: &str, at: usize, names: &Vocabulary) -> Result<LocatedSpec, TomlError> {
     // The event decides which node that is, but it is one node.
     let there = text.split_once("@there").filter(|(_, scope)| scope.is_empty() || scope.starts_with(':'));
     let there = there.map(|(fault, scope)| format!("{fault}@one{scope}"));
-    let spec = there.as_deref().unwrap_or(text).parse().map_err(|error| TomlError::new(at, error))?;
-    Ok(LocatedSpec { at, spec, there: there.is_some() })
+    let spec = names.fault(there.as_deref().unwrap_or(text)).map_err(|error| TomlError::new(at, error))?;
+    Ok(LocatedSpec { at, spec: names.completed(spec), there: there.is_some() })
 }
 
 /// The same for faults that do not wait for an event, so that `there` has no meaning.
-fn specs_without_trigger(value: Value<'_>) -> Result<Vec<LocatedSpec>, TomlError> {
-    let specs = specs(value)?;
+fn specs_without_trigger(value: Value<'_>, names: &Vocabulary) -> Result<Vec<LocatedSpec>, TomlError> {
+    let specs = specs(value, names)?;
     match specs.iter().find(|located| located.there) {
         Some(located) => Err(TomlError::new(
             located.at,

@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::phases::span;
 use super::{PlannedFault, Schedule, window};
-use crate::fault::{self, FaultSpec};
+use crate::fault::{FaultError, FaultSpec, Vocabulary};
 
 /// The check of conflicts compares all pairs of faults.
 const STEPS_MAX: usize = 100;
@@ -30,9 +30,9 @@ pub fn split(fault: &str) -> (&str, Option<(&str, &str)>) {
 /// The faults of a list with or without times.
 ///
 /// # Errors
-/// As [`fault::parse`].
-pub fn specs(list: &str) -> Result<Vec<FaultSpec>, fault::FaultError> {
-    fault::parse(&Vec::from_iter(list.split(',').map(|fault| split(fault).0)).join(","))
+/// As [`Vocabulary::faults`].
+pub fn specs(list: &str, names: &Vocabulary) -> Result<Vec<FaultSpec>, FaultError> {
+    names.faults(&Vec::from_iter(list.split(',').map(|fault| split(fault).0)).join(","))
 }
 
 impl Sequence {
@@ -40,7 +40,7 @@ impl Sequence {
     ///
     /// # Errors
     /// A line for the user.
-    pub fn parse(list: &str) -> Result<Option<Sequence>, String> {
+    pub fn parse(list: &str, names: &Vocabulary) -> Result<Option<Sequence>, String> {
         if list.split(',').all(|fault| split(fault).1.is_none()) {
             return Ok(None);
         }
@@ -51,7 +51,7 @@ impl Sequence {
             |text: &str| u32::try_from(rafture_types::duration::parse(text)?.as_millis()).ok().map(u64::from);
         let steps = list.split(',').map(str::trim).map(|text| {
             let (fault, times) = split(text);
-            let spec = fault.parse::<FaultSpec>().map_err(|error| error.to_string())?;
+            let spec = names.completed(names.fault(fault).map_err(|error| error.to_string())?);
             match times.and_then(|(from, to)| Some(ms(from)?..ms(to)?)).filter(|time| !time.is_empty()) {
                 None => Err(format!("`{text}` needs a start and a later end, because it is in a sequence (hint: as in `kill+1s..1500ms`)")),
                 Some(_) if spec.length_ms().is_some() => Err(format!("`{text}` has two lengths (hint: leave out the one after `=`)")),
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     fn schedule(list: &str) -> Result<Schedule, String> {
-        Sequence::parse(list)?.expect("it has times").repeat(
+        Sequence::parse(list, &Vocabulary::default())?.expect("it has times").repeat(
             1,
             Duration::from_secs(1),
             Duration::from_secs(8),
@@ -136,7 +136,10 @@ mod tests {
             Vec::from_iter(faults.iter().map(|one| (one.at_ms, one.lasts_ms, one.recovery_ms.is_some())));
         assert_eq!(times, [(1000, 2000, false), (2900, 100, false), (4000, 2000, true), (5900, 100, false)]);
         assert!(faults[0].seed == faults[1].seed && faults[1].seed != faults[2].seed);
-        assert!(Sequence::parse("kill,delay=1e+2ms").is_ok_and(|sequence| sequence.is_none()));
+        assert!(
+            Sequence::parse("kill,delay=1e+2ms", &Vocabulary::default())
+                .is_ok_and(|sequence| sequence.is_none())
+        );
     }
 
     #[test]

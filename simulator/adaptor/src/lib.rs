@@ -16,6 +16,8 @@
 //! | [`host`] | the same interface without types, for the simulator |
 //! | [`protocol`], `serve` | the same interface as lines of JSON |
 
+#![warn(missing_docs)]
+
 mod description;
 pub mod host;
 mod input;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rafture_checker::samples::Promise;
 use rafture_nemesis::disk;
-use rafture_nemesis::fault::{self, Available, FaultSpec, Simulated};
+use rafture_nemesis::fault::{Available, FaultSpec, Simulated, Vocabulary};
 use rafture_nemesis::hosts::{Hosts, NetworkChoice};
 use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_nemesis::schedule::steered::Tour;
@@ -38,18 +38,17 @@ pub(super) fn schedule(arguments: &mut Arguments, system: &dyn System) -> Result
     Ok(schedule)
 }
 
-/// Lets this thread parse the faults and the scopes that the description of `system` defines, and those of no other system. Returns the names of those faults.
-fn declare_faults(system: &dyn System) -> Result<Vec<String>, Error> {
+/// The faults and the scopes that the description of `system` defines.
+fn vocabulary(system: &dyn System) -> Result<Vocabulary, Error> {
     let own = Vec::from_iter(operator::faults(system).into_iter().map(|fault| (fault.name, fault.target)));
     let Outline { kinds, tables, .. } = Outline::of(system, 1);
-    let declared = fault::declare_scopes(&kinds, &tables).and_then(|()| fault::declare_own(&own));
-    declared.map_err(|error| Error::Argument(format!("{}: {error}", system.name())))?;
-    Ok(own.into_iter().map(|(name, _)| name).collect())
+    Vocabulary::new(&own, kinds, tables)
+        .map_err(|error| Error::Argument(format!("{}: {error}", system.name())))
 }
 
 /// The faults of a run without `--faults`: those that the machine allows and the system does not avoid.
 pub(super) fn choose_faults(arguments: &Arguments, system: &dyn System) -> Result<FaultList, Error> {
-    let own = declare_faults(system)?;
+    let names = vocabulary(system)?;
     let faults = default_faults::choose(&default_faults::Conditions {
         nodes: arguments.nodes,
         time_limit: arguments.time_limit.unwrap_or(TIME_LIMIT).0,
@@ -66,11 +65,11 @@ pub(super) fn choose_faults(arguments: &Arguments, system: &dyn System) -> Resul
     let mut avoided = Vec::new();
     for name in system.avoided_faults() {
         let refused = |error| Error::Argument(format!("`avoid-faults` in `{}`: {error}", system.name()));
-        avoided.extend(fault::parse(name).map_err(refused)?);
+        avoided.extend(names.faults(name).map_err(refused)?);
     }
     let is_wanted = |fault: &FaultSpec| !avoided.iter().any(|one| one.covers(fault));
     let mut kept = Vec::from_iter(FaultList::from(&*faults).iter().map(|fault| fault.spec).filter(is_wanted));
-    for fault in own.iter().map(|name| FaultSpec::recorded(name)).filter(is_wanted) {
+    for fault in names.own_kinds().map(FaultSpec::of).filter(is_wanted) {
         kept.push(fault);
         // A short run has no room for all.
         if random_schedule(&kept.iter().copied().collect(), arguments, system).is_err() {
@@ -118,9 +117,9 @@ fn random_schedule(
     arguments: &Arguments,
     system: &dyn System,
 ) -> Result<Schedule, Error> {
-    declare_faults(system)?;
+    let names = vocabulary(system)?;
     let list = maelstrom::with_own_names(&faults.to_string(), arguments);
-    let specs = timed::specs(&list).map_err(|error| Error::Argument(error.to_string()))?;
+    let specs = timed::specs(&list, &names).map_err(|error| Error::Argument(error.to_string()))?;
     let limit = arguments.time_limit.unwrap_or(TIME_LIMIT).0;
     let Arguments { seed, interval: Span(interval), nodes, .. } = *arguments;
     let (is_steered, outline) = (specs.iter().any(FaultSpec::steers), Outline::of(system, nodes));
@@ -133,14 +132,15 @@ fn random_schedule(
     }
     let election =
         if is_steered { Some(failover(arguments, system)) } else { pace(arguments, system, limit) };
+    let completed = Vec::from_iter(specs.iter().map(|spec| names.completed(*spec)));
     let drawn = || match election {
-        Some(election) => Schedule::targeted(seed, &specs, interval, limit, nodes, election),
-        None => Schedule::random(seed, &specs, interval, limit, nodes),
+        Some(election) => Schedule::targeted(seed, &completed, interval, limit, nodes, election),
+        None => Schedule::random(seed, &completed, interval, limit, nodes),
     };
-    let mut schedule = match timed::Sequence::parse(&list).map_err(Error::Argument)? {
+    let mut schedule = match timed::Sequence::parse(&list, &names).map_err(Error::Argument)? {
         Some(sequence) => sequence.repeat(seed, interval, limit, nodes).map_err(Error::Argument)?,
         None if is_steered => Tour::new(&specs, outline.parts, failover(arguments, system), seed)
-            .and_then(|tour| tour.schedule(limit))
+            .and_then(|tour| tour.with_names(names).schedule(limit))
             .map_err(Error::Argument)?,
         None => drawn().map_err(|error| Error::Argument(error.to_string()))?,
     };
@@ -230,10 +230,11 @@ pub(super) fn read_schedule(
     arguments: &Arguments,
     system: &dyn System,
 ) -> Result<Schedule, Error> {
-    declare_faults(system)?;
+    let names = vocabulary(system)?;
     let invalid = |source| Error::InvalidFile(file.to_owned(), source);
     let text = read_text(file, " (hint: every run records its schedule, see runs/latest/schedule.toml)")?;
-    let settings = Settings::new(arguments.nodes, arguments.seed, arguments.interval.0);
+    let settings =
+        Settings { nodes: arguments.nodes, seed: arguments.seed, interval: arguments.interval.0, names };
     let script = file::read(&maelstrom::with_own_names(&text, arguments), settings)
         .map_err(|error| invalid(error.into()))?;
     let refused = |planned: &PlannedFault, message: String| {
