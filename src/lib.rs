@@ -28,7 +28,6 @@ mod line_program;
 mod maelstrom_node;
 mod model_program;
 pub mod node;
-mod old_names;
 mod output_file;
 mod own_checker;
 pub mod run;
@@ -38,5 +37,4 @@ pub mod tune;
 mod workers;
 
 pub use batch::campaign;
-pub use old_names::*;
 pub use rafture_nemesis::duration;

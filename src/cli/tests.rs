@@ -8,8 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 use crate::batch::campaign::campaign_file;
+use crate::run::RunPlan;
 use crate::run::flags::Switch;
-use crate::run::{RunArguments, RunPlan};
 
 /// Each flag with a value that is not its default, as in a campaign file, and then the keys that it needs. `DIR` is a folder.
 const EXAMPLES: &[&str] = &[
@@ -167,9 +167,6 @@ fn no_flag_of_run_gets_lost() {
         assert_eq!(plan.command.contains(&format!(" --{name}")), !NOT_REPEATED.contains(&name), "{name}");
         let repeated = arguments("run", &shlex::split(&plan.command).expect("a command")[2..]);
         assert_same(&repeated, &Arguments { labels: Vec::new(), json: false, ..plan.arguments.clone() });
-
-        let released: RunArguments = serde_json::from_value(serde_json::json!(plan)).expect("arguments");
-        assert_eq!(serde_json::json!(released), serde_json::json!(plan.arguments), "{name}");
 
         let stored: RunPlan =
             serde_json::from_str(&serde_json::to_string(&plan).expect("JSON")).expect("a plan");

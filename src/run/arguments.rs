@@ -16,7 +16,7 @@ use rafture_workloads::systems::{self, System};
 use rafture_workloads::workload::{self, Workload};
 use serde::{Deserialize, Serialize};
 
-use super::flags::{OnOrOff, Switch};
+use super::flags::{OBSERVER, OnOrOff, SELF_CHECKS, Switch};
 use super::{FaultList, SystemName};
 use crate::duration::{Range, Span, time_limit};
 use crate::error::{Error, require};
@@ -30,133 +30,133 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Make one run: start a cluster, inject faults, check the history, write a report
 #[derive(Debug, Clone, Parser)]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// System under test (see `rafture systems`); NAME@VERSION installs that version
     #[arg(long, default_value = "rafture", value_name = "NAME")]
-    pub(crate) system: SystemName,
+    pub system: SystemName,
     /// Option of the system (see `rafture systems`); repeatable
     #[arg(long = "option", value_name = "NAME=VALUE")]
-    pub(crate) options: Vec<String>,
+    pub options: Vec<String>,
     /// Another program of the same system, such as an older etcd, or its unpacked archive
     #[arg(long, value_name = "PATH")]
-    pub(crate) program: Option<PathBuf>,
+    pub program: Option<PathBuf>,
     /// Number of nodes
     #[arg(long, default_value_t = 5)]
-    pub(crate) nodes: usize,
+    pub nodes: usize,
     /// What clients do (see `rafture systems`); several at once: `bank,set`
     #[arg(long, default_value = "register", value_name = "NAME")]
-    pub(crate) workload: String,
+    pub workload: String,
     /// What the history must satisfy, such as `sequential` or `snapshot-isolation` [default: the strongest for the workload]
     #[arg(long, value_name = "NAME")]
-    pub(crate) consistency: Option<String>,
+    pub consistency: Option<String>,
     /// Faults, such as `kill@leader,partition`, or `none` [default: kill,pause,partition, power-loss if possible, and more in runs of 45s]
     #[arg(long)]
-    pub(crate) faults: Option<FaultList>,
+    pub faults: Option<FaultList>,
     /// Take the faults from this file; each run stores its own as `schedule.toml`
     #[arg(long = "schedule", value_name = "FILE.toml")]
-    pub(crate) schedule_file: Option<PathBuf>,
+    pub schedule_file: Option<PathBuf>,
     /// Mean time between faults
     #[arg(long, default_value = "2s", value_name = "DURATION", value_parser = time_limit)]
-    pub(crate) interval: Span,
+    pub interval: Span,
     /// How long faults are injected [default: 30s, or as scheduled]
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
-    pub(crate) time_limit: Option<Span>,
+    pub time_limit: Option<Span>,
     /// How long the load continues without faults
     #[arg(long, default_value = "2s", value_name = "DURATION", alias = "quiet", value_parser = time_limit)]
-    pub(crate) recovery_time: Span,
+    pub recovery_time: Span,
     /// Number of clients; `2n` is two per node
     #[arg(long, default_value = "10", value_name = "COUNT")]
-    pub(crate) concurrency: String,
+    pub concurrency: String,
     /// Operations per second (open loop) [default: closed loop]
     #[arg(long, value_name = "PER SECOND")]
-    pub(crate) rate: Option<f64>,
+    pub rate: Option<f64>,
     /// Time until an operation without answer is `info` [default: 200ms, or more while answers are slow]
     #[arg(long, value_name = "DURATION", alias = "patience")]
-    pub(crate) operation_timeout: Option<Span>,
+    pub operation_timeout: Option<Span>,
     /// File with the machines for the nodes, one in each line as for ssh: `root@node1`
     #[arg(long, value_name = "FILE")]
-    pub(crate) hosts: Option<PathBuf>,
+    pub hosts: Option<PathBuf>,
     /// Folder with checks of your own: programs named `anytime_*`, `eventually_*` or `finally_*`, which exit with 1 for a violation
     #[arg(long, value_name = "FOLDER")]
-    pub(crate) checks: Option<PathBuf>,
+    pub checks: Option<PathBuf>,
     /// Seed of operations, schedule and targets [default: random]
     #[arg(long, default_value_t = random_seed(), hide_default_value = true)]
-    pub(crate) seed: u64,
+    pub seed: u64,
     /// Network of the nodes: auto, netns or proxy
     #[arg(long, default_value = "auto")]
-    pub(crate) network: String,
+    pub network: String,
     /// Folder of all runs
     #[arg(long, default_value = "runs", value_name = "FOLDER")]
-    pub(crate) store: PathBuf,
+    pub store: PathBuf,
     /// Record the run in a deterministic VM, so that `rafture replay` repeats it exactly
     #[arg(long, on_or_off(), action = clap::ArgAction::Set, default_value_t, hide_default_value = true)]
-    pub(crate) exact: bool,
+    pub exact: bool,
     /// Give the threads of that VM random priorities, which explores more interleavings
     #[arg(long, value_name = "SEED", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) disturb: Option<u64>,
+    pub disturb: Option<u64>,
     /// With --exact: write a file that repeats the run on any machine with QEMU: `rafture replay FILE`
     #[arg(long, on_or_off())]
-    pub(crate) pack: bool,
+    pub pack: bool,
     /// Further file or folder for that VM; repeatable
     #[arg(long, value_name = "PATH")]
-    pub(crate) with: Vec<PathBuf>,
+    pub with: Vec<PathBuf>,
     /// Linux kernel of that VM [default: the installed one, or that of the distribution]
     #[arg(long, value_name = "PATH")]
-    pub(crate) kernel: Option<PathBuf>,
+    pub kernel: Option<PathBuf>,
     /// Name of the run in the store [default: system and workload]
     #[arg(long)]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     /// Files to keep of a valid run; any other run keeps all files
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) keep: Keep,
+    pub keep: Keep,
     /// Label for reports, such as `commit=4f2a9c1`; repeatable
     #[arg(long = "label", value_name = "NAME=VALUE")]
-    pub(crate) labels: Vec<String>,
+    pub labels: Vec<String>,
     /// Range of election timeouts
     #[arg(long, default_value = "150ms..300ms", value_name = "RANGE")]
-    pub(crate) election_timeout: Range,
+    pub election_timeout: Range,
     /// Time between two heartbeats of a leader
     #[arg(long, default_value = "50ms", value_name = "DURATION")]
-    pub(crate) heartbeat: Span,
+    pub heartbeat: Span,
     /// Planted bug to switch on (see `rafture defects`)
     #[arg(long, value_name = "ID")]
-    pub(crate) defect: Option<String>,
+    pub defect: Option<String>,
     /// End the run as soon as a node crashes, a thread dies, or a trace shows a broken rule. Without it, the run goes on after these
     #[arg(long, on_or_off())]
-    pub(crate) fail_fast: bool,
+    pub fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
     #[arg(long = "trial-crashes", alias = "audit-disks", on_or_off())]
-    pub(crate) audit_disks: Option<bool>,
+    pub audit_disks: Option<bool>,
     /// The built-in nodes get some messages late or twice [default: with `loss`, `duplicate` or `reorder` in --faults]
     #[arg(long, on_or_off())]
-    pub(crate) late_messages: Option<bool>,
+    pub late_messages: Option<bool>,
     /// Longest outage while a majority is healthy [default: 10s; less for a system that promises `quick-recovery`]
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
-    pub(crate) serve_within: Option<Span>,
+    pub serve_within: Option<Span>,
     /// Files that disk faults corrupt or crash at, such as `*.wal`
     #[arg(long, default_value = "*", value_name = "PATTERN")]
-    pub(crate) files: String,
+    pub files: String,
     /// New program for the fault `upgrade`, or NAME@VERSION
     #[arg(long, value_name = "PROGRAM")]
-    pub(crate) upgrade_to: Option<PathBuf>,
+    pub upgrade_to: Option<PathBuf>,
     /// Time limit of each checker
     #[arg(long, default_value = "60s", value_name = "DURATION", value_parser = time_limit)]
-    pub(crate) check_time_limit: Span,
+    pub check_time_limit: Span,
     /// Print one JSON object on one line
     #[arg(long)]
-    pub(crate) json: bool,
+    pub json: bool,
     /// A program with your own model, which must explain the history
     #[arg(long, value_name = "PROGRAM")]
-    pub(crate) model: Option<String>,
+    pub model: Option<String>,
     /// Ask each node for its state during the run, and check the answers [default: on]
     #[arg(long, switch())]
-    pub(crate) observer: Option<Switch>,
+    pub observer: Option<Switch>,
     /// Built-in nodes check each of their steps, which adds latency [default: on; with --rate, on only if another flag needs them]
     #[arg(long, switch())]
-    pub(crate) self_checks: Option<Switch>,
+    pub self_checks: Option<Switch>,
     /// Go on after a violation, so that a known one hides no other. Without it, a wrong answer usually ends the run. It overrides --fail-fast [default: off]
     #[arg(long, switch())]
-    pub(crate) keep_going: Option<Switch>,
+    pub keep_going: Option<Switch>,
 }
 
 /// The files that are kept of a valid run.
@@ -214,8 +214,14 @@ impl Arguments {
     }
 
     pub(super) fn system_options(&self) -> Result<BTreeMap<String, String>, Error> {
-        self.check_stored_options()?;
         pairs("option", &self.options)
+    }
+
+    /// The switches and the model that were given, as in `observer=off`. They tell runs apart as options do.
+    pub(super) fn option_like_flags(&self) -> impl Iterator<Item = String> {
+        let switches = [(OBSERVER, &self.observer), (SELF_CHECKS, &self.self_checks)].into_iter();
+        let switches = switches.filter_map(|(name, switch)| Some(format!("{name}={}", switch.as_ref()?)));
+        self.model.iter().map(|program| format!("model={program}")).chain(switches)
     }
 
     pub(super) fn workloads(&self) -> Result<Vec<Box<dyn Workload>>, Error> {

@@ -11,7 +11,7 @@ use crate::duration::Span;
 
 /// Any text is a list, because the names of faults depend on the system. Only the plan refuses a wrong one. It dereferences to the faults.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct FaultList {
+pub struct FaultList {
     /// The command that repeats a run has the spelling of its user.
     text: String,
     faults: Vec<ListedFault>,
@@ -19,7 +19,7 @@ pub(crate) struct FaultList {
 
 /// One entry of the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ListedFault {
+pub struct ListedFault {
     pub(crate) spec: FaultSpec,
     /// Its time in each round, if the list is a sequence.
     pub(crate) time_ms: Option<Range<u64>>,

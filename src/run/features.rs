@@ -13,7 +13,7 @@ pub(crate) fn of_run(arguments: &Arguments, faults: impl Iterator<Item = FaultSp
     let cluster =
         [format!("system={}", arguments.system.without_version()), format!("nodes={}", arguments.nodes)];
     let workloads = arguments.workload.split(',').map(|name| format!("workload={name}"));
-    let options = Arguments { keep_going: None, ..arguments.clone() }.stored_options();
+    let options = arguments.options.iter().cloned().chain(arguments.option_like_flags());
     cluster.into_iter().chain(workloads).chain(options).chain(faults.flat_map(of_fault)).collect()
 }
 

@@ -17,7 +17,6 @@ use rafture_workloads::systems::maelstrom::OPTIONS;
 use serde_json::{Value, json};
 
 use super::arguments::{Arguments, TIME_LIMIT};
-use super::released;
 use crate::command_line::quoted;
 
 pub(crate) const OBSERVER: &str = "observer";
@@ -59,7 +58,7 @@ impl OnOrOff for Arg {
 
 /// A boolean that keeps its spelling, because a line of `known-failures.txt` can name it, as in `observer=false`.
 #[derive(Debug, Clone)]
-pub(crate) struct Switch {
+pub struct Switch {
     is_on: bool,
     text: String,
 }
@@ -158,9 +157,7 @@ pub(crate) fn of(arguments: &Arguments) -> Vec<Flag> {
         let (field, name) = (known.get_id().as_str(), known.get_long().unwrap_or_default());
         if given[field] != usual[field] || name == "seed" {
             flags.extend(texts(&given[field]).into_iter().map(|text| match text.split_once('=') {
-                Some((option, value))
-                    if name == "option" && (OPTIONS.contains(&option) || released::options::has(option)) =>
-                {
+                Some((option, value)) if name == "option" && OPTIONS.contains(&option) => {
                     Flag::new(option, value)
                 }
                 _ => Flag::new(name, text),
@@ -204,7 +201,8 @@ pub(crate) fn words(flags: &[Flag]) -> Vec<String> {
 /// The command that a person can copy to repeat a run. It has no labels: they say where the first run came from.
 pub(crate) fn command_line(arguments: &Arguments) -> String {
     let is_switch = |name: &str| {
-        !released::options::has(name) && Arguments::try_parse_from(["run", &format!("--{name}")]).is_ok()
+        let keeps_spelling = [OBSERVER, SELF_CHECKS, KEEP_GOING].contains(&name);
+        !keeps_spelling && Arguments::try_parse_from(["run", &format!("--{name}")]).is_ok()
     };
     let word = |Flag { name, value }: Flag| match &*value {
         "true" if is_switch(&name) => format!(" --{name}"),
@@ -225,9 +223,7 @@ fn parse(flags: &[Flag]) -> Result<Arguments, clap::Error> {
         _ => flag.clone(),
     };
     let flags: Vec<Flag> = flags.iter().map(long_form).collect();
-    let mut arguments = Arguments::try_parse_from(once("run".to_owned()).chain(words(&flags)))?;
-    let options = std::mem::take(&mut arguments.options);
-    Ok(arguments.with_stored_options(options))
+    Arguments::try_parse_from(once("run".to_owned()).chain(words(&flags)))
 }
 
 /// The usual flags of the system of `given`, as far as they fit its schedule and its workload, if that was chosen.

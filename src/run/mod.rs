@@ -7,7 +7,8 @@
 //! | `system_name`, `fault_list` | the values of `--system` and `--faults` |
 //! | `plan` | what the flags mean, checked before anything starts |
 //! | `features` | what a run has, as words that a night can count |
-//! | `released` | the public types and `plan.json`, which releases have fixed |
+//! | `plan_file` | the flags as keys of `plan.json` |
+//! | `embedded` | a run inside of the tests of another project |
 //! | `packages` | installs the versions that they name |
 //! | `cluster` | the nodes, on top of the launcher |
 //! | `program` | what `--program` replaces in their command |
@@ -40,6 +41,7 @@ mod arguments;
 pub(crate) mod cluster;
 mod cluster_admin;
 mod deaths;
+mod embedded;
 mod ending;
 pub(crate) mod exact;
 mod execution;
@@ -56,6 +58,7 @@ mod own_checks;
 pub(crate) mod packages;
 mod parts;
 mod plan;
+mod plan_file;
 pub(crate) mod process;
 pub(crate) mod program;
 mod progress;
@@ -64,7 +67,6 @@ pub(crate) mod quiet;
 mod reached;
 mod record;
 mod recovery;
-mod released;
 pub(crate) mod retention;
 mod roll_call;
 pub(crate) mod seen_leaders;
@@ -99,15 +101,16 @@ use rafture_workloads::systems::package::Package;
 use rafture_workloads::systems::{self, Launch, Layout, System, guarantees};
 use tokio::sync::watch;
 
-pub(crate) use arguments::{Arguments, Keep, pairs, read_text};
-pub(crate) use fault_list::{FaultList, ListedFault};
+pub use arguments::{Arguments, Arguments as RunArguments, Keep};
+pub(crate) use arguments::{pairs, read_text};
+pub use embedded::assert_valid;
+pub use fault_list::{FaultList, ListedFault};
+pub use flags::Switch;
 pub(crate) use flags::{KEEP_GOING, OBSERVER, SELF_CHECKS};
-pub(crate) use plan::{RunPlan, SCHEDULE_FILE, SHRUNK_FILE};
-#[expect(deprecated, reason = "programs for the first release use it")]
-pub use released::old_names::judge;
-pub use released::{Plan, RunArguments, assert_valid, run};
+pub use plan::RunPlan;
+pub(crate) use plan::{SCHEDULE_FILE, SHRUNK_FILE};
 pub(crate) use sensitive::clean_up;
-pub(crate) use system_name::SystemName;
+pub use system_name::SystemName;
 
 use crate::error::Error;
 use crate::model_program::RunningModel;
@@ -144,8 +147,14 @@ impl Finished {
     }
 }
 
-/// Makes the run of `plan`; see [`run`].
-pub(crate) fn make(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
+/// Makes the run of `plan`. `rafture` is the program that is started for built-in nodes. When `stop` becomes true, the run
+/// heals all faults and ends early; it is checked and reported like any other.
+///
+/// A cluster that does not start is a result too, with the verdict `harness`.
+///
+/// # Errors
+/// When this machine does not have what the run needs, or the store cannot be written.
+pub fn make(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Result<Finished, Error> {
     plan.arguments.install()?;
     // A thread of its own, because the hosts may move it to another network namespace.
     std::thread::scope(|scope| {

@@ -7,7 +7,7 @@ use rafture_workloads::systems::{described, maelstrom, package};
 
 /// Any text is a name. Only the plan finds out whether that system exists. It dereferences to the text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct SystemName {
+pub struct SystemName {
     text: String,
     without_version: String,
     version: Option<String>,

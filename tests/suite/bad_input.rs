@@ -40,7 +40,7 @@ fn a_dry_run_prints_the_plan_and_its_warnings_and_writes_nothing() {
         assert!(text.out.contains(row), "{row}: {text}");
     }
     let json = end(rafture(line).arg("--json").current_dir(&folder));
-    let plan: rafture::run::Plan = serde_json::from_str(&json.out).expect("a plan");
+    let plan: rafture::run::RunPlan = serde_json::from_str(&json.out).expect("a plan");
     assert!(plan.schedule.faults.iter().all(|fault| text.out.contains(&fault.describe())), "{text}");
     for ended in [text, json] {
         assert!(ended.code == 0 && !ended.out.contains("valid") && !ended.out.contains("dry-run"), "{ended}");

@@ -30,7 +30,6 @@ mod night_cases;
 mod nights;
 mod node;
 mod observer;
-mod old_names;
 mod open_questions;
 mod outcomes;
 mod own_model;

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use flate2::read::GzDecoder;
-use rafture::run::Plan;
+use rafture::run::RunPlan;
 use rafture_checker::ModelKind;
 use rafture_checker::consistency::Consistency;
 use rafture_nemesis::fault;
@@ -228,7 +228,7 @@ fn a_run_opens_with_all_operations_and_faults() {
 fn the_plan_of_an_exact_run_opens() {
     let stored = stored_by(SECOND);
     let request = stored.json("runs/exact/latest/exact/request.json");
-    let plan: Plan = serde_json::from_value(request["plan"].clone()).expect("a plan");
+    let plan: RunPlan = serde_json::from_value(request["plan"].clone()).expect("a plan");
     assert!(plan.arguments.exact);
     assert_eq!(json!(plan.schedule), request["plan"]["schedule"]);
     assert_keys_stay("the plan", &request["plan"].to_string(), &json!(plan).to_string());

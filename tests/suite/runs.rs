@@ -10,7 +10,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{Pid, Uid};
-use rafture::run::{Plan, RunArguments};
+use rafture::run::{RunArguments, RunPlan};
 use rafture_reports::Index;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -448,9 +448,10 @@ fn a_node_that_ends_at_once_is_a_harness_failure_with_its_last_log_lines() {
     let program = store.join("node.sh");
     write_script(&program, "echo the disk is on fire >&2\nexit 7");
     let runs = store.join("runs");
-    let plan = Plan::new(&RunArguments { store: runs.clone(), ..RunArguments::default() }).expect("a plan");
+    let plan =
+        RunPlan::new(&RunArguments { store: runs.clone(), ..RunArguments::default() }).expect("a plan");
     let (_stop, stopped) = watch::channel(false);
-    let finished = rafture::run::run(&plan, program, stopped).expect("results");
+    let finished = rafture::run::make(&plan, program, stopped).expect("results");
     let results = serde_json::to_value(&finished.results).expect("plain data");
     check_harness_failure(&runs, &results, "exited unexpectedly with exit code 7: the disk is on fire");
 }

@@ -42,7 +42,7 @@ pub(crate) const SHRUNK_FILE: &str = "shrunk.toml";
 
 /// Everything that is needed to repeat a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct RunPlan {
+pub struct RunPlan {
     /// The version of rafture that made the plan.
     pub(crate) rafture: String,
     /// The command that repeats the run.
@@ -53,10 +53,10 @@ pub(crate) struct RunPlan {
     #[serde(default)]
     pub(crate) labels: BTreeMap<String, String>,
     /// Which fault is injected when, and when the run ends.
-    pub(crate) schedule: Schedule,
+    pub schedule: Schedule,
     /// The flags of the run. Faults that depend on the machine are filled in.
     #[serde(flatten)]
-    pub(crate) arguments: Arguments,
+    pub arguments: Arguments,
     /// Set if the run collects line coverage. It is not stored: a run that repeats this one may have a program without instruments.
     #[serde(skip)]
     pub(crate) coverage: Option<Arc<rafture_coverage::Setup>>,
@@ -67,7 +67,7 @@ impl RunPlan {
     ///
     /// # Errors
     /// When an argument is wrong, with a hint what to use instead.
-    pub(crate) fn new(arguments: &Arguments) -> Result<RunPlan, Error> {
+    pub fn new(arguments: &Arguments) -> Result<RunPlan, Error> {
         let mut arguments = arguments.clone();
         let labels = pairs("label", &arguments.labels)?;
         maelstrom::options(&arguments)?;

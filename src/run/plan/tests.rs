@@ -106,8 +106,8 @@ fn the_command_of_a_plan_makes_the_same_plan() {
         &["--time-limit 40s", "--time-limit 1.5m"],
         &["--interval 2s", "--interval 700ms"],
         &["--rate 12.5", "--rate 500", "--concurrency 2n"],
-        &["--observer off", "--observer", "--option observer=false"],
-        &["--keep-going", "--keep-going=true", "--fail-fast", "--option keep-going=no"],
+        &["--observer off", "--observer", "--observer=false"],
+        &["--keep-going", "--keep-going=true", "--fail-fast", "--keep-going no"],
         &["--self-checks off", "--late-messages false", "--model ./model.py"],
         &["--name=-x", "--store 'my runs'", "--keep all"],
     ];
@@ -122,19 +122,6 @@ fn the_command_of_a_plan_makes_the_same_plan() {
         plans += 1;
     }
     assert!(plans > 50, "only {plans} lines had a plan");
-}
-
-#[test]
-fn a_flag_that_releases_took_as_an_option_is_checked_in_that_form_too() {
-    for (flags, message) in
-        [("--option observer=maybe", "is `on` or `off`"), ("--observer --option observer=on", "given twice")]
-    {
-        let error = plan_of_line(&format!("rafture run {flags}")).expect_err(flags);
-        assert!(error.to_string().contains(message), "{error}");
-    }
-    let arguments =
-        plan_of_line("rafture run --option observer=no --option model=./m").expect("a plan").arguments;
-    assert!(arguments.options.is_empty() && !arguments.has_observer() && arguments.model.is_some());
 }
 
 #[test]
@@ -264,7 +251,6 @@ fn a_wrong_argument_is_one_line() {
         ("--option a=1 --option a=2", "the option `a` is given twice"),
         ("--system etcd --network proxy", "`etcd` cannot be tested with `--network proxy`"),
         ("--system etcd --defect read-local", "`etcd` has no planted bugs"),
-        ("--option self-checks=maybe", "`--self-checks` is `on` or `off`"),
         (
             "--self-checks off --faults kill --trial-crashes",
             "`--trial-crashes` does not work with `--self-checks off`",

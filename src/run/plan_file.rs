@@ -52,6 +52,10 @@ struct StoredArguments {
     files: String,
     upgrade_to: Option<PathBuf>,
     check_time_limit: Span,
+    model: Option<String>,
+    observer: Option<String>,
+    self_checks: Option<String>,
+    keep_going: Option<String>,
     /// The first names of `recovery_time` and `operation_timeout`. They are still written, for scripts that read them.
     quiet: Option<Span>,
     patience: Option<Span>,
@@ -83,7 +87,11 @@ impl Serialize for Arguments {
         let given = self.clone();
         convert!(given => StoredArguments {
             system: given.system.to_string(),
-            options: Either::Second(self.stored_options()),
+            options: Either::Second(given.options),
+            model: given.model,
+            observer: given.observer.map(|switch| switch.to_string()),
+            self_checks: given.self_checks.map(|switch| switch.to_string()),
+            keep_going: given.keep_going.map(|switch| switch.to_string()),
             faults: given.faults.map(|list| list.to_string()),
             recovery_time: Some(given.recovery_time),
             concurrency: Either::Second(given.concurrency),
@@ -100,17 +108,30 @@ impl Serialize for Arguments {
 impl<'de> Deserialize<'de> for Arguments {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Arguments, D::Error> {
         let stored = StoredArguments::deserialize(deserializer)?;
-        let options = match stored.options {
+        let mut options = match stored.options {
             Either::Second(options) => options,
             Either::First(map) => map.iter().map(|(name, value)| format!("{name}={value}")).collect(),
         };
+        // Releases up to 0.5.0 kept these four flags among the options.
+        let [model, observer, self_checks, keep_going] = [
+            ("model=", stored.model),
+            ("observer=", stored.observer),
+            ("self-checks=", stored.self_checks),
+            ("keep-going=", stored.keep_going),
+        ]
+        .map(|(name, given)| {
+            let at = options.iter().position(|option| option.starts_with(name));
+            at.map(|at| options.remove(at)[name.len()..].to_owned()).or(given)
+        });
+        let switch =
+            |text: Option<String>| text.map(|text| text.parse()).transpose().map_err(de::Error::custom);
         let arguments = convert!(stored => Arguments {
             system: stored.system.as_str().into(),
-            options: Vec::new(),
-            model: None,
-            observer: None,
-            self_checks: None,
-            keep_going: None,
+            options,
+            model,
+            observer: switch(observer)?,
+            self_checks: switch(self_checks)?,
+            keep_going: switch(keep_going)?,
             faults: stored.faults.as_deref().filter(|faults| !faults.is_empty()).map(Into::into),
             recovery_time: stored.recovery_time.or(stored.quiet).ok_or(<D::Error as de::Error>::missing_field("recovery_time"))?,
             concurrency: match stored.concurrency {
@@ -125,6 +146,6 @@ impl<'de> Deserialize<'de> for Arguments {
             pack: false,
             json: false,
         });
-        Ok(arguments.with_stored_options(options))
+        Ok(arguments)
     }
 }
