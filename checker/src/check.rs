@@ -5,7 +5,7 @@
 pub use crate::accesses::initial_values;
 use crate::consistency::Consistency;
 use crate::history::History;
-use crate::models::{ModelKind, ProgramModel};
+use crate::models::{Model, ModelKind, ProgramModel};
 pub use crate::question::{Limits, Outcome, Question, ShapeError};
 use crate::verdict::Verdict;
 use crate::{integrity, linearizability, revisions, sessions, transactions};
@@ -71,6 +71,22 @@ pub fn check_leftovers(
 ) -> Result<Outcome, ShapeError> {
     require_times(history, Consistency::Linearizable)?;
     linearizability::check_leftovers(history, model, limits)
+}
+
+/// Checks whether a history is linearizable against your own [`Model`]. `model` creates one instance for each key, and `name` is for
+/// [`Outcome::model`].
+///
+/// # Errors
+/// - The model refuses to convert an operation.
+/// - The history has no times.
+pub fn check_model<M: Model>(
+    name: &str,
+    model: impl Fn() -> M + Sync,
+    history: &History,
+    limits: &Limits<'_>,
+) -> Result<Outcome, ShapeError> {
+    require_times(history, Consistency::Linearizable)?;
+    linearizability::check_model(name, model, history, limits)
 }
 
 /// Checks whether a history is linearizable against a model that is a program.

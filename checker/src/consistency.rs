@@ -7,7 +7,6 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::models::ModelKind;
-pub use crate::old_names::consistency::*;
 
 /// A consistency model. Within each of the two groups, weaker models come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

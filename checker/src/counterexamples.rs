@@ -7,7 +7,7 @@
 use hashbrown::HashMap;
 
 use crate::consistency::Consistency;
-use crate::failure::Failure;
+use crate::counterexample::Counterexample;
 use crate::history::{Datum, History, Operation, Outcome};
 use crate::models::{ModelKind, Partition, ProgramModel};
 use crate::question::{Limits, Question};
@@ -17,7 +17,7 @@ use crate::{integrity, linearizability, revisions, sessions, transactions};
 const ROUNDS_MAX: usize = 30;
 
 /// At least one counterexample for each anomaly that is found within the limits. The one that `check` returns may be missing.
-pub fn all(history: &History, question: &Question, limits: &Limits<'_>) -> Vec<Failure> {
+pub fn all(history: &History, question: &Question, limits: &Limits<'_>) -> Vec<Counterexample> {
     let Question { model, consistency, initial } = *question;
     let found = if model.tracks_elements() && consistency == Consistency::Integrity {
         integrity::examine(history, model, limits).map(|(_, all)| all)
@@ -37,7 +37,7 @@ pub fn all(history: &History, question: &Question, limits: &Limits<'_>) -> Vec<F
 }
 
 /// Like [`all`], for a model that is a program.
-pub fn of_program(history: &History, model: &mut ProgramModel, limits: &Limits<'_>) -> Vec<Failure> {
+pub fn of_program(history: &History, model: &mut ProgramModel, limits: &Limits<'_>) -> Vec<Counterexample> {
     let has_independent_keys = matches!(model.partition(), Some(Partition::Key));
     of_objects(history, has_independent_keys, &mut |part| {
         if (limits.out_of_time)() {
@@ -48,8 +48,8 @@ pub fn of_program(history: &History, model: &mut ProgramModel, limits: &Limits<'
 }
 
 /// A session connects its keys, so each round checks the whole history.
-fn of_sessions(history: &History, question: &Question, limits: &Limits<'_>) -> Vec<Failure> {
-    let (mut rest, mut all) = (history.clone(), Vec::<Failure>::new());
+fn of_sessions(history: &History, question: &Question, limits: &Limits<'_>) -> Vec<Counterexample> {
+    let (mut rest, mut all) = (history.clone(), Vec::<Counterexample>::new());
     while !(limits.out_of_time)()
         && let Some(failure) = sessions::check(&rest, question, limits).ok().and_then(|found| found.failure)
     {
@@ -70,8 +70,8 @@ fn of_sessions(history: &History, question: &Question, limits: &Limits<'_>) -> V
 fn of_objects(
     history: &History,
     has_independent_keys: bool,
-    check: &mut dyn FnMut(&History) -> Option<Failure>,
-) -> Vec<Failure> {
+    check: &mut dyn FnMut(&History) -> Option<Counterexample>,
+) -> Vec<Counterexample> {
     let (mut keys, mut numbers) = (Vec::<Vec<Operation>>::new(), HashMap::new());
     for operation in &history.operations {
         let number = *numbers.entry(has_independent_keys.then_some(operation.key)).or_insert(keys.len());
@@ -130,7 +130,7 @@ fn forget_outcome(operation: &mut Operation) {
     (operation.outcome, operation.result) = (Outcome::Info, Datum::NULL);
 }
 
-fn culprit(failure: &Failure) -> Option<u32> {
+fn culprit(failure: &Counterexample) -> Option<u32> {
     failure.operations.iter().find(|one| one.culprit)?.index
 }
 
@@ -156,7 +156,7 @@ mod tests {
             &Question { consistency, ..Question::strongest(ModelKind::CasRegister) },
             &Limits::NONE,
         );
-        let mut names = Vec::from_iter(found.into_iter().map(|failure| failure.anomaly));
+        let mut names = Vec::from_iter(found.into_iter().map(|failure| failure.anomaly.to_string()));
         names.sort_unstable_by(|one, other| other.cmp(one));
         names.dedup();
         names

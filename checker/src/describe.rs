@@ -1,6 +1,6 @@
 //! Describes operations in words: which client did what, and when.
 
-use crate::failure::{label, shortened};
+use crate::counterexample::{label, shortened};
 use crate::history::{Datum, History, Operation, Outcome};
 use crate::models::{MicroOperation, REGISTERS, steps_of};
 

@@ -14,7 +14,6 @@ use hashbrown::HashMap;
 use crate::history::{Datum, Event, EventKind, MISMATCH, Process, RecordedEvent, Values};
 use crate::models::{ModelKind, Numbering};
 use crate::monitors::{Decision, RegisterCall, Timed, compact_register, decide_register};
-pub use crate::old_names::online::*;
 
 /// Checks a growing history.
 #[derive(Debug)]

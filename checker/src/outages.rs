@@ -54,7 +54,6 @@ pub struct Disruption<'a> {
 
 /// An outage that is a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Outage {
     /// When nothing succeeded.
     pub time: Range<u64>,
@@ -77,12 +76,7 @@ impl Duty<'_> {
 }
 
 impl Service<'_> {
-    /// One sentence for each outage before `end_ns` that lasted longer than `limit`, although a majority was healthy.
-    pub fn long_outages(&self, limit: Duration, end_ns: u64) -> Vec<String> {
-        self.outages(limit, end_ns).into_iter().map(|outage| outage.sentence).collect()
-    }
-
-    /// The same outages with their times.
+    /// Each outage before `end_ns` that lasted longer than `limit`, although a majority was healthy.
     pub fn outages(&self, limit: Duration, end_ns: u64) -> Vec<Outage> {
         let faults = self.affected(end_ns);
         let windows = &|end_ns| liveness::majority_windows(&faults, self.nodes, self.learners, None, end_ns);
@@ -104,12 +98,7 @@ impl Service<'_> {
         liveness::outage_limit(successes, self.first_fault_ns(), self.usual_failover?)
     }
 
-    /// One sentence for each outage that lasted longer than `limit`, although no fault could slow the cluster down.
-    pub fn slow_failovers(&self, limit: Duration) -> Vec<String> {
-        self.failovers(limit).into_iter().map(|outage| outage.sentence).collect()
-    }
-
-    /// The same outages with their times.
+    /// Each outage that lasted longer than `limit`, although no fault could slow the cluster down.
     pub fn failovers(&self, limit: Duration) -> Vec<Outage> {
         let faults = self.slowed();
         let windows = &|end_ns| liveness::majority_windows(&faults, self.nodes, self.learners, None, end_ns);

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::consistency::Consistency;
-use crate::failure::Failure;
+use crate::counterexample::Counterexample;
 use crate::history::{self, Datum, History, Operation};
 use crate::models::ModelKind;
 use crate::verdict::Verdict;
@@ -86,7 +86,7 @@ pub struct Outcome {
     pub holds: Option<String>,
     /// The counterexample of an `invalid` verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failure: Option<Failure>,
+    pub failure: Option<Counterexample>,
     /// The witness of a `valid` verdict, if one was requested: for each key an order of its operations, as indices into
     /// the history.
     #[serde(skip)]
@@ -94,7 +94,7 @@ pub struct Outcome {
 }
 
 /// An outcome, and a counterexample for each of its anomalies.
-pub(crate) type Examined = (Outcome, Vec<Failure>);
+pub(crate) type Examined = (Outcome, Vec<Counterexample>);
 
 impl Outcome {
     /// The outcome of a history without violations, to fill in. Only its operations are counted yet.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::history::{History, Name, Outcome};
-pub use crate::old_names::statistics::*;
 
 /// So many successful operations of a kind are enough in any case.
 pub const OK_MIN: u64 = 100;

@@ -4,8 +4,8 @@
 
 use crate::consistency::Consistency;
 use crate::history::{History, Operation, Outcome};
+use crate::isolation::IsolationAnomaly;
 use crate::models::{LISTS, MicroOperation, ModelKind, REGISTERS};
-use crate::transactions::Anomaly;
 
 /// The usual names of operations that return nothing which could show a loss.
 pub const BLIND: [&str; 9] =
@@ -48,7 +48,9 @@ pub fn missing_answer(
         Some(Queue | Stack | TotalQueue) => {
             (count(&["dequeue", "pop", "drain"]) > 0, "no element was asked for with success")
         }
-        Some(Bank | BankOverdraft | LongFork) if !Anomaly::WrongTotal.is_forbidden_by(consistency) => {
+        Some(Bank | BankOverdraft | LongFork)
+            if !IsolationAnomaly::WrongTotal.is_forbidden_by(consistency) =>
+        {
             (false, "this model finds only what `snapshot-isolation` and stronger levels forbid")
         }
         Some(MultiRegister | Append | RwRegister) => {

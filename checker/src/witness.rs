@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use crate::history::{History, Operation, Outcome};
 use crate::models::ModelKind;
+use crate::sorting::inserted;
 pub use program::verify_program;
 
 /// Verifies `orders`, one for each key, as indices into the history. `of` is the model and the initial value of
@@ -60,7 +61,7 @@ fn verify_positions(
     orders: &[Vec<u32>],
     has_result: &dyn Fn(&Operation) -> bool,
 ) -> Result<(), String> {
-    let mut missing: BTreeSet<usize> = (0..history.operations.len()).collect();
+    let mut missing: BTreeSet<usize> = inserted(0..history.operations.len());
     for order in orders {
         let mut latest = 0;
         for place in order.iter().map(|&place| place as usize) {

@@ -18,7 +18,7 @@ const SIGNATURE_LINES: usize = 12;
 /// `None` if the file is missing or too large.
 pub(crate) fn text(path: &Path) -> Option<String> {
     path.metadata().ok().filter(|own| own.is_file() && own.len() <= BYTES_MAX)?;
-    Some(String::from_utf8_lossy(&std::fs::read(path).ok()?).trim_start_matches('\u{feff}').to_owned())
+    Some(rafture_types::text::decode(&std::fs::read(path).ok()?).into_owned())
 }
 
 pub(crate) fn is_generated(text: &str) -> bool {

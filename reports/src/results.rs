@@ -296,7 +296,7 @@ mod tests {
             "reason": "out of time",
         }))
         .expect("a checker's result");
-        assert_eq!(checker.failure().expect("a failure").anomaly, "stale read");
+        assert_eq!(checker.failure().expect("a failure").anomaly.name(), "stale read");
         assert_eq!(checker.sentences(), ["one leader: two in term 3", "bare", r#"{"odd":1}"#, "out of time"]);
     }
 

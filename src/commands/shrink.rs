@@ -193,8 +193,12 @@ fn failures(results: &Results) -> Vec<Failure> {
             continue;
         }
         let invariants = result.typed().broken_rules().filter_map(|rule| rule.invariant);
-        let mut anomalies: Vec<String> =
-            result.failure().map(|failure| failure.anomaly).into_iter().chain(invariants).collect();
+        let mut anomalies: Vec<String> = result
+            .failure()
+            .map(|failure| failure.anomaly.to_string())
+            .into_iter()
+            .chain(invariants)
+            .collect();
         if anomalies.is_empty() {
             // Some checkers find only one kind of failure, such as a node that crashed.
             anomalies.push(String::new());

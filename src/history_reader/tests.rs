@@ -229,8 +229,7 @@ fn saved(text: &str, random: &mut ChaCha8Rng) -> Vec<u8> {
     let bytes: Vec<u8> = match random.random_range(0..7) {
         0 => marked.into_bytes(),
         1 => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        2 => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        3 => text.chars().map(|letter| letter as u8).collect(),
+        2 => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         _ => text.into_bytes(),
     };
     let parts = <[&[u8]; 2]>::from(bytes.split_at(random.random_range(0..=bytes.len())));
@@ -296,4 +295,36 @@ fn no_way_to_save_a_history_changes_its_verdict() {
     println!("{files} files, {invalid} invalid, {refused} refused");
     assert!((files / 5..files * 4 / 5).contains(&invalid), "{invalid} of {files} are invalid");
     assert!((1..files / 3).contains(&refused), "{refused} of {files} were refused");
+}
+
+#[test]
+fn other_bytes_than_utf8_are_refused_only_where_they_could_change_the_verdict() {
+    let latin1 =
+        |text: String| verdict(text.chars().map(|letter| letter as u8).collect(), FieldMap::default());
+    let history = |comment: &str, process: &str, key: &str, read: &str| {
+        let event = |kind: &str, f: &str, value: &str| {
+            format!(
+                "{{:process \"{process}\", :type :{kind}, :f :{f}, :key \"{key}\", :value {value}, :time 1}}\n"
+            )
+        };
+        let write = event("invoke", "write", "\"a\"") + &event("ok", "write", "\"a\"");
+        format!("; {comment}\n{write}{}{}", event("invoke", "read", "nil"), event("ok", "read", read))
+    };
+    assert_eq!(latin1(history("grün", "c", "k", "\"a\"")), Ok(Verdict::Valid));
+    for (text, line, part) in [
+        (history("", "c", "k", "[\"ä\"]"), "5:", "value"),
+        (history("", "c", "ä", "\"a\""), "2:", "key"),
+        (history("", "ä", "k", "\"a\""), "2:", "process"),
+    ] {
+        let error = latin1(text).unwrap_err();
+        assert!(
+            error.starts_with(line)
+                && error.contains(&format!("the {part} has bytes that are not UTF-8 (hint: ")),
+            "{error}"
+        );
+    }
+    // The replacement character itself is a value like any other.
+    assert!(verdict(history("", "c", "\u{fffd}", "\"a\"").into_bytes(), FieldMap::default()).is_ok());
+    let unmarked = history("", "c", "k", "\"a\"").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert!(verdict(unmarked, FieldMap::default()).unwrap_err().contains("without a byte order mark"));
 }

@@ -85,7 +85,7 @@ impl<'w> OwnChecker<'w> {
             Err(error) if failures.is_empty() => return Err(error.to_string()),
             Err(error) => Outcome { reason: Some(error.to_string()), ..without_model(history) },
         };
-        outcome.anomalies.extend(failures.iter().map(|failure| (failure.anomaly.clone(), 1)));
+        outcome.anomalies.extend(failures.iter().map(|failure| (failure.anomaly.to_string(), 1)));
         outcome.failure = outcome.failure.or(failures.into_iter().next());
         match obstacle {
             _ if outcome.failure.is_some() => {

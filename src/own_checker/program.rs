@@ -62,7 +62,7 @@ pub(super) fn violations(
         if !name.starts_with(char::is_alphabetic) || name.chars().count() > NAME_LETTERS_MAX {
             let hint = "a few words that are the same in each run, such as `lost consumer`";
             return Err(wrong(format!("named a violation `{}` (hint: {hint})", shortened(name))));
-        } else if failures.iter().any(|known| known.anomaly == plain(&name)) {
+        } else if failures.iter().any(|known| known.anomaly.to_string() == plain(&name)) {
             continue;
         } else if failures.len() == NAMES_MAX {
             return Err(wrong(format!(

@@ -241,25 +241,3 @@ fn accept_warns_of_a_name_that_cannot_exist_and_adds_the_line() {
         assert!(right.map_or(ended.err.is_empty(), |right| ended.err.contains(right)), "{line}: {ended}");
     }
 }
-
-/// The checkers name most anomalies where they find them. A name that `accept` lacks would get a false warning.
-#[test]
-fn accept_knows_each_anomaly_in_the_source_of_the_checkers() {
-    let known = rafture_reports::campaign::names::fixed();
-    for (file, pattern) in [
-        ("integrity/findings.rs", r#"Anomaly::\w+ => "(.+)""#),
-        ("revisions/findings.rs", r#"Anomaly::\w+ => "(.+)""#),
-        ("transactions/anomaly.rs", r#"\("([^"]+)", "[^"]+", \w+\)"#),
-        ("linearizability/explain/mod.rs", r"(?m)^//! \|.*\| `([^`]+)`.*\|"),
-        ("sessions/explain.rs", r"(?m)^//! \| `([^`]+)`"),
-    ] {
-        let source =
-            fs::read_to_string(format!("{}/checker/src/{file}", env!("CARGO_MANIFEST_DIR"))).expect(file);
-        let pattern = regex::Regex::new(pattern).expect("a pattern");
-        let names = Vec::from_iter(pattern.captures_iter(&source).map(|found| found[1].to_lowercase()));
-        assert!(names.len() >= 10, "{file}: {names:?}");
-        for name in names {
-            assert!(known.contains(&format!("history/{}", name.replace([' ', '_'], "-"))), "{name}");
-        }
-    }
-}

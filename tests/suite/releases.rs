@@ -217,7 +217,11 @@ fn a_run_opens_with_all_operations_and_faults() {
         }
         if let Some((_, failure)) = results.failures().first() {
             let page = stored.read(&format!("{run}/counterexample.html"));
-            assert!(page.to_lowercase().contains(&failure.anomaly), "{release}: {}", failure.anomaly);
+            assert!(
+                page.to_lowercase().contains(&failure.anomaly.to_string()),
+                "{release}: {}",
+                failure.anomaly
+            );
         }
         assert_eq!(results.failures().len(), code as usize);
     });

@@ -128,9 +128,11 @@ fn files_as_people_save_them_give_the_same_result_or_a_cause() {
     save(folder, "copied", format!("{clean}go_memstats_last_gc_time_seconds {STARTED}\n").as_bytes(), 900);
     save(folder, "other", clean.replace("etcd_", "my_").as_bytes(), 1);
     save(folder, "column", b"sync (ms)\n2\n3,5\n", 1);
+    save(folder, "latin1", b"sync (\xb5s)\n2\n3\n", 1);
     save(folder, "ping", b"64 bytes from a: icmp_seq=1 ttl=64 time=40 ms\n", 1);
     for (files, code, text) in [
         ("--metrics m restarted", 254, "not of one incarnation of one node"),
+        ("--syncs latin1", 254, "latin1:1:1: this line has bytes that are not UTF-8"),
         ("--metrics m m", 254, "have the same counts"),
         ("--metrics copied", 254, "(hint: give --interval;"),
         ("--metrics copied --interval 1h", 0, "syncs"),

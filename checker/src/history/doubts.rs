@@ -18,7 +18,6 @@ const NOTHING_THERE: &str = "notfound nosuch notexist doesntexist nonexist nokey
 
 /// A history with another outcome for the operations whose errors leave it open.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct OtherReading {
     /// The history with these outcomes.
     pub history: History,

@@ -47,6 +47,22 @@ pub struct Event {
 impl Event {
     /// Stands for an `index` or a `time` that is missing in a file.
     pub const UNKNOWN: u64 = u64::MAX;
+
+    /// An event of a client, without a key. `time` is in nanoseconds, from any fixed moment.
+    pub fn new(time: u64, client: u64, kind: EventKind, f: &'static str, value: impl Into<Value>) -> Event {
+        Event {
+            index: Event::UNKNOWN,
+            time,
+            process: Process::Client(client),
+            kind,
+            f: f.into(),
+            key: None,
+            value: value.into(),
+            node: None,
+            error: None,
+            is_final: false,
+        }
+    }
 }
 
 fn unknown() -> u64 {

@@ -9,7 +9,6 @@ mod order;
 mod recorded_event;
 mod values;
 
-pub use crate::old_names::history::*;
 pub use doubts::OtherReading;
 pub use event::{Event, EventKind, MISMATCH, Process, ProcessName};
 pub use formats::{FieldMap, Format, JepsenStore, ParsedHistory, Reader, parse_jsonl};

@@ -4,6 +4,7 @@
 //! them was recorded first. If an operation completed before another was invoked, it precedes the other.
 
 use hashbrown::HashMap;
+use rafture_types::text::{NOT_UTF8, REPLACEMENT};
 use serde_json::Value;
 
 use super::answers::check_answer;
@@ -12,6 +13,7 @@ use super::order::{Indices, LineOrder};
 use super::values::{Datum, Values};
 use super::{Event, EventKind, MISMATCH, Process, ProcessName, RecordedEvent};
 use crate::lines::ParseError;
+use crate::sorting::SharedSort;
 
 /// The function of an operation (`read`, `write`, …), by its number in the history.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -136,6 +138,8 @@ pub struct History {
     pub(super) lacks_final_marks: bool,
     /// Whether a model of the user interprets the operations; see `Reader::verbatim`.
     pub(super) is_verbatim: bool,
+    /// Whether the file has bytes that are not UTF-8.
+    pub(super) has_replaced_bytes: bool,
     /// The first event, and its line, of each function that clients only logged.
     log_entries: Vec<(RecordedEvent, u32)>,
     /// All events as they were recorded, if the caller asked for them.
@@ -244,7 +248,7 @@ impl History {
             operation.invoked_at = to(operation.invoked_at);
             operation.completed_at = operation.completed_at().map_or(NEVER, to);
         }
-        self.operations.sort_unstable_by_key(|operation| operation.invoked_at);
+        self.operations.order_by_number(|operation| operation.invoked_at);
         if let Some(events) = &mut self.recorded_events {
             for (event, at) in events.clone().into_iter().zip(0..) {
                 events[to(at) as usize] = event;
@@ -305,12 +309,32 @@ impl History {
         Ok(at)
     }
 
+    /// Different bytes get the same replacement. In these parts of an event, that could change the verdict.
+    #[cold]
+    fn refuse_replaced_bytes(&self, event: &RecordedEvent, process: u64) -> Result<(), String> {
+        let json = |value| self.values.to_json(value).to_string();
+        let process = self.values.process_name(process).to_string();
+        let parts = [
+            ("value", json(event.value)),
+            ("key", json(event.key)),
+            ("function", json(event.f)),
+            ("process", process),
+        ];
+        match parts.iter().find(|(_, text)| text.contains(REPLACEMENT)) {
+            Some((part, _)) => Err(format!("the {part} {NOT_UTF8}")),
+            None => Ok(()),
+        }
+    }
+
     /// Adds an event. `line` is its line in the file, from 1, or 0.
     pub(super) fn push_recorded(&mut self, event: &RecordedEvent, line: u32) -> Result<(), String> {
         let at = self.count(event)?;
         let Process::Client(process) = event.process else {
             return Ok(());
         };
+        if self.has_replaced_bytes {
+            self.refuse_replaced_bytes(event, process)?;
+        }
         if event.time < self.latest_time && !self.times_go_back {
             (self.times_go_back, self.line_that_goes_back) = (true, line);
         }

@@ -11,7 +11,8 @@
 use hashbrown::HashMap;
 
 use super::Object;
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, Operation, Outcome};
 use crate::question::ShapeError;
 use crate::sorting::SharedSort;
@@ -64,7 +65,7 @@ pub(super) fn judge(
             }
         }
     }
-    findings.add(Anomaly::WrongCommit, wrong.len(), object, |describer| {
+    findings.add(Anomaly::WrongCommittedOffset, wrong.len(), object, |describer| {
         let Ahead { list, log, offset, commit } = wrong[0];
         let why = commit.map_or_else(
             || "no consumer had committed one".to_owned(),

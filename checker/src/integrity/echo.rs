@@ -1,7 +1,8 @@
 //! Servers that answer what they were sent: `echo v` → v, or a message whose `echo` is v, as in Maelstrom's workload `echo`.
 
 use super::Object;
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, Operation, Outcome};
 use crate::models::{ModelKind, field};
 use crate::question::ShapeError;

@@ -7,10 +7,12 @@
 use std::collections::BTreeSet;
 
 use super::Object;
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, Operation, Outcome};
 use crate::models::ModelKind;
 use crate::question::ShapeError;
+use crate::sorting::inserted;
 
 /// More sums than this are not told apart: then every number between the least and the greatest counts as possible.
 const SUMS_MAX: usize = 100_000;
@@ -77,7 +79,7 @@ struct Sums {
 impl Sums {
     /// `first` is the position at which the first final read was invoked.
     fn of(additions: &[(&Operation, i64)], first: u32) -> Sums {
-        let mut sums = Sums { least: 0, greatest: 0, all: Some(BTreeSet::from([0])) };
+        let mut sums = Sums { least: 0, greatest: 0, all: Some(inserted([0])) };
         for &(addition, number) in additions {
             let completed = addition.completed_at().filter(|_| addition.outcome == Outcome::Ok);
             let is_certain = completed.is_some_and(|completed| completed < first);
@@ -91,7 +93,7 @@ impl Sums {
         self.least = self.least.saturating_add(number).min(without(self.least));
         self.greatest = self.greatest.saturating_add(number).max(without(self.greatest));
         if let Some(all) = &mut self.all {
-            let mut next: BTreeSet<i64> = all.iter().map(|sum| sum.saturating_add(number)).collect();
+            let mut next: BTreeSet<i64> = inserted(all.iter().map(|sum| sum.saturating_add(number)));
             if !is_certain {
                 next.append(all);
             }

@@ -1,70 +1,19 @@
 //! What a check found: anomalies with their evidence, figures, and what remains open.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use super::Object;
+use crate::anomaly::Anomaly;
+use crate::counterexample::{Counterexample, ShownOperation};
 use crate::describe::Describer;
-use crate::failure::{Failure, FailureOperation};
 use crate::history::Operation;
 use crate::sorting::SharedSort;
-
-/// An anomaly, the worst first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Anomaly {
-    /// The element was acknowledged, but it is gone.
-    Lost,
-    /// The element was never added, or came out before it was added.
-    Phantom,
-    /// The element came out more often than it was added.
-    Duplicated,
-    /// A message did not reach a consumer that read on.
-    Skipped,
-    /// An offset of a log has several messages.
-    OffsetConflict,
-    /// A message was sent after another one had been acknowledged, and comes before it.
-    Reordered,
-    /// A consumer read an offset after a higher one.
-    StepBack,
-    /// A committed offset is ahead of what consumers have committed.
-    WrongCommit,
-    /// The same id was generated twice.
-    DuplicatedId,
-    /// A client acquired a lease that another one must still have had.
-    TwoHolders,
-    /// A lease was gone before it could expire.
-    LostLease,
-    /// A counter is not the sum of what was added.
-    WrongSum,
-    /// A server sent something else than it had received.
-    WrongAnswer,
-}
-
-impl fmt::Display for Anomaly {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Anomaly::Lost => "lost element",
-            Anomaly::Phantom => "phantom element",
-            Anomaly::Duplicated => "duplicated element",
-            Anomaly::Skipped => "skipped element",
-            Anomaly::OffsetConflict => "conflicting offset",
-            Anomaly::Reordered => "reordered",
-            Anomaly::StepBack => "offset went back",
-            Anomaly::WrongCommit => "wrong committed offset",
-            Anomaly::DuplicatedId => "duplicated id",
-            Anomaly::TwoHolders => "two holders",
-            Anomaly::LostLease => "lost lease",
-            Anomaly::WrongSum => "wrong sum",
-            Anomaly::WrongAnswer => "wrong answer",
-        })
-    }
-}
 
 /// The findings of all objects together.
 #[derive(Default)]
 pub(super) struct Findings {
     /// How many elements have each anomaly, and the evidence from the first object with it.
-    pub(super) anomalies: BTreeMap<Anomaly, (u64, Failure)>,
+    pub(super) anomalies: BTreeMap<Anomaly, (u64, Counterexample)>,
     /// See [`crate::check::Outcome::figures`].
     pub(super) figures: BTreeMap<String, u64>,
     /// Why the verdict is unknown if there is no anomaly.
@@ -106,8 +55,8 @@ impl Findings {
         object: &Object<'h>,
         evidence: Explain<'_, 'h>,
     ) {
-        let first = || (0, failure(anomaly, object, evidence));
-        self.anomalies.entry(anomaly).or_insert_with(first).0 += count as u64;
+        let first = |anomaly: &Anomaly| (0, failure(anomaly.clone(), object, evidence));
+        self.anomalies.entry(anomaly).or_insert_with_key(first).0 += count as u64;
     }
 
     /// Adds to a figure.
@@ -127,7 +76,7 @@ impl Findings {
     }
 }
 
-fn failure<'h>(anomaly: Anomaly, object: &Object<'h>, evidence: Explain<'_, 'h>) -> Failure {
+fn failure<'h>(anomaly: Anomaly, object: &Object<'h>, evidence: Explain<'_, 'h>) -> Counterexample {
     let history = object.history;
     let describer = Describer::of(history, object.operations.iter().copied());
     let Evidence { mut operations, culprit, sentence } = evidence(&describer);
@@ -144,16 +93,16 @@ fn failure<'h>(anomaly: Anomaly, object: &Object<'h>, evidence: Explain<'_, 'h>)
         0 => String::new(),
         _ => format!("Only {} of {all} operations are shown.", operations.len()),
     };
-    let shown = |operation: &&Operation| FailureOperation {
+    let shown = |operation: &&Operation| ShownOperation {
         culprit: is_culprit(operation),
-        ..FailureOperation::of(history, operation)
+        ..ShownOperation::of(history, operation)
     };
-    Failure {
+    Counterexample {
         key: history.key(culprit),
-        anomaly: anomaly.to_string(),
+        anomaly,
         sentence,
         operations: operations.iter().map(shown).collect(),
         necessity,
-        ..Failure::default()
+        ..Counterexample::default()
     }
 }

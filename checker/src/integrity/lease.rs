@@ -21,7 +21,8 @@
 use hashbrown::HashMap;
 
 use super::Object;
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, Operation, Outcome};
 use crate::models::{ModelKind, field, named_client};
 use crate::question::ShapeError;

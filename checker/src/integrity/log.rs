@@ -16,13 +16,13 @@
 
 use hashbrown::{HashMap, HashSet};
 
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
 use super::{Object, committed_offsets};
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, Operation, Outcome};
-use crate::lists::sorted;
 use crate::models::ModelKind;
 use crate::question::ShapeError;
-use crate::sorting::SharedSort;
+use crate::sorting::{SharedSort, ordered};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Action {
@@ -237,8 +237,8 @@ impl<'h> Logs<'h> {
     ) {
         let (skipped, lost): (Vec<_>, Vec<_>) =
             self.passed().into_iter().partition(|(entry, _)| is_read(entry));
-        for (anomaly, messages) in [(Anomaly::Lost, lost), (Anomaly::Skipped, skipped)] {
-            findings.add(anomaly, messages.len(), object, |describer| {
+        for (anomaly, messages) in [(Anomaly::LostElement, lost), (Anomaly::SkippedElement, skipped)] {
+            findings.add(anomaly.clone(), messages.len(), object, |describer| {
                 let (first, step) = messages[0];
                 let all: Vec<Datum> = messages.iter().map(|(entry, _)| entry.message).collect();
                 let shown = messages
@@ -250,7 +250,7 @@ impl<'h> Logs<'h> {
                     sentence: format!(
                         "{} {}: {} was sent to {} at offset {}, but {} read offset {} after {}{}",
                         object.listed(&all),
-                        if anomaly == Anomaly::Lost {
+                        if anomaly == Anomaly::LostElement {
                             "never arrived"
                         } else {
                             "did not reach all consumers"
@@ -284,7 +284,7 @@ impl<'h> Logs<'h> {
         let start =
             |sent: &Entry<'_>| latest.get(&sent.log).copied().filter(|start| sent.offset < start.offset);
         let lost: Vec<_> = unread.filter_map(|sent| Some((sent, start(sent)?))).collect();
-        findings.add(Anomaly::Lost, lost.len(), object, |describer| {
+        findings.add(Anomaly::LostElement, lost.len(), object, |describer| {
             let (first, start) = lost[0];
             Evidence {
                 operations: lost.iter().flat_map(|(sent, start)| [sent.operation, start.operation]).collect(),
@@ -343,7 +343,7 @@ impl<'h> Logs<'h> {
                 )
             });
         }
-        findings.add(Anomaly::Lost, lost.len(), object, |describer| {
+        findings.add(Anomaly::LostElement, lost.len(), object, |describer| {
             let (first, end) = lost[0];
             Evidence {
                 operations: lost.iter().flat_map(|&(sent, end)| [sent.operation, end]).collect(),
@@ -375,12 +375,12 @@ impl<'h> Logs<'h> {
             if let Some(&read) = reads.find(is_early) {
                 phantom.push((read, same.iter().find(|entry| entry.action == Action::Refuse).copied()));
             }
-            let offsets = sorted(same.iter().filter_map(|entry| entry.offset));
+            let offsets = ordered(same.iter().filter_map(|entry| entry.offset));
             if sent_at.is_some() && offsets.len() > sends.count() {
                 duplicated.push((same, offsets));
             }
         }
-        findings.add(Anomaly::Phantom, phantom.len(), object, |describer| {
+        findings.add(Anomaly::PhantomElement, phantom.len(), object, |describer| {
             let (read, failed) = phantom[0];
             let why = match (self.of_action(Action::Send).any(|send| send.is_same(&read)), failed) {
                 (true, _) => "it was sent only later".to_owned(),
@@ -399,7 +399,7 @@ impl<'h> Logs<'h> {
                 ),
             }
         });
-        findings.add(Anomaly::Duplicated, duplicated.len(), object, |describer| {
+        findings.add(Anomaly::DuplicatedElement, duplicated.len(), object, |describer| {
             let (same, offsets) = &duplicated[0];
             let messages: Vec<Datum> = duplicated.iter().map(|(same, _)| same[0].message).collect();
             let offsets: Vec<String> = offsets.iter().map(i64::to_string).collect();
@@ -424,7 +424,7 @@ impl<'h> Logs<'h> {
         let same = located.chunk_by(|one, other| (one.log, one.offset) == (other.log, other.offset));
         // Messages are in order, so the last one differs if any does.
         let different: Vec<_> = same.filter(|same| same[0].message != same[same.len() - 1].message).collect();
-        findings.add(Anomaly::OffsetConflict, different.len(), object, |describer| {
+        findings.add(Anomaly::ConflictingOffset, different.len(), object, |describer| {
             let (first, last) = (different[0][0], different[0][different[0].len() - 1]);
             Evidence {
                 operations: vec![first.operation, last.operation],
@@ -446,7 +446,7 @@ impl<'h> Logs<'h> {
     fn report_steps_back(&self, object: &Object<'h>, findings: &mut Findings) {
         let back: Vec<&Step<'_>> =
             self.steps.iter().filter(|step| step.to.offset <= step.from.offset).collect();
-        findings.add(Anomaly::StepBack, back.len(), object, |describer| {
+        findings.add(Anomaly::OffsetWentBack, back.len(), object, |describer| {
             let Step { from, to } = back[0];
             Evidence {
                 operations: vec![from.operation, to.operation],

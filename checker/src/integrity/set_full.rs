@@ -16,7 +16,8 @@
 use hashbrown::{HashMap, HashSet};
 
 use super::Object;
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
+use crate::anomaly::Anomaly;
 use crate::describe::Describer;
 use crate::history::{Datum, Operation, Outcome};
 use crate::models::ModelKind;
@@ -73,7 +74,7 @@ pub(super) fn judge(object: &Object<'_>, findings: &mut Findings) -> Result<(), 
         }
     }
     let duplicated = elements.observe(&reads);
-    findings.add(Anomaly::Duplicated, duplicated.len(), object, |describer| {
+    findings.add(Anomaly::DuplicatedElement, duplicated.len(), object, |describer| {
         let (element, read) = duplicated[0];
         Evidence {
             operations: duplicated.iter().map(|&(_, read)| read).collect(),
@@ -202,10 +203,12 @@ impl<'h> Elements<'h> {
     fn report(&self, object: &Object<'h>, findings: &mut Findings) {
         let of = |fate| self.all.iter().filter(move |element| element.fate() == Some(fate));
         let lost: Vec<&Element<'_>> = of(Fate::Lost).collect();
-        findings.add(Anomaly::Lost, lost.len(), object, |describer| lost_elements(object, &lost, describer));
+        findings.add(Anomaly::LostElement, lost.len(), object, |describer| {
+            lost_elements(object, &lost, describer)
+        });
         let phantom: Vec<(&Element<'_>, &Operation)> =
             self.all.iter().filter_map(|element| Some((element, element.phantom()?))).collect();
-        findings.add(Anomaly::Phantom, phantom.len(), object, |describer| {
+        findings.add(Anomaly::PhantomElement, phantom.len(), object, |describer| {
             let (element, read) = phantom[0];
             let why = match (element.add, element.failed_add) {
                 (Some(_), _) => "it was added only later".to_owned(),

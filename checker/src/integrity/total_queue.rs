@@ -13,7 +13,8 @@
 //! (Mendelsohn & Dulmage 1958). So takes without a put and puts without a take are found separately.
 
 use super::Object;
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
+use crate::anomaly::Anomaly;
 use crate::describe::Describer;
 use crate::history::{Datum, Operation, Outcome};
 use crate::models::{ModelKind, delivers_at_least_once};
@@ -160,8 +161,8 @@ impl<'h> Queue<'h> {
     fn report(&self, object: &Object<'h>, faults: &Faults<'h>, findings: &mut Findings) {
         let Faults { phantom, duplicated, missing, drained } = faults;
         let lost = drained.len().saturating_sub(self.unknown_takes);
-        findings.add(Anomaly::Lost, lost, object, |describer| self.lost(object, drained, describer));
-        findings.add(Anomaly::Phantom, phantom.len(), object, |describer| {
+        findings.add(Anomaly::LostElement, lost, object, |describer| self.lost(object, drained, describer));
+        findings.add(Anomaly::PhantomElement, phantom.len(), object, |describer| {
             let first = phantom[0];
             Evidence {
                 operations: phantom.iter().map(|take| take.operation).collect(),
@@ -174,7 +175,7 @@ impl<'h> Queue<'h> {
                 ),
             }
         });
-        findings.add(Anomaly::Duplicated, duplicated.len(), object, |describer| {
+        findings.add(Anomaly::DuplicatedElement, duplicated.len(), object, |describer| {
             let first = duplicated[0];
             let uses = self.uses.iter().filter(|used| used.element == first.element);
             let shown = uses.filter(|used| used.action != Action::Refuse).map(|used| used.operation);

@@ -1,7 +1,8 @@
 //! Generators of ids: `generate` → an id that no other `generate` returned.
 
 use super::Object;
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, Operation, Outcome};
 use crate::models::ModelKind;
 use crate::question::ShapeError;

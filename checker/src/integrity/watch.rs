@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use hashbrown::{HashMap, HashSet};
 
 use super::Object;
-use super::findings::{Anomaly, Evidence, Findings};
+use super::findings::{Evidence, Findings};
+use crate::anomaly::Anomaly;
 use crate::describe::Describer;
 use crate::history::{Datum, Operation, Outcome};
 use crate::models::ModelKind;
@@ -90,7 +91,7 @@ impl<'h> Watches<'h> {
             self.write(value).is_none_or(|write| Some(write.invoked_at) > watch.completed_at())
         };
         let phantoms: Vec<&Received<'h>> = self.clients.values().flatten().filter(is_phantom).collect();
-        findings.add(Anomaly::Phantom, phantoms.len(), object, |describer| {
+        findings.add(Anomaly::PhantomElement, phantoms.len(), object, |describer| {
             let &(value, watch) = phantoms[0];
             let why = match (self.write(value), self.failed.get(&value)) {
                 (Some(write), _) => format!("it was written only later: {}", describer.operation(write)),
@@ -138,7 +139,7 @@ impl<'h> Watches<'h> {
         let is_passed =
             |write: &&Operation| last.is_some_and(|last| succeeded(write) < Some(last.0.invoked_at));
         let passed: Vec<&'h Operation> = missing.iter().copied().filter(is_passed).collect();
-        findings.add(Anomaly::Skipped, passed.len(), object, |describer| {
+        findings.add(Anomaly::SkippedElement, passed.len(), object, |describer| {
             let (later, watch) = last.expect("it passed the others");
             let values: Vec<Datum> = passed.iter().map(|write| write.argument).collect();
             let sentence = format!(
@@ -171,7 +172,7 @@ fn report_difference<'h>(
     let mut known = HashMap::new();
     let repeated = own.iter().find_map(|&(value, watch)| Some((value, known.insert(value, watch)?, watch)));
     if let Some((value, first, second)) = repeated {
-        findings.add(Anomaly::Duplicated, 1, object, |describer| {
+        findings.add(Anomaly::DuplicatedElement, 1, object, |describer| {
             let twice = format!("{} twice", describer.value(value));
             let sentence = format!("{}, but it was written once", received(describer, &twice, second));
             Evidence { operations: vec![first, second], culprit: second, sentence }
@@ -184,7 +185,7 @@ fn report_difference<'h>(
         return;
     };
     let is_late = known.contains_key(&expected);
-    let anomaly = if is_late { Anomaly::Reordered } else { Anomaly::Skipped };
+    let anomaly = if is_late { Anomaly::Reordered } else { Anomaly::SkippedElement };
     findings.add(anomaly, 1, object, |describer| {
         let [value, expected] = [value, expected].map(|value| describer.value(value));
         let what = match is_late {

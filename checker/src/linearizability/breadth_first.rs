@@ -29,6 +29,7 @@ use super::problem::{Class, Hints, Machine, NONE, Problem};
 use super::search::{Bounds, SearchEnd};
 use super::slots::Slots;
 use crate::monitors::Timed;
+use crate::sorting::SharedSort;
 
 const USEFUL_MAX: usize = 1024;
 
@@ -262,7 +263,7 @@ impl<'p, T: Clone + Eq, const N: usize> BreadthFirst<'p, T, N> {
         }
         if next.len() > beam.width {
             self.now.has_dropped = true;
-            next.sort_by_cached_key(Configuration::cost);
+            next.order_by_number(Configuration::cost);
             next.truncate(beam.width);
         }
         self.now.frontier = next;

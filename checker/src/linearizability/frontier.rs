@@ -28,8 +28,10 @@ pub(super) struct Configuration<T, const N: usize> {
 
 impl<T: Eq, const N: usize> Configuration<T, N> {
     /// Configurations with a lower cost are more promising.
-    pub(super) fn cost(&self) -> (u32, u32, u32) {
-        (self.taken.price, self.linearized.count(), u32::MAX - self.settled.count())
+    pub(super) fn cost(&self) -> u64 {
+        // A set has at most 512 slots, so each count fits into 10 bits.
+        let counts = self.linearized.count() << 10 | (1023 - self.settled.count());
+        u64::from(self.taken.price) << 20 | u64::from(counts)
     }
 
     /// Whether everything that is possible from `other` is also possible from here.

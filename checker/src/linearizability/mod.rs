@@ -25,13 +25,12 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::consistency::Consistency;
-use crate::failure::Failure;
+use crate::counterexample::Counterexample;
 use crate::history::{Datum, History};
-use crate::lists::sorted;
 use crate::models::{Model, ModelKind, ModelTask};
 use crate::monitors;
-pub use crate::old_names::linearizability::*;
 use crate::question::{Limits, Outcome, ShapeError};
+use crate::sorting::ordered;
 use crate::verdict::Verdict;
 use keys::{Key, Keys};
 pub use leftovers::check_leftovers;
@@ -58,7 +57,7 @@ pub fn check(
         type Output = Result<Outcome, ShapeError>;
 
         fn run<M: Model>(self, model: &(dyn Fn() -> M + Sync)) -> Self::Output {
-            check_with(&self.name, model, self.history, self.limits)
+            check_model(&self.name, model, self.history, self.limits)
         }
     }
 
@@ -73,7 +72,7 @@ pub fn check(
 ///
 /// # Errors
 /// An operation does not belong to the model, or has a value of the wrong shape.
-pub fn check_with<M: Model>(
+pub(crate) fn check_model<M: Model>(
     name: &str,
     model: impl Fn() -> M + Sync,
     history: &History,
@@ -107,7 +106,7 @@ trait KeyChecker: Sync {
         initial: usize,
         found: (Option<&[u32]>, usize),
         limits: &Limits<'_>,
-    ) -> Result<Failure, ShapeError>;
+    ) -> Result<Counterexample, ShapeError>;
 }
 
 impl<I, M: Model, F: Fn(&I) -> M + Sync> KeyChecker for Starts<'_, I, F> {
@@ -129,7 +128,7 @@ impl<I, M: Model, F: Fn(&I) -> M + Sync> KeyChecker for Starts<'_, I, F> {
         initial: usize,
         found: (Option<&[u32]>, usize),
         limits: &Limits<'_>,
-    ) -> Result<Failure, ShapeError> {
+    ) -> Result<Counterexample, ShapeError> {
         let model = (self.model)(&(self.initials)(keys, number)[initial]);
         Ok(explain::failure(&Key::of(keys, number, model)?, found, limits, limits.out_of_time))
     }
@@ -145,7 +144,7 @@ fn check_from(
     let keys = Keys::of(history);
     let threads = limits.threads.clamp(1, keys.len().max(1));
     let checked = check_keys(&keys, threads, &|number| starts.check(&keys, number, threads, limits));
-    let engines = sorted(checked.iter().flatten().flatten().map(|checked| checked.engine));
+    let engines = ordered(checked.iter().flatten().flatten().map(|checked| checked.engine));
     let mut outcome = Outcome {
         engine: engines.join("+"),
         keys: keys.len(),

@@ -7,6 +7,7 @@ use hashbrown::{HashMap, HashSet};
 
 use crate::models::Model;
 use crate::monitors::Timed;
+use crate::sorting::SharedSort;
 
 /// A model whose calls are numbers; equal calls have the same number. The searches depend only on the type of the state. So
 /// they are compiled once for each type of state instead of once for each model.
@@ -93,7 +94,7 @@ impl<'k> Problem<'k> {
         assert!(timed.is_sorted_by_key(|timed| timed.invoked), "calls come in order of invocation");
         let mut completions: Vec<u32> =
             (0..timed.len() as u32).filter(|&at| timed[at as usize].completed.is_some()).collect();
-        completions.sort_unstable_by_key(|&at| timed[at as usize].completed);
+        completions.order_by_number(|&at| timed[at as usize].deadline());
         let avoided = completions.iter().map(|&at| &timed[at as usize]);
         let avoided = avoided.map(|timed| (hints[timed.call as usize].avoids, timed.deadline()));
         let mut problem = Problem {

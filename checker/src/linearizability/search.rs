@@ -96,9 +96,9 @@ pub(super) fn search_keeping<M: Model>(
         step: &|state, call| model.step(state, calls.get(call)),
         number: &|state| model.number(state),
     };
-    match problem.has_opaque {
-        true => depth_first::search(&machine, &problem, bounds),
-        false => beam::search(&machine, &problem, keeps_order, bounds),
+    match M::HAS_HINTS {
+        true if !problem.has_opaque => beam::search(&machine, &problem, keeps_order, bounds),
+        _ => depth_first::search(&machine, &problem, bounds),
     }
 }
 

@@ -12,6 +12,7 @@ pub struct Counter;
 impl Model for Counter {
     type State = i64;
     type Call = CounterCall;
+    const HAS_HINTS: bool = false;
 
     fn call(&mut self, history: &History, operation: &Operation) -> Result<CounterCall, String> {
         let integer = |what: &str, value: Datum| {

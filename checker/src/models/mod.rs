@@ -27,7 +27,6 @@ use hashbrown::HashSet;
 use crate::history::{Datum, History, Operation, Outcome};
 use crate::sorting::inserted;
 
-pub use crate::old_names::models::*;
 pub use counter::Counter;
 pub use etcd::Etcd;
 pub(crate) use interned::Numbering;

@@ -3,42 +3,13 @@
 //! Only the first four methods are required: they say what one operation does to one state. The other methods are
 //! hints. Without them, a search is correct but slower, and a counterexample is larger.
 //!
-//! As an example, this is a counter that stops at ten:
-//!
-//! ```
-//! use rafture_checker::history::{History, Operation, Outcome};
-//! use rafture_checker::models::Model;
-//!
-//! struct UpToTen;
-//!
-//! impl Model for UpToTen {
-//!     type State = u8;
-//!     /// The result of a `step`, if it is known.
-//!     type Call = Option<i64>;
-//!
-//!     fn call(&mut self, history: &History, operation: &Operation) -> Result<Option<i64>, String> {
-//!         match history.f(operation) {
-//!             "step" => Ok(operation.result.as_integer().filter(|_| operation.outcome == Outcome::Ok)),
-//!             f => Err(format!("this model has no operation `{f}` (hint: it has `step`)")),
-//!         }
-//!     }
-//!     fn initial(&self) -> u8 {
-//!         0
-//!     }
-//!     fn step(&self, state: &u8, result: &Option<i64>) -> Option<u8> {
-//!         let next = (*state + 1).min(10);
-//!         result.is_none_or(|result| result == i64::from(next)).then_some(next)
-//!     }
-//!     fn is_read(&self, _: &Option<i64>) -> bool {
-//!         false
-//!     }
-//! }
-//! ```
+//! The [documentation of the crate](crate#your-own-model) has an example.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::rc::Rc;
 
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, History, Operation};
 use crate::monitors::{CounterCall, Decision, Timed};
 
@@ -48,6 +19,8 @@ pub trait Model {
     type State: Clone + Eq + Hash + Debug;
     /// An operation with its argument, and with its result if that is known. Equal calls must behave the same.
     type Call: Clone + Eq + Hash + Debug;
+    /// False if [`Model::needs`], [`Model::avoids`] and [`Model::makes`] are always `None`. Then the search that uses them is not compiled.
+    const HAS_HINTS: bool = true;
 
     /// Converts an operation of the history. It is called in order of invocation. If the result of a read is unknown,
     /// the call is not used, because it constrains nothing.
@@ -65,9 +38,9 @@ pub trait Model {
     /// Whether `call` never changes any state.
     fn is_read(&self, call: &Self::Call) -> bool;
 
-    /// The name of the anomaly if `call` has its result in `state`, although that is not possible. `None`: the explanation
-    /// finds a name by the other hints.
-    fn refusal(&self, _state: &Self::State, _call: &Self::Call) -> Option<&'static str> {
+    /// The anomaly if `call` has its result in `state`, although that is not possible. `None`: the explanation
+    /// finds one by the other hints.
+    fn refusal(&self, _state: &Self::State, _call: &Self::Call) -> Option<Anomaly> {
         None
     }
 

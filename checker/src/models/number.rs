@@ -38,6 +38,7 @@ impl NumberRegister {
 impl Model for NumberRegister {
     type State = Option<i64>;
     type Call = NumberCall;
+    const HAS_HINTS: bool = false;
 
     fn call(&mut self, history: &History, operation: &Operation) -> Result<NumberCall, String> {
         let Operation { argument, result, .. } = *operation;

@@ -12,6 +12,7 @@ use super::interned::Interned;
 use super::model::unknown_operation;
 use super::owners::{Owners, Pair, field, named_client};
 use super::{ElementEffect, Model, ModelKind};
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, History, Operation, Outcome};
 
 /// The kind of lock.
@@ -90,22 +91,24 @@ impl OwnedLock {
     }
 
     /// The anomaly if `call` took effect in this state.
-    fn anomaly(&self, held: &Held, call: &LockCall) -> Option<&'static str> {
+    fn anomaly(&self, held: &Held, call: &LockCall) -> Option<Anomaly> {
         let may_hold =
             call.client.is_none() || held.owners.iter().any(|owner| owner.is_none() || *owner == call.client);
         match (call.action, self.kind) {
             (Action::Abandoned, _) => None,
-            (Action::Release, _) => (held.times == 0 || !may_hold).then_some("released by non-owner"),
+            (Action::Release, _) => (held.times == 0 || !may_hold).then_some(Anomaly::ReleasedByNonOwner),
             (Action::Acquire(_), LockKind::Semaphore(permits)) => {
-                (held.times == permits).then_some("too many holders")
+                (held.times == permits).then_some(Anomaly::TooManyHolders)
             }
-            (Action::Acquire(_), _) if held.times > 0 && !may_hold => Some("two holders"),
+            (Action::Acquire(_), _) if held.times > 0 && !may_hold => Some(Anomaly::TwoHolders),
             (Action::Acquire(_), LockKind::Mutex { is_reentrant: false, .. }) if held.times > 0 => {
-                Some("acquired twice")
+                Some(Anomaly::AcquiredTwice)
             }
             (Action::Acquire(0), _) => None,
-            (Action::Acquire(fence), _) if held.fence > 0 => (fence != held.fence).then_some("wrong token"),
-            (Action::Acquire(fence), _) => (fence <= held.highest_fence).then_some("token not higher"),
+            (Action::Acquire(fence), _) if held.fence > 0 => {
+                (fence != held.fence).then_some(Anomaly::WrongToken)
+            }
+            (Action::Acquire(fence), _) => (fence <= held.highest_fence).then_some(Anomaly::TokenNotHigher),
         }
     }
 }
@@ -179,7 +182,7 @@ impl Model for OwnedLock {
         call.action == Action::Abandoned
     }
 
-    fn refusal(&self, &state: &u32, call: &LockCall) -> Option<&'static str> {
+    fn refusal(&self, &state: &u32, call: &LockCall) -> Option<Anomaly> {
         self.anomaly(&self.states.get(state), call)
     }
 

@@ -4,6 +4,7 @@
 //! constrains nothing, whatever its result is.
 
 use crate::history::Datum;
+use crate::sorting::SharedSort;
 
 /// A call with the positions of its invocation and its completion among the events. All positions are different.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,7 +110,7 @@ impl<'t, C> OrderBuilder<'t, C> {
     }
 
     pub(super) fn finish(mut self) -> Vec<u32> {
-        self.positions.sort_by_key(|&(position, _)| position);
+        self.positions.order_by_number(|&(position, _)| position);
         self.positions.into_iter().map(|(_, at)| at).collect()
     }
 }

@@ -11,6 +11,7 @@
 use super::{CollectionCall, Decision, OrderBuilder, Timed};
 use crate::history::Datum;
 use crate::lists::sorted;
+use crate::sorting::{SharedSort, pair};
 
 const NONE: u32 = u32::MAX;
 
@@ -74,7 +75,7 @@ struct Layered {
 impl Growing<'_> {
     fn decide(mut self) -> Option<Decision> {
         self.puts.sort_unstable();
-        self.reads.sort_unstable_by_key(|read| (read.size, read.at));
+        self.reads.order_by_number(|read| read.size);
         let layered = match self.layered() {
             Ok(layered) => layered,
             Err(core) => return core.map(Decision::Violation),
@@ -140,7 +141,7 @@ impl Growing<'_> {
                 placed.extend(has_place.then_some(Layered { layer, at, may_be_late }));
             }
         }
-        placed.sort_unstable_by_key(|call| (call.layer, call.at));
+        placed.order_by_number(|call| pair(call.layer, call.at));
         placed
     }
 

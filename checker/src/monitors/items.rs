@@ -9,6 +9,7 @@ use hashbrown::hash_map::Entry;
 use super::{CollectionCall, Timed};
 use crate::history::Datum;
 use crate::lists::sorted;
+use crate::sorting::SharedSort;
 
 /// No call.
 pub(super) const NONE: u32 = u32::MAX;
@@ -152,7 +153,7 @@ pub(super) fn cover<'i>(these: impl Iterator<Item = &'i Item>, from: u32, to: u3
     let touches =
         |item: &&Item| item.put_done < to && from < item.take_begun && item.put_done < item.take_begun;
     let mut sorted: Vec<&Item> = these.filter(touches).collect();
-    sorted.sort_unstable_by_key(|item| item.put_done);
+    sorted.order_by_number(|item| item.put_done);
     let mut waiting = sorted.into_iter().peekable();
     let (mut cover, mut reached) = (Vec::new(), from);
     while reached < to {
@@ -208,7 +209,7 @@ fn spans(timed: &[Timed<CollectionCall>]) -> (Vec<(u32, u32)>, u32) {
         events.push((timed.invoked, at, false));
         events.extend(timed.completed.map(|completed| (completed, at, true)));
     }
-    events.sort_unstable();
+    events.order_by_number(|&(position, ..)| position);
     let end = events.len() as u32;
     let mut spans = vec![(0, end); timed.len()];
     for ((_, at, is_end), position) in events.into_iter().zip(0..) {

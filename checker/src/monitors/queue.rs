@@ -16,6 +16,7 @@ use super::items::{Item, Items, NONE, gaps};
 use super::segment_tree::SegmentTree;
 use super::{CollectionCall, Decision, Timed};
 use crate::lists::sorted;
+use crate::sorting::SharedSort;
 
 /// Decides a queue. `None` if a value was enqueued twice, or `null` was enqueued.
 pub fn decide_queue(timed: &[Timed<CollectionCall>]) -> Option<Decision> {
@@ -62,7 +63,7 @@ fn push_calls(order: &mut Vec<u32>, queued: &[&Item], from: u32) {
             calls.push((taken, true, item.take));
         }
     }
-    calls.sort_by_key(|&(gap, is_take, _)| (gap, is_take));
+    calls.order_by_number(|&(gap, is_take, _)| u64::from(gap) << 1 | u64::from(is_take));
     order.extend(calls.into_iter().map(|(_, _, at)| at));
 }
 
@@ -135,7 +136,7 @@ fn assign_uncertain_takes(items: &mut Items) -> Result<Vec<(u32, u32)>, Vec<u32>
         due.gap = empty.map_or(due.gap, |&(gap, _)| due.gap.min(gap));
     }
     due.retain(|due| due.gap < items.end);
-    due.sort_unstable_by_key(|due| due.gap);
+    due.order_by_number(|due| due.gap);
     for (due, &(begun, at)) in due.iter().zip(&items.uncertain_takes) {
         let item = &mut items.all[due.item as usize];
         *item = Item { take: at, take_begun: begun.max(item.put_begun), take_done: items.end, ..*item };

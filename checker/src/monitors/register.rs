@@ -11,6 +11,7 @@
 mod mismatches;
 
 use super::{Decision, RegisterCall, Timed};
+use crate::sorting::SharedSort;
 
 const NONE: u32 = u32::MAX;
 
@@ -82,7 +83,8 @@ pub(crate) fn compact_register(
     // A cluster with a call that completed before the horizon comes before all calls after the horizon.
     let began = clusters.iter().filter(|cluster| cluster.completed.0 < after_horizon);
     let mut latest: Vec<(u32, u32)> = began.map(|cluster| (cluster.invoked.0, cluster.root)).collect();
-    latest.sort_unstable_by(|one, other| other.cmp(one));
+    latest.sort_unstable();
+    latest.reverse();
     let is_overwritten = |cluster: &Cluster| {
         let other = latest.iter().take(2).find(|&&(_, root)| root != cluster.root);
         cluster.invoked.0 < after_horizon && other.is_some_and(|&(invoked, _)| cluster.completed.0 < invoked)
@@ -229,7 +231,7 @@ impl<'t> Register<'t> {
         if reached < made + 1 {
             return Some(Decision::Violation(self.cycle(&clusters)));
         }
-        clusters.sort_unstable_by_key(Cluster::start);
+        clusters.order_by_number(Cluster::start);
         match self.conflict(&clusters) {
             Some(core) => Some(Decision::Violation(core)),
             None if self.mismatches.is_empty() => Some(Decision::Linearizable(self.order(&clusters))),

@@ -20,6 +20,7 @@ mod uncertain;
 use super::items::{Item, Items, NONE, gaps};
 use super::{CollectionCall, Decision, Timed};
 use crate::lists::sorted;
+use crate::sorting::SharedSort;
 use parts::{Part, Parts};
 
 /// Decides a stack. `None` if a value was pushed twice, or `null` was pushed, or if the result depends on which values
@@ -68,7 +69,7 @@ fn order(items: &Items) -> Result<Vec<u32>, Vec<u32>> {
         let gap = item.put_begun.max(item.take_begun);
         places.extend(item.calls().map(|at| (gap, Kind::Both, at)));
     }
-    places.sort_by_key(|&(gap, kind, _)| (gap, kind));
+    places.order_by_number(|&(gap, kind, _)| u64::from(gap) << 2 | kind as u64);
     Ok(places.into_iter().map(|(_, _, at)| at).collect())
 }
 

@@ -7,7 +7,6 @@ macro_rules! rules {
     ($($rule:ident $name:literal $source:literal $statement:literal)+) => {
         /// A rule that a correct cluster follows.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        #[non_exhaustive]
         pub enum Rule {
             $(#[doc = $statement] $rule,)+
         }
@@ -116,7 +115,6 @@ pub const STEPS: Checks<&[&str]> = Checks(&[
 ]);
 
 /// What the catalogue says about a rule.
-#[non_exhaustive]
 pub struct Entry {
     /// The name for people. It is that of the paper, if the paper has one.
     pub name: &'static str,

@@ -3,67 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::call::{Call, Method, Step};
+use crate::anomaly::Anomaly;
+use crate::counterexample::{Counterexample, ShownOperation, shortened};
 use crate::describe::Describer;
-use crate::failure::{Failure, FailureOperation, shortened};
 use crate::history::{History, Outcome};
 use crate::sorting::{SharedSort, inserted};
 
-/// A cause comes before the anomalies that follow from it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Anomaly {
-    WrongPermission,
-    RejectedWrite,
-    RevisionWentBack,
-    LowerRevision,
-    HigherRevision,
-    StaleRead,
-    PhantomChange,
-    WrongResponse,
-    WrongError,
-    HashMismatch,
-    Unordered,
-    Repeated,
-    BeforeStart,
-    AfterProgress,
-    Lost,
-    LostBelowCompaction,
-    LostAtCompaction,
-    Split,
-    Unfiltered,
-    WrongPrevious,
-    ProgressBeforeStart,
-}
-
-impl Anomaly {
-    /// Those of watches begin with the name of the guarantee in etcd's manual, if it has one.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Anomaly::WrongPermission => "wrong permission",
-            Anomaly::RejectedWrite => "rejected write took effect",
-            Anomaly::RevisionWentBack => "revision went back",
-            Anomaly::LowerRevision => "write at a lower revision",
-            Anomaly::HigherRevision => "write at a higher revision",
-            Anomaly::StaleRead => "stale read",
-            Anomaly::PhantomChange => "phantom change",
-            Anomaly::WrongResponse => "wrong response",
-            Anomaly::WrongError => "wrong error",
-            Anomaly::HashMismatch => "hash mismatch",
-            Anomaly::Unordered => "watch not ordered",
-            Anomaly::Repeated => "watch not unique",
-            Anomaly::BeforeStart => "watch event before the start revision",
-            Anomaly::AfterProgress => "watch not bookmarkable",
-            Anomaly::Lost => "watch not reliable",
-            Anomaly::LostBelowCompaction => "watch not reliable below a compaction",
-            Anomaly::LostAtCompaction => "watch not reliable at a compaction",
-            Anomaly::Split => "watch not atomic",
-            Anomaly::Unfiltered => "watch event not requested",
-            Anomaly::WrongPrevious => "watch event with wrong prev_kv",
-            Anomaly::ProgressBeforeStart => "watch progress before the start revision",
-        }
-    }
-}
-
-struct Finding<'h> {
+struct Example<'h> {
     count: u64,
     culprit: &'h Call<'h>,
     /// What the culprit did. It continues a sentence that begins with the culprit.
@@ -74,7 +20,7 @@ struct Finding<'h> {
 
 /// The count and the earliest example of each anomaly.
 #[derive(Default)]
-pub(super) struct Findings<'h>(BTreeMap<Anomaly, Finding<'h>>);
+pub(super) struct Findings<'h>(BTreeMap<Anomaly, Example<'h>>);
 
 impl<'h> Findings<'h> {
     pub(super) fn add(
@@ -85,10 +31,10 @@ impl<'h> Findings<'h> {
         witnesses: &[Option<&'h Call<'h>>],
     ) {
         let witnesses = witnesses.iter().flatten().copied().collect();
-        let found = Finding { count: 1, culprit, text, witnesses };
+        let found = Example { count: 1, culprit, text, witnesses };
         match self.0.get_mut(&anomaly) {
             Some(known) if culprit.end() < known.culprit.end() => {
-                *known = Finding { count: known.count + 1, ..found }
+                *known = Example { count: known.count + 1, ..found }
             }
             Some(known) => known.count += 1,
             None => drop(self.0.insert(anomaly, found)),
@@ -104,45 +50,45 @@ impl<'h> Findings<'h> {
     }
 
     /// Draws the first anomaly. The anomalies of watches are independent of each other, so each of them gets a sentence.
-    pub(super) fn failure(&self, history: &History) -> Option<Failure> {
+    pub(super) fn failure(&self, history: &History) -> Option<Counterexample> {
         let (anomaly, first) = self.0.first_key_value()?;
-        let others = || self.0.iter().skip(1).filter(|(other, _)| **other >= Anomaly::Unordered);
+        let others = || self.0.iter().skip(1).filter(|(other, _)| **other >= Anomaly::WatchNotOrdered);
         let names: Vec<&str> = others().map(|(other, _)| other.name()).collect();
         let also = if names.is_empty() { String::new() } else { format!(". Also: {}", names.join(", ")) };
         let examples = others()
             .map(|(other, one)| format!("Example of \"{}\": {}.", other.name(), one.sentence(history)));
-        Some(Failure {
+        Some(Counterexample {
             sentence: first.sentence(history) + &also,
             necessity: examples.collect::<Vec<_>>().join(" "),
-            ..first.failure(*anomaly, history)
+            ..first.failure(anomaly, history)
         })
     }
 
     /// Draws each anomaly.
-    pub(super) fn failures(&self, history: &History) -> Vec<Failure> {
+    pub(super) fn failures(&self, history: &History) -> Vec<Counterexample> {
         // A progress notification that overtakes events also makes them look lost.
-        let are_overtaken = self.0.keys().next() == Some(&Anomaly::AfterProgress);
-        let lost = Anomaly::Lost..=Anomaly::LostAtCompaction;
+        let are_overtaken = self.0.keys().next() == Some(&Anomaly::WatchNotBookmarkable);
+        let lost = Anomaly::WatchNotReliable..=Anomaly::WatchNotReliableAtCompaction;
         let distinct = self.0.iter().filter(|(anomaly, _)| !(are_overtaken && lost.contains(*anomaly)));
-        distinct.map(|(anomaly, finding)| finding.failure(*anomaly, history)).collect()
+        distinct.map(|(anomaly, finding)| finding.failure(anomaly, history)).collect()
     }
 }
 
-impl Finding<'_> {
-    fn failure(&self, anomaly: Anomaly, history: &History) -> Failure {
+impl Example<'_> {
+    fn failure(&self, anomaly: &Anomaly, history: &History) -> Counterexample {
         let mut calls = [&self.witnesses[..], &[self.culprit]].concat();
         calls.order_by_key(|call| call.start());
         calls.dedup_by_key(|call| call.start());
-        let shown = |call: &&Call<'_>| FailureOperation {
+        let shown = |call: &&Call<'_>| ShownOperation {
             culprit: call.start() == self.culprit.start(),
             label: shortened(label(call)),
-            ..FailureOperation::of(history, call.operation)
+            ..ShownOperation::of(history, call.operation)
         };
-        Failure {
-            anomaly: anomaly.name().to_owned(),
+        Counterexample {
+            anomaly: anomaly.clone(),
             sentence: self.sentence(history),
             operations: calls.iter().map(shown).collect(),
-            ..Failure::default()
+            ..Counterexample::default()
         }
     }
 

@@ -26,13 +26,14 @@ mod store;
 mod streams;
 mod watches;
 
+use crate::anomaly::Anomaly;
 use crate::consistency::Consistency;
 use crate::history::History;
 use crate::models::ModelKind;
 use crate::question::{Examined, Limits, Outcome, ShapeError};
 use crate::verdict::Verdict;
 use call::{Call, METHODS, Method};
-use findings::{Anomaly, Findings};
+use findings::Findings;
 use real_time::RealTime;
 use replay::Replay;
 use sightings::Sightings;

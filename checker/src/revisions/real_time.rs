@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 
 use super::call::{Call, Method};
-use super::findings::{Anomaly, Findings};
+use super::findings::Findings;
 use super::message::Message;
+use crate::anomaly::Anomaly;
 use crate::sorting::SharedSort;
 
 /// A revision that a call shows, from a position among the events on.

@@ -5,9 +5,10 @@
 use std::collections::BTreeMap;
 
 use super::call::{Call, Method};
-use super::findings::{Anomaly, Findings};
+use super::findings::Findings;
 use super::real_time::RealTime;
 use super::store::{State, Store};
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, Outcome};
 use crate::question::ShapeError;
 use crate::sorting::inserted;

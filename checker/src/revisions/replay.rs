@@ -7,12 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::call::{Call, Method, Step};
-use super::findings::{Anomaly, Findings};
+use super::findings::Findings;
 use super::message::{KeyValue, Keys};
 use super::real_time::RealTime;
 use super::sightings::{Sighting, Sightings};
 use super::store::{Mismatch, State, Store, Version};
 use super::streams::Coverage;
+use crate::anomaly::Anomaly;
 use crate::sorting::{SharedSort, inserted};
 
 /// After a few anomalies, the store no longer is that of any member. Later anomalies would only hide the cause.

@@ -3,10 +3,11 @@
 //! The replay has compared the content of each event with the store, which includes whether the event creates its key. *Resumable* is
 //! *reliable* from the start revision on.
 
+use crate::anomaly::Anomaly;
 use std::collections::BTreeMap;
 
 use super::call::Call;
-use super::findings::{Anomaly, Findings};
+use super::findings::Findings;
 use super::message::Message;
 use super::real_time::RealTime;
 use super::sightings::Sighting;
@@ -80,7 +81,7 @@ impl<'h> Check<'_, 'h> {
         // A client resumes after the notification, and would get events that it did not ask for.
         if revision + 1 < self.watch.request.number("start_revision") {
             self.report(
-                Anomaly::ProgressBeforeStart,
+                Anomaly::WatchProgressBeforeStart,
                 call,
                 &format!("got a progress notification for revision {revision}"),
                 &[],
@@ -97,22 +98,24 @@ impl<'h> Check<'_, 'h> {
         let first_time = self.received.insert((seen.revision, seen.key), seen.call);
         let is_requested = self.watch.request.keys().has(seen.key) && self.watch.passes(seen.put.is_none());
         let (anomaly, how, witness) = match seen.revision {
-            _ if first_time.is_some() => (Anomaly::Repeated, " twice".into(), first_time),
+            _ if first_time.is_some() => (Anomaly::WatchNotUnique, " twice".into(), first_time),
             revision if revision < latest => {
-                (Anomaly::Unordered, format!(" after revision {latest}"), latest_call)
+                (Anomaly::WatchNotOrdered, format!(" after revision {latest}"), latest_call)
             }
             revision if revision < self.watch.request.number("start_revision") => {
-                (Anomaly::BeforeStart, String::new(), None)
+                (Anomaly::WatchEventBeforeStart, String::new(), None)
             }
             revision if revision <= self.progress.0 => (
-                Anomaly::AfterProgress,
+                Anomaly::WatchNotBookmarkable,
                 format!(" after a progress notification for revision {}", self.progress.0),
                 self.progress.1,
             ),
             revision if revision == latest && begins_response => {
-                (Anomaly::Split, " apart from the rest of that revision".into(), latest_call)
+                (Anomaly::WatchNotAtomic, " apart from the rest of that revision".into(), latest_call)
             }
-            _ if !is_requested => (Anomaly::Unfiltered, " against its range or its filters".into(), None),
+            _ if !is_requested => {
+                (Anomaly::WatchEventNotRequested, " against its range or its filters".into(), None)
+            }
             _ => return,
         };
         self.report(anomaly, seen.call, &format!("got {seen}{how}"), &[witness]);
@@ -129,7 +132,7 @@ impl<'h> Check<'_, 'h> {
             && let Err((text, source)) = self.store.expect(key, revision - 1, previous)
         {
             self.report(
-                Anomaly::WrongPrevious,
+                Anomaly::WatchWrongPrevious,
                 call,
                 &format!("got revision {revision}, whose prev_kv {text}"),
                 &[source],
@@ -157,9 +160,9 @@ impl<'h> Check<'_, 'h> {
         let mut compactions = self.real_time.compactions.range(lost.revision..=reached);
         let compaction = compactions.find(|(_, compact)| compact.start() < call.end());
         let anomaly = match compaction {
-            Some((&revision, _)) if revision == lost.revision => Anomaly::LostAtCompaction,
-            Some(_) => Anomaly::LostBelowCompaction,
-            None => Anomaly::Lost,
+            Some((&revision, _)) if revision == lost.revision => Anomaly::WatchNotReliableAtCompaction,
+            Some(_) => Anomaly::WatchNotReliableBelowCompaction,
+            None => Anomaly::WatchNotReliable,
         };
         let change = if lost.state == State::Absent { "delete" } else { "put" };
         let text =

@@ -8,7 +8,7 @@
 
 use hashbrown::HashMap;
 
-use super::constraints::{Constraint, Violation, topological_order};
+use super::constraints::{Constraint, Contradiction, topological_order};
 use super::isolation::constraint;
 use super::session_history::{Access, SessionHistory};
 
@@ -16,7 +16,7 @@ use super::session_history::{Access, SessionHistory};
 pub(super) fn check(
     sessions: &SessionHistory<'_>,
     out_of_time: &dyn Fn() -> bool,
-) -> Option<Result<(), Violation>> {
+) -> Option<Result<(), Contradiction>> {
     let mut search = Search {
         sessions,
         left: vec![0; sessions.len()],
@@ -69,7 +69,7 @@ struct Search<'s, 'h> {
 
 impl Search<'_, '_> {
     /// Searches from each operation of the session. Returns whether all its reads match. Otherwise there are new constraints.
-    fn find_order(&mut self, session: usize) -> Result<bool, Violation> {
+    fn find_order(&mut self, session: usize) -> Result<bool, Contradiction> {
         if self.count > ON_PATH / 2 {
             self.left.fill(0);
             self.count = 0;
@@ -92,7 +92,7 @@ impl Search<'_, '_> {
     }
 
     /// Visits and leaves all predecessors of `first` that this search has not left yet.
-    fn visit_predecessors(&mut self, first: u32, start: u32) -> Result<(), Violation> {
+    fn visit_predecessors(&mut self, first: u32, start: u32) -> Result<(), Contradiction> {
         self.path.push((first, 0));
         while let Some(&(at, number)) = self.path.last() {
             let Some(next) = self.predecessor(at, number) else {
@@ -144,7 +144,7 @@ impl Search<'_, '_> {
     }
 
     /// All writers of the key that were found must come before the writer of this read.
-    fn check_read(&mut self, at: u32, read: Access) -> Result<(), Violation> {
+    fn check_read(&mut self, at: u32, read: Access) -> Result<(), Contradiction> {
         let mut writers = std::mem::take(&mut self.writers[read.key as usize]);
         for &visible in &writers {
             if let Some(constraint) = constraint(self.sessions, visible, at, read)?

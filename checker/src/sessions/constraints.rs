@@ -33,7 +33,7 @@ pub(super) enum Reason {
 
 /// A violation of a consistency model. Transactions are numbers of the [`SessionHistory`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Violation {
+pub(super) enum Contradiction {
     /// `reader` read the initial value, although the write of `overwriter` to the key was visible to it.
     InitialValue { overwriter: u32, reader: u32 },
     /// `reader` read an older version than its session had read in `earlier`, or written if `is_own_write`.
@@ -54,7 +54,7 @@ fn successors(sessions: &SessionHistory<'_>, constraints: &[Constraint]) -> List
 pub(super) fn topological_order(
     sessions: &SessionHistory<'_>,
     constraints: &[Constraint],
-) -> Result<Vec<u32>, Violation> {
+) -> Result<Vec<u32>, Contradiction> {
     let len = sessions.len() as u32;
     let successors = successors(sessions, constraints);
     let mut predecessors: Vec<u32> = (0..len).map(|at| u32::from(sessions.before(at).is_some())).collect();
@@ -76,7 +76,7 @@ pub(super) fn topological_order(
     }
     let mut is_ordered = vec![false; sessions.len()];
     order.into_iter().for_each(|at| is_ordered[at as usize] = true);
-    Err(Violation::Cycle(find_cycle(sessions, constraints, &successors, &is_ordered)))
+    Err(Contradiction::Cycle(find_cycle(sessions, constraints, &successors, &is_ordered)))
 }
 
 /// The search for a shorter cycle stops after this many visits of transactions.

@@ -13,38 +13,41 @@
 //! | `fractured read` | a transaction read only a part of another transaction |
 //! | `non-sequential` | no order that respects the order of each client explains the results |
 
+use crate::anomaly::Anomaly;
 use crate::consistency::Consistency;
+use crate::counterexample::{self, Counterexample, Relation, ShownOperation};
 use crate::describe::Describer;
-use crate::failure::{self, Failure, FailureOperation, Relation};
 use crate::history::{History, Operation, Outcome};
 use crate::lists::sorted;
 use crate::transactions::explain::label as transaction_label;
 
-use super::constraints::{Constraint, Reason, Violation, implied, path};
-use super::reads_from::{Cause, InvalidRead};
+use super::constraints::{Constraint, Contradiction, Reason, implied, path};
+use super::reads_from::{Flaw, InvalidRead};
 use super::session_history::SessionHistory;
 
 /// More operations than this would make a drawing unreadable.
 const OPERATIONS_MAX: usize = 20;
 
 /// The evidence of a read that no consistency model allows.
-pub(super) fn invalid_read(history: &History, invalid: &InvalidRead) -> Failure {
+pub(super) fn invalid_read(history: &History, invalid: &InvalidRead) -> Counterexample {
     let describe = Describe::of(history);
-    let &InvalidRead { reader, read, cause } = invalid;
-    let (anomaly, writer, reason) = match cause {
-        Cause::NeverWritten => ("phantom read", None, "no operation wrote that value".to_owned()),
-        Cause::Aborted(writer) => {
-            ("aborted read", Some(writer), describe.words.aborted(describe.get(writer), "wrote that value"))
-        }
-        Cause::Intermediate(writer) => {
+    let &InvalidRead { reader, read, flaw } = invalid;
+    let (anomaly, writer, reason) = match flaw {
+        Flaw::NeverWritten => (Anomaly::PhantomRead, None, "no operation wrote that value".to_owned()),
+        Flaw::Aborted(writer) => (
+            Anomaly::AbortedRead,
+            Some(writer),
+            describe.words.aborted(describe.get(writer), "wrote that value"),
+        ),
+        Flaw::Intermediate(writer) => {
             let reason = format!("{} overwrote that value in the same transaction", describe.process(writer));
-            ("intermediate read", Some(writer), reason)
+            (Anomaly::IntermediateRead, Some(writer), reason)
         }
-        Cause::Internal(written) => {
+        Flaw::Internal(written) => {
             let reason = format!("the same transaction had written {} before", describe.words.value(written));
-            ("internal inconsistency", None, reason)
+            (Anomaly::InternalInconsistency, None, reason)
         }
-        Cause::OwnFuture => ("future read", None, "it wrote that value only after the read".to_owned()),
+        Flaw::OwnFuture => (Anomaly::FutureRead, None, "it wrote that value only after the read".to_owned()),
     };
     let did = describe.words.read(describe.get(reader), (read.key, read.value));
     let sentence = format!("{did}, but {reason}");
@@ -53,7 +56,7 @@ pub(super) fn invalid_read(history: &History, invalid: &InvalidRead) -> Failure 
 }
 
 /// The evidence that a search found no order. `next` are the possible next operations where it came farthest.
-pub(super) fn no_order(history: &History, next: &[u32]) -> Failure {
+pub(super) fn no_order(history: &History, next: &[u32]) -> Counterexample {
     let operations = history.operations.iter().filter(|operation| operation.outcome != Outcome::Fail).count();
     let describe = Describe::of(history);
     let mut positions = sorted(next.iter().copied());
@@ -63,30 +66,30 @@ pub(super) fn no_order(history: &History, next: &[u32]) -> Failure {
         "no order of the {operations} operations that respects the order of each client explains that {}",
         describe.operation(culprit)
     );
-    describe.failure(&positions, culprit, "non-sequential", sentence)
+    describe.failure(&positions, culprit, Anomaly::NonSequential, sentence)
 }
 
 pub(super) fn failure(
     sessions: &SessionHistory<'_>,
-    violation: &Violation,
+    violation: &Contradiction,
     consistency: Consistency,
-) -> Failure {
+) -> Counterexample {
     let describe = Describe::of(sessions.history);
     let evidence = Evidence { sessions, describe, transactions: Vec::new(), constraints: Vec::new() };
     let anomaly = match consistency {
-        Consistency::ReadCommitted => "non-monotonic read",
-        Consistency::ReadAtomic => "fractured read",
-        Consistency::Sequential => "non-sequential",
-        _ => "causality violation",
+        Consistency::ReadCommitted => Anomaly::NonMonotonicRead,
+        Consistency::ReadAtomic => Anomaly::FracturedRead,
+        Consistency::Sequential => Anomaly::NonSequential,
+        _ => Anomaly::CausalityViolation,
     };
     match violation {
-        Violation::InitialValue { overwriter, reader } => {
+        Contradiction::InitialValue { overwriter, reader } => {
             evidence.initial_value(*overwriter, *reader, anomaly)
         }
-        Violation::OlderVersion { reader, earlier, is_own_write } => {
+        Contradiction::OlderVersion { reader, earlier, is_own_write } => {
             evidence.older_version(*reader, *earlier, *is_own_write)
         }
-        Violation::Cycle(constraints) => evidence.cycle(constraints, anomaly),
+        Contradiction::Cycle(constraints) => evidence.cycle(constraints, anomaly),
     }
 }
 
@@ -118,7 +121,7 @@ impl Evidence<'_, '_> {
         self.describe.operation(self.position(transaction))
     }
 
-    fn initial_value(mut self, overwriter: u32, reader: u32, anomaly: &str) -> Failure {
+    fn initial_value(mut self, overwriter: u32, reader: u32, anomaly: Anomaly) -> Counterexample {
         let path = path(self.sessions, overwriter, &|at| at == reader);
         self.add_path(&path.unwrap_or_else(|| vec![overwriter, reader]));
         let sentence = format!(
@@ -129,7 +132,7 @@ impl Evidence<'_, '_> {
         self.failure(reader, anomaly, sentence)
     }
 
-    fn older_version(mut self, reader: u32, earlier: u32, is_own_write: bool) -> Failure {
+    fn older_version(mut self, reader: u32, earlier: u32, is_own_write: bool) -> Counterexample {
         let writer = self.sessions.writers(reader).next();
         let newer = self.sessions.writers(earlier).next().filter(|_| !is_own_write);
         let mut reason = "";
@@ -148,13 +151,13 @@ impl Evidence<'_, '_> {
             self.add(newer, earlier, Reason::WriteRead);
         }
         self.add(earlier, reader, Reason::Session);
-        let anomaly = if is_own_write { "lost own write" } else { "non-monotonic read" };
+        let anomaly = if is_own_write { Anomaly::LostOwnWrite } else { Anomaly::NonMonotonicRead };
         let had = self.describe.had_done(self.position(earlier));
         let sentence = format!("{}, but it had already {had}{reason}", self.operation(reader));
         self.failure(reader, anomaly, sentence)
     }
 
-    fn cycle(mut self, cycle: &[Constraint], anomaly: &str) -> Failure {
+    fn cycle(mut self, cycle: &[Constraint], anomaly: Anomaly) -> Counterexample {
         cycle.iter().for_each(|&Constraint { from, to, reason }| self.add(from, to, reason));
         let mut culprit = None;
         for &Constraint { from, to, reason } in cycle {
@@ -174,7 +177,7 @@ impl Evidence<'_, '_> {
                 self.add_path(&path);
             }
         }
-        let anomaly = if culprit.is_some() { anomaly } else { "future read" };
+        let anomaly = if culprit.is_some() { anomaly } else { Anomaly::FutureRead };
         let reads = cycle.iter().filter(|constraint| constraint.reason == Reason::WriteRead);
         let last_read = || reads.map(|read| (self.position(read.to), read.to)).max();
         let (_, culprit) = culprit.or_else(last_read).expect("session order alone has no cycle");
@@ -183,7 +186,7 @@ impl Evidence<'_, '_> {
         self.failure(culprit, anomaly, sentence)
     }
 
-    fn failure(&self, culprit: u32, anomaly: &str, sentence: String) -> Failure {
+    fn failure(&self, culprit: u32, anomaly: Anomaly, sentence: String) -> Counterexample {
         let culprit = self.position(culprit);
         let mut positions = sorted(self.transactions.iter().map(|&at| self.position(at)).chain([culprit]));
         positions.truncate(OPERATIONS_MAX);
@@ -208,7 +211,7 @@ impl Evidence<'_, '_> {
                 relations.push(relation);
             }
         }
-        Failure { relations, ..self.describe.failure(&positions, culprit, anomaly, sentence) }
+        Counterexample { relations, ..self.describe.failure(&positions, culprit, anomaly, sentence) }
     }
 
     /// Why one transaction comes before the other, as a sentence.
@@ -238,18 +241,18 @@ impl<'h> Describe<'h> {
         Describe { history, words: Describer::of(history, history.operations.iter()) }
     }
 
-    fn failure(&self, positions: &[u32], culprit: u32, anomaly: &str, sentence: String) -> Failure {
-        let operation = |&position: &u32| FailureOperation {
+    fn failure(&self, positions: &[u32], culprit: u32, anomaly: Anomaly, sentence: String) -> Counterexample {
+        let operation = |&position: &u32| ShownOperation {
             label: self.label(self.get(position)),
             culprit: position == culprit,
-            ..FailureOperation::of(self.history, self.get(position))
+            ..ShownOperation::of(self.history, self.get(position))
         };
-        Failure {
+        Counterexample {
             key: self.history.key(self.get(culprit)),
-            anomaly: anomaly.to_owned(),
+            anomaly,
             sentence,
             operations: positions.iter().map(operation).collect(),
-            ..Failure::default()
+            ..Counterexample::default()
         }
     }
 
@@ -276,7 +279,7 @@ impl<'h> Describe<'h> {
     fn label(&self, operation: &Operation) -> String {
         match self.history.f(operation) {
             "txn" => transaction_label(self.history, operation),
-            _ => failure::label(self.history, operation),
+            _ => counterexample::label(self.history, operation),
         }
     }
 

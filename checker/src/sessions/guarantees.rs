@@ -11,7 +11,7 @@
 
 use hashbrown::HashMap;
 
-use super::constraints::{Violation, path, topological_order};
+use super::constraints::{Contradiction, path, topological_order};
 use super::session_history::SessionHistory;
 use super::vector_clocks::VectorClocks;
 
@@ -25,7 +25,7 @@ struct Seen {
 }
 
 /// Checks read your writes, or monotonic reads, for each session. `sessions` must have only one key.
-pub(super) fn check(sessions: &SessionHistory<'_>, is_own_write: bool) -> Result<(), Violation> {
+pub(super) fn check(sessions: &SessionHistory<'_>, is_own_write: bool) -> Result<(), Contradiction> {
     let mut clocks = VectorClocks::new(sessions, &[]);
     let mut seen_by: Vec<Seen> = (0..sessions.session_count()).map(|_| Seen::default()).collect();
     for at in topological_order(sessions, &[])? {
@@ -78,7 +78,7 @@ impl Seen {
 
 /// The evidence against `reader`: the earlier operation of its session with a newer version, by the shortest path from the version that it
 /// read. If the session returned to an earlier version, the last operation with another version.
-fn older_version(sessions: &SessionHistory<'_>, reader: u32, is_own_write: bool) -> Violation {
+fn older_version(sessions: &SessionHistory<'_>, reader: u32, is_own_write: bool) -> Contradiction {
     let read = sessions.reads(reader).next().expect("the reader has a read");
     let start = sessions.session(sessions.session_of[reader as usize] as usize).start;
     let writer = sessions.writer(read);
@@ -93,5 +93,5 @@ fn older_version(sessions: &SessionHistory<'_>, reader: u32, is_own_write: bool)
     let newer = path.and_then(|path| seen_in.get(path.last()?).copied());
     let latest = || (start..reader).rev().find(|&at| seen(at).is_some());
     let earlier = newer.or_else(latest).expect("the session saw a newer version");
-    Violation::OlderVersion { reader, earlier, is_own_write }
+    Contradiction::OlderVersion { reader, earlier, is_own_write }
 }

@@ -13,22 +13,23 @@
 //! holds if and only if these constraints, session order and reads have no cycle. One constraint for each session is enough, because
 //! session order implies the others (Møldrup & Pavlogiannis 2025).
 
-use super::constraints::{Constraint, Reason, Violation};
+use super::constraints::{Constraint, Contradiction, Reason};
 use super::session_history::{Access, SessionHistory};
 use super::vector_clocks::{VectorClocks, Writers};
+use crate::sorting::SharedSort;
 
 /// The constraints of read atomic, or of read committed.
 pub(super) fn direct_constraints(
     sessions: &SessionHistory<'_>,
     is_atomic: bool,
-) -> Result<Vec<Constraint>, Violation> {
+) -> Result<Vec<Constraint>, Contradiction> {
     let mut constraints = Vec::new();
     // The keys of the current transaction's reads, and the transactions from which it reads, each with the first such read.
     let (mut reads, mut writers) = (Vec::<(u32, u32)>::new(), Vec::<(u32, u32)>::new());
     // The last writer of each key in the current session, with the number of the session plus one.
     let mut written = vec![(0, 0); sessions.keys];
     for at in 0..sessions.len() as u32 {
-        let mut add = |visible: u32, read: Access| -> Result<(), Violation> {
+        let mut add = |visible: u32, read: Access| -> Result<(), Contradiction> {
             constraints.extend(constraint(sessions, visible, at, read)?);
             Ok(())
         };
@@ -40,7 +41,7 @@ pub(super) fn direct_constraints(
         writers.extend(numbered().filter_map(|(read, number)| Some((sessions.writer(read)?, number))));
         writers.sort_unstable();
         writers.dedup_by_key(|(writer, _)| *writer);
-        writers.sort_unstable_by_key(|&(_, first)| first);
+        writers.order_by_number(|&(_, first)| first);
         for &(writer, first) in writers.iter().filter(|_| reads.len() > 1) {
             // For read committed, only reads after the first one from the writer count.
             let is_after = |number: u32| is_atomic || number > first;
@@ -82,9 +83,9 @@ pub(super) fn constraint(
     visible: u32,
     reader: u32,
     read: Access,
-) -> Result<Option<Constraint>, Violation> {
+) -> Result<Option<Constraint>, Contradiction> {
     let Some(to) = sessions.writer(read) else {
-        return Err(Violation::InitialValue { overwriter: visible, reader });
+        return Err(Contradiction::InitialValue { overwriter: visible, reader });
     };
     let session = |at: u32| sessions.session_of[at as usize];
     let is_implied = to == visible || session(to) == session(visible) && visible < to;
@@ -99,7 +100,7 @@ pub(super) fn add_causal_constraints(
     clocks: &VectorClocks<'_, '_>,
     writers: &mut Writers,
     constraints: &mut Vec<Constraint>,
-) -> Result<(), Violation> {
+) -> Result<(), Contradiction> {
     let mut result = Ok(());
     writers.for_each_last(sessions, (read.key, clocks.current()), |visible| {
         match constraint(sessions, visible, reader, read) {
@@ -117,7 +118,7 @@ pub(super) fn add_causal_constraints(
 pub(super) fn causal_constraints(
     sessions: &SessionHistory<'_>,
     order: &[u32],
-) -> Result<Vec<Constraint>, Violation> {
+) -> Result<Vec<Constraint>, Contradiction> {
     let mut writers = Writers::of(sessions);
     let mut clocks = VectorClocks::new(sessions, &[]);
     let mut constraints = Vec::new();

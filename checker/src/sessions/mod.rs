@@ -30,14 +30,14 @@ mod vector_clocks;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::consistency::Consistency;
-use crate::failure::Failure;
+use crate::counterexample::Counterexample;
 use crate::history::History;
 use crate::linearizability;
 use crate::lists::sorted;
 use crate::models::ModelKind;
 use crate::question::{Limits, Outcome, Question, ShapeError};
 use crate::verdict::Verdict;
-use constraints::{Violation, topological_order};
+use constraints::{Contradiction, topological_order};
 use search::OrderSearch;
 use session_history::{SessionHistory, Unresolved};
 
@@ -67,7 +67,7 @@ type Found = (&'static str, Decision);
 
 enum Decision {
     Valid,
-    Invalid(Box<Failure>),
+    Invalid(Box<Counterexample>),
     /// The reason.
     Unknown(String),
 }
@@ -120,7 +120,7 @@ fn decide(history: &History, question: &Question, limits: &Limits<'_>) -> Result
             return Ok(("reads-from", Decision::Unknown(reason)));
         }
     };
-    let decision = |result: Result<(), Violation>| match result {
+    let decision = |result: Result<(), Contradiction>| match result {
         Ok(()) => Decision::Valid,
         Err(violation) => Decision::Invalid(Box::new(explain::failure(&sessions, &violation, consistency))),
     };
@@ -185,7 +185,7 @@ fn is_linearizable(history: &History, question: &Question, limits: &Limits<'_>) 
 }
 
 /// Whether the transactions have a commit order for this isolation level.
-fn has_commit_order(sessions: &SessionHistory<'_>, consistency: Consistency) -> Result<(), Violation> {
+fn has_commit_order(sessions: &SessionHistory<'_>, consistency: Consistency) -> Result<(), Contradiction> {
     let constraints = match consistency {
         Consistency::ReadCommitted => isolation::direct_constraints(sessions, false)?,
         Consistency::ReadAtomic => isolation::direct_constraints(sessions, true)?,

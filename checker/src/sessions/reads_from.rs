@@ -16,11 +16,12 @@ use crate::question::ShapeError;
 pub(super) struct InvalidRead {
     pub(super) reader: u32,
     pub(super) read: MicroOperation,
-    pub(super) cause: Cause,
+    pub(super) flaw: Flaw,
 }
 
+/// Why a read is invalid.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Cause {
+pub(super) enum Flaw {
     /// No operation wrote the value.
     NeverWritten,
     /// This operation wrote the value, and failed.
@@ -196,21 +197,21 @@ impl<'h> ReadsFrom<'h> {
                 }
                 let key = *self.keys.get(version.key);
                 let read = MicroOperation { key, value: version.value, is_read: true };
-                let cause = match (written, version.writer) {
+                let flaw = match (written, version.writer) {
                     (Some(written), _) if written == number => continue,
-                    (Some(written), _) => Cause::Internal(self.versions[written as usize].value),
-                    (None, NO_WRITER) if version.failed != NO_WRITER => Cause::Aborted(version.failed),
+                    (Some(written), _) => Flaw::Internal(self.versions[written as usize].value),
+                    (None, NO_WRITER) if version.failed != NO_WRITER => Flaw::Aborted(version.failed),
                     (None, NO_WRITER) if self.history.is_excerpt => continue,
-                    (None, NO_WRITER) => Cause::NeverWritten,
+                    (None, NO_WRITER) => Flaw::NeverWritten,
                     _ if version.is_ambiguous => {
                         ambiguous.get_or_insert(read);
                         continue;
                     }
-                    (None, writer) if writer == reader => Cause::OwnFuture,
-                    (None, writer) if version.is_intermediate => Cause::Intermediate(writer),
+                    (None, writer) if writer == reader => Flaw::OwnFuture,
+                    (None, writer) if version.is_intermediate => Flaw::Intermediate(writer),
                     _ => continue,
                 };
-                return Err(Unresolved::Invalid(InvalidRead { reader, read, cause }));
+                return Err(Unresolved::Invalid(InvalidRead { reader, read, flaw }));
             }
         }
         ambiguous.map_or(Ok(()), |read| Err(Unresolved::Ambiguous(read)))

@@ -4,7 +4,7 @@
 //! follow. New constraints imply more of them, so this is repeated. A cycle is a violation. Without a cycle, there may still be no order,
 //! because the problem is NP-complete (Gibbons & Korach 1997). Then the constraints make the search shorter.
 
-use super::constraints::{Constraint, Reason, Violation, topological_order};
+use super::constraints::{Constraint, Contradiction, Reason, topological_order};
 use super::isolation::add_causal_constraints;
 use super::session_history::SessionHistory;
 use super::vector_clocks::{VectorClocks, Writers};
@@ -16,7 +16,7 @@ const ROUNDS_MAX: usize = 50;
 pub(super) fn saturate(
     sessions: &SessionHistory<'_>,
     out_of_time: &dyn Fn() -> bool,
-) -> Result<Vec<Constraint>, Violation> {
+) -> Result<Vec<Constraint>, Contradiction> {
     let mut constraints: Vec<Constraint> = Vec::new();
     let mut writers = Writers::of(sessions);
     let readers = Readers::of(sessions);
@@ -39,7 +39,7 @@ fn new_constraints(
     order: &[u32],
     constraints: &[Constraint],
     (writers, readers): (&mut Writers, &Readers),
-) -> Result<Vec<Constraint>, Violation> {
+) -> Result<Vec<Constraint>, Contradiction> {
     let mut clocks = VectorClocks::new(sessions, constraints);
     let mut new = Vec::new();
     for &at in order {

@@ -12,6 +12,7 @@ use crate::history::{Datum, History};
 use crate::lists::Lists;
 use crate::models::{MicroOperation, ModelKind};
 use crate::question::ShapeError;
+use crate::sorting::SharedSort;
 
 /// The writer of the initial value.
 pub(super) const INITIAL: u32 = u32::MAX;
@@ -242,7 +243,7 @@ impl<'h> SessionHistory<'h> {
                     (_, None) => self.accesses.push(Access { version, key, is_read }),
                 }
             }
-            self.accesses.last().sort_by_key(|access| if access.is_read { 0 } else { access.key + 1 });
+            self.accesses.last().order_by_number(|access| if access.is_read { 0 } else { access.key + 1 });
             self.accesses.end();
         }
     }

@@ -6,12 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use super::anomaly::{Anomalies, Anomaly};
+use super::anomalies::Anomalies;
 use super::explain::failure;
 use super::{Found, balances};
+use crate::counterexample::Counterexample;
 use crate::describe::Describer;
-use crate::failure::Failure;
 use crate::history::{Datum, History, Operation, Outcome};
+use crate::isolation::IsolationAnomaly;
 use crate::question::ShapeError;
 
 /// Finds reads with a wrong sum, and negative balances unless they are allowed.
@@ -42,19 +43,19 @@ pub(super) fn find(history: &History, allows_negative: bool) -> Result<Found, Sh
     let mut anomalies = Anomalies::default();
     for (at, (operation, balances)) in reads.iter().enumerate() {
         if let Some(right) = right.filter(|&right| right != totals[at].1) {
-            anomalies.add(Anomaly::WrongTotal, || wrong_total(history, &totals, at, right));
+            anomalies.add(IsolationAnomaly::WrongTotal, || wrong_total(history, &totals, at, right));
         }
         if let Some(balance) = balances.values().find(|&&balance| balance < 0 && !allows_negative) {
-            anomalies.add(Anomaly::NegativeBalance, || {
+            anomalies.add(IsolationAnomaly::NegativeBalance, || {
                 let describer = Describer::of(history, std::iter::once(*operation));
                 let (client, when) = (describer.client(operation), describer.when(operation));
                 let sentence = format!("{client} read a balance of {balance}{when}");
-                failure(history, Anomaly::NegativeBalance, [*operation].into_iter(), sentence)
+                failure(history, IsolationAnomaly::NegativeBalance, [*operation].into_iter(), sentence)
             });
         }
     }
     if let Some((account, pair)) = balances::contradiction(history, &reads).filter(|_| history.is_timed()) {
-        anomalies.add(Anomaly::WrongBalance, || {
+        anomalies.add(IsolationAnomaly::WrongBalance, || {
             let describer = Describer::of(history, pair.iter().map(|&at| reads[at].0));
             let [one, other] = pair.map(|at| {
                 let (operation, balances) = &reads[at];
@@ -65,7 +66,7 @@ pub(super) fn find(history: &History, allows_negative: bool) -> Result<Found, Sh
             let sentence =
                 format!("{one}, and {other}, but the transfers before these reads do not fit both");
             let operations = balances::involved(history, Some(&account), pair.map(|at| reads[at].0));
-            failure(history, Anomaly::WrongBalance, operations.into_iter(), sentence)
+            failure(history, IsolationAnomaly::WrongBalance, operations.into_iter(), sentence)
         });
     }
     Ok(Found::of(anomalies, "balances", accounts, None))
@@ -88,7 +89,7 @@ fn right_total(history: &History, totals: &[(&Operation, i64)]) -> Option<i64> {
 }
 
 /// The evidence for the first read with a wrong sum: the closest read with the right one, and the transfers between them.
-fn wrong_total(history: &History, totals: &[(&Operation, i64)], wrong: usize, right: i64) -> Failure {
+fn wrong_total(history: &History, totals: &[(&Operation, i64)], wrong: usize, right: i64) -> Counterexample {
     let mut closest = (0..wrong).rev().chain(wrong..totals.len());
     let good = closest.find(|&at| totals[at].1 == right).expect("a read has the right sum");
     let reads = [wrong.min(good), wrong.max(good)].map(|at| totals[at].0);
@@ -99,8 +100,12 @@ fn wrong_total(history: &History, totals: &[(&Operation, i64)], wrong: usize, ri
     });
     let sentence =
         format!("{} read balances with {}, but {} read {}", culprit.0, culprit.1, other.0, other.1);
-    let mut failure =
-        failure(history, Anomaly::WrongTotal, balances::involved(history, None, reads).into_iter(), sentence);
+    let mut failure = failure(
+        history,
+        IsolationAnomaly::WrongTotal,
+        balances::involved(history, None, reads).into_iter(),
+        sentence,
+    );
     for operation in &mut failure.operations {
         operation.culprit = operation.index == Some(totals[wrong].0.invoked_at);
     }

@@ -3,6 +3,7 @@
 //! Components of one node are left out, because they contain no cycle.
 
 use crate::lists::sorted;
+use crate::sorting::SharedSort;
 
 const UNSEEN: u32 = u32::MAX;
 /// Marks nodes whose component is complete.
@@ -61,7 +62,7 @@ pub(super) fn components(nodes: usize, edge: impl Fn(u32, usize) -> Option<Optio
             }
         }
     }
-    found.sort_unstable();
+    found.order_by_number(|component| component[0]);
     found
 }
 

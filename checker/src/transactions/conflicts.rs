@@ -8,8 +8,8 @@
 
 use hashbrown::HashSet;
 
-use super::anomaly::CycleOrder;
 use super::graph::{EdgeKind, Graph};
+use crate::isolation::CycleOrder;
 use crate::lists::{Lists, sorted};
 
 /// A search stops after this many steps, and this many more for each fact.

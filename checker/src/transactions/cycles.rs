@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use hashbrown::HashMap;
 
-use super::anomaly::{Anomaly, CycleKind, CycleOrder};
 use super::components::components;
 use super::graph::{Edge, EdgeKind, Graph, subgraph};
+use crate::isolation::{CycleKind, CycleOrder, IsolationAnomaly};
 use crate::lists::sorted;
 
 /// Each edge leads to the source of the next one, the last to the first.
@@ -28,7 +28,7 @@ pub(super) struct CycleEdge {
 #[derive(Default)]
 pub(super) struct Cycles {
     /// For each anomaly, the number of components that have it, and its shortest cycle.
-    pub(super) shortest: BTreeMap<Anomaly, (u64, Cycle)>,
+    pub(super) shortest: BTreeMap<IsolationAnomaly, (u64, Cycle)>,
     /// The components that have only write skews with the edges of an order, each sorted.
     pub(super) write_skews: Vec<(CycleOrder, Vec<u32>)>,
     /// The transactions in cycles that strong session snapshot isolation forbids.
@@ -40,7 +40,8 @@ pub(super) struct Cycles {
 impl Cycles {
     fn add(&mut self, cycle: Cycle) {
         let order = cycle.iter().map(|edge| edge.kind.order()).max().unwrap_or(CycleOrder::None);
-        let (count, shortest) = self.shortest.entry(Anomaly::Cycle(order, kind(&cycle))).or_default();
+        let (count, shortest) =
+            self.shortest.entry(IsolationAnomaly::Cycle(order, kind(&cycle))).or_default();
         if *count == 0 || cycle.len() < shortest.len() {
             *shortest = cycle;
         }

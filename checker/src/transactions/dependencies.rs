@@ -2,7 +2,7 @@
 
 use hashbrown::HashMap;
 
-use super::anomaly::Anomalies;
+use super::anomalies::Anomalies;
 use super::explain;
 use super::graph::Edges;
 use super::micro_ops::Transactions;

@@ -1,16 +1,18 @@
 //! Explains anomalies in sentences: what each transaction did, and why one must come before another.
 //!
-//! Sentences call the transactions of an anomaly T1, T2, … in order of invocation. The [`Failure`] lists them in the same order.
+//! Sentences call the transactions of an anomaly T1, T2, … in order of invocation. The [`Counterexample`] lists them in the same order.
 
-use super::anomaly::{Anomalies, Anomaly};
+use super::anomalies::Anomalies;
 use super::conflicts::Fact;
 use super::cycles::CycleEdge;
 use super::graph::{EdgeKind, NO_KEY};
 use super::micro_ops::Transactions;
 use super::{Initial, list_append, rw_register};
+use crate::anomaly::Anomaly;
+use crate::counterexample::{Counterexample, Relation, ShownOperation, shortened};
 use crate::describe::{Describer, RECORD_INFO};
-use crate::failure::{Failure, FailureOperation, Relation, shortened};
 use crate::history::{Datum, History, Operation, Outcome};
+use crate::isolation::IsolationAnomaly;
 use crate::lists::sorted;
 
 /// Longer lists are cut: only this many items at the end are shown.
@@ -75,11 +77,11 @@ impl<'t> Evidence<'t> {
         }
     }
 
-    fn failure(&self, anomaly: Anomaly, key: Option<u32>, sentence: String) -> Failure {
+    fn failure(&self, anomaly: IsolationAnomaly, key: Option<u32>, sentence: String) -> Counterexample {
         let history = self.transactions.history;
         let involved = self.involved.iter().map(|&transaction| self.transactions.operation(transaction));
         let key = key.map(|key| history.values.to_json(self.transactions.keys[key as usize]));
-        Failure { key, ..failure(history, anomaly, involved, sentence) }
+        Counterexample { key, ..failure(history, anomaly, involved, sentence) }
     }
 }
 
@@ -95,7 +97,7 @@ impl Key<'_> {
     pub(super) fn report(
         self,
         anomalies: &mut Anomalies,
-        anomaly: Anomaly,
+        anomaly: IsolationAnomaly,
         involved: &[u32],
         sentence: impl FnOnce(&Evidence<'_>) -> String,
     ) {
@@ -109,7 +111,7 @@ impl Key<'_> {
     pub(super) fn report_read(
         self,
         anomalies: &mut Anomalies,
-        anomaly: Anomaly,
+        anomaly: IsolationAnomaly,
         (reader, value): (u32, Datum),
         writers: &[u32],
         reason: impl FnOnce(&Evidence<'_>) -> String,
@@ -126,7 +128,7 @@ impl Key<'_> {
         readers: [u32; 2],
         value: impl FnOnce() -> String,
     ) {
-        self.report(anomalies, Anomaly::LostUpdate, &readers, |evidence| {
+        self.report(anomalies, IsolationAnomaly::LostUpdate, &readers, |evidence| {
             let [one, other] = readers.map(|reader| evidence.name(reader));
             let (key, value) = (key(self.transactions, self.number), value());
             format!("{one} and {other} both read {key} = {value} and updated that version")
@@ -138,9 +140,9 @@ impl Key<'_> {
 pub(super) fn cycle(
     transactions: &Transactions<'_>,
     initial: Initial,
-    anomaly: Anomaly,
+    anomaly: IsolationAnomaly,
     cycle: &[CycleEdge],
-) -> Failure {
+) -> Counterexample {
     let count = cycle.len();
     let is_shown = |&at: &usize| at < STEPS_MAX / 2 || at + STEPS_MAX / 2 >= count;
     let steps: Vec<(CycleEdge, u32)> =
@@ -158,7 +160,7 @@ pub(super) fn cycle(
         many => format!("{many} transactions form a cycle, from {first} back to {back}"),
     };
     let necessity = left_out(count - steps.len(), "in the middle of the cycle");
-    Failure { relations, necessity, ..evidence.failure(anomaly, None, sentence) }
+    Counterexample { relations, necessity, ..evidence.failure(anomaly, None, sentence) }
 }
 
 fn left_out(dependencies: usize, place: &str) -> String {
@@ -173,9 +175,9 @@ fn left_out(dependencies: usize, place: &str) -> String {
 pub(super) fn conflict(
     transactions: &Transactions<'_>,
     initial: Initial,
-    anomaly: Anomaly,
+    anomaly: IsolationAnomaly,
     facts: &[Fact],
-) -> Failure {
+) -> Counterexample {
     let (mut writes, mut steps, mut junctions) = (Vec::new(), Vec::new(), Vec::new());
     for &fact in facts {
         match fact {
@@ -209,7 +211,7 @@ pub(super) fn conflict(
         writers.join(", and ")
     );
     let relations = steps.iter().map(|&step| evidence.relation(initial, step)).collect();
-    Failure {
+    Counterexample {
         relations,
         necessity: left_out(hidden, "of other transactions"),
         ..evidence.failure(anomaly, None, sentence)
@@ -266,19 +268,19 @@ fn reason(evidence: &Evidence<'_>, initial: Initial, key: u32, pair: (u32, u32),
 /// The evidence of an anomaly of these operations.
 pub(super) fn failure<'h>(
     history: &History,
-    anomaly: Anomaly,
+    anomaly: IsolationAnomaly,
     operations: impl Iterator<Item = &'h Operation>,
     sentence: String,
-) -> Failure {
-    let with_label = |operation: &Operation| FailureOperation {
+) -> Counterexample {
+    let with_label = |operation: &Operation| ShownOperation {
         label: label(history, operation),
-        ..FailureOperation::of(history, operation)
+        ..ShownOperation::of(history, operation)
     };
-    Failure {
-        anomaly: anomaly.described(),
+    Counterexample {
+        anomaly: Anomaly::Isolation(anomaly),
         sentence,
         operations: operations.map(with_label).collect(),
-        ..Failure::default()
+        ..Counterexample::default()
     }
 }
 

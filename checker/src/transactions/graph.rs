@@ -4,8 +4,8 @@
 //! to the junction precedes each transaction after it. Real-time order is a chain of junctions, one for each completion. So it needs only
 //! a few edges for each transaction, not one for each pair.
 
-use super::anomaly::CycleOrder;
 use crate::history::{Operation, Outcome};
+use crate::isolation::CycleOrder;
 use crate::lists::Lists;
 
 /// The reason why one transaction comes before another.

@@ -3,20 +3,22 @@
 //! A list contains the history of its key. So the longest list that was read is the version order, and each read is between two appends.
 //! Nothing is guessed: if two reads contradict each other, or a value was appended twice, the key has no edges.
 
-use super::anomaly::{Anomalies, Anomaly};
+use super::anomalies::Anomalies;
 use super::dependencies::{Dependencies, Write, Writes, committed};
 use super::explain::{self, Evidence, Key};
 use super::graph::EdgeKind;
 use super::micro_ops::{MicroOp, Transactions};
 use crate::history::{Datum, Outcome};
+use crate::isolation::IsolationAnomaly;
 use crate::lists::sorted;
+use crate::sorting::ordered;
 
 struct List<'t> {
     key: Key<'t>,
     appends: Writes,
     reads: Vec<Read>,
     /// Reads that contradict earlier reads or appends of the same transaction.
-    contradictions: Vec<(u32, Datum, Anomaly)>,
+    contradictions: Vec<(u32, Datum, IsolationAnomaly)>,
     /// The version order: the longest list that was read.
     order: &'t [Datum],
 }
@@ -50,7 +52,7 @@ pub(super) fn places(transactions: &Transactions<'_>, key: u32) -> [Vec<Place>; 
     let place = |position, transaction| Place { key, position, transaction };
     let appends = list.appends.list.iter().zip(list.positions());
     let appends = appends.map(|(append, position)| place(position, append.transaction));
-    [sorted(appends), sorted(list.reads.iter().map(|read| place(read.length, read.transaction)))]
+    [ordered(appends), ordered(list.reads.iter().map(|read| place(read.length, read.transaction)))]
 }
 
 /// Infers the dependencies. When time runs out, the remaining keys are skipped.
@@ -111,12 +113,12 @@ impl<'t> List<'t> {
                 own.iter().zip(&items[*length..]).all(|(append, item)| append.value == *item)
             };
             let Some(length) = length.filter(ends_with_own) else {
-                self.contradictions.push((transaction, micro_op.value, Anomaly::Internal));
+                self.contradictions.push((transaction, micro_op.value, IsolationAnomaly::Internal));
                 continue;
             };
             let before = self.reads[first_read..].last().map(|before| self.seen(before));
             if before.is_some_and(|before| *before != items[..length]) {
-                self.contradictions.push((transaction, micro_op.value, Anomaly::NonRepeatableRead));
+                self.contradictions.push((transaction, micro_op.value, IsolationAnomaly::NonRepeatableRead));
                 if !own.is_empty() {
                     continue;
                 }
@@ -181,14 +183,23 @@ impl<'t> List<'t> {
             };
             let (writer, element) = (last.transaction, last.value);
             if writer == reader {
-                self.key.report_read(anomalies, Anomaly::Internal, (reader, read.list), &[], |_| {
+                self.key.report_read(anomalies, IsolationAnomaly::Internal, (reader, read.list), &[], |_| {
                     format!("but it appended {} only after that read", self.show(element))
                 });
             } else if !last.is_last {
-                self.key.report_read(anomalies, Anomaly::G1b, (reader, read.list), &[writer], |evidence| {
-                    let writer = evidence.name(writer);
-                    format!("an intermediate version: {writer} appended more after {}", self.show(element))
-                });
+                self.key.report_read(
+                    anomalies,
+                    IsolationAnomaly::G1b,
+                    (reader, read.list),
+                    &[writer],
+                    |evidence| {
+                        let writer = evidence.name(writer);
+                        format!(
+                            "an intermediate version: {writer} appended more after {}",
+                            self.show(element)
+                        )
+                    },
+                );
             }
         }
     }
@@ -200,7 +211,7 @@ impl<'t> List<'t> {
         };
         let rest = &seen[first..];
         if let Some(&element) = rest.iter().find(|element| self.appends.of(**element).is_none()) {
-            self.key.report_read(anomalies, Anomaly::GarbageRead, read, &[], |_| {
+            self.key.report_read(anomalies, IsolationAnomaly::GarbageRead, read, &[], |_| {
                 format!("but no transaction appended {}", self.show(element))
             });
         }
@@ -209,7 +220,7 @@ impl<'t> List<'t> {
             return;
         };
         let (writer, element) = (aborted.transaction, aborted.value);
-        self.key.report_read(anomalies, Anomaly::G1a, read, &[writer], |evidence| {
+        self.key.report_read(anomalies, IsolationAnomaly::G1a, read, &[writer], |evidence| {
             let (name, element) = (evidence.name(writer), self.show(element));
             format!("but {name}, which appended {element}, {}", evidence.aborted(writer))
         });
@@ -217,7 +228,7 @@ impl<'t> List<'t> {
             return;
         };
         let writers = [writer, next.transaction];
-        self.key.report_read(anomalies, Anomaly::DirtyUpdate, read, &writers, |evidence| {
+        self.key.report_read(anomalies, IsolationAnomaly::DirtyUpdate, read, &writers, |evidence| {
             let [writer, next_writer] = writers.map(|writer| evidence.name(writer));
             let [next, element] = [next.value, element].map(|value| self.show(value));
             format!("in which {next}, appended by {next_writer}, follows {element}, appended by {writer}, which was aborted")
@@ -234,7 +245,7 @@ impl<'t> List<'t> {
         let repeated = elements.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0]);
         if let Some(element) = repeated {
             let read = (longest.transaction, longest.list);
-            self.key.report_read(anomalies, Anomaly::DuplicateElements, read, &[], |_| {
+            self.key.report_read(anomalies, IsolationAnomaly::DuplicateElements, read, &[], |_| {
                 format!("which contains {} twice, but it was appended once", self.show(element))
             });
         }
@@ -242,7 +253,7 @@ impl<'t> List<'t> {
         for read in self.reads.iter().filter(|read| !self.is_prefix(read)) {
             is_clear = false;
             let readers = [longest.transaction, read.transaction];
-            self.key.report(anomalies, Anomaly::IncompatibleOrder, &readers, |evidence| {
+            self.key.report(anomalies, IsolationAnomaly::IncompatibleOrder, &readers, |evidence| {
                 let one = evidence.read(longest.transaction, self.key.number, longest.list);
                 let other = evidence.read(read.transaction, self.key.number, read.list);
                 format!("{one}, and {other}, but neither list is a prefix of the other")
@@ -267,7 +278,7 @@ impl<'t> List<'t> {
                 && let Some(longest) = self.reads.iter().max_by_key(|read| read.length)
             {
                 let (read, writer) = ((longest.transaction, longest.list), append.transaction);
-                self.key.report_read(anomalies, Anomaly::Internal, read, &[writer], |evidence| {
+                self.key.report_read(anomalies, IsolationAnomaly::Internal, read, &[writer], |evidence| {
                     let [first, second] = [append.value, later.value].map(|value| self.show(value));
                     format!("but {} appended {first} before {second}", evidence.name(writer))
                 });
@@ -366,7 +377,7 @@ pub(super) fn reason(
     // The appends of both transactions, each with its position in the version order.
     let [earlier, later] = [before, after].map(|writer| {
         let appends = list.positions().into_iter().zip(&list.appends.list);
-        sorted(
+        ordered(
             appends.filter(|(_, append)| append.transaction == writer).map(|(at, append)| (at, append.value)),
         )
     });

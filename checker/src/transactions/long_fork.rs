@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 
 use super::Found;
-use super::anomaly::{Anomalies, Anomaly};
+use super::anomalies::Anomalies;
 use super::explain;
 use super::micro_ops::Transactions;
 use crate::describe::Describer;
 use crate::history::{Datum, History, Outcome};
+use crate::isolation::IsolationAnomaly;
 use crate::models::REGISTERS;
 use crate::question::ShapeError;
 use crate::sorting::SharedSort;
@@ -50,12 +51,12 @@ pub(super) fn find(history: &History) -> Result<Found, ShapeError> {
             if let Some(&missing) = fewer.iter().find(|key| more.binary_search(key).is_err()) {
                 let extra = more.iter().find(|key| fewer.binary_search(key).is_err());
                 let extra = *extra.expect("the other set is not smaller, so it has another key");
-                anomalies.add(Anomaly::LongFork, || {
+                anomalies.add(IsolationAnomaly::LongFork, || {
                     let sentence = sentence(&transactions, (*one, missing), (*other, extra));
                     let mut readers = [*one, *other];
                     readers.order();
                     let operations = readers.iter().map(|&reader| transactions.operation(reader));
-                    explain::failure(history, Anomaly::LongFork, operations, sentence)
+                    explain::failure(history, IsolationAnomaly::LongFork, operations, sentence)
                 });
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! 1. `list_append` and `rw_register` infer dependencies: which transaction must come before which.
 //! 2. `graph` stores them as edges, `components` and `cycles` find cycles.
-//! 3. `anomaly` names the cycles and knows the levels that forbid them. `explain` describes them in sentences.
+//! 3. `crate::isolation` names the cycles and knows the levels that forbid them. `anomalies` counts them, and `explain` describes them.
 //!
 //! Each reported anomaly is certain. Appends to lists reveal all dependencies, so a graph without a cycle proves a level, and
 //! `serial_order` makes a witness of it. Registers reveal only a part of them. So snapshot isolation and serializability of registers hold
@@ -10,7 +10,7 @@
 //! `conflicts` finds writes that snapshot isolation forbids although nobody read them. `visibility` decides read atomic and causal
 //! consistency of lists. `bank` and `long_fork` are workloads with their own rules.
 
-mod anomaly;
+mod anomalies;
 mod balances;
 mod bank;
 mod components;
@@ -29,15 +29,15 @@ mod rw_register;
 mod serial_order;
 mod visibility;
 
+use crate::anomaly::Anomaly;
 use crate::consistency::Consistency;
 use crate::history::{Datum, History};
+use crate::isolation::{self, CycleKind, CycleOrder, IsolationAnomaly, IsolationLevel, Level};
 use crate::lists::sorted;
 use crate::models::{LISTS, ModelKind, REGISTERS};
-pub use crate::old_names::transactions::*;
 use crate::question::{Examined, Limits, Outcome, ShapeError};
 use crate::verdict::Verdict;
-use anomaly::{Anomalies, Level};
-pub use anomaly::{Anomaly, CycleKind, CycleOrder, IsolationLevel};
+use anomalies::Anomalies;
 use conflicts::Conflict;
 use dependencies::Dependencies;
 use graph::EdgeKind;
@@ -80,7 +80,7 @@ pub(crate) fn decides(model: ModelKind, consistency: Consistency) -> bool {
             matches!(model, ModelKind::Append | ModelKind::RwRegister)
         }
         Consistency::ReadAtomic | Consistency::Causal => model == ModelKind::Append,
-        _ => model.is_transactional() && anomaly::level(consistency).is_some(),
+        _ => model.is_transactional() && isolation::level(consistency).is_some(),
     }
 }
 
@@ -167,14 +167,17 @@ fn check_visibility(
             ..outcome
         };
     };
-    let mut failure =
-        explain::cycle(transactions, None, Anomaly::Cycle(CycleOrder::None, CycleKind::GSingle), &cycle);
+    let mut failure = explain::cycle(
+        transactions,
+        None,
+        IsolationAnomaly::Cycle(CycleOrder::None, CycleKind::GSingle),
+        &cycle,
+    );
     failure.anomaly = match (cycle.len(), cycle[0].kind) {
-        (2, EdgeKind::Process) => "lost own write",
-        (2, _) => "fractured read",
-        _ => "causality violation",
-    }
-    .to_owned();
+        (2, EdgeKind::Process) => Anomaly::LostOwnWrite,
+        (2, _) => Anomaly::FracturedRead,
+        _ => Anomaly::CausalityViolation,
+    };
     Outcome { verdict: Verdict::Invalid, failure: Some(failure), reason: None, ..outcome }
 }
 
@@ -251,7 +254,7 @@ fn find_cycles(
             match conflicts::find((&graph, transactions.len() as u32), (order, component), &writes) {
                 Conflict::None => {}
                 Conflict::Among(facts) => {
-                    let anomaly = Anomaly::NoOrder(order, IsolationLevel::SnapshotIsolation);
+                    let anomaly = IsolationAnomaly::NoOrder(order, IsolationLevel::SnapshotIsolation);
                     anomalies.insert(anomaly, 1, explain::conflict(transactions, initial, anomaly, &facts));
                 }
                 Conflict::Unclear => {
@@ -282,7 +285,7 @@ fn find_cycles(
         };
         found.proven.extend(holds.then_some(candidate));
     }
-    let level = anomaly::level(consistency).expect("`decides` was asked");
+    let level = isolation::level(consistency).expect("`decides` was asked");
     if initial.is_some() && level.0 >= IsolationLevel::SnapshotIsolation && found.proves(consistency) {
         found.engine = SEARCH;
     }
@@ -325,7 +328,7 @@ fn search(
         }
         SearchResult::NoOrder if is_asked => {
             let evidence = || no_order::explain(registers, members, level, limits.out_of_time);
-            found.anomalies.add(Anomaly::NoOrder(level.1, level.0), evidence);
+            found.anomalies.add(IsolationAnomaly::NoOrder(level.1, level.0), evidence);
             found.engine = SEARCH;
         }
         SearchResult::NoOrder | SearchResult::Unclear => {}

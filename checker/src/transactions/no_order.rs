@@ -2,13 +2,13 @@
 //!
 //! An order of the whole history also explains each part that has all writers of its reads. So such a part is a proof.
 
-use super::anomaly::{Anomaly, CycleOrder, Level};
 use super::explain;
 use super::micro_ops::Transactions;
 use super::order_search::{self, Effort, Member, SearchResult};
-use crate::failure::Failure;
+use crate::counterexample::Counterexample;
 use crate::history::{Datum, Outcome};
-use crate::lists::sorted;
+use crate::isolation::{CycleOrder, IsolationAnomaly, Level};
+use crate::sorting::ordered;
 
 /// Leaves out members as long as the rest has no order: first many at once, then one by one. More remain if the time runs out.
 pub(super) fn explain(
@@ -16,21 +16,21 @@ pub(super) fn explain(
     mut kept: Vec<Member>,
     level: Level,
     out_of_time: &dyn Fn() -> bool,
-) -> Failure {
-    let writes = sorted(kept.iter().flat_map(|&Member { transaction, .. }| {
+) -> Counterexample {
+    let writes = ordered(kept.iter().flat_map(|&Member { transaction, .. }| {
         let writes = transactions.micro_ops(transaction).iter().filter(|micro_op| !micro_op.is_read);
         writes.map(move |write| ((write.key, write.value), transaction))
     }));
     let with_writers = |members: &[Member]| {
         let readers = members.iter().filter(|member| !member.only_writes);
         let reads = readers.flat_map(|member| transactions.micro_ops(member.transaction));
-        let read = sorted(reads.filter(|micro_op| micro_op.is_read).map(|read| (read.key, read.value)));
+        let read = ordered(reads.filter(|micro_op| micro_op.is_read).map(|read| (read.key, read.value)));
         let writers = read.into_iter().flat_map(|version| {
             let from = writes.partition_point(|write| write.0 < version);
             writes[from..].iter().take_while(move |write| write.0 == version)
         });
         let writers = writers.map(|&(_, transaction)| Member { transaction, only_writes: true });
-        let mut all = sorted(members.iter().copied().chain(writers));
+        let mut all = ordered(members.iter().copied().chain(writers));
         all.dedup_by_key(|member| member.transaction);
         all
     };
@@ -67,6 +67,6 @@ pub(super) fn explain(
         count => format!("these {count} transactions"),
     };
     let (anomaly, sentence) =
-        (Anomaly::NoOrder(level.1, level.0), format!("{order} explains what {these} read"));
+        (IsolationAnomaly::NoOrder(level.1, level.0), format!("{order} explains what {these} read"));
     explain::failure(transactions.history, anomaly, operations.into_iter(), sentence)
 }

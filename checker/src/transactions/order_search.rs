@@ -12,12 +12,13 @@
 //! If both edges close a cycle, the search goes back to the latest choice that is part of these cycles (Prosser 1993). So it never tries
 //! the choices of independent parts in combination. Its time is nearly linear for most histories, and exponential in the worst case.
 
-use super::anomaly::{CycleOrder, IsolationLevel, Level};
 use super::micro_ops::Transactions;
 use super::precedence::Precedence;
 use crate::history::{Datum, Outcome};
+use crate::isolation::{CycleOrder, IsolationLevel, Level};
 use crate::lists::{Lists, sorted};
 use crate::models::Numbering;
+use crate::sorting::ordered;
 
 /// What a search found.
 #[derive(Debug, PartialEq)]
@@ -138,7 +139,7 @@ impl Problem {
     ) -> Option<Problem> {
         let members =
             members.iter().filter(|member| transactions.outcome(member.transaction) != Outcome::Fail);
-        let members = sorted(members.map(|&member| (completion(transactions, member.transaction), member)));
+        let members = ordered(members.map(|&member| (completion(transactions, member.transaction), member)));
         let (mut keys, mut versions) = (Numbering::default(), Numbering::default());
         let (mut reads, mut writes) = (Lists::<Access>::default(), Lists::<Access>::default());
         reads.end();
@@ -354,7 +355,7 @@ impl Search<'_> {
                     (begin > due, (end - invoked).abs())
                 };
                 let others = writers.iter().filter(|&&writer| writer != reader);
-                let nearest = sorted(others.map(|&writer| (distance(writer), writer))).into_iter();
+                let nearest = ordered(others.map(|&writer| (distance(writer), writer))).into_iter();
                 let edges =
                     nearest.rev().map(|(_, writer)| (problem.commit(writer), problem.snapshot(reader)));
                 return Choice { edges: edges.collect(), causes: Vec::new(), read: Some((reader, key)) };

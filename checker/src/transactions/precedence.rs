@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 
 use crate::lists::Lists;
+use crate::sorting::SharedSort;
 
 const NONE: u32 = u32::MAX;
 
@@ -97,7 +98,7 @@ impl Precedence {
         if first < last {
             self.reach_ancestors(from, to)?;
             let between = &mut self.order[first as usize..=last as usize];
-            between.sort_by_key(|&event| self.reached[event as usize].0 != self.round);
+            between.order_by_number(|&event| self.reached[event as usize].0 != self.round);
             between.iter().zip(first..).for_each(|(&event, place)| self.places[event as usize] = place);
             self.steps += between.len();
         }

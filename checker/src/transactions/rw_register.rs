@@ -8,12 +8,13 @@
 //! - For models that respect real time: if a version was visible before the transaction that wrote another one was invoked, it is the
 //!   earlier version.
 
-use super::anomaly::{Anomalies, Anomaly};
+use super::anomalies::Anomalies;
 use super::dependencies::{Dependencies, Write, Writes, committed};
 use super::explain::{self, Evidence, Key};
 use super::graph::{EdgeKind, Edges};
 use super::micro_ops::{MicroOp, Transactions};
 use crate::history::{Datum, Outcome};
+use crate::isolation::IsolationAnomaly;
 
 struct Register<'t> {
     key: Key<'t>,
@@ -21,7 +22,7 @@ struct Register<'t> {
     writes: Writes,
     reads: Vec<Read>,
     /// Reads that contradict earlier reads or writes of the same transaction.
-    contradictions: Vec<(u32, Datum, Anomaly)>,
+    contradictions: Vec<(u32, Datum, IsolationAnomaly)>,
 }
 
 /// A read before any write of the same transaction.
@@ -85,12 +86,12 @@ impl<'t> Register<'t> {
             }
             if let Some(own) = self.writes.list[first_write..].last() {
                 if own.value != value {
-                    self.contradictions.push((transaction, value, Anomaly::Internal));
+                    self.contradictions.push((transaction, value, IsolationAnomaly::Internal));
                 }
                 continue;
             }
             if self.reads[first_read..].last().is_some_and(|before| before.value != value) {
-                self.contradictions.push((transaction, value, Anomaly::NonRepeatableRead));
+                self.contradictions.push((transaction, value, IsolationAnomaly::NonRepeatableRead));
             }
             self.reads.push(Read { value, transaction, is_update: false });
         }
@@ -117,8 +118,8 @@ impl<'t> Register<'t> {
             let reader = read.transaction;
             let Some(write) = self.writes.of(read.value) else {
                 let anomaly = match self.key.transactions.history.is_excerpt {
-                    true => Anomaly::UnexplainedRead,
-                    false => Anomaly::GarbageRead,
+                    true => IsolationAnomaly::UnexplainedRead,
+                    false => IsolationAnomaly::GarbageRead,
                 };
                 self.key.report_read(anomalies, anomaly, (reader, read.value), &[], |_| {
                     "but no transaction wrote that value".to_owned()
@@ -127,21 +128,21 @@ impl<'t> Register<'t> {
             };
             let writer = write.transaction;
             let anomaly = if self.key.transactions.outcome(writer) == Outcome::Fail {
-                Anomaly::G1a
+                IsolationAnomaly::G1a
             } else if writer == reader {
-                Anomaly::Internal
+                IsolationAnomaly::Internal
             } else if !write.is_last {
-                Anomaly::G1b
+                IsolationAnomaly::G1b
             } else {
                 continue;
             };
             self.key.report_read(anomalies, anomaly, (reader, read.value), &[writer], |evidence| {
                 let name = evidence.name(writer);
                 match anomaly {
-                    Anomaly::G1a => {
+                    IsolationAnomaly::G1a => {
                         format!("but {name}, which wrote that value, {}", evidence.aborted(writer))
                     }
-                    Anomaly::G1b => format!("an intermediate version: {name} overwrote it itself"),
+                    IsolationAnomaly::G1b => format!("an intermediate version: {name} overwrote it itself"),
                     _ => "but it wrote that value only after the read".to_owned(),
                 }
             });

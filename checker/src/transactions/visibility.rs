@@ -15,6 +15,7 @@ use super::graph::{EdgeKind, NO_KEY};
 use super::list_append::{Place, places};
 use super::micro_ops::Transactions;
 use crate::lists::{Lists, sorted};
+use crate::sorting::ordered;
 
 /// The appends and reads of some transactions.
 pub(super) struct Visibility<'t> {
@@ -98,7 +99,7 @@ impl<'t> Visibility<'t> {
     /// each process. When it runs out, the remaining processes are skipped.
     pub(super) fn missed_cause(&self, out_of_time: &dyn Fn() -> bool) -> Option<Vec<CycleEdge>> {
         let sessions =
-            sorted(self.involved.iter().map(|&transaction| (self.process(transaction), transaction)));
+            ordered(self.involved.iter().map(|&transaction| (self.process(transaction), transaction)));
         let sessions = || sessions.chunk_by(|one, other| one.0 == other.0);
         let mut flood = Flood {
             visibility: self,
@@ -134,7 +135,7 @@ impl Flood<'_, '_> {
     /// A chain to a read that misses an append of this process. Later transactions come first: who sees one also sees all before it.
     fn missed(&mut self, session: &[(u64, u32)]) -> Option<Vec<CycleEdge>> {
         let Visibility { appends, reads, .. } = self.visibility;
-        let own = sorted(session.iter().flat_map(|&(_, transaction)| appends.get(transaction)).copied());
+        let own = ordered(session.iter().flat_map(|&(_, transaction)| appends.get(transaction)).copied());
         let first = own.iter().map(|append| append.transaction).min()?;
         self.round += 1;
         for &(_, source) in session.iter().rev().take_while(|&&(_, source)| source >= first) {

@@ -5,7 +5,7 @@
 //! rafture-checker evidence::` tries that many, for all models together.
 
 use rafture_checker::check::{Limits, Question, check};
-use rafture_checker::failure::Failure;
+use rafture_checker::counterexample::Counterexample;
 use rafture_checker::history::{Event, EventKind, History, Process, Reader};
 use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
@@ -134,7 +134,7 @@ fn plant(random: &mut ChaCha8Rng, sample: &mut GeneratedHistory) {
 }
 
 /// The indices of the operations of the counterexample.
-fn places(history: &History, failure: &Failure) -> Vec<usize> {
+fn places(history: &History, failure: &Counterexample) -> Vec<usize> {
     let place = |index: u32| history.operations.iter().position(|operation| operation.invoked_at == index);
     failure
         .operations
@@ -482,5 +482,8 @@ fn a_lost_element_is_explained_among_many_adds_of_unknown_outcome() {
     let history = reader.finish().expect("a history").history;
     let outcome = check(&history, &Question::strongest(ModelKind::Set), &Limits::NONE).expect("the shape");
     let failure = outcome.failure.expect("1000 is lost");
-    assert_eq!((&*failure.anomaly, failure.minimal, failure.operations.len()), ("lost element", true, 2));
+    assert_eq!(
+        (failure.anomaly.name(), failure.minimal, failure.operations.len()),
+        ("lost element", true, 2)
+    );
 }

@@ -3,7 +3,7 @@
 
 use rafture_checker::ModelKind;
 use rafture_checker::check::{Limits, Question, check, initial_values};
-use rafture_checker::failure::Failure;
+use rafture_checker::counterexample::Counterexample;
 use rafture_checker::history::{Datum, Format, History, Reader};
 use rafture_checker::witness;
 use serde_json::Value;
@@ -19,7 +19,7 @@ fn read_as(format: Format, text: &str) -> History {
 }
 
 /// The failure of a history whose registers held `null` or 0 at first.
-fn failure(history: &History) -> Failure {
+fn failure(history: &History) -> Counterexample {
     let model = ModelKind::of(history).expect("a model");
     let zero = Datum::integer(0).expect("a small integer");
     let initial = initial_values(history, &[Datum::NULL, zero])[0];
@@ -28,7 +28,7 @@ fn failure(history: &History) -> Failure {
 }
 
 fn explained(text: &str) -> String {
-    let Failure { anomaly, sentence, .. } = failure(&read(text));
+    let Counterexample { anomaly, sentence, .. } = failure(&read(text));
     format!("{anomaly}: {sentence}")
 }
 
@@ -180,8 +180,8 @@ fn a_change_that_is_gone_at_the_end_is_lost() {
             ];
             let history = read_as(Format::Jsonl, &events.concat().join("\n"));
             let outcome = check(&history, &Question::strongest(model), &Limits::NONE).expect("the shape");
-            let Failure { anomaly, sentence, .. } = outcome.failure.expect("it is wrong");
-            assert_eq!(anomaly, expected, "{model}, second {second}, {is_final}: {sentence}");
+            let Counterexample { anomaly, sentence, .. } = outcome.failure.expect("it is wrong");
+            assert_eq!(anomaly.name(), expected, "{model}, second {second}, {is_final}: {sentence}");
         }
     }
     // The first read that misses an element is not the last one.
@@ -200,8 +200,8 @@ fn a_change_that_is_gone_at_the_end_is_lost() {
         let history = read_as(Format::Jsonl, &events.concat().join("\n"));
         let outcome =
             check(&history, &Question::strongest(ModelKind::Set), &Limits::NONE).expect("the shape");
-        let Failure { anomaly, sentence, .. } = outcome.failure.expect("it is wrong");
-        assert_eq!(anomaly, expected, "{last} in second {second}, {is_final}: {sentence}");
+        let Counterexample { anomaly, sentence, .. } = outcome.failure.expect("it is wrong");
+        assert_eq!(anomaly.name(), expected, "{last} in second {second}, {is_final}: {sentence}");
     }
 }
 
@@ -242,7 +242,7 @@ fn a_refused_request_of_etcd_needs_a_compaction() {
             assert_eq!(verified, Ok(()), "{what}");
             continue;
         };
-        assert!(!is_valid && failure.anomaly == "unexplained compaction", "{what}");
+        assert!(!is_valid && failure.anomaly.name() == "unexplained compaction", "{what}");
     }
 }
 

@@ -107,7 +107,7 @@ const COLLECTION: &str = "# @object atomic-queue
 [3] return empty # a comment
 ";
 
-const REPORT: &str = r#"{"ClientId":1,"Input":{"Type":"txn","Txn":{"Conditions":[{"Key":"a","ExpectedRevision":0}],"OperationsOnSuccess":[{"Type":"put-operation","Put":{"Key":"a","Value":{"Value":"1","Hash":0},"LeaseID":0}}],"OperationsOnFailure":null}},"Call":5,"Output":{"Txn":{"Failure":false,"Results":[{"KVs":null,"Count":0,"Deleted":0}]},"Revision":2,"Error":""},"Return":9}
+const REPORT: &str = r#"{"ClientId":1,"Input":{"Type":"txn","Txn":{"Conditions":[{"Key":"a","ExpectedRevision":0}],"OperationsOnSuccess":[{"Type":"put-operation","Put":{"Key":"a","Value":{"Value":"1","Hash":0},"LeaseID":0}}],"OperationsOnFailure":null}},"Call":5,"Output":{"Txn":{"Counterexample":false,"Results":[{"KVs":null,"Count":0,"Deleted":0}]},"Revision":2,"Error":""},"Return":9}
 {"ClientId":2,"Input":{"Type":"range","Range":{"Start":"a","End":"b","Limit":3,"Revision":0}},"Call":6,
  "Output":{"Range":{"KVs":[{"Key":"a","Value":{"Value":"","Hash":77},"ModRevision":2}],"Count":1},"Revision":2},"Return":11}
 {"ClientId":2,"Input":{"Type":"leaseGrant","LeaseGrant":{"LeaseID":4}},"Call":12,"Output":{"Revision":0,"Error":"timeout"},"Return":13}

@@ -2,8 +2,8 @@
 //! of hints with the same model without hints.
 
 use rafture_checker::check::Limits;
+use rafture_checker::check::check_model;
 use rafture_checker::history::{History, Operation, Outcome};
-use rafture_checker::linearizability::check_with;
 use rafture_checker::models::{Model, ModelKind};
 use rafture_checker::verdict::Verdict;
 use rand::{RngExt, SeedableRng};
@@ -112,7 +112,7 @@ fn hints_never_change_a_verdict() {
         let made = generated(&shape, random.random());
         let history = made.history();
         let verdict = |hints: Hints| {
-            let outcome = check_with("moving", || Register { hints }, &history, &Limits::NONE);
+            let outcome = check_model("moving", || Register { hints }, &history, &Limits::NONE);
             outcome.expect("the shape").verdict
         };
         let without = verdict(Hints { numbers: false, needs: [false; 2], makes: [false; 2] });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rafture_checker::invariants::{Circumstances, FinalLog, Monitor, check, leader_changes};
+use rafture_checker::raft::traces::{Circumstances, FinalLog, Monitor, check, leader_changes};
 use rafture_checker::trace::{TraceEvent, parse_trace};
 use rafture_checker::verdict::Verdict;
 
@@ -40,7 +40,7 @@ fn traces(n1: &str, n2: &str) -> Traces {
 fn broken(n1: &str, n2: &str) -> Vec<String> {
     let outcome = check(&traces(n1, n2), &Circumstances::default());
     assert_eq!(outcome.verdict == Verdict::Valid, outcome.violations.is_empty());
-    let line = |violation: &rafture_checker::invariants::Violation| {
+    let line = |violation: &rafture_checker::raft::traces::BrokenInvariant| {
         format!("{}: {}", violation.invariant.name(), violation.sentence)
     };
     let traces = traces(n1, n2);

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
+use rafture_checker::check::check_model;
 use rafture_checker::check::{Limits, check_leftovers};
 use rafture_checker::history::{Datum, Event, EventKind, History, Process};
-use rafture_checker::linearizability::check_with;
 use rafture_checker::models::{ModelKind, Register, Text};
 use rafture_checker::verdict::Verdict;
 use rand::{RngExt, SeedableRng};
@@ -107,7 +107,7 @@ fn registers_may_hold_anything_at_first() {
             Some(value) => vec![datum(value)],
         };
         initials.into_iter().any(|initial| {
-            let checked = check_with("register", || Register::new(true, initial), history, &Limits::NONE);
+            let checked = check_model("register", || Register::new(true, initial), history, &Limits::NONE);
             checked.expect("the shape").verdict == Verdict::Valid
         })
     };
@@ -135,7 +135,7 @@ fn texts_may_hold_anything_at_first() {
         let text = initial.and_then(Value::as_str).unwrap_or_default();
         let starts: BTreeSet<String> = (0..=text.len()).map(|end| text[..end].to_owned()).collect();
         starts.into_iter().any(|start| {
-            let checked = check_with("kv", || Text::new(start.clone()), history, &Limits::NONE);
+            let checked = check_model("kv", || Text::new(start.clone()), history, &Limits::NONE);
             checked.expect("the shape").verdict == Verdict::Valid
         })
     };

@@ -169,7 +169,7 @@ fn a_stale_read_in_a_long_history_is_shown_with_few_operations() {
         assert_eq!(verdict(&sample.history()).verdict, Verdict::Valid);
         assert!(sample.make_stale(0.9), "there is a late read");
         let failure = verdict(&sample.history()).failure.expect("it is stale");
-        assert!(["stale read", "lost write"].contains(&&*failure.anomaly), "{failure:#?}");
+        assert!(["stale read", "lost write"].contains(&failure.anomaly.name()), "{failure:#?}");
         assert!(failure.operations.len() <= 6, "{failure:#?}");
     }
 }

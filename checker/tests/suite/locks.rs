@@ -31,7 +31,7 @@ fn verdict(model: ModelKind, script: &str) -> String {
             if outcome.failure.is_none() {
                 assert_eq!(witness::verify(&history, (model, &Value::Null), &outcome.witness), Ok(()));
             }
-            outcome.failure.map_or_else(|| outcome.verdict.to_string(), |failure| failure.anomaly)
+            outcome.failure.map_or_else(|| outcome.verdict.to_string(), |failure| failure.anomaly.to_string())
         }
         Err(error) => format!("line {}: {error}", error.line.unwrap_or(0)),
     }

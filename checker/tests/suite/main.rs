@@ -22,7 +22,6 @@ mod locks;
 mod maelstrom;
 mod mismatches;
 mod monitors;
-mod old_names;
 mod online;
 mod partial_traces;
 mod programs;

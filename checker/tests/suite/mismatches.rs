@@ -149,7 +149,7 @@ fn small_histories_are_judged_as_by_trying_every_order() {
             let verified = witness::verify(&history, (model, &Value::Null), &outcome.witness);
             assert_eq!(verified.is_ok(), expected, "history {number}, {model}: {verified:?} of {calls:#?}");
             if let Some(failure) = outcome.failure.filter(|_| model == ModelKind::CasRegister) {
-                wrong += usize::from(failure.anomaly == "wrong mismatch");
+                wrong += usize::from(failure.anomaly.name() == "wrong mismatch");
                 assert!(!failure.operations.is_empty(), "history {number}");
             }
         }
@@ -212,7 +212,7 @@ fn one_wrong_mismatch_among_many_right_ones_is_found() {
         let (history, question) = (history(&calls), Question::strongest(ModelKind::CasRegister));
         let failure = judged(&history, question.model).failure.expect("a violation");
         assert_eq!(
-            (&*failure.anomaly, failure.operations.len() <= 3),
+            (failure.anomaly.name(), failure.operations.len() <= 3),
             ("wrong mismatch", true),
             "{failure:#?}"
         );

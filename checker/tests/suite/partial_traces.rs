@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rafture_checker::invariants::{Circumstances, check};
+use rafture_checker::raft::traces::{Circumstances, check};
 use rafture_checker::trace::{TraceEvent, parse_trace};
 
 const KINDS: [&str; 8] = ["start", "save", "role", "append", "commit", "apply", "install", "restore"];

@@ -288,6 +288,6 @@ fn ids_sets_and_locks_of_other_people() {
         ("lock-reentrant.edn", "acquired twice"),
     ] {
         let failure = outcome_of(&folder.join(name)).failure;
-        assert_eq!(failure.map(|failure| failure.anomaly).as_deref(), Some(anomaly), "{name}");
+        assert_eq!(failure.map(|failure| failure.anomaly.to_string()).as_deref(), Some(anomaly), "{name}");
     }
 }

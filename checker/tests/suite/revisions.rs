@@ -30,9 +30,10 @@ fn check_changes(valid: &str, changes: &[(&str, &str, &str)]) {
     assert_eq!(checked(valid).map(|outcome| (outcome.verdict, outcome.failure)), Ok((Verdict::Valid, None)));
     for (old, new, anomaly) in changes {
         assert_eq!(valid.matches(old).count(), 1, "{old}");
-        let failure = checked(&valid.replace(old, new)).expect(new).failure.unwrap_or_default();
-        assert_eq!(failure.anomaly, *anomaly, "{old} → {new}: {}", failure.sentence);
-        assert!(failure.operations.len() <= 4, "{failure:?}");
+        let failure = checked(&valid.replace(old, new)).expect(new).failure;
+        let name = failure.as_ref().map_or("", |failure| failure.anomaly.name());
+        assert_eq!(name, *anomaly, "{old} → {new}: {failure:?}");
+        assert!(failure.iter().all(|failure| failure.operations.len() <= 4), "{failure:?}");
     }
 }
 

@@ -153,7 +153,7 @@ fn undecidable_models_are_errors_and_values_written_twice_are_unknown() {
     // A phantom read is certain nevertheless. And a linearizable history satisfies all consistency models.
     let phantom = history("w x 1; w x 2; w x 1 | r x 1; r x 3");
     let outcome = checked(&phantom, ModelKind::Register, Consistency::MonotonicReads);
-    assert_eq!(outcome.failure.map(|failure| failure.anomaly), Some("phantom read".to_owned()));
+    assert_eq!(outcome.failure.map(|failure| failure.anomaly.to_string()), Some("phantom read".to_owned()));
     let in_order = history("w x 1; w x 2; w x 1 | r x 1; r x 1");
     assert_eq!(checked(&in_order, ModelKind::Register, Consistency::Causal).verdict, Verdict::Valid);
 }

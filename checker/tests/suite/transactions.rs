@@ -283,7 +283,7 @@ fn of_a_long_cycle_only_both_ends_are_shown() {
 fn lists_have_weak_levels_too() {
     let anomaly = |script: &str, level: &str| {
         let failure = judged(&scripted(script), level.parse().expect("a level")).failure;
-        failure.map(|failure| failure.anomaly).unwrap_or_default()
+        failure.map(|failure| failure.anomaly.to_string()).unwrap_or_default()
     };
     let fractured = "ok append x 1, append y 1\nok r x [], r y [1]";
     assert_eq!(anomaly(fractured, "read-atomic"), "fractured read");

@@ -71,7 +71,7 @@ pub(crate) fn names_in_history<'f>(failures: &'f [Failure], faults: &[FaultSpan]
 }
 
 fn name<'f>(failure: &'f Failure, faults: &[FaultSpan]) -> &'f str {
-    let anomaly = failure.anomaly.split(" (").next().unwrap_or_default();
+    let anomaly = failure.anomaly.name().split(" (").next().unwrap_or_default();
     let has_missed = MISSED_WRITE.iter().any(|name| anomaly.ends_with(name));
     let is_update = failure.operations.iter().any(|one| one.culprit && one.f == "cas");
     match anomaly {
@@ -96,7 +96,7 @@ fn drops_writes(failures: &[Failure], faults: &[FaultSpan]) -> bool {
     }));
     reads.sort();
     reads.dedup();
-    missed.iter().all(|failure| failure.anomaly == LOST_WRITE && !was_cut_off(failure, faults))
+    missed.iter().all(|failure| failure.anomaly.name() == LOST_WRITE && !was_cut_off(failure, faults))
         && reads.windows(2).filter(|two| two[0].0 == two[1].0).count() >= SKIPPED_MIN
 }
 

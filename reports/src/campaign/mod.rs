@@ -272,7 +272,7 @@ fn violation(results: &Results) -> (String, String, Option<u64>) {
     if let Some((oracle, failure)) = results.failures().into_iter().next() {
         let ends =
             failure.operations.iter().map(|operation| operation.completed_ns.unwrap_or(operation.invoked_ns));
-        return (oracle.into(), failure.anomaly.clone(), ends.max());
+        return (oracle.into(), failure.anomaly.to_string(), ends.max());
     }
     if results.verdict == Verdict::Harness {
         return (results.verdict.to_string(), error_name(&wording::verdict_sentence(results)), None);

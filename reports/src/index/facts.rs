@@ -117,7 +117,7 @@ impl Facts {
 }
 
 fn columns(results: &Results, run: &str) -> Columns {
-    let anomaly = results.failures().first().map(|(_, failure)| failure.anomaly.clone());
+    let anomaly = results.failures().first().map(|(_, failure)| failure.anomaly.to_string());
     let kinds: Vec<&str> = results.faults.keys().map(String::as_str).collect();
     let slowest_ms = results.latency.values().map(|latency| latency.p99_ms).reduce(f64::max);
     let ok: u64 = results.operations.values().map(|count| count.ok).sum();

@@ -82,7 +82,7 @@ fn header(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> Markup {
             p.eyebrow { (of.title) }
             h1 { (capitalized(&of.verdict.to_string())) " " span { (verdict_meaning(of.verdict)) } }
             @if let Some(failure) = of.failure {
-                p.anomaly { (capitalized(&failure.anomaly)) @if let Some(key) = &failure.key { " of key " code { (key) } } }
+                p.anomaly { (capitalized(&failure.anomaly.to_string())) @if let Some(key) = &failure.key { " of key " code { (key) } } }
                 p.why { (prose(&ended(&capitalized(&failure.sentence)))) }
                 (evidence::background(of.answer, guarantee))
             }

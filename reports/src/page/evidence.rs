@@ -24,7 +24,7 @@ pub(super) fn section(results: &Results, span: Option<ViolationSpan>) -> Markup 
                 h2 { "The violation" }
                 @for (number, (checker, failure)) in failures.iter().enumerate() {
                     h3 {
-                        (capitalized(&failure.anomaly)) " "
+                        (capitalized(&failure.anomaly.to_string())) " "
                         span.note { @if let Some(key) = &failure.key { "of key " code { (key) } ", " } "found by " (results.finder(checker)) }
                     }
                     // The top of the page has the sentence of the first violation.

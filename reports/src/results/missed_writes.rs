@@ -15,8 +15,6 @@ use crate::campaign::earlier;
 use crate::fault::FaultSpan;
 use crate::violation::may_have_taken_write;
 
-/// The cycles of transactions in which a read is older than a write that had ended before it.
-const STALE_CYCLES: [&str; 3] = ["G-single", "G-nonadjacent", "G2"];
 /// Fewer keys that were written once say nothing about the other writes.
 const KEPT_MIN: usize = 10;
 /// If reads are only late, other reads see about half of the missed writes. So this many without any such read are no chance.
@@ -59,7 +57,7 @@ pub fn names<'f>(failures: &'f [Failure], history: &History, run: &Circumstances
             // The checker has no name for a missed write that overlaps the next one. Without the other keys, a model of the user may
             // have given this name to something else.
             "non-linearizable" => (has_missed_read || run.kept > 0) && is_read_of_register(failure),
-            name => name.ends_with("-realtime") && STALE_CYCLES.iter().any(|cycle| name.starts_with(cycle)),
+            _ => failure.anomaly.is_stale_cycle(),
         };
         has_missed.then(|| fate(failure, history, &by_key, run))
     }));
@@ -99,7 +97,7 @@ pub fn violations(failures: &[Failure], names: &[&str], faults: &[FaultSpan]) ->
 
 /// The name that the checker has given, without its details in parentheses.
 fn own_name(failure: &Failure) -> &str {
-    match failure.anomaly.split(" (").next().unwrap_or_default() {
+    match failure.anomaly.name() {
         LOST_WRITE if failure.operations.iter().any(|one| one.culprit && one.f == "cas") => "lost update",
         name => name,
     }

@@ -161,7 +161,7 @@ impl Finding {
 
 /// The anomaly in the history of a run, or else the signature of its first violation.
 fn name_of_violation(run: &Results) -> Option<String> {
-    let anomaly = run.failures().into_iter().next().map(|(_, failure)| failure.anomaly);
+    let anomaly = run.failures().into_iter().next().map(|(_, failure)| failure.anomaly.to_string());
     anomaly.or_else(|| Some(format!("`{}`", Symptom::all(run, &[]).first()?.signature)))
 }
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod budget;
 mod doubts;
+mod history;
 mod own_model;
 mod own_workload;
 mod promise;
@@ -15,9 +16,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use rafture_checker::check::{self, Limits, Outcome};
+use rafture_checker::check::{self, Outcome};
 use rafture_checker::consistency::Consistency;
-use rafture_checker::history::{Datum, FieldMap, Format, History, ParsedHistory, Reader};
+use rafture_checker::history::{Datum, FieldMap, Format, History, ParsedHistory};
 use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::{drawing, plain};
@@ -27,14 +28,13 @@ use serde_json::json;
 use super::history::witness_file;
 use crate::duration::{Span, time_limit};
 use crate::error::{Error, require, shown};
-use crate::history_reader::{self, ReadingLimits, Stopped};
+use crate::history_reader::{self, Stopped};
 use crate::model_program::{SharedModel, is_program};
 use crate::output_file::OutputKind;
-use crate::run::{self, flags};
 use crate::screen::screen;
 use budget::{Budget, Worker};
+use history::read_and_check;
 use own_model::OwnModel;
-use own_workload::OwnWorkloads;
 use promise::Promise;
 
 const PAGE: OutputKind = OutputKind {
@@ -267,168 +267,6 @@ fn memory_bytes(arguments: &CheckArguments) -> usize {
     history_reader::within_process_limits(arguments.memory_limit.saturating_mul(1 << 20))
 }
 
-fn read_and_check(
-    file: &Path,
-    question: &Question,
-    arguments: &CheckArguments,
-    budget: &Budget,
-) -> Result<Result<Answer, Stopped>, Error> {
-    if let Some(own) = OwnWorkloads::of(file, arguments)? {
-        return own.check(file, question, arguments, budget);
-    }
-    let name = shown(file);
-    let out_of_time = || budget.is_spent();
-    let memory_bytes = memory_bytes(arguments);
-    let may_continue = |operations| {
-        budget.note_reading(operations);
-        !budget.is_spent()
-    };
-    let limits = ReadingLimits { memory_bytes, may_continue: &may_continue };
-    let reader = if question.program.is_some() { Reader::verbatim } else { Reader::new };
-    let reader = |format| reader(format).with_fields(arguments.map.clone().unwrap_or_default());
-    let mut recorded = match history_reader::read_within(file, question.format, &limits, reader)? {
-        Ok(recorded) => recorded,
-        Err(stopped) => return Ok(Err(stopped)),
-    };
-    budget.note_read(recorded.history.operations.len());
-    let warn = |notice: &String| tracing::warn!("{name}: {}", plain(notice));
-    recorded.notices.iter().for_each(warn);
-    let promise = Promise::beside(file).filter(|_| question.program.is_none());
-    let initials = question.initials(&mut recorded, promise.as_ref());
-    let history = &recorded.history;
-    let mut model = question.program.is_none().then(|| question.model(file, history)).transpose()?;
-    if let (Some(promise), None) = (&promise, question.model) {
-        model = model.map(|guessed| promise.model(guessed));
-    }
-    if let Some(model) = model.filter(|&model| question.initial.is_some() && !has_initial_value(model)) {
-        run::warn([flags::no_effect("initial", &format!("with the model `{model}`"))]);
-    }
-    let promise = promise.filter(|_| arguments.consistency.is_none());
-    // These flags ask for `linearizable`.
-    let may_use_promise = history.is_timed() && arguments.witness.is_none() && !question.has_leftovers;
-    let promised = promise.as_ref().zip(model).and_then(|(promise, model)| promise.consistency(model));
-    let promised = promised.filter(|_| may_use_promise);
-    let consistency = match (arguments.consistency.as_ref().map(|(asked, _)| *asked).or(promised), model) {
-        (Some(asked), _) => asked,
-        (None, None) => Consistency::Linearizable,
-        (None, Some(model)) if history.is_timed() => Consistency::strongest(model),
-        // Lists show enough to decide the strongest consistency model without real time.
-        (None, Some(ModelKind::Append)) => Consistency::StrongSessionSerializable,
-        (None, Some(_)) => Consistency::Causal,
-    };
-    let notice = promise.as_ref().and_then(|promise| promise.notice(consistency));
-    recorded.notices.extend(notice.inspect(warn));
-    let is_elle = promised.is_some() && promise.as_ref().is_some_and(|promise| promise.is_elle);
-    require(
-        arguments.witness.is_none() || consistency == Consistency::Linearizable,
-        &format!("a witness cannot show that a history is {consistency} (hint: --consistency linearizable)"),
-    )?;
-    let limits = Limits {
-        out_of_time: &out_of_time,
-        memory_bytes: Some(memory_bytes.saturating_sub(history.memory_bytes())),
-        threads: arguments.threads,
-        witness: arguments.witness.is_some(),
-    };
-    let built_in = |history: &History, model, consistency, initial: Option<Datum>| match initial {
-        Some(initial) if is_elle => {
-            check::check_as_elle(history, &check::Question { model, consistency, initial }, &limits)
-        }
-        Some(initial) => check::check(history, &check::Question { model, consistency, initial }, &limits),
-        None => check::check_leftovers(history, model, &limits),
-    };
-    let check = |initial: Option<Datum>| {
-        let model = match (&question.program, model) {
-            (Some(program), _) => return own_model::check(file, history, program, &limits),
-            (None, model) => model.expect("without a program, the model is built in"),
-        };
-        built_in(history, model, consistency, initial).map_err(|error| {
-            let source = format!("{}:1: {error}", error.line.unwrap_or(1)).into();
-            Error::InvalidFile(file.to_owned(), source)
-        })
-    };
-    let has_registers = matches!(model, Some(ModelKind::Register | ModelKind::CasRegister | ModelKind::Kv));
-    let allows_leftovers =
-        has_registers && consistency == Consistency::Linearizable && arguments.witness.is_none();
-    let mut initials: Vec<Option<Datum>> = if question.has_leftovers {
-        vec![None]
-    } else if model.is_none() {
-        vec![Some(Datum::NULL)]
-    } else {
-        initials.into_iter().map(Some).collect()
-    };
-    // Nobody knows what the keys held before an excerpt.
-    initials.extend((history.is_excerpt && allows_leftovers && arguments.initial.is_none()).then_some(None));
-    require(
-        !question.has_leftovers || (consistency == Consistency::Linearizable && arguments.witness.is_none()),
-        "`--initial unknown` needs `--consistency linearizable`, and leaves no witness (hint: --initial VALUE)",
-    )?;
-    let (mut outcome, mut initial) = (check(initials[0])?, initials[0]);
-    for &other in &initials[1..] {
-        if outcome.verdict == Verdict::Invalid {
-            let second = check(other)?;
-            // If both fail, the first value that explains more of the history is the likelier one.
-            let explains_more = second.verdict == Verdict::Invalid
-                && other.is_some()
-                && accused(&outcome).is_some_and(|first| accused(&second) > Some(first));
-            if second.verdict == Verdict::Valid || explains_more {
-                (outcome, initial) = (second, other);
-            }
-        }
-    }
-    if history.begins_with_completions()
-        && !allows_leftovers
-        && !model.is_some_and(ModelKind::is_transactional)
-    {
-        // Only registers and transactions can be checked without their first state.
-        doubts::excuse(&mut outcome, "operations before this excerpt", "check the whole history");
-    }
-    if let Some(model) = model {
-        let recheck = |history: &History, other: ModelKind| {
-            let consistency = if other == model { consistency } else { Consistency::strongest(other) };
-            built_in(history, other, consistency, initial).ok().map(|outcome| outcome.verdict)
-        };
-        let nothing = doubts::nothing(&mut recorded.history, model, initial.unwrap_or(Datum::NULL));
-        doubts::errors(&mut outcome, &recorded.history, (model, nothing), &recheck);
-        doubts::clock(&mut outcome, &recorded.history, model, &recheck);
-        doubts::values(&mut outcome, &recorded.history);
-        let is_guessed = question.model.is_none() && arguments.consistency.is_none();
-        doubts::final_marks(&mut outcome, &recorded.history, model, is_guessed, &recheck);
-        if let Some(unknown) = promise.as_ref().and_then(Promise::unknown_name) {
-            let why = format!("the test was for `{}`, which cannot be checked, and that", plain(unknown));
-            doubts::excuse(&mut outcome, &why, "`--consistency` names what to check");
-        }
-    }
-    let history = &recorded.history;
-    doubts::vacuity(&mut outcome, history, model, consistency);
-    doubts::gaps(&mut outcome, history);
-    doubts::last_line(&mut outcome, &recorded);
-    if let Some((_, name)) = &arguments.consistency {
-        outcome.consistency.clone_from(name);
-    }
-    let answer = Answer { recorded, model, consistency, initial, outcome, flags: None };
-    if question.initial.is_none()
-        && answer.outcome.verdict == Verdict::Valid
-        && let Some(value) = initial_value(&answer)
-        && value.is_number()
-    {
-        tracing::warn!(
-            "{name}: registers are taken to hold {value} at first, because it was read before any write (hint: `--initial null` if they were empty)"
-        );
-    }
-    Ok(Ok(answer))
-}
-
-/// When the operation ended that no order explains.
-fn accused(outcome: &Outcome) -> Option<u64> {
-    outcome.failure.as_ref()?.operations.iter().find(|one| one.culprit)?.completed_ns
-}
-
-/// The other models always begin empty, or at 0.
-fn has_initial_value(model: ModelKind) -> bool {
-    use ModelKind::{CasRegister, MultiRegister, Number, Register};
-    matches!(model, Register | CasRegister | MultiRegister | Number) || model.is_transactional()
-}
-
 /// Writes the witness and the page, if they were asked for.
 fn write_files(file: &Path, answer: &Answer, arguments: &CheckArguments) -> Result<(), Error> {
     let Answer { recorded, model, initial, outcome, .. } = answer;
@@ -511,10 +349,10 @@ fn text(file: &Path, answer: &Answer, elapsed: Duration) -> String {
         let _ = writeln!(text, "  strongest consistency model without a violation: {holds}");
     }
     if let Some(failure) = &outcome.failure {
-        let _ = writeln!(text, "  {}: {}", plain(&failure.anomaly), plain(&failure.sentence));
+        let _ = writeln!(text, "  {}: {}", plain(&failure.anomaly.to_string()), plain(&failure.sentence));
         let may_be_unknown =
             matches!(model, Some(ModelKind::Register | ModelKind::CasRegister | ModelKind::Kv));
-        if failure.anomaly == "phantom read"
+        if failure.anomaly == rafture_checker::Anomaly::PhantomRead
             && may_be_unknown
             && answer.initial.is_some()
             && *consistency == Consistency::Linearizable

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use rafture_checker::invariants::recorded::is_trace;
+use rafture_checker::raft::traces::recorded::is_trace;
 
 use crate::error::{Error, require, shown};
 use crate::history_reader::{history_of_run, unpack};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rafture_checker::ParseError;
-use rafture_checker::invariants::recorded::{self, Findings, LocatedViolation, RecordedTrace};
+use rafture_checker::raft::traces::recorded::{self, LocatedViolation, RecordedTrace, Report};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::plain;
 use serde_json::{Map, Value, json};
@@ -61,7 +61,7 @@ pub(super) fn check(arguments: &CheckArguments) -> Result<Verdict, Error> {
     Ok(findings.verdict)
 }
 
-fn read_and_check(files: &Files, mut notices: Vec<String>) -> Result<(Findings, Vec<String>), Error> {
+fn read_and_check(files: &Files, mut notices: Vec<String>) -> Result<(Report, Vec<String>), Error> {
     let mut traces = BTreeMap::new();
     for (node, file) in files {
         let unreadable = |source| Error::UnreadableFile(file.clone(), source, "");
@@ -82,7 +82,7 @@ fn read_and_check(files: &Files, mut notices: Vec<String>) -> Result<(Findings, 
     Ok((findings, notices))
 }
 
-fn print_text(files: &Files, findings: &Findings) {
+fn print_text(files: &Files, findings: &Report) {
     let nodes: Vec<&str> = files.keys().map(String::as_str).collect();
     println!("traces of {}: {} ({} events)", nodes.join(", "), findings.verdict, findings.events);
     if findings.verdict == Verdict::Vacuous {
@@ -104,7 +104,7 @@ fn print_text(files: &Files, findings: &Findings) {
 }
 
 /// It has the keys that the result of every history has, too.
-fn print_json(first: &Path, files: &Files, findings: &Findings, notices: &[String], seconds: f64) {
+fn print_json(first: &Path, files: &Files, findings: &Report, notices: &[String], seconds: f64) {
     let name = |file: &Path| Value::from(file.to_string_lossy());
     let violation = |violation: &LocatedViolation| {
         let line =

@@ -102,7 +102,7 @@ fn check_own(evidence: &Evidence<'_>, workload: &OwnWorkload, history: &History)
         check.set(FAILURE, first);
     }
     // The user has chosen these names, so no evidence changes them.
-    let names = Vec::from_iter(failures.iter().map(|failure| &*failure.anomaly));
+    let names = Vec::from_iter(failures.iter().map(|failure| failure.anomaly.name()));
     check.hindered(obstacle).unless(Violation::of_failures(&failures, &names))
 }
 
@@ -201,7 +201,7 @@ fn with_failures(check: Check, all: &[Failure], history: &History, evidence: &Ev
     };
     let (names, mut shown) = (missed_writes::names(all, history, &run), all[0].clone());
     // The checker of histories has less evidence for the choice between these two.
-    if [names[0], &shown.anomaly].iter().all(|name| [STALE_READ, LOST_WRITE].contains(name)) {
+    if [names[0], shown.anomaly.name()].iter().all(|name| [STALE_READ, LOST_WRITE].contains(name)) {
         shown.anomaly = names[0].into();
     }
     check.unless(missed_writes::violations(all, &names, evidence.faults)).with(json!({ FAILURE: shown }))

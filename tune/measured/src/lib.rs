@@ -33,6 +33,7 @@ use clap::{ArgGroup, Args};
 use rafture_nemesis::duration::{Range, Span, time_limit};
 use rafture_reports::text_drawing::plain;
 use rafture_simulated_node::elections::Distribution;
+use rafture_types::text::REPLACEMENT;
 
 pub use durations::{Durations, stretched};
 use products::Product;
@@ -229,6 +230,10 @@ fn parse(
     kind: Option<Kind>,
     metrics: &mut prometheus::Metrics<'_>,
 ) -> Result<Vec<Reading>, Problem> {
+    // `ping` speaks the language of the machine, and only its numbers are read.
+    if (text.contains(REPLACEMENT) || text.contains('\0')) && !ping::is_ping(text) {
+        text::require_utf8(text)?;
+    }
     if json::start(text).is_some() {
         json::read(text, metrics)
     } else if prometheus::is_metrics(text) {

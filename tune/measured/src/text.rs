@@ -6,6 +6,9 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use rafture_reports::text_drawing::plain;
+use rafture_types::text::{NOT_UTF8, REPLACEMENT, decode};
+
+use super::Problem;
 
 const BYTES_MAX: u64 = 64 << 20;
 
@@ -25,19 +28,11 @@ pub fn read(file: &Path) -> io::Result<(String, Option<f64>)> {
     if bytes.starts_with(&[0x1f, 0x8b]) {
         bytes = all(&mut flate2::read::MultiGzDecoder::new(&bytes[..]))?;
     }
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    let mut text = match bytes[..] {
-        [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => wide(u16::from_be_bytes),
-        // What is not UTF-8 is read as Latin-1, which has the `µ` of Windows.
-        _ => String::from_utf8(bytes)
-            .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect()),
-    };
+    let mut text = decode(&bytes).into_owned();
     if text.contains('\r') {
         text = text.replace("\r\n", "\n");
     }
+    // Files that were joined have byte order marks within them.
     for (odd, usual) in [('\r', "\n"), ('\u{feff}', ""), ('\u{a0}', " ")] {
         if text.contains(odd) {
             text = text.replace(odd, usual);
@@ -73,6 +68,16 @@ pub(super) fn is_prompt(line: &str) -> bool {
 /// The lines with their numbers, without empty ones and prompts.
 pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> + Clone {
     (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty() && !is_prompt(line))
+}
+
+/// Refuses other bytes than UTF-8 outside of prompts and comments. With a replacement, the `µs` of Windows would be read as seconds.
+pub(super) fn require_utf8(text: &str) -> Result<(), Problem> {
+    // UTF-16 without a byte order mark has zeros.
+    let is_wrong = |line: &str| line.contains([REPLACEMENT, '\0']) && !line.trim_start().starts_with('#');
+    match lines(text).find(|(_, line)| is_wrong(line)) {
+        Some((number, _)) => Err((number, format!("this line {NOT_UTF8}"))),
+        None => Ok(()),
+    }
 }
 
 /// The start of a text, for a message.

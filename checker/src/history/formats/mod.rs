@@ -21,7 +21,6 @@ mod plume;
 mod porcupine;
 mod rows;
 mod table;
-mod text;
 mod times;
 mod unused;
 mod whole_operations;
@@ -33,6 +32,7 @@ use super::operation::History;
 use super::order;
 use super::recorded_event::RecordedEvent;
 use super::values::Datum;
+use crate::line_ends::LineDecoder;
 use crate::lines::ParseError;
 use crate::sorting::SharedSort;
 use etcd_report::EtcdReport;
@@ -42,7 +42,6 @@ pub use jepsen_store::JepsenStore;
 pub use jsonl::parse_jsonl;
 use lines::Lines;
 use operation_maps::OperationMaps;
-use text::Decoder;
 
 /// A file format for histories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -123,7 +122,7 @@ pub struct Reader {
     format: Option<Format>,
     /// `None` until the format of the present file is known.
     source: Option<Source>,
-    decoder: Decoder,
+    decoder: LineDecoder,
     notices: Vec<String>,
     unended_lines: Vec<usize>,
     /// Text that has arrived and is not read yet. It ends within an event.
@@ -158,7 +157,7 @@ impl Reader {
             events: Events::default(),
             format,
             source: None,
-            decoder: Decoder::default(),
+            decoder: LineDecoder::default(),
             notices: Vec::new(),
             unended_lines: Vec::new(),
             unread: Vec::new(),
@@ -199,6 +198,7 @@ impl Reader {
 
     /// Reads all complete events.
     fn read(&mut self) -> Result<(), ParseError> {
+        self.history.has_replaced_bytes = self.decoder.has_replaced();
         let source = match &mut self.source {
             Some(source) => source,
             None => self.source.insert(begin(&mut self.format, &self.unread, &self.events.names.map)?),
@@ -222,8 +222,6 @@ impl Reader {
     /// Reads what is left of the present file, without the bytes with which a crash or an old editor fills its end.
     fn read_end(&mut self) -> Result<(), ParseError> {
         self.decoder.decode(&[], true, &mut self.unread);
-        let decoder = std::mem::take(&mut self.decoder);
-        self.notices.extend(decoder.notice());
         let length =
             self.unread.iter().rposition(|byte| !matches!(byte, 0 | 0x1a)).map_or(0, |last| last + 1);
         if length < self.unread.len() && (length > 0 || self.source.is_some()) {
@@ -371,6 +369,10 @@ fn no_event() -> ParseError {
 fn begin(format: &mut Option<Format>, head: &[u8], map: &FieldMap) -> Result<Source, ParseError> {
     if head.trim_ascii().is_empty() && format.is_none() {
         return Err(no_event());
+    }
+    if matches!(head, [0, 1..=255, ..] | [1..=255, 0, ..]) {
+        let message = "not a history, or UTF-16 without a byte order mark (hint: save the file as UTF-8)";
+        return Err(ParseError::in_line(1, message));
     }
     let found = match *format {
         Some(format) => format,

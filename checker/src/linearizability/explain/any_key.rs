@@ -4,6 +4,7 @@
 
 use super::orders::{self, Longest};
 use super::shrink::Subset;
+use crate::anomaly::Anomaly;
 use crate::describe::Describer;
 use crate::history::{Datum, History, Operation};
 use crate::linearizability::keys::Key;
@@ -67,7 +68,7 @@ pub(super) trait Part {
     fn longest_orders(&self, culprit: usize) -> Vec<ShownOrder>;
 }
 
-pub(super) type ShownOrder = (Longest<String>, Option<&'static str>);
+pub(super) type ShownOrder = (Longest<String>, Option<Anomaly>);
 
 struct PartOf<'k, 'h, M: Model> {
     key: &'k Key<'h, M>,

@@ -1,6 +1,7 @@
 //! Names anomalies of queues, stacks, sets and lists.
 
-use super::{Counterexample, Finding, LATE_NS, gone, lost_write, times};
+use super::{Explanation, LATE_NS, Suspects, gone, lost_write, times};
+use crate::anomaly::Anomaly;
 use crate::history::Datum;
 use crate::models::ElementEffect;
 
@@ -10,7 +11,7 @@ struct Uses {
     removes: Vec<usize>,
 }
 
-impl Counterexample<'_, '_> {
+impl Suspects<'_, '_> {
     fn effect(&self, at: usize) -> ElementEffect {
         self.key.calls.element_effect(at)
     }
@@ -29,7 +30,7 @@ impl Counterexample<'_, '_> {
     }
 
     /// `None` if the object is not a collection, or if none of these anomalies explains the violation.
-    pub(super) fn collection_anomaly(&self) -> Option<Finding> {
+    pub(super) fn collection_anomaly(&self) -> Option<Explanation> {
         if matches!(self.key.history.f(self.key.operation(self.culprit)), "acquire" | "release") {
             return None;
         }
@@ -47,30 +48,30 @@ impl Counterexample<'_, '_> {
         }
     }
 
-    fn wrong_remove(&self, value: Datum) -> Option<Finding> {
+    fn wrong_remove(&self, value: Datum) -> Option<Explanation> {
         let culprit = self.operation(self.culprit);
         let uses = self.uses(value);
         let Some(&first) = uses.inserts.first() else {
             let why = self.aborted(self.key.name, value);
             let why = why.unwrap_or_else(|| "no operation ever inserted this value".to_owned());
-            return Some(("phantom element", format!("{culprit}, but {why}")));
+            return Some((Anomaly::PhantomElement, format!("{culprit}, but {why}")));
         };
         if self.precedes(self.culprit, first) {
             let insert = self.operation(first);
             let sentence = format!("{culprit}, but the value was inserted only later: {insert}");
-            return Some(("phantom element", sentence));
+            return Some((Anomaly::PhantomElement, sentence));
         }
         let removes = || uses.removes.iter().copied().filter(|&at| self.key.timed[at].completed.is_some());
         if removes().count() > uses.inserts.len() {
             let other = self.operation(removes().find(|&other| other != self.culprit)?);
             let sentence = format!("{culprit}, but the value was removed more often than inserted: {other}");
-            return Some(("duplicated element", sentence));
+            return Some((Anomaly::DuplicatedElement, sentence));
         }
         self.wrong_order()
     }
 
     /// A value that should have been removed but never was, or values that were removed in the wrong order.
-    fn wrong_order(&self) -> Option<Finding> {
+    fn wrong_order(&self) -> Option<Explanation> {
         let (culprit, own) = (self.operation(self.culprit), self.effect(self.culprit));
         let is_other =
             |&(at, value): &(usize, Datum)| at != self.culprit && ElementEffect::Remove(value) != own;
@@ -78,16 +79,16 @@ impl Counterexample<'_, '_> {
         if let Some((insert, _)) = others().find(|&(_, value)| self.uses(value).removes.is_empty()) {
             let insert = self.operation(insert);
             let sentence = format!("{culprit}, but another value was next and was never removed: {insert}");
-            return Some(("lost element", sentence));
+            return Some((Anomaly::LostElement, sentence));
         }
         let (insert, value) = others().next()?;
         let (insert, remove) = (self.operation(insert), self.operation(self.uses(value).removes[0]));
         let sentence =
             format!("{culprit}, but the values were removed in the wrong order: {insert}, and {remove}");
-        Some(("reordered", sentence))
+        Some((Anomaly::Reordered, sentence))
     }
 
-    fn wrong_empty(&self) -> Option<Finding> {
+    fn wrong_empty(&self) -> Option<Explanation> {
         let timed = &self.key.timed;
         let end = timed[self.culprit].deadline();
         let (insert, uses) = (self.inserts())
@@ -96,17 +97,17 @@ impl Counterexample<'_, '_> {
             .find(|(_, uses)| uses.removes.iter().all(|&remove| timed[remove].invoked > end))?;
         let (culprit, insert) = (self.operation(self.culprit), self.operation(insert));
         Some(match uses.removes.first() {
-            None => ("lost element", format!("{culprit}, but a value was never removed: {insert}")),
+            None => (Anomaly::LostElement, format!("{culprit}, but a value was never removed: {insert}")),
             Some(&remove) => {
                 let remove = self.operation(remove);
                 let sentence =
                     format!("{culprit}, but a value was removed only later: {insert}, and {remove}");
-                ("wrong empty", sentence)
+                (Anomaly::WrongEmpty, sentence)
             }
         })
     }
 
-    fn wrong_read(&self, observed: &[Datum]) -> Option<Finding> {
+    fn wrong_read(&self, observed: &[Datum]) -> Option<Explanation> {
         let (timed, operation) = (&self.key.timed, self.key.operation(self.culprit));
         let when = self.describer.when(operation);
         let client = self.describer.client(operation);
@@ -119,7 +120,7 @@ impl Counterexample<'_, '_> {
             if count > 0 && uses.inserts.first().is_none_or(is_later) {
                 let why = self.aborted(self.key.name, value);
                 let why = why.unwrap_or_else(|| "no operation had inserted it".to_owned());
-                return Some(("phantom element", format!("{}, but {why}", read(&shown))));
+                return Some((Anomaly::PhantomElement, format!("{}, but {why}", read(&shown))));
             }
             let is_set = uses
                 .inserts
@@ -127,11 +128,14 @@ impl Counterexample<'_, '_> {
                 .any(|&at| matches!(self.key.history.f(self.key.operation(at)), "add" | "write"));
             if count > 1 && is_set {
                 let read = read(&format!("{shown} {}", times(count)));
-                return Some(("duplicated element", format!("{read}, but a set contains each element once")));
+                return Some((
+                    Anomaly::DuplicatedElement,
+                    format!("{read}, but a set contains each element once"),
+                ));
             }
             if count > uses.inserts.len() {
                 let read = read(&format!("{shown} {}", times(count)));
-                return Some(("duplicated element", format!("{read}, but it was inserted less often")));
+                return Some((Anomaly::DuplicatedElement, format!("{read}, but it was inserted less often")));
             }
             let insert = uses.inserts.iter().copied().find(|&insert| self.precedes(insert, self.culprit));
             let end = timed[self.culprit].deadline();
@@ -141,10 +145,12 @@ impl Counterexample<'_, '_> {
                     let (read, inserted) = (read(&self.without(&shown)), self.operation(insert));
                     let observes = |at: usize| self.observes(at, value) == Some(true);
                     return Some(match self.all().any(observes) {
-                        true if self.is_gone(insert, observes) => gone("lost element", &read, &inserted),
+                        true if self.is_gone(insert, observes) => {
+                            gone(Anomaly::LostElement, &read, &inserted)
+                        }
                         true if self.stays_missing(value) => missing_for_good(&read, &inserted),
-                        true => ("stale read", format!("{read}, but it was already there: {inserted}")),
-                        false => lost_write("lost element", &read, &inserted),
+                        true => (Anomaly::StaleRead, format!("{read}, but it was already there: {inserted}")),
+                        false => lost_write(Anomaly::LostElement, &read, &inserted),
                     });
                 }
                 (true, _, Some(remove))
@@ -152,7 +158,7 @@ impl Counterexample<'_, '_> {
                 {
                     let remove = self.operation(remove);
                     let sentence = format!("{}, but it had already been removed: {remove}", read(&shown));
-                    return Some(("stale read", sentence));
+                    return Some((Anomaly::StaleRead, sentence));
                 }
                 _ => {}
             }
@@ -161,7 +167,7 @@ impl Counterexample<'_, '_> {
     }
 
     /// The culprit has a value, but not another one whose insertion had completed before that of the first began.
-    fn reversal(&self, observed: &[Datum], read: impl Fn(&str) -> String) -> Option<Finding> {
+    fn reversal(&self, observed: &[Datum], read: impl Fn(&str) -> String) -> Option<Explanation> {
         let is_plain = |(_, value): &(usize, Datum)| {
             let uses = self.uses(*value);
             uses.inserts.len() == 1 && uses.removes.is_empty()
@@ -175,7 +181,7 @@ impl Counterexample<'_, '_> {
         let read =
             read(&format!("{} without {}", self.describer.value(later.1), self.describer.value(earlier.1)));
         let (earlier, later) = (self.operation(earlier.0), self.operation(later.0));
-        Some(("causal reversal", format!("{read}, but {earlier}, and only after that {later}")))
+        Some((Anomaly::CausalReversal, format!("{read}, but {earlier}, and only after that {later}")))
     }
 
     /// Whether a read returned this value. `None` if the operation is no read.
@@ -215,7 +221,7 @@ impl Counterexample<'_, '_> {
 
     /// Another read that returned two values in the opposite order, or that already returned a value which this one
     /// misses.
-    fn disagreement(&self, observed: &[Datum], read: impl Fn(&str) -> String) -> Option<Finding> {
+    fn disagreement(&self, observed: &[Datum], read: impl Fn(&str) -> String) -> Option<Explanation> {
         let place = |values: &[Datum], value: Datum| values.iter().position(|&other| other == value);
         let known = self.values;
         for other in self.kept().filter(|&other| other != self.culprit) {
@@ -233,12 +239,12 @@ impl Counterexample<'_, '_> {
                     {
                         let read = read(&format!("{first} before {second}"));
                         let sentence = format!("{read}, but {client} read them in the opposite order");
-                        return Some(("reordered", sentence));
+                        return Some((Anomaly::Reordered, sentence));
                     }
                     ((Some(_), None), (None, Some(_))) => {
                         let read = read(&format!("{first} without {second}"));
                         let sentence = format!("{read}, but {client} read {second} without {first}");
-                        return Some(("reordered", sentence));
+                        return Some((Anomaly::Reordered, sentence));
                     }
                     _ => {}
                 }
@@ -252,7 +258,7 @@ impl Counterexample<'_, '_> {
                         &format!("{client} had read {}", self.describer.value(value)),
                     ));
                 }
-                return Some(("stale read", format!("{read}, but {client} had already read it")));
+                return Some((Anomaly::StaleRead, format!("{read}, but {client} had already read it")));
             }
         }
         None
@@ -260,6 +266,6 @@ impl Counterexample<'_, '_> {
 }
 
 /// The finding for an element that was there, and that the culprit and the last read miss.
-fn missing_for_good(culprit: &str, known: &str) -> Finding {
-    ("lost element", format!("{known}, but {culprit}, and it was still missing at the end"))
+fn missing_for_good(culprit: &str, known: &str) -> Explanation {
+    (Anomaly::LostElement, format!("{known}, but {culprit}, and it was still missing at the end"))
 }

@@ -55,8 +55,9 @@ use std::ops::Range;
 
 use super::keys::Key;
 use crate::accesses::{failed_writer, written_with_other_type};
+use crate::anomaly::Anomaly;
+use crate::counterexample::{Counterexample, LongestOrder, OrderStep, ShownOperation, Stuck, shortened};
 use crate::describe::Describer;
-use crate::failure::{Failure, FailureOperation, LongestOrder, OrderStep, Stuck, shortened};
 use crate::history::Datum;
 use crate::models::{ElementEffect, Model};
 use crate::question::Limits;
@@ -71,11 +72,11 @@ const LATE_NS: u64 = 1_000_000_000;
 /// The maximum number of operations that a drawing can show.
 const OPERATIONS_MAX: usize = 24;
 
-/// The name of an anomaly, and a sentence that explains it.
-type Finding = (&'static str, String);
+/// An anomaly, and a sentence that explains it.
+type Explanation = (Anomaly, String);
 
-/// A small counterexample whose anomaly gets a name. Operations are given by their indices in the key.
-struct Counterexample<'k, 'h> {
+/// The operations of a small counterexample, while its anomaly gets a name. They are given by their indices in the key.
+struct Suspects<'k, 'h> {
     key: &'k AnyKey<'k, 'h>,
     /// These two are those of [`Shrunk`].
     kept: &'k [usize],
@@ -88,7 +89,7 @@ struct Counterexample<'k, 'h> {
     culprit_effect: Option<ElementEffect>,
 }
 
-impl Counterexample<'_, '_> {
+impl Suspects<'_, '_> {
     fn all(&self) -> Range<usize> {
         0..self.key.timed.len()
     }
@@ -109,14 +110,14 @@ impl Counterexample<'_, '_> {
     }
 
     /// The finding for a value that no other operation can have written. `read` is its key and the value.
-    fn phantom_read(&self, culprit: &str, read: Option<(Datum, Datum)>) -> Finding {
+    fn phantom_read(&self, culprit: &str, read: Option<(Datum, Datum)>) -> Explanation {
         let other = read.and_then(|read| written_with_other_type(self.key.history, read));
         let hint = other.map(|other| {
             let other = self.describer.value(other);
             format!(" (hint: {other} was written; record both with the same type)")
         });
         let hint = hint.unwrap_or_default();
-        ("phantom read", format!("{culprit}, but no operation ever wrote this value{hint}"))
+        (Anomaly::PhantomRead, format!("{culprit}, but no operation ever wrote this value{hint}"))
     }
 
     /// Whether `one` completed before `other` was invoked.
@@ -134,7 +135,7 @@ impl Counterexample<'_, '_> {
             && !self.all().any(|at| observes(at) && !self.precedes(at, self.culprit))
     }
 
-    fn anomaly(&self) -> Finding {
+    fn anomaly(&self) -> Explanation {
         self.register_anomaly()
             .or_else(|| self.collection_anomaly())
             .or_else(|| self.text_anomaly())
@@ -144,10 +145,10 @@ impl Counterexample<'_, '_> {
     }
 
     /// What the model itself says about the state at the end of one of the longest orders.
-    fn refusal(&self, orders: &[ShownOrder]) -> Option<Finding> {
+    fn refusal(&self, orders: &[ShownOrder]) -> Option<Explanation> {
         let is_culprit = |&at: &usize| self.kept[at] == self.culprit;
         let (order, name) = orders.iter().find(|(order, _)| order.stuck.iter().any(is_culprit))?;
-        let (key, name) = (self.key, (*name)?);
+        let (key, name) = (self.key, name.clone()?);
         let culprit = self.operation(self.culprit);
         let object = self.describer.object(key.operation(self.culprit));
         // Who held the lock at that time does not matter, and may not be part of the counterexample.
@@ -158,14 +159,14 @@ impl Counterexample<'_, '_> {
         Some((name, format!("{culprit}, but {object} was {state}")))
     }
 
-    fn no_order(&self) -> Finding {
+    fn no_order(&self) -> Explanation {
         let culprit = self.operation(self.culprit);
         let sentence = match self.kept.len() - 1 {
             0 => format!("{culprit}, but this is never possible"),
             1 => format!("{culprit}, but no order of this and 1 other operation is valid"),
             others => format!("{culprit}, but no order of this and {others} other operations is valid"),
         };
-        ("non-linearizable", sentence)
+        (Anomaly::NonLinearizable, sentence)
     }
 
     /// Why the call at `at` is not possible in `state`. `effect` is that of the call, possibly without some values.
@@ -224,7 +225,7 @@ pub(super) fn failure<M: Model>(
     (core, rank): (Option<&[u32]>, usize),
     limits: &Limits<'_>,
     is_spent: &dyn Fn() -> bool,
-) -> Failure {
+) -> Counterexample {
     failure_of_any(&AnyKey::of(key), (core, rank), limits, is_spent)
 }
 
@@ -233,14 +234,14 @@ fn failure_of_any(
     (core, rank): (Option<&[u32]>, usize),
     limits: &Limits<'_>,
     is_spent: &dyn Fn() -> bool,
-) -> Failure {
+) -> Counterexample {
     if let Some(failure) = numbers::failure(key) {
         return failure;
     }
     let shrunk = shrink::shrink(key, (core, rank), limits.memory_bytes, is_spent);
     let culprit = shrunk.culprit;
     let place = shrunk.kept.iter().position(|&at| at == culprit);
-    let found = Counterexample {
+    let found = Suspects {
         key,
         kept: &shrunk.kept,
         values: &shrunk.values,
@@ -252,9 +253,9 @@ fn failure_of_any(
     let shown = shown(&found);
     let orders = shrunk.calls.longest_orders(culprit);
     let (anomaly, sentence) = found.refusal(&orders).unwrap_or_else(|| found.anomaly());
-    let mut operations: Vec<FailureOperation> = shown
+    let mut operations: Vec<ShownOperation> = shown
         .iter()
-        .map(|&place| FailureOperation::of(key.history, key.operation(shrunk.kept[place])))
+        .map(|&place| ShownOperation::of(key.history, key.operation(shrunk.kept[place])))
         .collect();
     if let Some(place) = shown.iter().position(|&place| shrunk.kept[place] == shrunk.culprit) {
         operations[place].culprit = true;
@@ -271,9 +272,9 @@ fn failure_of_any(
     for (number, step) in orders.first().iter().flat_map(|order| &order.steps).enumerate() {
         operations[step.operation].order = Some(number);
     }
-    Failure {
+    Counterexample {
         key: key.history.key(key.operation(shrunk.culprit)),
-        anomaly: anomaly.to_owned(),
+        anomaly,
         sentence,
         minimal: shrunk.minimal,
         necessity: necessity(&found, shrunk.minimal, shown.len()),
@@ -288,7 +289,7 @@ fn failure_of_any(
 }
 
 /// Indices into `kept` of the operations that are drawn: the culprit, and those that completed last.
-fn shown(found: &Counterexample<'_, '_>) -> Vec<usize> {
+fn shown(found: &Suspects<'_, '_>) -> Vec<usize> {
     let mut shown: Vec<usize> = (0..found.kept.len()).collect();
     shown.order_by_key(|&place| {
         let at = found.kept[place];
@@ -299,7 +300,7 @@ fn shown(found: &Counterexample<'_, '_>) -> Vec<usize> {
     shown
 }
 
-fn necessity(found: &Counterexample<'_, '_>, minimal: bool, shown: usize) -> String {
+fn necessity(found: &Suspects<'_, '_>, minimal: bool, shown: usize) -> String {
     let is_unknown_remove =
         |at: &&usize| found.key.calls.element_effect(**at) == ElementEffect::RemoveUnknown;
     let unknown = found.kept.iter().filter(is_unknown_remove).count();
@@ -323,12 +324,12 @@ fn necessity(found: &Counterexample<'_, '_>, minimal: bool, shown: usize) -> Str
 }
 
 /// The culprit, whose value came from a failed operation, as `why` says.
-fn aborted_read(culprit: &str, why: &str) -> Finding {
-    ("aborted read", format!("{culprit}, but {why}"))
+fn aborted_read(culprit: &str, why: &str) -> Explanation {
+    (Anomaly::AbortedRead, format!("{culprit}, but {why}"))
 }
 
-fn future_read(culprit: &str, writer: &str) -> Finding {
-    ("future read", format!("{culprit}, but the value was written only later: {writer}"))
+fn future_read(culprit: &str, writer: &str) -> Explanation {
+    (Anomaly::FutureRead, format!("{culprit}, but the value was written only later: {writer}"))
 }
 
 fn overwritten(culprit: &str, other: &str) -> String {
@@ -336,13 +337,13 @@ fn overwritten(culprit: &str, other: &str) -> String {
 }
 
 /// The finding for a successful operation that no other operation observed, as the culprit shows.
-fn lost_write(name: &'static str, culprit: &str, lost: &str) -> Finding {
-    (name, format!("{lost}, but no operation ever observed this: {culprit}"))
+fn lost_write(anomaly: Anomaly, culprit: &str, lost: &str) -> Explanation {
+    (anomaly, format!("{lost}, but no operation ever observed this: {culprit}"))
 }
 
 /// The finding for a successful operation whose effect was there and then disappeared, as the culprit shows.
-fn gone(name: &'static str, culprit: &str, lost: &str) -> Finding {
-    (name, format!("{lost}, but at the end it was gone: {culprit}"))
+fn gone(anomaly: Anomaly, culprit: &str, lost: &str) -> Explanation {
+    (anomaly, format!("{lost}, but at the end it was gone: {culprit}"))
 }
 
 fn times(count: usize) -> String {

@@ -6,7 +6,8 @@
 
 use super::any_key::AnyKey;
 use crate::accesses::failed_writer;
-use crate::failure::{Failure, FailureOperation, LongestOrder, Stuck};
+use crate::anomaly::Anomaly;
+use crate::counterexample::{Counterexample, LongestOrder, ShownOperation, Stuck};
 use crate::history::Datum;
 use crate::monitors::{CounterCall, Timed};
 use crate::sorting::SharedSort;
@@ -18,7 +19,7 @@ const PAIRS_MAX: usize = 200;
 const NUMBER_MAX: u64 = 1 << 30;
 
 /// `None` if the state is not a number, or if the sums do not show the violation.
-pub(super) fn failure(key: &AnyKey<'_, '_>) -> Option<Failure> {
+pub(super) fn failure(key: &AnyKey<'_, '_>) -> Option<Counterexample> {
     let timed = key.timed.iter().enumerate().map(|(at, timed)| Some(timed.with(key.calls.counter_call(at)?)));
     let timed: Vec<Timed<CounterCall>> = timed.collect::<Option<_>>()?;
     let bounds = key.calls.number_range();
@@ -90,14 +91,14 @@ impl Numbers<'_, '_> {
     }
 
     /// A read that returned less or more than is possible.
-    fn wrong_read(&self) -> Option<Failure> {
+    fn wrong_read(&self) -> Option<Counterexample> {
         self.reads.iter().find_map(|&(_, read, result)| {
             let [subtracted, added] = self.completed.before(self.timed[read].invoked);
             let [may_subtract, may_add] = self.invoked.before(self.timed[read].deadline());
             let (least, greatest) = (added.total + may_subtract.total, may_add.total + subtracted.total);
             let (anomaly, bound) = match result {
-                _ if result < least => ("lost increment", format!("at least {least}")),
-                _ if result > greatest => ("impossible count", format!("at most {greatest}")),
+                _ if result < least => (Anomaly::LostIncrement, format!("at least {least}")),
+                _ if result > greatest => (Anomaly::ImpossibleCount, format!("at most {greatest}")),
                 _ => return None,
             };
             let [culprit] = self.described([read]);
@@ -123,7 +124,7 @@ impl Numbers<'_, '_> {
     }
 
     /// A read that returned less than an earlier one, although not enough was subtracted in between.
-    fn backwards(&self) -> Option<Failure> {
+    fn backwards(&self) -> Option<Counterexample> {
         let timed = &self.timed;
         let mut highest: Vec<(u32, usize, i64)> = Vec::new();
         for &(completed, read, result) in &self.reads {
@@ -151,11 +152,11 @@ impl Numbers<'_, '_> {
         let sentence = format!("{later_read}, but an earlier read returned more: {earlier_read}");
         let before = "Not enough was subtracted between these reads to explain the difference.".to_owned();
         let reason = format!("the counter had been {}, but this read returned {}", results.0, results.1);
-        Some(self.counterexample(&[earlier, later], ("stale read", sentence), (before, reason)))
+        Some(self.counterexample(&[earlier, later], (Anomaly::StaleRead, sentence), (before, reason)))
     }
 
     /// Compares, at each completion, the completed additions with everything that may have been subtracted, and vice versa.
-    fn out_of_range(&self) -> Option<Failure> {
+    fn out_of_range(&self) -> Option<Counterexample> {
         let (least, greatest) = self.bounds;
         if (least, greatest) == (i64::MIN, i64::MAX) {
             return None;
@@ -182,23 +183,26 @@ impl Numbers<'_, '_> {
                     counted(subtracted.calls, "release"),
                     counted(may_add.calls, "acquire")
                 );
-                let finding = ("released while free", sentence);
+                let finding = (Anomaly::ReleasedWhileFree, sentence);
                 return Some(self.counterexample(&[at], finding, (before, "it was free".to_owned())));
             }
         }
         None
     }
 
-    fn too_many(&self, added: &[usize], completed: Sum, removed: Sum) -> Failure {
+    fn too_many(&self, added: &[usize], completed: Sum, removed: Sum) -> Counterexample {
         let describer = self.key.describer(added);
         let describe = |at: &usize| describer.operation(self.key.operation(*at));
         let (last, others) = added.split_last().expect("at least one call is too many");
         let (name, holders) = match others {
-            [] => ("two holders", "this is never possible".to_owned()),
-            [holder] => ("two holders", format!("it was still held: {}", describe(holder))),
+            [] => (Anomaly::TwoHolders, "this is never possible".to_owned()),
+            [holder] => (Anomaly::TwoHolders, format!("it was still held: {}", describe(holder))),
             [holder, ..] => {
                 let (permits, holder) = (others.len(), describe(holder));
-                ("too many holders", format!("all {permits} permits were still held, one since {holder}"))
+                (
+                    Anomaly::TooManyHolders,
+                    format!("all {permits} permits were still held, one since {holder}"),
+                )
             }
         };
         let culprit = describe(last);
@@ -215,16 +219,16 @@ impl Numbers<'_, '_> {
     fn counterexample(
         &self,
         shown: &[usize],
-        (anomaly, sentence): (&'static str, String),
+        (anomaly, sentence): (Anomaly, String),
         (before, reason): (String, String),
-    ) -> Failure {
-        let mut operations: Vec<FailureOperation> =
-            shown.iter().map(|&at| FailureOperation::of(self.key.history, self.key.operation(at))).collect();
+    ) -> Counterexample {
+        let mut operations: Vec<ShownOperation> =
+            shown.iter().map(|&at| ShownOperation::of(self.key.history, self.key.operation(at))).collect();
         let last = operations.len() - 1;
         operations[last].culprit = true;
-        Failure {
+        Counterexample {
             key: self.key.history.key(self.key.operation(shown[last])),
-            anomaly: anomaly.to_owned(),
+            anomaly,
             sentence,
             minimal: true,
             necessity: match last {
@@ -237,7 +241,7 @@ impl Numbers<'_, '_> {
             before: Some(before),
             orders: vec![LongestOrder { steps: Vec::new(), stuck: vec![Stuck { operation: last, reason }] }],
             operations,
-            ..Failure::default()
+            ..Counterexample::default()
         }
     }
 }

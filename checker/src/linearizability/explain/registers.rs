@@ -1,12 +1,13 @@
 //! Names anomalies of registers, of any other model with the hints `needs` and `makes`, and of transactions that access
 //! several registers.
 
-use super::{Counterexample, Finding, aborted_read, future_read, gone, lost_write, overwritten};
+use super::{Explanation, Suspects, aborted_read, future_read, gone, lost_write, overwritten};
 use crate::accesses::accesses;
+use crate::anomaly::Anomaly;
 use crate::history::Datum;
 use crate::models::Access;
 
-impl Counterexample<'_, '_> {
+impl Suspects<'_, '_> {
     fn needs(&self, at: usize) -> Option<u32> {
         self.key.calls.needs(at)
     }
@@ -16,7 +17,7 @@ impl Counterexample<'_, '_> {
     }
 
     /// `None` if the culprit needs no particular state, or if none of these anomalies explains why the state is missing.
-    pub(super) fn register_anomaly(&self) -> Option<Finding> {
+    pub(super) fn register_anomaly(&self) -> Option<Explanation> {
         let needed = self.needs(self.culprit)?;
         let culprit = self.operation(self.culprit);
         let makers: Vec<usize> = self.all().filter(|&at| self.makes(at) == Some(needed)).collect();
@@ -47,16 +48,19 @@ impl Counterexample<'_, '_> {
         let rival = self.kept().find(|&at| is_update && at != self.culprit && replaces(at))?;
         let rival = self.operation(rival);
         Some((
-            "lost update",
+            Anomaly::LostUpdate,
             format!("{culprit}, but another operation also replaced the same value: {rival}"),
         ))
     }
 
     /// `None` if the counterexample has no compare-and-set that has found another value.
-    pub(super) fn wrong_mismatch(&self) -> Option<Finding> {
+    pub(super) fn wrong_mismatch(&self) -> Option<Explanation> {
         let is_mismatch = |&at: &usize| self.key.history.is_mismatch(self.key.operation(at));
         let mismatch = self.operation([self.culprit].into_iter().chain(self.kept()).find(is_mismatch)?);
-        Some(("wrong mismatch", format!("{mismatch}, but no order has another value there at that time")))
+        Some((
+            Anomaly::WrongMismatch,
+            format!("{mismatch}, but no order has another value there at that time"),
+        ))
     }
 
     /// An operation that came between the writes of the culprit's value and the culprit, and wrote or read another value.
@@ -77,30 +81,32 @@ impl Counterexample<'_, '_> {
     }
 
     /// The finding for a culprit whose value had been replaced, as `between` shows.
-    fn replaced(&self, between: usize) -> Finding {
+    fn replaced(&self, between: usize) -> Explanation {
         let (culprit, other) = (self.operation(self.culprit), self.operation(between));
         let is_read = self.key.calls.is_read(self.culprit);
-        let name = if is_read { "stale read" } else { "lost update" };
+        let name = if is_read { Anomaly::StaleRead } else { Anomaly::LostUpdate };
         let Some(made) = self.makes(between) else {
             return (name, format!("{culprit}, but the value had already been replaced: {other}"));
         };
         let was_observed = |at: usize| self.key.timed[at].completed.is_some() && self.needs(at) == Some(made);
         match self.all().any(was_observed) {
-            true if is_read && self.is_gone(between, was_observed) => gone("lost write", &culprit, &other),
+            true if is_read && self.is_gone(between, was_observed) => {
+                gone(Anomaly::LostWrite, &culprit, &other)
+            }
             true => (name, overwritten(&culprit, &other)),
-            false => lost_write("lost write", &culprit, &other),
+            false => lost_write(Anomaly::LostWrite, &culprit, &other),
         }
     }
 }
 
 struct Accesses<'c, 'k, 'h> {
-    found: &'c Counterexample<'k, 'h>,
+    found: &'c Suspects<'k, 'h>,
     of: Vec<Vec<Access>>,
 }
 
-impl Counterexample<'_, '_> {
+impl Suspects<'_, '_> {
     /// `None` if the object does not consist of registers, or if none of these anomalies explains the violation.
-    pub(super) fn transaction_anomaly(&self) -> Option<Finding> {
+    pub(super) fn transaction_anomaly(&self) -> Option<Explanation> {
         let calls = self.all().map(|at| self.key.calls.accesses(at));
         let accesses = Accesses { found: self, of: calls.collect::<Option<_>>()? };
         let reads = || accesses.of[self.culprit].iter().filter(|access| access.is_read);
@@ -127,7 +133,7 @@ impl Accesses<'_, '_, '_> {
         (0..self.of.len()).filter(move |&at| at != self.found.culprit && wrote(at))
     }
 
-    fn phantom(&self, read: &Access) -> Option<Finding> {
+    fn phantom(&self, read: &Access) -> Option<Explanation> {
         if read.is_initial {
             return None;
         }
@@ -139,7 +145,7 @@ impl Accesses<'_, '_, '_> {
     }
 
     /// The finding for a value that no other operation left in the register.
-    fn unwritten(&self, read: &Access) -> Finding {
+    fn unwritten(&self, read: &Access) -> Explanation {
         let (found, culprit) = (self.found, self.culprit(read));
         let wrote = |&at: &usize| {
             let steps = accesses(found.key.history, found.key.operation(at));
@@ -150,21 +156,22 @@ impl Accesses<'_, '_, '_> {
             let writer = found.operation(writer);
             let sentence =
                 format!("{culprit}, but the transaction that wrote this value replaced it itself: {writer}");
-            return ("intermediate read", sentence);
+            return (Anomaly::IntermediateRead, sentence);
         }
         if let Some(why) = found.aborted(read.register, read.value) {
             return aborted_read(&culprit, &why);
         }
         match wrote(&found.culprit) {
-            true => {
-                ("future read", format!("{culprit}, but it wrote this value itself, and only after the read"))
-            }
+            true => (
+                Anomaly::FutureRead,
+                format!("{culprit}, but it wrote this value itself, and only after the read"),
+            ),
             false => found.phantom_read(&culprit, Some((read.register, read.value))),
         }
     }
 
     /// Another transaction wrote several registers, and the culprit observed only a part of these writes.
-    fn fractured(&self, read: &Access) -> Option<Finding> {
+    fn fractured(&self, read: &Access) -> Option<Explanation> {
         let mut writers = self.writers(read);
         let writer = writers.next().filter(|_| writers.next().is_none() && !read.is_initial)?;
         let reads = self.of[self.found.culprit].iter().filter(|access| access.is_read);
@@ -175,11 +182,11 @@ impl Accesses<'_, '_, '_> {
         let (culprit, writer) = (self.culprit(read), self.found.operation(writer));
         let older = self.found.describer.assignment((older.register, older.value));
         let sentence = format!("{culprit} together with {older}, but one transaction wrote both: {writer}");
-        Some(("fractured read", sentence))
+        Some((Anomaly::FracturedRead, sentence))
     }
 
     /// Another operation wrote the register after all writers of the value, and before the culprit.
-    fn replaced(&self, read: &Access) -> Option<Finding> {
+    fn replaced(&self, read: &Access) -> Option<Explanation> {
         let (found, last) = (self.found, self.found.culprit);
         let is_between = |&at: &usize| {
             let is_outside = |writer: usize| found.precedes(writer, at) || found.precedes(last, writer);
@@ -194,10 +201,10 @@ impl Accesses<'_, '_, '_> {
         let (culprit, other) = (self.culprit(read), found.operation(between));
         Some(match self.of.iter().flatten().any(observes) {
             true if found.is_gone(between, |at| self.of[at].iter().any(observes)) => {
-                gone("lost write", &culprit, &other)
+                gone(Anomaly::LostWrite, &culprit, &other)
             }
-            true => ("stale read", overwritten(&culprit, &other)),
-            false => lost_write("lost write", &culprit, &other),
+            true => (Anomaly::StaleRead, overwritten(&culprit, &other)),
+            false => lost_write(Anomaly::LostWrite, &culprit, &other),
         })
     }
 }

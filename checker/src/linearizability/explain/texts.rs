@@ -4,21 +4,22 @@
 //! appends. If this is not possible, the string was never written, or an append took effect twice. If it is possible,
 //! the decomposition shows which operation is missing or in the wrong place.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use hashbrown::HashMap;
 
-use super::{Counterexample, Finding, aborted_read, lost_write, overwritten, times};
+use super::{Explanation, Suspects, aborted_read, lost_write, overwritten, times};
+use crate::anomaly::Anomaly;
 use crate::history::{Operation, Outcome};
+use crate::lists::sorted;
 use crate::models::TextEffect;
 
 /// The maximum number of steps to decompose one string. Beyond it, the anomaly gets no name.
 const STEPS_MAX: usize = 1_000_000;
 
-impl Counterexample<'_, '_> {
+impl Suspects<'_, '_> {
     /// `None` if the culprit does not read a string, or if none of these anomalies explains the violation.
-    pub(super) fn text_anomaly(&self) -> Option<Finding> {
+    pub(super) fn text_anomaly(&self) -> Option<Explanation> {
         let effects = self.all().map(|at| self.key.calls.text_effect(at));
         let effects: Vec<TextEffect> = effects.collect::<Option<_>>()?;
         let TextEffect::Read(text) = &effects[self.culprit] else {
@@ -37,14 +38,14 @@ impl Counterexample<'_, '_> {
                 sources.iter().find(|at| !had_begun(at)).expect("otherwise the first attempt succeeds");
             let later = self.operation(*later);
             let sentence = format!("{culprit}, but a part of it was written only later: {later}");
-            return Some(("future read", sentence));
+            return Some((Anomaly::FutureRead, sentence));
         }
         if let Some(writer) = self.failed_source(&effects, text)? {
             return Some(aborted_read(&culprit, &self.describer.aborted(writer, "wrote a part of it")));
         }
         let Some(sources) = decompose(&effects, self.all(), text, false)? else {
             let sentence = format!("{culprit}, but no `put` and `append` operations produce this string");
-            return Some(("phantom read", sentence));
+            return Some((Anomaly::PhantomRead, sentence));
         };
         let mut contained: HashMap<&TextEffect, usize> = HashMap::new();
         sources.iter().for_each(|&at| *contained.entry(&effects[at]).or_default() += 1);
@@ -54,7 +55,7 @@ impl Counterexample<'_, '_> {
         let sentence = format!(
             "{culprit}, but an operation that was invoked {invoked} took effect {contained}: {repeated}"
         );
-        Some(("duplicated append", sentence))
+        Some((Anomaly::DuplicatedAppend, sentence))
     }
 
     /// A failed operation that is needed to produce the string. The outer `None`: there are too many combinations to try.
@@ -88,7 +89,7 @@ impl Counterexample<'_, '_> {
 
 /// The culprit, whose string was decomposed.
 struct Read<'w, 'k, 'h> {
-    found: &'w Counterexample<'k, 'h>,
+    found: &'w Suspects<'k, 'h>,
     effects: &'w [TextEffect],
     /// How often each effect was invoked.
     invoked: &'w HashMap<&'w TextEffect, usize>,
@@ -103,17 +104,17 @@ impl Read<'_, '_, '_> {
     }
 
     /// An operation took effect before another one that had completed before it was invoked.
-    fn reordered(&self) -> Option<Finding> {
+    fn reordered(&self) -> Option<Explanation> {
         let pair = self.sources.windows(2).find(|pair| {
             self.found.precedes(pair[1], pair[0]) && pair.iter().all(|&source| self.is_unique(source))
         })?;
         let [read, first, second] = [self.found.culprit, pair[1], pair[0]].map(|at| self.found.operation(at));
         let sentence = format!("{read}, but the operations had the opposite order: {first}, then {second}");
-        Some(("reordered", sentence))
+        Some((Anomaly::Reordered, sentence))
     }
 
     /// A put completed before the read, and was invoked after the operation that the string starts with.
-    fn overwritten(&self) -> Option<Finding> {
+    fn overwritten(&self) -> Option<Explanation> {
         let first = self.sources.first().copied();
         if first.is_some_and(|first| !self.is_unique(first)) {
             return None;
@@ -126,13 +127,13 @@ impl Read<'_, '_, '_> {
         })?;
         let (read, write) = (self.found.operation(self.found.culprit), self.found.operation(put));
         Some(match self.is_observed(put) {
-            true => ("stale read", overwritten(&read, &write)),
-            false => lost_write("lost write", &read, &write),
+            true => (Anomaly::StaleRead, overwritten(&read, &write)),
+            false => lost_write(Anomaly::LostWrite, &read, &write),
         })
     }
 
     /// An append completed before the read, no put can have removed it, and the string does not contain it.
-    fn missing(&self) -> Option<Finding> {
+    fn missing(&self) -> Option<Explanation> {
         let timed = &self.found.key.timed;
         let is_put = |at: &usize| matches!(&self.effects[*at], TextEffect::Put(_));
         let began = (0..timed.len()).filter(|&at| !self.found.precedes(self.found.culprit, at));
@@ -145,8 +146,8 @@ impl Read<'_, '_, '_> {
         })?;
         let (read, missing) = (self.found.operation(self.found.culprit), self.found.operation(append));
         Some(match self.is_observed(append) {
-            true => ("stale read", format!("{read}, but an earlier append is missing: {missing}")),
-            false => lost_write("lost append", &read, &missing),
+            true => (Anomaly::StaleRead, format!("{read}, but an earlier append is missing: {missing}")),
+            false => lost_write(Anomaly::LostAppend, &read, &missing),
         })
     }
 
@@ -178,7 +179,7 @@ fn decompose(
             _ => {}
         }
     }
-    let lengths = pieces.keys().map(|piece| piece.len()).collect::<BTreeSet<_>>().into_iter().rev().collect();
+    let lengths = sorted(pieces.keys().map(|piece| piece.len())).into_iter().rev().collect();
     let mut decomposition = Decomposition { text, pieces, lengths, is_once, steps: 0 };
     if let Some(appends) = decomposition.appends(0) {
         return Some(Some(appends));

@@ -11,8 +11,9 @@ use super::super::keys::Key;
 use super::super::search::{Bounds, SearchEnd, search_keeping};
 use super::steps::{PROBE, Steps};
 use super::{EXPLAINING_TABLE, Part};
+use crate::anomaly::Anomaly;
+use crate::counterexample::Counterexample;
 use crate::describe::Describer;
-use crate::failure::Failure;
 use crate::lists::sorted;
 use crate::monitors::Timed;
 use crate::question::{Limits, ShapeError};
@@ -36,7 +37,7 @@ pub(super) fn failure<'a, 'p>(
     searched: Key<'a, Steps<'a, 'p>>,
     (rank, core, steps): (usize, Option<Vec<u32>>, u64),
     limits: &Limits<'_>,
-) -> Result<Failure, ShapeError> {
+) -> Result<Counterexample, ShapeError> {
     let completions = sorted(searched.timed.iter().filter_map(|timed| timed.completed));
     let end = core
         .as_ref()
@@ -74,7 +75,7 @@ struct Explaining<'e, 'a, 'p> {
 }
 
 impl<'a, 'p> Explaining<'_, 'a, 'p> {
-    fn failure(&self, limits: &Limits<'_>) -> Failure {
+    fn failure(&self, limits: &Limits<'_>) -> Counterexample {
         let ends = self.whole.timed.iter().filter_map(|timed| Some((timed.completed?, timed.invoked)));
         let ends = sorted(ends.filter(|&(completed, _)| completed <= self.end));
         let starts = WINDOWS.iter().filter(|&&size| size < ends.len()).map(|size| {
@@ -108,7 +109,7 @@ impl<'a, 'p> Explaining<'_, 'a, 'p> {
     }
 
     /// The counterexample that begins at this position, if that part of the history has no order.
-    fn explained(&self, start: u32, limits: &Limits<'_>) -> Option<Failure> {
+    fn explained(&self, start: u32, limits: &Limits<'_>) -> Option<Counterexample> {
         let program = self.part.program;
         let initial = self.states_at(start)?;
         // A read can tell the states at the start apart.
@@ -188,7 +189,7 @@ impl<'a, 'p> Explaining<'_, 'a, 'p> {
 }
 
 /// Replaces the words for built-in objects. Only the program knows what its operations mean.
-fn in_own_words(part: &Part<'_, '_>, mut failure: Failure) -> Failure {
+fn in_own_words(part: &Part<'_, '_>, mut failure: Counterexample) -> Counterexample {
     let history = part.keys.history;
     let of = |index: Option<u32>| {
         &history.operations[history.operations.partition_point(|other| Some(other.invoked_at) < index)]
@@ -204,13 +205,13 @@ fn in_own_words(part: &Part<'_, '_>, mut failure: Failure) -> Failure {
     let is_plain = failure.operations.iter().all(|shown| matches!(&*shown.f, "read" | "write" | "cas"));
     let is_named_well = is_plain
         && !has_own_labels
-        && matches!(&*failure.anomaly, "stale read" | "lost write" | "lost update");
+        && matches!(failure.anomaly, Anomaly::StaleRead | Anomaly::LostWrite | Anomaly::LostUpdate);
     if let Some(culprit) = failure.operations.iter().find(|shown| shown.culprit).filter(|_| !is_named_well) {
         let describer = Describer::of(history, failure.operations.iter().map(|shown| of(shown.index)));
         let (client, when) = (describer.client(of(culprit.index)), describer.when(of(culprit.index)));
         failure.sentence =
             format!("{client} completed `{}`{when}, but the model allows this in no order", culprit.label);
-        failure.anomaly = "non-linearizable".to_owned();
+        failure.anomaly = Anomaly::NonLinearizable;
     }
     if failure.operations.len() == 1 && !failure.minimal {
         failure.necessity.clear();

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Model;
 use super::interned::Numbering;
+use crate::anomaly::Anomaly;
 use crate::history::{Datum, History, Operation};
 use request::{Change, Exchange, Key, KeyRange, Request, Response, Step};
 use state_tree::StateTree;
@@ -151,8 +152,8 @@ impl Model for Etcd {
         !self.writes(request, response.as_ref())
     }
 
-    fn refusal(&self, _: &u32, &call: &u32) -> Option<&'static str> {
-        matches!(self.exchanges.get(call), (Request::Refused(_), _)).then_some("unexplained compaction")
+    fn refusal(&self, _: &u32, &call: &u32) -> Option<Anomaly> {
+        matches!(self.exchanges.get(call), (Request::Refused(_), _)).then_some(Anomaly::UnexplainedCompaction)
     }
 
     fn show(&self, history: &History, &state: &u32) -> String {

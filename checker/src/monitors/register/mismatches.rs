@@ -12,6 +12,7 @@ use hashbrown::HashMap;
 
 use super::{Cluster, NONE, Register};
 use crate::monitors::{RegisterCall, Timed};
+use crate::sorting::{SharedSort, pair};
 
 /// A cluster, or a write with unknown outcome that no call observed. Times are those of [`Cluster`].
 #[derive(Clone, Copy)]
@@ -222,6 +223,6 @@ fn interleaved(timed: &[Timed<RegisterCall>], order: &[u32]) -> Option<Vec<u32>>
         open.push(Reverse((completed, place)));
         places.push((2 * place, at));
     }
-    places.sort_unstable();
+    places.order_by_number(|&(place, at)| pair(place as u32, at));
     Some(places.into_iter().map(|(_, at)| at).collect())
 }

@@ -3,6 +3,7 @@
 
 use super::super::items::{Item, Items, cover};
 use super::super::segment_tree::SegmentTree;
+use crate::sorting::SharedSort;
 
 /// The gaps `start..end`. Each is in the zone of a value that was not removed yet. A zone starts at `start`, and a zone
 /// ends at `end`.
@@ -34,7 +35,7 @@ impl<'i> Parts<'i> {
     pub(super) fn new(items: &'i Items) -> Parts<'i> {
         let has_zone = |&number: &u32| items.all[number as usize].has_zone();
         let mut zoned: Vec<u32> = (0..items.all.len() as u32).filter(has_zone).collect();
-        zoned.sort_unstable_by_key(|&number| items.all[number as usize].put_begun);
+        zoned.order_by_number(|&number| items.all[number as usize].put_begun);
         let ends: Vec<i32> =
             zoned.iter().map(|&number| -items.all[number as usize].put_done.cast_signed()).collect();
         let coverage = items.coverage(&items.all);

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::super::items::{Item, Items, NONE};
 use crate::lists::sorted;
+use crate::sorting::SharedSort;
 
 /// Whether there is a value that these pops can have removed.
 pub(super) fn can_matter(items: &Items) -> bool {
@@ -18,7 +19,7 @@ pub(super) fn can_matter(items: &Items) -> bool {
 pub(super) fn assign(items: &Items) -> Result<Items, Vec<u32>> {
     let mut with_assignment = items.clone();
     let mut due = due(items);
-    due.sort_unstable_by_key(|due| due.by);
+    due.order_by_number(|due| due.by);
     for (at, due_here) in due.iter().enumerate() {
         let Some(&(begun, take)) = items.uncertain_takes.get(at).filter(|&&(begun, _)| begun < due_here.by)
         else {
@@ -87,9 +88,9 @@ fn due(items: &Items) -> Vec<Due> {
     let numbers = || 0..items.all.len() as u32;
     let item = |number: u32| &items.all[number as usize];
     let mut left: Vec<u32> = numbers().filter(|&number| item(number).take == NONE).collect();
-    left.sort_unstable_by_key(|&number| item(number).put_begun);
+    left.order_by_number(|&number| item(number).put_begun);
     let mut below: Vec<u32> = numbers().filter(|&number| item(number).take != NONE).collect();
-    below.sort_unstable_by_key(|&number| item(number).put_done);
+    below.order_by_number(|&number| item(number).put_done);
     let mut below = below.into_iter().peekable();
     let mut popped = SuffixMin::default();
     let mut due = Vec::new();

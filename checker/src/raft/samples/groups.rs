@@ -158,7 +158,7 @@ impl Violation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::Sample;
+    use crate::raft::samples::Sample;
     use crate::trace::Role;
 
     const SECOND: u64 = 1_000_000_000;

@@ -43,7 +43,6 @@ const SEEN_MIN: f64 = 0.5;
 /// The status of a node. Each part is `None` if the system does not report it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
-#[non_exhaustive]
 pub struct Sample {
     /// Its current term.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -110,7 +109,6 @@ impl Sample {
 
 /// A sample with its source: one line of `samples.jsonl`. Times are nanoseconds since the start of the run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Answer {
     /// When the answer had arrived.
     pub time: u64,
@@ -141,7 +139,6 @@ impl Answer {
 
 /// A promise that was broken.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Violation {
     /// The promise.
     pub invariant: Promise,
@@ -171,7 +168,6 @@ impl Violations {
 
 /// What a fault does to its nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Harm {
     /// They do nothing, or are no members.
     Stop,
@@ -203,7 +199,6 @@ pub struct Transfer {
 
 /// What the system promises, and what happened to it in a run.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Circumstances {
     /// The names of all nodes.
     pub nodes: Vec<String>,
@@ -246,7 +241,6 @@ impl Circumstances {
 
 /// The result of a check.
 #[derive(Debug, Clone, Default, Serialize)]
-#[non_exhaustive]
 pub struct Outcome {
     /// The number of samples of each node.
     pub samples: BTreeMap<String, u64>,

@@ -23,7 +23,6 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::rules::TRACES;
-pub use crate::old_names::invariants::*;
 use crate::sorting::SharedSort;
 use crate::trace::{Role, Trace, TraceBody};
 use crate::verdict::Verdict;
@@ -44,12 +43,12 @@ pub struct Outcome {
     /// The number of events in all traces.
     pub events: usize,
     /// The first few violations of each invariant.
-    pub violations: Vec<Violation>,
+    pub violations: Vec<BrokenInvariant>,
 }
 
 /// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Violation {
+pub struct BrokenInvariant {
     /// The invariant.
     pub invariant: Invariant,
     /// The nodes that are involved. The first one violated the invariant.
@@ -94,11 +93,6 @@ impl Invariant {
     pub fn title(self) -> &'static str {
         TRACES.title(self.name())
     }
-
-    /// Its position in this list, from 1. Prefer [`Invariant::name`].
-    pub fn number(self) -> u8 {
-        self as u8 + 1
-    }
 }
 
 /// For each invariant, how often the traces could have violated it.
@@ -108,7 +102,7 @@ type Comparisons = [u64; Invariant::FinalLogs as usize + 1];
 struct Violations {
     /// The names of the nodes.
     names: Vec<String>,
-    found: Vec<Violation>,
+    found: Vec<BrokenInvariant>,
     comparisons: Comparisons,
 }
 
@@ -124,11 +118,11 @@ impl Violations {
 
     /// The first source is the node that violated the invariant.
     fn add(&mut self, invariant: Invariant, sources: &[Source], sentence: String) {
-        let same = |violation: &&Violation| violation.invariant == invariant;
+        let same = |violation: &&BrokenInvariant| violation.invariant == invariant;
         // A node may make the same mistake again and again.
         let is_new = !self.found.iter().any(|violation| violation.sentence == sentence);
         if is_new && self.found.iter().filter(same).count() < VIOLATIONS_MAX {
-            self.found.push(Violation {
+            self.found.push(BrokenInvariant {
                 invariant,
                 nodes: sources.iter().map(|source| self.name(*source).to_owned()).collect(),
                 times_ns: sources.iter().map(|source| source.time).collect(),
@@ -182,7 +176,7 @@ impl Monitor {
     }
 
     /// The first few violations of each invariant, in the order in which they were found.
-    pub fn violations(&self) -> &[Violation] {
+    pub fn violations(&self) -> &[BrokenInvariant] {
         &self.violations.found
     }
 

@@ -4,15 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rafture_types::text::{self, NOT_UTF8, REPLACEMENT};
 use serde_json::{Map, Value};
 
 use super::{Circumstances, Invariant, TRACES, examine};
+use crate::line_ends::LineDecoder;
 use crate::lines::ParseError;
 use crate::sorting::inserted;
 use crate::trace::{TraceBody, TraceEvent, VOTE_NAMES, parse_line};
 use crate::verdict::Verdict;
-
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Indexes are signed in many programs. The limit also keeps sums from overflowing.
 const INDEX_MAX: u64 = i64::MAX as u64;
@@ -52,6 +52,7 @@ const NO_CHECKSUMS: &str =
 pub struct RecordedTrace {
     /// Each has the number of its line as its time. Without circumstances, no rule reads a time.
     events: Vec<TraceEvent>,
+    decoder: LineDecoder,
     lines: usize,
     /// The beginning of a line whose end has not arrived.
     unread: Vec<u8>,
@@ -63,8 +64,7 @@ pub struct RecordedTrace {
 
 /// The result of a check.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
-pub struct Findings {
+pub struct Report {
     /// `invalid`, `valid`, or `vacuous` if no two nodes could be compared.
     pub verdict: Verdict,
     /// The number of events in all traces.
@@ -81,7 +81,6 @@ pub struct Findings {
 
 /// A violation, and the lines that show it.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub struct LocatedViolation {
     /// The invariant.
     pub invariant: Invariant,
@@ -93,9 +92,9 @@ pub struct LocatedViolation {
 
 /// Whether a file that begins with this text is meant as a trace, and not as a history. `None` if it has no line yet.
 pub fn is_trace(head: &[u8]) -> Option<bool> {
-    let text = head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(head).trim_ascii_start();
-    let line = text.split(|&byte| byte == b'\n').next().filter(|line| !line.is_empty())?;
-    let Ok(Value::Object(fields)) = serde_json::from_slice(line) else { return Some(false) };
+    let text = text::decode(head);
+    let line = text.trim_ascii_start().split(['\n', '\r']).next().filter(|line| !line.is_empty())?;
+    let Ok(Value::Object(fields)) = serde_json::from_str(line) else { return Some(false) };
     let has = |names: &[&str]| names.iter().any(|&name| fields.contains_key(name));
     Some(has(&["event"]) && has(&["term", "entries", "voters", "sentence"]) && !has(&["f", "value"]))
 }
@@ -105,7 +104,9 @@ impl RecordedTrace {
     ///
     /// # Errors
     /// A line that is not an event of a trace.
-    pub fn feed(&mut self, text: &[u8]) -> Result<(), ParseError> {
+    pub fn feed(&mut self, bytes: &[u8]) -> Result<(), ParseError> {
+        let mut text = Vec::with_capacity(bytes.len());
+        self.decoder.decode(bytes, false, &mut text);
         for piece in text.split_inclusive(|&byte| byte == b'\n') {
             self.unread.extend_from_slice(piece);
             if piece.ends_with(b"\n") {
@@ -120,6 +121,7 @@ impl RecordedTrace {
     /// # Errors
     /// As for [`RecordedTrace::feed`].
     pub fn finish(&mut self) -> Result<Option<usize>, ParseError> {
+        self.decoder.decode(&[], true, &mut self.unread);
         let (has_text, events) = (!self.unread.trim_ascii().is_empty(), self.events.len());
         self.read_line()?;
         Ok((has_text && self.events.len() == events).then_some(self.lines))
@@ -127,7 +129,7 @@ impl RecordedTrace {
 
     fn read_line(&mut self) -> Result<(), ParseError> {
         self.lines += 1;
-        let line = self.unread.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.unread);
+        let line = &self.unread[..];
         let parsed = parse_line(line, self.lines);
         let event = parsed.or_else(|error| without_time(line, self.lines).unwrap_or(Err(error))).map_err(
             |mut error| {
@@ -159,6 +161,9 @@ impl RecordedTrace {
         }
         self.unread.clear();
         let Some(TraceEvent { body, .. }) = event else { return Ok(()) };
+        if self.decoder.has_replaced() && format!("{body:?}").contains(REPLACEMENT) {
+            return Err(ParseError::in_line(self.lines, format!("a value {NOT_UTF8}")));
+        }
         if let Some(message) = wrong_index(&body) {
             return Err(ParseError::in_line(self.lines, message));
         }
@@ -194,7 +199,7 @@ fn wrong_index(event: &TraceBody) -> Option<String> {
 }
 
 /// Checks the traces of all nodes of one cluster, by their names.
-pub fn check(traces: BTreeMap<String, RecordedTrace>) -> Findings {
+pub fn check(traces: BTreeMap<String, RecordedTrace>) -> Report {
     let unused: BTreeSet<String> =
         inserted(traces.values().flat_map(|trace| &trace.unused).map(|name| format!("`{name:.40}`")));
     let unused = Vec::from_iter(unused.into_iter().take(UNUSED_MAX)).join(", ");
@@ -226,5 +231,5 @@ pub fn check(traces: BTreeMap<String, RecordedTrace>) -> Findings {
         (kinds.has_applies && !kinds.has_checksums).then(|| NO_CHECKSUMS.to_owned()),
     ];
     let notices = notices.into_iter().flatten().collect();
-    Findings { verdict, events: outcome.events, violations, tested, untested, notices }
+    Report { verdict, events: outcome.events, violations, tested, untested, notices }
 }

@@ -4,16 +4,11 @@
 //! Each level also forbids all anomalies of the levels above it. If a cycle contains process or real-time edges, only the session and the
 //! real-time variants of a level forbid it.
 
-use std::collections::BTreeMap;
-use std::fmt;
-
 use crate::consistency::Consistency;
-use crate::failure::Failure;
-use crate::sorting::inserted;
 
-/// An anomaly, the worst first.
+/// An anomaly of transactions, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Anomaly {
+pub enum IsolationAnomaly {
     /// A transaction read a value that no transaction wrote.
     GarbageRead,
     /// A list contained an element twice, but it was appended once.
@@ -74,11 +69,41 @@ pub enum CycleOrder {
     Realtime,
 }
 
-impl Anomaly {
+impl IsolationAnomaly {
+    /// All that a check can find.
+    pub(crate) fn all() -> Vec<IsolationAnomaly> {
+        use CycleKind::{G0, G1c, G2Item, GNonadjacent, GSingle};
+        use IsolationAnomaly::*;
+        let mut all =
+            vec![GarbageRead, DuplicateElements, G1a, DirtyUpdate, G1b, IncompatibleOrder, Internal];
+        all.extend([
+            NonRepeatableRead,
+            LostUpdate,
+            LongFork,
+            WrongTotal,
+            WrongBalance,
+            NegativeBalance,
+            UnexplainedRead,
+        ]);
+        for order in [CycleOrder::None, CycleOrder::Process, CycleOrder::Realtime] {
+            all.extend([G0, G1c, GSingle, GNonadjacent, G2Item].map(|kind| Cycle(order, kind)));
+            all.extend(
+                [IsolationLevel::SnapshotIsolation, IsolationLevel::Serializable]
+                    .map(|level| NoOrder(order, level)),
+            );
+        }
+        all
+    }
+
     /// Its name, the anomaly in a few words, and the weakest level that forbids it.
     pub(crate) fn properties(self) -> (&'static str, &'static str, Option<IsolationLevel>) {
-        use Anomaly::*;
+        use IsolationAnomaly::*;
         use IsolationLevel::{ReadCommitted, ReadUncommitted, Serializable, SnapshotIsolation};
+        macro_rules! ordered {
+            ($name:literal) => {
+                [$name, concat!($name, "-process"), concat!($name, "-realtime")][self.order() as usize]
+            };
+        }
         let (name, description, level) = match self {
             GarbageRead => ("garbage read", "a read of a value that was never written", ReadUncommitted),
             DuplicateElements => ("duplicate elements", "an element twice in a list", ReadUncommitted),
@@ -101,32 +126,37 @@ impl Anomaly {
                 return ("unexplained read", "a read of a value whose write was not recorded", None);
             }
             NoOrder(_, Serializable) => {
-                ("non-serializable", "no serial order explains the results", Serializable)
+                (ordered!("non-serializable"), "no serial order explains the results", Serializable)
             }
             NoOrder(_, level) => {
-                ("no snapshots", "no order of snapshots and commits explains the results", level)
+                (ordered!("no snapshots"), "no order of snapshots and commits explains the results", level)
             }
-            Cycle(_, CycleKind::G0) => ("G0", "write cycle", ReadUncommitted),
-            Cycle(_, CycleKind::G1c) => ("G1c", "circular information flow", ReadCommitted),
-            Cycle(_, CycleKind::GSingle) => ("G-single", "read skew", SnapshotIsolation),
+            Cycle(_, CycleKind::G0) => (ordered!("G0"), "write cycle", ReadUncommitted),
+            Cycle(_, CycleKind::G1c) => (ordered!("G1c"), "circular information flow", ReadCommitted),
+            Cycle(_, CycleKind::GSingle) => (ordered!("G-single"), "read skew", SnapshotIsolation),
             Cycle(_, CycleKind::GNonadjacent) => {
-                ("G-nonadjacent", "several read skews in one cycle", SnapshotIsolation)
+                (ordered!("G-nonadjacent"), "several read skews in one cycle", SnapshotIsolation)
             }
-            Cycle(_, CycleKind::G2Item) => ("G2-item", "write skew", Serializable),
+            Cycle(_, CycleKind::G2Item) => (ordered!("G2-item"), "write skew", Serializable),
         };
         (name, description, Some(level))
     }
 
-    /// The name with a description: `G2-item (write skew)`.
-    pub(super) fn described(self) -> String {
-        format!("{self} ({})", self.properties().1)
+    /// Its name, with the order that it needs: `G2-item-realtime`.
+    pub fn name(self) -> &'static str {
+        self.properties().0
+    }
+
+    /// The anomaly in a few words: `write skew`.
+    pub fn description(self) -> &'static str {
+        self.properties().1
     }
 
     /// The order edges that it needs. A level that does not respect this order allows the anomaly.
-    fn order(self) -> CycleOrder {
+    pub(crate) fn order(self) -> CycleOrder {
         match self {
-            Anomaly::Cycle(order, _) | Anomaly::NoOrder(order, _) => order,
-            Anomaly::WrongBalance => CycleOrder::Realtime,
+            IsolationAnomaly::Cycle(order, _) | IsolationAnomaly::NoOrder(order, _) => order,
+            IsolationAnomaly::WrongBalance => CycleOrder::Realtime,
             _ => CycleOrder::None,
         }
     }
@@ -137,26 +167,13 @@ impl Anomaly {
         if matches!(consistency, Consistency::ReadAtomic | Consistency::Causal) {
             let breaks_read_committed =
                 self.properties().2.is_some_and(|weakest| weakest <= IsolationLevel::ReadCommitted);
-            return self == Anomaly::NonRepeatableRead
+            return self == IsolationAnomaly::NonRepeatableRead
                 || (breaks_read_committed && self.order() <= CycleOrder::Process);
         }
         let (Some(weakest), Some((isolation, order))) = (self.properties().2, level(consistency)) else {
             return false;
         };
         weakest <= isolation && self.order() <= order
-    }
-}
-
-impl fmt::Display for Anomaly {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let order = match self {
-            Anomaly::Cycle(CycleOrder::Process, _) | Anomaly::NoOrder(CycleOrder::Process, _) => "-process",
-            Anomaly::Cycle(CycleOrder::Realtime, _) | Anomaly::NoOrder(CycleOrder::Realtime, _) => {
-                "-realtime"
-            }
-            _ => "",
-        };
-        write!(f, "{}{order}", self.properties().0)
     }
 }
 
@@ -174,10 +191,10 @@ pub enum IsolationLevel {
 }
 
 /// A consistency model of transactions: its isolation, and the order that it respects.
-pub(super) type Level = (IsolationLevel, CycleOrder);
+pub(crate) type Level = (IsolationLevel, CycleOrder);
 
 /// The levels that a dependency graph decides, strongest first.
-const LEVELS: [(Consistency, IsolationLevel, CycleOrder); 8] = [
+pub(crate) const LEVELS: [(Consistency, IsolationLevel, CycleOrder); 8] = [
     (Consistency::StrictSerializable, IsolationLevel::Serializable, CycleOrder::Realtime),
     (Consistency::StrongSessionSerializable, IsolationLevel::Serializable, CycleOrder::Process),
     (Consistency::Serializable, IsolationLevel::Serializable, CycleOrder::None),
@@ -189,65 +206,7 @@ const LEVELS: [(Consistency, IsolationLevel, CycleOrder); 8] = [
 ];
 
 /// `None` if a dependency graph does not decide this consistency model.
-pub(super) fn level(consistency: Consistency) -> Option<Level> {
+pub(crate) fn level(consistency: Consistency) -> Option<Level> {
     let found = LEVELS.iter().find(|(level, ..)| *level == consistency);
     found.map(|&(_, isolation, order)| (isolation, order))
-}
-
-/// All anomalies of a history: how often each occurred, and the evidence for the first of each.
-#[derive(Debug, Default)]
-pub(super) struct Anomalies(BTreeMap<Anomaly, (u64, Failure)>);
-
-impl Anomalies {
-    /// Counts an anomaly. `evidence` is called only for the first of each.
-    pub(super) fn add(&mut self, anomaly: Anomaly, evidence: impl FnOnce() -> Failure) {
-        self.0.entry(anomaly).or_insert_with(|| (0, evidence())).0 += 1;
-    }
-
-    /// Adds an anomaly that was counted elsewhere.
-    pub(super) fn insert(&mut self, anomaly: Anomaly, count: u64, evidence: Failure) {
-        self.0.insert(anomaly, (count, evidence));
-    }
-
-    /// Whether one of them rules out snapshot isolation with this order.
-    pub(super) fn refute_snapshots(&self, order: CycleOrder) -> bool {
-        let is_forbidden = |anomaly: &Anomaly| {
-            anomaly.properties().2.is_some_and(|weakest| weakest <= IsolationLevel::SnapshotIsolation)
-        };
-        self.0.keys().any(|anomaly| is_forbidden(anomaly) && anomaly.order() <= order)
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// How often each anomaly occurred, by name.
-    pub(super) fn counts(&self) -> BTreeMap<String, u64> {
-        inserted(self.0.iter().map(|(anomaly, &(count, _))| (anomaly.to_string(), count)))
-    }
-
-    /// The evidence for the worst anomaly that `consistency` forbids. Of those that are about an order, the shortest cycle is the easiest to
-    /// follow.
-    pub(super) fn violation(&self, consistency: Consistency) -> Option<Failure> {
-        let forbidden = self.0.iter().filter(|(anomaly, _)| anomaly.is_forbidden_by(consistency));
-        let rank = |(anomaly, (_, evidence)): &(&Anomaly, &(u64, Failure))| match anomaly {
-            Anomaly::Cycle(..) => evidence.operations.len(),
-            Anomaly::NoOrder(..) => usize::MAX,
-            _ => 0,
-        };
-        Some(forbidden.min_by_key(rank)?.1.1.clone())
-    }
-
-    /// The evidence for each anomaly that `consistency` forbids.
-    pub(super) fn violations(&self, consistency: Consistency) -> Vec<Failure> {
-        let forbidden = self.0.iter().filter(|(anomaly, _)| anomaly.is_forbidden_by(consistency));
-        forbidden.map(|(_, (_, evidence))| evidence.clone()).collect()
-    }
-
-    /// The levels that forbid none of the anomalies, strongest first. Without `is_timed`, those with real time cannot be checked.
-    pub(super) fn unrefuted(&self, is_timed: bool) -> Vec<(Consistency, Level)> {
-        let levels = LEVELS.into_iter().filter(|&(.., order)| is_timed || order != CycleOrder::Realtime);
-        let allowed = levels.filter(|level| !self.0.keys().any(|anomaly| anomaly.is_forbidden_by(level.0)));
-        allowed.map(|(consistency, isolation, order)| (consistency, (isolation, order))).collect()
-    }
 }

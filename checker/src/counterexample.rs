@@ -5,19 +5,21 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::anomaly::Anomaly;
 use crate::history::{History, Operation, Outcome, ProcessName};
+use crate::sorting::SharedSort;
 
 /// A violation in a history of clients, reduced to what a reader needs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Failure {
+pub struct Counterexample {
     /// The key with the violation, if the history has keys.
     pub key: Option<Value>,
-    /// The standard name of the anomaly: `stale read`, `lost update`, `non-linearizable`, …
-    pub anomaly: String,
+    /// What kind of violation it is.
+    pub anomaly: Anomaly,
     /// What happened, with times and processes.
     pub sentence: String,
     /// The operations of the counterexample, in order of invocation.
-    pub operations: Vec<FailureOperation>,
+    pub operations: Vec<ShownOperation>,
     /// Whether each operation is proven to be necessary. Without any one of them, and the operations that depend on it,
     /// the rest has a valid order.
     #[serde(default)]
@@ -51,7 +53,7 @@ pub struct LongestOrder {
 /// One operation takes effect.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct OrderStep {
-    /// Its index in [`Failure::operations`].
+    /// Its index in [`Counterexample::operations`].
     pub operation: usize,
     /// The state after it, as a short text.
     pub state: String,
@@ -60,7 +62,7 @@ pub struct OrderStep {
 /// An operation that cannot be next.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Stuck {
-    /// Its index in [`Failure::operations`].
+    /// Its index in [`Counterexample::operations`].
     pub operation: usize,
     /// A sentence that says why.
     pub reason: String,
@@ -69,7 +71,7 @@ pub struct Stuck {
 /// One operation must precede another.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Relation {
-    /// The index of the earlier one in [`Failure::operations`].
+    /// The index of the earlier one in [`Counterexample::operations`].
     pub from: usize,
     /// The index of the later one.
     pub to: usize,
@@ -81,7 +83,7 @@ pub struct Relation {
 
 /// One operation of a counterexample, drawn as a bar.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct FailureOperation {
+pub struct ShownOperation {
     /// The process that invoked it.
     pub process: ProcessName,
     /// The kind of operation, such as `write`.
@@ -110,21 +112,32 @@ pub struct FailureOperation {
     pub node: Option<String>,
 }
 
-impl Failure {
+impl Counterexample {
     /// A violation that a rule or a program of the user has named. The last of its operations is the culprit.
-    pub fn named(anomaly: &str, sentence: String, history: &History, operations: &[&Operation]) -> Failure {
+    pub fn named(
+        anomaly: &str,
+        sentence: String,
+        history: &History,
+        operations: &[&Operation],
+    ) -> Counterexample {
         let key = operations.first().filter(|first| operations.iter().all(|one| one.key == first.key));
-        let mut shown = Vec::from_iter(operations.iter().map(|one| FailureOperation::of(history, one)));
+        let mut shown = Vec::from_iter(operations.iter().map(|one| ShownOperation::of(history, one)));
         shown.iter_mut().last().into_iter().for_each(|last| last.culprit = true);
-        shown.sort_by_key(|one| one.index);
+        shown.order_by_key(|one| one.index);
         let key = key.and_then(|first| history.key(first));
-        Failure { key, anomaly: anomaly.into(), sentence, operations: shown, ..Failure::default() }
+        Counterexample {
+            key,
+            anomaly: anomaly.into(),
+            sentence,
+            operations: shown,
+            ..Counterexample::default()
+        }
     }
 }
 
-impl FailureOperation {
+impl ShownOperation {
     /// Converts an operation. It is not marked as the culprit and has no position in an order.
-    pub fn of(history: &History, operation: &Operation) -> FailureOperation {
+    pub fn of(history: &History, operation: &Operation) -> ShownOperation {
         let is_known = operation.outcome != Outcome::Info;
         let is_untimed = !history.has_times();
         let (invoked, completed) = match is_untimed {
@@ -134,7 +147,7 @@ impl FailureOperation {
             ),
             false => (operation.invoked_ns, operation.completed_ns()),
         };
-        FailureOperation {
+        ShownOperation {
             process: history.process_name(operation),
             f: history.f(operation).to_owned(),
             label: label(history, operation),
