@@ -92,6 +92,7 @@
 //! - [`isolation`] and [`anomaly`]: the kinds of violations;
 //! - [`models`]: what a single correct copy of an object returns. A model can be a program of the user;
 //! - [`verdict`] and [`counterexample`]: the result of a check, and its evidence;
+//! - [`summary`]: what the checks of a run have found, and the one function that makes a verdict of it;
 //! - [`question`]: the types of a check: the question, the limits, and the outcome;
 //! - [`linearizability`]: whether one total order explains all results and respects real time, and why not;
 //! - [`transactions`]: isolation levels from the dependency graph, as in Elle. For registers, a search must also find an order;
@@ -143,6 +144,7 @@ mod sessions;
 pub mod situations;
 pub mod sorting;
 pub mod statistics;
+pub mod summary;
 pub mod trace;
 pub mod transactions;
 pub mod vacuity;

@@ -85,6 +85,9 @@ pub struct LedgerLine {
     /// Why it failed, was declined or was skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// What the cluster has responded, if it has refused a command or has not finished it. Any other error is one of the harness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
 }
 
 /// A line in the file. It also has the names that `affected` and `trigger` had at 4b444a4, for scripts that read them.
@@ -121,6 +124,7 @@ impl LedgerLine {
             took_us: None,
             evidence: None,
             error: None,
+            refusal: None,
         }
     }
 }

@@ -38,6 +38,8 @@ pub struct FaultSpan {
     pub evidence: Option<String>,
     /// Why the fault could not be applied or undone.
     pub error: Option<String>,
+    /// What the cluster has responded, if that error is its refusal to apply or to undo the fault.
+    pub refusal: Option<String>,
     /// The cluster did not carry out what the fault asked of it.
     pub is_declined: bool,
     /// Microseconds from the decision until the fault was active.
@@ -147,7 +149,9 @@ impl FaultSpan {
             (Some(earlier), Some(later)) => Some(format!("{earlier}; {later}")),
             (earlier, later) => earlier.or(later),
         };
-        self.error = line.error.or(self.error.take());
+        if line.error.is_some() {
+            (self.error, self.refusal) = (line.error, line.refusal);
+        }
     }
 }
 
@@ -176,6 +180,7 @@ struct LedgerLine {
     took_us: Option<u64>,
     evidence: Option<String>,
     error: Option<String>,
+    refusal: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -238,6 +243,7 @@ mod tests {
                 undone_ns: Some(90),
                 evidence: Some("10 of 10 probes failed".into()),
                 error: None,
+                refusal: None,
                 is_declined: false,
                 took_us: Some(37),
             }

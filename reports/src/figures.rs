@@ -1,7 +1,7 @@
 //! The tables of a run's figures. Terminal, Markdown and pages show the same ones.
 
 use crate::recovery_time::{FaultTime, RecoveryTimes, Summary, supports};
-use crate::results::{Results, SEEN};
+use crate::results::Results;
 use crate::wording::{counted, duration, duration_or_dash, grouped, number};
 
 /// One line of a table: a name, then figures.
@@ -18,7 +18,7 @@ pub(crate) fn all(results: &Results, times: &RecoveryTimes) -> impl Iterator<Ite
 
 /// Whether the column with this heading has words, which stand at its left edge.
 pub(crate) fn has_words(heading: &str) -> bool {
-    heading == SEEN
+    heading == "seen"
 }
 
 /// How operations ended, and the latency of those that succeeded. The first row is the heading.
@@ -111,10 +111,10 @@ pub(crate) fn faults(results: &Results, times: &RecoveryTimes) -> Vec<Row> {
 /// The verdict of each checker, and how much it has seen. The first row is the heading.
 fn checkers(results: &Results) -> Vec<Row> {
     let rows = results.checkers.iter().map(|(name, checker)| {
-        let seen = checker.typed().seen();
+        let seen = checker.seen.as_deref();
         row([name, &checker.verdict.to_string(), seen.unwrap_or(NONE)])
     });
-    table(row(["checker", "verdict", SEEN]), rows.collect())
+    table(row(["checker", "verdict", "seen"]), rows.collect())
 }
 
 /// The heading and the rows, without the columns in which no row has a value.

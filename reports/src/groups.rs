@@ -1,16 +1,14 @@
-//! The figures of each group of a cluster, as `results.json` has them. They are details of the checker `groups`.
+//! The figures of each group of a cluster, as `results.json` has them. They belong to the checker `groups`.
 
 use serde::{Deserialize, Serialize};
 
 use crate::wording::{counted, duration_or_dash};
 
-/// The name of the checker, and of its detail with these figures.
-pub const GROUPS: &str = "groups";
 /// So many groups have their leaders in the results, and a row in the timeline.
 pub const DRAWN_MAX: usize = 100;
 
 /// All groups of a run.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupFigures {
     /// The name of each kind, and the names of its nodes.
@@ -22,7 +20,7 @@ pub struct GroupFigures {
 }
 
 /// One group. Times are since the start of the run.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Group {
     pub name: String,
@@ -40,7 +38,7 @@ pub struct Group {
 }
 
 /// One time in which a group did not serve.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outage {
     pub from_ms: f64,

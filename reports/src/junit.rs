@@ -8,7 +8,7 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 use rafture_checker::verdict::Verdict;
 
-use crate::results::{CheckerResult, Results};
+use crate::results::{Results, StoredCheck};
 use crate::wording::{self, visible};
 
 /// One test case, as a CI server lists it.
@@ -74,12 +74,13 @@ fn verdict_case(results: &Results, checkers: &[Case]) -> Case {
     }
 }
 
-fn checker_case(results: &Results, name: &str, checker: &CheckerResult) -> Case {
-    let failure = checker.failure().map(|failure| format!("{}: {}", failure.anomaly, failure.sentence));
+fn checker_case(results: &Results, name: &str, checker: &StoredCheck) -> Case {
+    let failure =
+        checker.counterexample.as_ref().map(|failure| format!("{}: {}", failure.anomaly, failure.sentence));
     Case {
         name: name.to_owned(),
         seed: Some(results.seed),
-        seconds: checker.typed().seconds().unwrap_or(0.0),
+        seconds: checker.figures.seconds.unwrap_or(0.0),
         verdict: checker.verdict,
         reasons: failure.into_iter().chain(checker.sentences()).collect(),
         command: results.command.clone(),
@@ -173,7 +174,7 @@ mod tests {
         assert!(suite.contains(r#"time="3.750""#), "{suite}");
         let mut results = sample::results();
         let checker = results.checkers.get_mut("linearizability").expect("a checker");
-        checker.details.insert("seconds".into(), 1.25.into());
+        checker.figures.seconds = Some(1.25);
         let xml = run(&results);
         let times: Vec<&str> = xml.split(r#"time=""#).skip(1).map(|rest| &rest[..5]).collect();
         assert_eq!(times, ["5.500", "5.500", "4.250", "1.250", "0.000"], "{xml}");

@@ -178,12 +178,11 @@ mod tests {
     fn lost_messages_and_the_wrong_answer_are_found() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut results = sample::invalid_results();
-        let failure = &mut results.checkers.get_mut("linearizability").expect("a checker").details["failure"];
-        let culprit =
-            failure["operations"].as_array_mut().into_iter().flatten().find(|one| one["culprit"] == true);
+        let checker = results.checkers.values_mut().find_map(|checker| checker.counterexample.as_mut());
+        let culprit = checker.expect("a counterexample").operations.iter_mut().find(|one| one.culprit);
         let culprit = culprit.expect("a culprit");
-        culprit["node"] = "n1".into();
-        let (start, invoked) = (results.clock_start_ns, culprit["invoked_ns"].as_u64().expect("a time"));
+        culprit.node = Some("n1".into());
+        let (start, invoked) = (results.clock_start_ns, culprit.invoked_ns);
         let sent = |after: u64, id: u64, to: &str, kind: &str| {
             let time = start + invoked + after;
             format!(

@@ -3,25 +3,25 @@
 //! A plain record. [`crate::measure`] computes the figures. Scripts rely on the field names: add fields, but do not
 //! rename them. The name of a duration ends with its unit.
 
-pub mod details;
-pub mod findings;
-mod json;
+mod checks;
+pub mod figures;
 pub mod missed_writes;
 pub mod violations;
 
 use std::collections::BTreeMap;
 
 use rafture_checker::consistency::Consistency;
-use rafture_checker::failure::Failure;
+use rafture_checker::counterexample::Counterexample;
 use rafture_checker::statistics::Counts;
+use rafture_checker::summary::CheckSummary;
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 
-use details::{Details, Listed};
+pub use checks::{BrokenRule, StoredCheck, StoredChecks, summary};
+pub use figures::Figures;
 
 /// The content of `results.json`.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Results {
     /// The worst verdict of all checkers.
     pub verdict: Verdict,
@@ -35,7 +35,7 @@ pub struct Results {
     /// The system under test.
     pub system: String,
     /// What its program says about its version.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// The workload of the clients.
     pub workload: String,
@@ -48,13 +48,13 @@ pub struct Results {
     /// The command that repeats the run.
     pub command: String,
     /// The node that answered the operation that no order explains, and what is known about it at that moment.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer: Option<String>,
     /// What the seed repeats: only the plan, or also the interleaving.
     #[serde(default)]
     pub note: String,
     /// Labels from the command line: `commit`, `campaign`, …
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     /// UTC, as in RFC 3339.
     pub started_at: String,
@@ -75,7 +75,7 @@ pub struct Results {
     /// Successful operations per second while the clients were active.
     pub throughput: f64,
     /// The result of each checker.
-    pub checkers: BTreeMap<String, CheckerResult>,
+    pub checkers: StoredChecks,
     /// By kind of fault: how many were planned, applied and proven.
     pub faults: BTreeMap<String, FaultCount>,
     /// The outages around the faults.
@@ -107,29 +107,8 @@ impl Lateness {
 
 /// The checker that says how far a run came that was stopped.
 pub const INTERRUPTION: &str = "interruption";
-/// The detail of the checker `faults` that lists the crash points of a run.
-pub const CRASH_POINTS: &str = "crash_points";
-/// The one that lists its attempts to reach a situation.
-pub const SITUATIONS: &str = "situations";
-/// The detail of a checker with sentences that every report shows, whatever the verdict is.
-pub const REMARKS: &str = "remarks";
-
-/// The detail of the checker `load` that says that the run did far less than it planned. It is a part of the verdict's sentence.
-pub const SHORTFALL: &str = "shortfall";
-
-/// The detail of each checker that says how much it has seen.
-pub const SEEN: &str = "seen";
-
-/// The verdict of one checker, and its details.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct CheckerResult {
-    /// The verdict of this checker.
-    pub verdict: Verdict,
-    /// Further keys of the checker. Reports understand `failure` (a [`Failure`]), `violations` (a list of objects with a `sentence`)
-    /// and `reason`. They show every other key unchanged.
-    #[serde(flatten)]
-    pub details: Map<String, Value>,
-}
+/// The checker that shows that the cluster serves at the end.
+pub const RECOVERY: &str = "recovery";
 
 /// How many faults of a kind were planned, applied and proven.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -207,26 +186,48 @@ pub struct FaultRecovery {
     pub after_heal_ms: Option<f64>,
     /// From the fault to the first new leader within the outage. Absent if there was none.
     pub new_leader_ms: Option<f64>,
+    /// The [recovery time](crate::recovery_time) of its longest gap. This and the next three are absent if no write ever succeeded.
+    pub recovery_ms: Option<f64>,
+    /// The time for which it has forced the writes to fail.
+    pub forced_ms: Option<f64>,
+    /// Whether the load ended before a write was acknowledged again.
+    pub at_least: Option<bool>,
+    /// Its kind, or the kinds of a combination. Absent also if no gap is counted for it.
+    pub cause: Option<String>,
 }
 
 impl Results {
-    /// The violations in client histories, each with the name of the checker that found it.
-    ///
-    /// A `failure` that cannot be parsed is missing here. Reports show it among the details of its checker.
-    pub fn failures(&self) -> Vec<(&str, Failure)> {
-        self.checkers.iter().filter_map(|(name, checker)| Some((name.as_str(), checker.failure()?))).collect()
+    /// The counterexamples in client histories, each with the name of the checker that found it.
+    pub fn failures(&self) -> Vec<(&str, Counterexample)> {
+        let all = self.checkers.iter();
+        all.filter_map(|(name, checker)| Some((name.as_str(), checker.counterexample.clone()?))).collect()
+    }
+
+    /// One figure, from the first checker that has it.
+    pub fn figure<'r, T>(&'r self, pick: impl Fn(&'r Figures) -> Option<T>) -> Option<T> {
+        self.figures().find_map(pick)
+    }
+
+    /// The figures of each checker.
+    pub(crate) fn figures(&self) -> impl Iterator<Item = &Figures> {
+        self.checkers.values().map(|checker| &checker.figures)
+    }
+
+    /// All that decides its verdict, apart from its violations.
+    pub fn summary(&self) -> CheckSummary {
+        summary(&self.checkers)
     }
 
     /// What the history had to satisfy: what the run asked for, or the strongest consistency model for the workload.
     pub(crate) fn consistency(&self) -> Consistency {
-        let asked = self.all_details().find_map(|details| details.consistency()?.parse().ok());
-        let model = self.all_details().find_map(|details| details.model()?.parse().ok());
+        let asked = self.figure(|figures| figures.consistency.as_ref()?.parse().ok());
+        let model = self.figure(|figures| figures.model.as_ref()?.parse().ok());
         asked.or(model.map(Consistency::strongest)).unwrap_or(Consistency::Linearizable)
     }
 
     /// Whether this checker has judged a workload that a description defines.
-    pub(crate) fn is_own(&self, checker: &str) -> bool {
-        self.details_of(checker).and_then(Details::reads).is_some()
+    pub fn is_own(&self, checker: &str) -> bool {
+        self.checkers.get(checker).is_some_and(|checker| checker.figures.reads.is_some())
     }
 
     /// What has found the violation of this checker, for a reader.
@@ -236,13 +237,13 @@ impl Results {
 
     /// Whether an operation may change a stored value. An own workload says so itself.
     pub(crate) fn writes(&self, f: &str) -> bool {
-        let mut reads = self.all_details().filter_map(Details::reads).flatten();
+        let mut reads = self.figures().filter_map(|figures| figures.reads.as_ref()).flatten();
         rafture_checker::effect::Effect::named(f).writes() && !reads.any(|read| read == f)
     }
 
     /// Whether the machine was overloaded, so that recovery times and latencies are not those of the system.
     pub(crate) fn is_overloaded(&self) -> bool {
-        let is_starved = self.details_of("machine").and_then(Details::overloaded);
+        let is_starved = self.figure(|figures| figures.overloaded);
         is_starved.unwrap_or_else(|| self.lateness.is_some_and(Lateness::is_overload))
     }
 
@@ -256,20 +257,7 @@ impl Results {
 
     /// How far the run came, if it was stopped: `stopped after 8.0 s of 60.0 s`.
     pub(crate) fn interruption(&self) -> Option<&str> {
-        self.details_of(INTERRUPTION)?.reason()
-    }
-}
-
-impl CheckerResult {
-    /// The violation in a client history that this checker found, if any.
-    pub fn failure(&self) -> Option<Failure> {
-        self.typed().failure()
-    }
-
-    /// One sentence for each violation, then the reason of a checker that could not decide.
-    pub fn sentences(&self) -> Vec<String> {
-        let violations = self.typed().violations().into_iter().flatten().map(Listed::sentence);
-        violations.chain(self.typed().reason().map(str::to_owned)).collect()
+        self.checkers.get(INTERRUPTION)?.reason.as_deref()
     }
 }
 
@@ -289,15 +277,23 @@ mod tests {
 
     #[test]
     fn sentences_of_a_checker_come_from_its_violations_and_its_reason() {
-        let checker: CheckerResult = serde_json::from_value(json!({
+        let checker: StoredCheck = serde_json::from_value(json!({
             "verdict": "invalid",
             "failure": {"key": "x", "anomaly": "stale read", "sentence": "s", "operations": []},
             "violations": [{"name": "one leader", "sentence": "two in term 3"}, "bare", {"odd": 1}],
             "reason": "out of time",
         }))
         .expect("a checker's result");
-        assert_eq!(checker.failure().expect("a failure").anomaly.name(), "stale read");
+        assert_eq!(checker.counterexample.as_ref().expect("a failure").anomaly.name(), "stale read");
         assert_eq!(checker.sentences(), ["one leader: two in term 3", "bare", r#"{"odd":1}"#, "out of time"]);
+    }
+
+    #[test]
+    fn a_checker_is_written_as_it_was_read() {
+        let stored = json!({ "verdict": "valid", "seen": "1 s", "work": 0.5, "stuck_on_quiet_machine": null, "late": 3 });
+        let checker: StoredCheck = serde_json::from_value(stored.clone()).expect("a checker's result");
+        assert_eq!((checker.figures.work, &checker.figures.stuck_on_quiet_machine), (Some(0.5), &Some(None)));
+        assert_eq!(json!(checker), stored);
     }
 
     #[test]

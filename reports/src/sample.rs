@@ -5,11 +5,11 @@ use std::sync::LazyLock;
 
 use rafture_checker::history::{Event, EventKind, Process};
 use rafture_checker::verdict::Verdict;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::measure::{RunHistory, measure};
-use crate::results::{CheckerResult, Lateness, Results};
+use crate::results::{Lateness, Results};
 
 const MS: u64 = 1_000_000;
 
@@ -132,7 +132,7 @@ pub(crate) fn invalid_results() -> Results {
     });
     let mut results = results();
     results.verdict = Verdict::Invalid;
-    let details = Map::from_iter([("failure".to_owned(), failure)]);
-    results.checkers.insert("linearizability".into(), CheckerResult { verdict: Verdict::Invalid, details });
+    let checker = serde_json::from_value(json!({ "verdict": "invalid", "failure": failure }));
+    results.checkers.insert("linearizability".into(), checker.expect("a checker's result"));
     results
 }

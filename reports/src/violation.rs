@@ -6,7 +6,8 @@ use rafture_checker::verdict::Verdict;
 use crate::campaign::earlier;
 use crate::fault::{FaultSpan, LeaderChange, restarts_nodes};
 use crate::results::Results;
-use crate::results::details::Details;
+use crate::results::StoredCheck;
+use crate::results::figures::Down;
 use crate::wording::duration;
 
 const CRASHES: &str = "crashes";
@@ -39,19 +40,9 @@ pub(crate) fn crashed_nodes(results: &Results) -> Vec<String> {
     found.into_iter().filter_map(|crash| crash.node).collect()
 }
 
-/// A time in which a node was down after a crash, in nanoseconds since the start of the run.
-#[derive(Debug, serde::Deserialize)]
-pub(crate) struct Down {
-    pub(crate) node: String,
-    pub(crate) from_ns: u64,
-    /// `None` if it was down until the end.
-    pub(crate) until_ns: Option<u64>,
-    pub(crate) at_restart: bool,
-}
-
-/// When nodes were down after crashes. The results of earlier releases do not say.
+/// When nodes were down after crashes.
 pub(crate) fn downs(results: &Results) -> Vec<Down> {
-    results.details_of(CRASHES).and_then(Details::down).unwrap_or_default()
+    results.figures().flat_map(|figures| figures.down.clone()).collect()
 }
 
 /// What one power loss has taken from one node.
@@ -248,8 +239,11 @@ fn of_history(results: &Results) -> Option<ViolationSpan> {
 
 /// Traces use the machine's monotonic clock.
 fn of_traces(results: &Results) -> Option<ViolationSpan> {
-    let rule =
-        results.all_details().flat_map(Details::broken_rules).find(|rule| !rule.times_ns.is_empty())?;
+    let rule = results
+        .checkers
+        .values()
+        .flat_map(StoredCheck::broken_rules)
+        .find(|rule| !rule.times_ns.is_empty())?;
     let since = |time_ns: &u64| time_ns.cast_signed() - results.clock_start_ns.cast_signed();
     let times = Vec::from_iter(rule.times_ns.iter().map(since));
     let (from_ns, until_ns) = (*times.iter().min()?, *times.iter().max()?);

@@ -6,8 +6,7 @@ use rafture_checker::consistency::Consistency;
 use rafture_checker::failure::Failure;
 use rafture_checker::verdict::Verdict;
 
-use crate::results::details::Details;
-use crate::results::{CheckerResult, Results};
+use crate::results::{Results, StoredCheck};
 
 const DAY_H: f64 = 24.0;
 const YEAR_H: f64 = 8_766.0;
@@ -17,7 +16,7 @@ const YEARS_MAX: f64 = 1_000.0;
 /// One sentence that says why the run has its verdict.
 pub(crate) fn verdict_sentence(results: &Results) -> String {
     let sentence = main_sentence(results);
-    let shortfall = results.all_details().find_map(Details::shortfall);
+    let shortfall = results.figure(|figures| figures.shortfall.as_deref());
     // A violation stands, however little the run did.
     match shortfall
         .map(capitalized)
@@ -44,7 +43,7 @@ fn main_sentence(results: &Results) -> String {
 
 /// The warning for a run whose nodes have spent time on self-checks.
 pub(crate) fn self_checks(results: &Results) -> Option<&'static str> {
-    let has_them = results.all_details().any(|details| details.self_checks() == Some(true));
+    let has_them = results.figure(|figures| figures.self_checks) == Some(true);
     has_them.then_some("The latencies include the self-checks of the nodes.")
 }
 
@@ -53,7 +52,7 @@ pub(crate) fn further_reasons(results: &Results) -> Vec<&str> {
     let sentence = main_sentence(results);
     let mut reasons: Vec<&str> = results.reasons.iter().map(String::as_str).collect();
     reasons.extend(results.interruption().filter(|reason| !reasons.contains(reason)));
-    reasons.extend(results.all_details().filter_map(Details::remarks).flatten());
+    reasons.extend(results.checkers.values().flat_map(|checker| &checker.remarks).map(String::as_str));
     reasons.retain(|reason| capitalized(reason) != sentence);
     reasons
 }
@@ -71,7 +70,7 @@ fn valid_sentence(results: &Results) -> String {
 /// The first sentence of a checker that has the same verdict as the run.
 fn checker_sentence(results: &Results) -> Option<String> {
     let worst = results.checkers.values().filter(|checker| checker.verdict == results.verdict);
-    worst.flat_map(CheckerResult::sentences).next()
+    worst.flat_map(StoredCheck::sentences).next()
 }
 
 /// The text as the start of a sentence. A name such as `n2` stays as it is.

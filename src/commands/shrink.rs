@@ -15,7 +15,6 @@ use rafture_nemesis::schedule::{Schedule, record};
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::verdict::is_conclusive;
 use rafture_reports::results::Results;
-use rafture_reports::results::details::Details;
 use serde::Serialize;
 use serde_json::json;
 use tokio::sync::watch;
@@ -170,7 +169,7 @@ fn read_failed_run(folder: &RunFolder) -> Result<(RunPlan, Schedule, Vec<Failure
         if planned.fault.steers() { planned.at_ms > end_ms } else { !injected.contains(&planned.id) }
     });
     // The time after the violation is not needed either. If its time is not known, it was found at the end of the run.
-    if let Some(found_s) = results.all_details().find_map(Details::found_at_s) {
+    if let Some(found_s) = results.figure(|figures| figures.found_at_s) {
         let short = cut_short(&start);
         if latest_ms(&short) as f64 > found_s * 1e3 {
             start = short;
@@ -192,9 +191,10 @@ fn failures(results: &Results) -> Vec<Failure> {
         if result.verdict != Verdict::Invalid {
             continue;
         }
-        let invariants = result.typed().broken_rules().filter_map(|rule| rule.invariant);
+        let invariants = result.broken_rules().filter_map(|rule| rule.invariant);
         let mut anomalies: Vec<String> = result
-            .failure()
+            .counterexample
+            .clone()
             .map(|failure| failure.anomaly.to_string())
             .into_iter()
             .chain(invariants)

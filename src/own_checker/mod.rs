@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use rafture_checker::check::{self, Limits, Outcome, Question};
 use rafture_checker::consistency::Consistency;
-use rafture_checker::failure::Failure;
+use rafture_checker::counterexample::Counterexample;
 use rafture_checker::history::{self, History};
+use rafture_checker::summary::{Reason, ReasonKind};
 use rafture_checker::verdict::Verdict;
-use rafture_reports::results::findings::{Hindrance, Obstacle};
 use rafture_workloads::systems::described::own::{OwnModel, OwnWorkload, Ruling};
 
 use crate::error::Error;
@@ -22,9 +22,9 @@ use crate::model_program::RunningModel;
 #[derive(Default)]
 pub(crate) struct Named {
     /// The first violation of each name.
-    pub(crate) failures: Vec<Failure>,
+    pub(crate) failures: Vec<Counterexample>,
     /// Why one of them could not judge.
-    pub(crate) obstacle: Option<Obstacle>,
+    pub(crate) reason: Option<Reason>,
 }
 
 impl Named {
@@ -43,11 +43,8 @@ impl Named {
             Some(Err(reason)) => wrong = wrong.or(Some(reason)),
             None => {}
         }
-        let wrong = wrong.map(|reason| Obstacle::new(Hindrance::Harness, reason));
-        Named {
-            failures,
-            obstacle: wrong.or(unused.map(|reason| Obstacle::new(Hindrance::TooLittle, reason))),
-        }
+        let wrong = wrong.map(|reason| Reason::new(ReasonKind::Harness, reason));
+        Named { failures, reason: wrong.or(unused.map(|reason| Reason::new(ReasonKind::TooLittle, reason))) }
     }
 }
 
@@ -79,7 +76,7 @@ impl<'w> OwnChecker<'w> {
             }
             (None, _) => Ok(without_model(history)),
         };
-        let Named { failures, obstacle } = Named::of(self.workload, history, self.time_limit);
+        let Named { failures, reason } = Named::of(self.workload, history, self.time_limit);
         let mut outcome = match modelled {
             Ok(outcome) => Outcome { model: self.workload.judges(), ..outcome },
             Err(error) if failures.is_empty() => return Err(error.to_string()),
@@ -87,14 +84,14 @@ impl<'w> OwnChecker<'w> {
         };
         outcome.anomalies.extend(failures.iter().map(|failure| (failure.anomaly.to_string(), 1)));
         outcome.failure = outcome.failure.or(failures.into_iter().next());
-        match obstacle {
+        match reason {
             _ if outcome.failure.is_some() => {
                 outcome.verdict = Verdict::Invalid;
-                outcome.reason = outcome.reason.or(obstacle.map(|obstacle| obstacle.reason));
+                outcome.reason = outcome.reason.or(reason.map(|reason| reason.sentence));
             }
-            Some(Obstacle { kind: Hindrance::Harness, reason, .. }) => return Err(reason),
-            Some(Obstacle { reason, .. }) if outcome.verdict == Verdict::Valid => {
-                (outcome.verdict, outcome.reason) = (Verdict::Vacuous, Some(reason));
+            Some(Reason { kind: ReasonKind::Harness, sentence }) => return Err(sentence),
+            Some(Reason { sentence, .. }) if outcome.verdict == Verdict::Valid => {
+                (outcome.verdict, outcome.reason) = (Verdict::Vacuous, Some(sentence));
             }
             _ => {}
         }

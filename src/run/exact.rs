@@ -277,7 +277,13 @@ impl Recorded {
         plan.write(&folder, &owed)?;
         moment.go_on(disturbance, self.task().limit, folder.path(), &mut Messages(stop))?;
         let record = read_record(folder.path())?;
-        super::conclude(plan, &owed, &folder, &record, NETWORK.into(), started, began)
+        super::conclude(
+            plan,
+            &owed,
+            &folder,
+            record,
+            super::Origin { network: NETWORK.into(), started, began },
+        )
     }
 }
 

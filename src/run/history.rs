@@ -70,6 +70,6 @@ pub(crate) fn read_checked(path: &Path, results: &Results) -> Option<History> {
     // A history of another version may be unreadable. The rest of the report is still useful.
     let failures = results.failures();
     let (checker, _) = failures.first()?;
-    let is_own = results.checkers.get(*checker)?.typed().reads().is_some();
+    let is_own = results.is_own(checker);
     read_values(path, checker.strip_prefix(&check_name(Some(""))), is_own).ok()
 }

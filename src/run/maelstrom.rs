@@ -1,18 +1,12 @@
-//! What is special about the run of a program for Maelstrom: its flags, the name `n0`, and the number of its messages.
+//! What is special about the run of a program for Maelstrom: its flags, and the name `n0`.
 
-use std::path::Path;
 use std::time::Duration;
 
 use rafture_checker::models::ModelKind;
-use rafture_checker::verdict::Verdict;
-use rafture_reports::measure::{RunHistory, operation_counts};
-use rafture_reports::results::{CheckerResult, REMARKS};
 use rafture_workloads::systems::maelstrom::{self, MaelstromOptions, OPTIONS};
 use rafture_workloads::workload::Workload;
-use serde_json::{Map, json};
 
 use super::arguments::Arguments;
-use super::traces::node_names;
 use crate::error::{Error, require};
 
 /// The options of a program for Maelstrom. `None` for another system.
@@ -63,30 +57,6 @@ pub(super) fn with_own_names(text: &str, arguments: &Arguments) -> String {
 pub(super) fn note_on_names(arguments: &Arguments) -> Option<String> {
     let others = if arguments.nodes > 1 { ", and the other nodes by their own names" } else { "" };
     arguments.system.is_maelstrom().then(|| format!("the program knows n{} as n0{others}", arguments.nodes))
-}
-
-/// The numbers of messages, as the details of a checker. `None` if the nodes in `folder` have recorded none.
-pub(super) fn messages(arguments: &Arguments, folder: &Path, history: &RunHistory) -> Option<CheckerResult> {
-    let nodes = node_names(arguments.nodes).into_iter().map(|node| folder.join("nodes").join(node));
-    let counts = (arguments.system.is_maelstrom() && !history.is_empty())
-        .then(|| maelstrom::count_messages(nodes))?
-        .ok()?;
-    let operations = operation_counts(history);
-    let per = |operations: u64| (100.0 * counts.between_servers as f64 / operations as f64).round() / 100.0;
-    let per_operation = per(operations.values().map(|of_kind| of_kind.invoked).sum());
-    let mut remark = format!("messages between servers: {per_operation} per operation");
-    let mut details = Map::new();
-    details.insert("all".into(), json!(counts.all));
-    details.insert("between_servers".into(), json!(counts.between_servers));
-    details.insert("per_operation".into(), json!(per_operation));
-    if let Some(broadcasts) = operations.get("broadcast") {
-        remark = format!("{remark}, {} per broadcast", per(broadcasts.invoked));
-        details.insert("per_broadcast".into(), json!(per(broadcasts.invoked)));
-    }
-    if counts.between_servers > 0 {
-        details.insert(REMARKS.into(), json!([remark]));
-    }
-    Some(CheckerResult { verdict: Verdict::Valid, details })
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@
 //! | `packages` | installs the versions that they name |
 //! | `cluster` | the nodes, on top of the launcher |
 //! | `program` | what `--program` replaces in their command |
-//! | `maelstrom` | the flags and figures that only programs for Maelstrom have |
+//! | `maelstrom` | the flags that only programs for Maelstrom have |
 //! | `execution` | the phases of the run itself: load, faults, recovery |
 //! | `live` | what the phases share, and the tasks that watch the run |
 //! | `record` | what is known when the cluster has stopped |
@@ -31,16 +31,17 @@
 //! | `seen_leaders` | the leaders of a system without traces, for its reports |
 //! | `trial` | a cluster without load and faults, for `rafture doctor FILE.toml` |
 //! | `process` | a run as a process of its own |
-//! | `reached` | the crash points and situations of a run in its results |
 //! | `deaths` | crashes, dead threads and fatal lines as violations |
 //! | `sensitive` | keeps core dumps and passwords out of its folder |
 //! | `retention` | which files of a valid run are kept |
 //! | `verdict`, `traces` | the checkers, and the node traces that they need |
+//! | `describe`, `write` | the results of a judged run, and their files |
 
 mod arguments;
 pub(crate) mod cluster;
 mod cluster_admin;
 mod deaths;
+mod describe;
 mod embedded;
 mod ending;
 pub(crate) mod exact;
@@ -64,7 +65,6 @@ pub(crate) mod program;
 mod progress;
 mod proofs;
 pub(crate) mod quiet;
-mod reached;
 mod record;
 mod recovery;
 pub(crate) mod retention;
@@ -76,28 +76,25 @@ mod system_name;
 pub(crate) mod traces;
 pub(crate) mod trial;
 mod verdict;
+mod write;
 
 use std::collections::BTreeSet;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use rafture_checker::models::ModelKind;
-use rafture_checker::samples::Promise;
 use rafture_checker::verdict::Verdict;
 use rafture_coverage::RunCollector;
 use rafture_exact::machine::Booted;
 use rafture_nemesis::fault::Available;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::machine::Reserve;
-use rafture_reports::measure::measure;
-use rafture_reports::results::{CheckerResult, Results};
-use rafture_reports::store::{RunFolder, Store, UtcTime};
-use rafture_reports::{Index, RunView, answer_after_losses, counted, story, write_reports, write_results};
-use rafture_workloads::systems::described::groups::{Groups, Outline};
-use rafture_workloads::systems::package::Package;
+use rafture_reports::counted;
+use rafture_reports::results::Results;
+use rafture_reports::store::{RunFolder, Store};
+use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::{self, Launch, Layout, System, guarantees};
 use tokio::sync::watch;
 
@@ -117,9 +114,9 @@ use crate::model_program::RunningModel;
 use crate::own_checker::OwnChecker;
 use cluster::TestCluster;
 use cluster_admin::control_runtime;
-use history::{read_checked, read_values};
+use describe::{Origin, describe, version};
 use record::Record;
-use verdict::{Evidence, Observed, Parts};
+use verdict::Evidence;
 
 /// How long a node may take to answer whether it leads.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(50);
@@ -237,7 +234,7 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
         Place::Here(hosts) => record(plan, folder.path(), *hosts, system, rafture, collector.as_ref(), stop)?,
     };
     sensitive::remove(folder.path(), &mut record)?;
-    let results = conclude(plan, &owed, &folder, &record, network, started, began)?;
+    let results = conclude(plan, &owed, &folder, record, Origin { network, started, began })?;
     // After the verdict, which it must neither change nor delay.
     warn(collector.and_then(|collector| collector.finish().err()));
     // Before files are deleted that a replay compares.
@@ -250,6 +247,21 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
     sensitive::hand_over_dumps(&store, folder.path());
     hand_over(&store, folder.path());
     Ok(Finished { results, folder })
+}
+
+/// Judges the record, describes the run, and writes its files.
+fn conclude(
+    plan: &RunPlan,
+    owed: &plan::Owed,
+    folder: &RunFolder,
+    record: Record,
+    origin: Origin,
+) -> Result<Results, Error> {
+    let system = plan.arguments.configured_system()?;
+    let evidence = Evidence::gather(plan, &*system, folder, record)?;
+    let checkers = verdict::judge(owed, &evidence);
+    let described = describe(plan, &*system, folder.name(), origin, &evidence, checkers)?;
+    write::write(folder, &evidence, described)
 }
 
 /// The text that describes the system, if it is a description.
@@ -361,261 +373,4 @@ fn check_requirements(plan: &RunPlan, system: &dyn System) -> Result<Hosts, Erro
         Some(shortage) => missing(format!("{shortage} (hint: free some, or use another machine)")),
         None => Ok(hosts),
     }
-}
-
-/// What the program of the system says about its version, in one line.
-fn version(plan: &RunPlan, system: &dyn System) -> Option<String> {
-    let Some(usual) = system.program() else {
-        let named = || Some(Package::named(&plan.arguments.system).ok()??.title());
-        return system.version().or_else(named).filter(|_| plan.arguments.program.is_none());
-    };
-    let program = plan.arguments.program.clone().unwrap_or(usual);
-    let output = Command::new(program).arg("--version").output().ok()?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    text.lines().find(|line| !line.is_empty()).map(str::to_owned)
-}
-
-/// A majority is not healthy while it is still starting. A limit that the user has set includes that time, and a
-/// system that promises a quick recovery gets none.
-fn restart_allowance(plan: &RunPlan, system: &dyn System, record: &Record) -> Duration {
-    let has_limit = plan.arguments.serve_within.is_some() || system.promises().has(Promise::QuickRecovery);
-    if has_limit { Duration::ZERO } else { record.downtime.allowance() }
-}
-
-/// How long one election and the return of the clients take at most, with the longest delays that this machine had.
-fn usual_failover(plan: &RunPlan, system: &dyn System, record: &Record) -> Option<Duration> {
-    let clients = plan.arguments.operation_timeout.map_or(Duration::ZERO, |timeout| timeout.0);
-    let Arguments { hosts, serve_within, .. } = &plan.arguments;
-    let is_quick = system.promises().has(Promise::QuickRecovery) && hosts.is_none() && serve_within.is_none();
-    record
-        .machine
-        .longest_sync()
-        .and(record.machine.lateness)
-        .filter(|_| is_quick && record.groups.is_none() && !plan.schedule.faults.is_empty())?;
-    Some(plan.arguments.election_timeout_of(system)? + longest_delay(record) + clients)
-}
-
-/// The longest time for which this machine or its disk stood still, as far as that was measured.
-fn longest_delay(record: &Record) -> Duration {
-    let lateness = record.machine.lateness.map(|lateness| Duration::from_secs_f64(lateness.max_ms / 1e3));
-    record.machine.longest_sync().max(lateness).unwrap_or_default()
-}
-
-/// An election or a snapshot is hundreds of steps. On an overloaded machine, each of them may be late.
-fn overload_time(record: &Record) -> Duration {
-    const STEPS: f64 = 200.0;
-    let lateness = record.machine.lateness.filter(|lateness| lateness.is_overload());
-    lateness.map(|lateness| Duration::from_secs_f64(STEPS * lateness.p99_ms / 1e3)).unwrap_or_default()
-}
-
-/// How far a run came that was stopped `stopped_ns` after its start.
-fn describe_interruption(plan: &RunPlan, record: &Record, stopped_ns: u64) -> String {
-    let stopped_ns = stopped_ns.saturating_sub(record.idle.first().map_or(0, |wait| wait.end));
-    let (stopped, limit) = (Duration::from_nanos(stopped_ns).as_secs_f64(), plan.time_limit().as_secs_f64());
-    match stopped < limit {
-        true => format!("stopped after {stopped:.1} s of {limit:.1} s"),
-        false => format!("stopped after {stopped:.1} s, before the last reads were done"),
-    }
-}
-
-/// Judges the record and writes the results, all reports and the entry in the index.
-fn conclude(
-    plan: &RunPlan,
-    owed: &plan::Owed,
-    folder: &RunFolder,
-    record: &Record,
-    network: String,
-    started: SystemTime,
-    began: Instant,
-) -> Result<Results, Error> {
-    let system = plan.arguments.configured_system()?;
-    let workloads = plan.arguments.workloads()?;
-    let traces = traces::of_run(folder.path(), plan.arguments.nodes);
-    let leaders = traces::leader_changes(&traces, record.clock.start_ns());
-    let faults = folder.faults()?;
-    let kinds = plan.schedule.injected().map(|fault| fault.kind.to_string());
-    let fault_kinds = Vec::from_iter(BTreeSet::from_iter(kinds));
-    let history_file = folder.path().join("history.jsonl");
-    let shown_leaders = seen_leaders::shown(folder.path(), leaders.clone());
-    // A leader that was only inferred may be none.
-    let is_calm = system.promises().has(Promise::Calm) && shown_leaders.iter().all(|leader| leader.term > 0);
-    let observed = Observed {
-        run: folder.path(),
-        behind: &record.ending.behind,
-        promises: system.promises(),
-        command_time: cluster_admin::command_time(&plan.arguments, &*system),
-        catch_up: observation::catch_up_limit(&plan.arguments, &*system)
-            + 2 * longest_delay(record)
-            + overload_time(record)
-            + restart_allowance(plan, &*system, record),
-        election_timeout: plan.arguments.election_timeout_of(&*system),
-    };
-    let parts = Parts::of(plan, &*system, record);
-    let mut checks = verdict::judge(
-        owed,
-        &Evidence {
-            history: &record.history,
-            learners: &record.learners,
-            parts: parts.as_ref(),
-            read_values: &|part| {
-                let is_own = workloads
-                    .iter()
-                    .any(|one| part.is_none_or(|name| name == one.name()) && one.as_own().is_some());
-                read_values(&history_file, part, is_own).map_err(|error| error.to_string())
-            },
-            online: &record.online,
-            workloads: &workloads,
-            is_described: plan.arguments.system.is_description(),
-            has_client_process: !system.client_command().is_empty(),
-            consistency_of: &|model| plan.arguments.consistency_of(model),
-            gaps: &record.gaps,
-            streaks: &record.streaks,
-            service: record.ending.service.as_ref(),
-            durability: record.ending.durability.as_ref(),
-            planned: plan.time_limit(),
-            maelstrom: maelstrom::options(&plan.arguments)?,
-            model_program: plan.arguments.model.as_deref(),
-            own_checks: &record.own_checks,
-            assertions: &traces::assertions(folder.path(), plan.arguments.nodes),
-            traces: plan.arguments.reads_traces(&*system).then_some(&traces),
-            is_built_in: system.has_planted_bugs(),
-            observed: Some(&observed),
-            replicas: record.ending.replicas.as_ref(),
-            leaders: if is_calm { &shown_leaders } else { &[] },
-            faults: &faults,
-            fault_kinds: &fault_kinds,
-            visits: record.visits.len() as u64,
-            assumptions: &record.assumptions,
-            deaths: &record.deaths,
-            named_logs: record.named_logs,
-            has_started_before: &|| has_started_before(&plan.arguments),
-            downtime: &record.downtime,
-            idle: &record.idle,
-            waited_in_vain: record.waited_in_vain,
-            healed_ns: record.healed_ns,
-            clock_start_ns: record.clock.start_ns(),
-            nodes: &traces::node_names(plan.arguments.nodes),
-            serve_within: plan.arguments.longest_outage() + restart_allowance(plan, &*system, record),
-            usual_failover: usual_failover(plan, &*system, record),
-            machine: &record.machine,
-            absent: record.ending.absent.as_deref(),
-            rate: plan.arguments.rate,
-            time_limit: plan.arguments.check_time_limit.0,
-            interruption: record.stopped_ns.map(|stopped_ns| describe_interruption(plan, record, stopped_ns)),
-            failure: record.failure.as_ref().map(Error::to_string),
-        },
-    );
-    let figures = measure(&record.history, &faults, &leaders);
-    if let Some(invariants) = checks.get_mut(verdict::INVARIANTS) {
-        invariants.set("self_checks", plan.has_self_checks());
-    }
-    // A fault of the clocks also changes the times in traces and logs.
-    let timed_traces = Some(&traces).filter(|_| fault_kinds.iter().all(|kind| kind != verdict::CLOCK));
-    if let Some(faults) = checks.get_mut(verdict::FAULTS) {
-        record.crash_points.iter().for_each(|points| reached::add_crash_points(points, faults));
-        reached::add_situations(&proofs::of_visits(record, &*system, folder.path(), timed_traces), faults);
-    }
-    let mut checkers = verdict::stored(checks);
-    let statuses = traces::statuses(
-        folder.path(),
-        record.groups.as_ref().and_then(Groups::main),
-        timed_traces,
-        record.clock.start_ns(),
-    );
-    if let Some(times) = record.availability.recovery_times(
-        &record.machine,
-        &statuses,
-        &record.streaks,
-        &record.history,
-        &faults,
-        parts.as_ref(),
-    ) {
-        times.add_to(&mut checkers);
-    }
-    let messages = maelstrom::messages(&plan.arguments, folder.path(), &record.history);
-    checkers.extend(messages.map(|messages| ("messages".to_owned(), messages)));
-    let note = if plan.arguments.exact {
-        exact::note(folder.path())
-    } else {
-        "the seed repeats the plan, not the timing of real processes".into()
-    };
-    let is_inferred = plan::has_inferred_leader(&plan.arguments, &*system) && !shown_leaders.is_empty();
-    let inferred = is_inferred.then(|| "the leader was inferred from the answers to clients".to_owned());
-    let is_invalid = checkers.values().any(|checker| checker.verdict == Verdict::Invalid);
-    let given_up = guarantees::Guarantees::of(&*system).options.into_iter();
-    let given_up = given_up.filter(|(option, _)| is_invalid && plan.arguments.options.contains(option));
-    let given_up = given_up.map(|(option, what)| {
-        format!("the option `{option}` gives up {}", format!("{what:?}").to_lowercase())
-    });
-    let notes = given_up.chain(maelstrom::note_on_names(&plan.arguments)).chain(inferred).chain([note]);
-    let notes: Vec<String> = notes.collect();
-    let failure = checkers.values().find_map(CheckerResult::failure);
-    let mut results = Results {
-        verdict: verdict::of(&checkers),
-        reasons: verdict::reasons(&checkers),
-        name: plan.arguments.run_name(),
-        run: folder.name(),
-        system: plan.arguments.system.to_string(),
-        version: version(plan, &*system),
-        workload: plan.arguments.workload.clone(),
-        nodes: plan.arguments.nodes,
-        network,
-        seed: plan.arguments.seed,
-        command: plan.command.clone(),
-        answer: failure.and_then(|failure| {
-            let is_certain = seen_leaders::are_certain(&shown_leaders, &failure);
-            let leaders = if is_certain { &shown_leaders } else { &leaders };
-            answer_after_losses(&failure, &faults, leaders, &record.losses)
-        }),
-        note: notes.join("; "),
-        labels: plan.labels.clone(),
-        started_at: UtcTime::from(started).to_string(),
-        clock_start_ns: record.clock.start_ns(),
-        wall_start_ns: record.wall_start_ns(),
-        time_limit_s: plan.time_limit().as_secs_f64(),
-        seconds: began.elapsed().as_secs_f64(),
-        lateness: record.machine.lateness,
-        throughput: figures.throughput,
-        checkers,
-        faults: figures.faults,
-        recovery: figures.recovery,
-        latency: figures.latency,
-        operations: figures.operations,
-    };
-    let checked = read_checked(&history_file, &results);
-    let samples = || {
-        Box::new(
-            observation::answers_in(folder.path(), record.groups.as_ref().and_then(Groups::of_interest))
-                .into_iter()
-                .flatten(),
-        ) as Box<dyn Iterator<Item = _>>
-    };
-    let sources = story::Sources {
-        run: folder.path(),
-        faults: &faults,
-        leaders: &shown_leaders,
-        checked: checked.as_ref(),
-        samples: &samples,
-    };
-    // A bug in a story or a report must not lose the verdict, so the results are written in any case.
-    let told = catch_unwind(AssertUnwindSafe(|| story::add_stories(&mut results, &sources)));
-    let results = sensitive::masked(results)?;
-    let view = RunView {
-        results: &results,
-        history: &record.history,
-        checked: checked.as_ref(),
-        faults: &faults,
-        leaders: &shown_leaders,
-    };
-    let is_read = results.verdict != Verdict::Valid
-        || plan.arguments.keep != Keep::Results && !process::is_disposable();
-    let written =
-        catch_unwind(AssertUnwindSafe(|| if is_read { write_reports(folder, &view) } else { Ok(()) }));
-    // Last, because a run with results counts as complete.
-    write_results(folder, &results)?;
-    if let Err(error) = Index::record(folder.path()) {
-        tracing::warn!("{error}");
-    }
-    told.and(written).unwrap_or_else(|panic| resume_unwind(panic))?;
-    Ok(results)
 }

@@ -21,8 +21,6 @@ use super::verdict::{NO_RECOVERY, NO_SERVICE};
 
 /// The environment variable with the path of the lock.
 pub(super) const VARIABLE: &str = "RAFTURE_QUIET";
-/// The detail of the checker `machine` in a run that has waited. It names the violation that has lasted on the quiet machine, if any.
-pub(super) const CONFIRMED: &str = "stuck_on_quiet_machine";
 /// The machine is judged in steps of this length.
 const STEP: Duration = Duration::from_secs(2);
 /// A healthy cluster is done in this time, so its machine is not measured.
@@ -53,7 +51,7 @@ pub(crate) fn is_requested(lock: &Path) -> bool {
 
 /// `None` unless this run has waited for a quiet machine.
 pub(crate) fn outcome(results: &Results) -> Option<Option<&str>> {
-    results.details_of("machine")?.stuck_on_quiet_machine()
+    results.figure(|figures| figures.stuck_on_quiet_machine.as_ref()).map(Option::as_deref)
 }
 
 /// The names of the violations for which the machine is no excuse, if this one has lasted on a quiet machine.

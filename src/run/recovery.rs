@@ -4,17 +4,11 @@ use std::time::Duration;
 
 use rafture_checker::write_gaps::WriteGaps;
 use rafture_nemesis::cluster::QuorumLoss;
-use rafture_reports::FaultSpan;
-use rafture_reports::measure::RunHistory;
-use rafture_reports::recovery_time::{Observations, RecoveryTimes, Statuses};
 use rafture_workloads::load::Probes;
-use rafture_workloads::service::Streak;
 use rafture_workloads::systems::System;
 use rafture_workloads::workload::Workload;
 use serde::{Deserialize, Serialize};
 
-use super::starvation::Machine;
-use super::verdict::Parts;
 use super::{Arguments, RunPlan};
 
 /// Up to this rate, or with a single client, the user wants a cluster that is often idle. Probes would fill each pause, and hide the bugs that need one.
@@ -27,37 +21,6 @@ pub(super) struct Availability {
     pub(super) quorum_loss: QuorumLoss,
     pub(super) probe_interval: Option<Duration>,
     pub(super) end_ns: u64,
-}
-
-impl Availability {
-    /// `None` if no write was ever acknowledged.
-    pub(super) fn recovery_times(
-        &self,
-        machine: &Machine,
-        statuses: &Statuses,
-        streaks: &[Streak],
-        history: &RunHistory,
-        faults: &[FaultSpan],
-        parts: Option<&Parts<'_>>,
-    ) -> Option<RecoveryTimes> {
-        // The recovery time of a cluster with groups is that of its worst group with data.
-        let of_data = parts.iter().flat_map(|parts| &parts.summaries).filter(|group| group.has_data);
-        let mut dead_keys = super::verdict::dead_times(streaks, self.end_ns);
-        dead_keys.extend(of_data.flat_map(|group| &group.outages).map(|outage| outage.time.clone()));
-        let forced = parts.map(Parts::forced_times);
-        let observations = Observations {
-            history,
-            faults,
-            writes: &self.writes,
-            dead_keys: &dead_keys,
-            end_ns: self.end_ns,
-            forced: forced.as_ref().unwrap_or(&self.quorum_loss.times),
-            returns: &self.quorum_loss.returns,
-            stalls: &machine.stalls(),
-            probe_interval: self.probe_interval,
-        };
-        observations.measure(statuses)
-    }
 }
 
 /// Whether a run may have writes outside of its history. A check of the owner and the count of Maelstrom's messages would see them.

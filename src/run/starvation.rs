@@ -204,8 +204,8 @@ pub(super) mod tests {
     }
 
     /// A machine on which other programs starve the nodes in these seconds.
-    pub(in crate::run) fn starving(seconds: Range<u64>) -> &'static Machine {
-        Box::leak(Box::new(machine(seconds, WAITING, 1.8)))
+    pub(in crate::run) fn starving(seconds: Range<u64>) -> Machine {
+        machine(seconds, WAITING, 1.8)
     }
 
     fn excuse(machine: &Machine) -> Option<String> {
@@ -215,10 +215,10 @@ pub(super) mod tests {
     #[test]
     fn starvation_excuses_an_outage_unless_a_calm_part_is_too_long_by_itself() {
         let expected = "in 100 % of that time, the nodes had to wait for a CPU";
-        assert_eq!(excuse(starving(10..40)).as_deref(), Some(expected));
-        assert!(excuse(starving(10..35)).is_some());
-        assert_eq!(excuse(starving(10..25)), None);
-        assert_eq!(excuse(starving(40..60)), None);
+        assert_eq!(excuse(&starving(10..40)).as_deref(), Some(expected));
+        assert!(excuse(&starving(10..35)).is_some());
+        assert_eq!(excuse(&starving(10..25)), None);
+        assert_eq!(excuse(&starving(40..60)), None);
     }
 
     #[test]

@@ -14,8 +14,6 @@ use crate::fault::FaultKind;
 use crate::fault::effect::{Effect, Injection};
 use crate::topology::NodeState;
 
-/// In the ledger, an error begins with these words if the cluster has refused a command or has not finished it.
-pub const DECLINED: &str = "the cluster did not do it: ";
 /// How often the state of nodes is checked.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Time before another attempt to undo a fault that could not be undone yet.
@@ -52,7 +50,7 @@ pub(crate) type Proof = Result<String, String>;
 pub(crate) enum InjectionError {
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    #[error("{DECLINED}{0}")]
+    #[error("the cluster did not do it: {0}")]
     Declined(String),
     #[error("the cluster has not finished it")]
     Unfinished,

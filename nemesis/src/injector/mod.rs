@@ -20,7 +20,6 @@ use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-pub use crate::action::context::DECLINED;
 use crate::action::context::{Active, Context, InjectionError, POLL_INTERVAL, RETRY_INTERVAL};
 use crate::action::{self, links::prove_cuts};
 use crate::admin::{ClusterAdmin, OwnFault, Parts};
@@ -239,7 +238,7 @@ impl<'a> Injector<'a> {
             }
             action::note_obstacles(&mut self.context);
             if let Err(error) = stepped {
-                self.fail(&fault, State::Failed, error.to_string())?;
+                self.fail_with(&fault, State::Failed, &error)?;
             }
         }
         Ok(())
@@ -419,9 +418,9 @@ impl<'a> Injector<'a> {
                     _ if effect.removes_members() => {}
                     _ => drop(self.context.active.remove(&id)),
                 }
-                return self.fail(&active, State::Declined, error.to_string());
+                return self.fail_with(&active, State::Declined, &error);
             }
-            Err(error) => return self.fail(&active, State::Failed, error.to_string()),
+            Err(error) => return self.fail_with(&active, State::Failed, &error),
         };
         if effect.has_steps() {
             // A hanging sync can take the majority away at once, and only a step notices that.
@@ -525,7 +524,7 @@ impl<'a> Injector<'a> {
                 Ok(())
             }
             Err(error) => {
-                self.fail(&active, State::Failed, error.to_string())?;
+                self.fail_with(&active, State::Failed, &error)?;
                 // A cluster that does not add a member again is for the checkers to judge. All else is tried again at the end.
                 if active.effect.removes_members() {
                     return Ok(());
@@ -550,6 +549,18 @@ impl<'a> Injector<'a> {
     fn fail(&mut self, active: &Active, state: State, error: String) -> Result<(), InjectorError> {
         let line = self.line(active, state);
         self.write(&LedgerLine { error: Some(error), ..line })
+    }
+
+    fn fail_with(
+        &mut self,
+        active: &Active,
+        state: State,
+        error: &InjectionError,
+    ) -> Result<(), InjectorError> {
+        let refusal =
+            if let InjectionError::Declined(response) = error { Some(response.clone()) } else { None };
+        let line = self.line(active, state);
+        self.write(&LedgerLine { error: Some(error.to_string()), refusal, ..line })
     }
 
     fn write(&mut self, line: &LedgerLine) -> Result<(), InjectorError> {

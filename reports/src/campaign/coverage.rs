@@ -11,7 +11,6 @@ use super::verdict::Gap;
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
 use crate::results::Results;
-use crate::results::details::Details;
 use crate::story::logs;
 use crate::terminal::Row;
 
@@ -48,10 +47,10 @@ impl Coverage {
     /// What the run in `folder` has reached.
     pub fn of(folder: &Path, results: &Results, faults: &[FaultSpan], leaders: &[LeaderChange]) -> Coverage {
         let mut reached = Coverage::default();
-        for visit in results.all_details().filter_map(Details::situations).flatten() {
-            reached.situations.entry(visit.name.clone()).or_default().add(&Visits::of(&visit));
+        for visit in results.figures().flat_map(|figures| &figures.situations) {
+            reached.situations.entry(visit.name.clone()).or_default().add(&Visits::of(visit));
         }
-        for point in results.all_details().filter_map(Details::crash_points).flatten() {
+        for point in results.figures().filter_map(|figures| figures.crash_points.as_ref()).flatten() {
             let follows = point.follows.as_ref().map(|other| format!(" after {other}")).unwrap_or_default();
             let file = point.operation.rsplit(' ').next().unwrap_or_default().to_owned();
             let name = format!("{}{follows}", point.operation);

@@ -5,8 +5,7 @@ use rafture_checker::verdict::Verdict;
 
 use super::signature::{field, signature, stable_words};
 use crate::fault::FaultSpan;
-use crate::results::CheckerResult;
-use crate::results::findings::{Hindrance, Obstacle};
+use crate::results::StoredCheck;
 use crate::results::missed_writes::is_read_of_register;
 use crate::results::violations::{Kind, LOST_WRITE, STALE_READ, Violation};
 use crate::violation::{restarts_before, was_cut_off};
@@ -32,30 +31,18 @@ const STALE_CYCLES: [&str; 3] = ["G-single", "G-nonadjacent", "G2"];
 const SKIPPED_MIN: usize = 5;
 
 /// What the checker with this name has found, also if its run is of an older release. An `invalid` checker has found something.
-pub(crate) fn found(name: &str, checker: &CheckerResult, faults: &[FaultSpan]) -> Vec<Violation> {
-    let mut all = checker.found();
+pub(crate) fn found(name: &str, checker: &StoredCheck, faults: &[FaultSpan]) -> Vec<Violation> {
+    let mut all = checker.found.clone();
     if !all.is_empty() || checker.verdict != Verdict::Invalid {
         return all;
     }
-    let failures = Vec::from_iter(checker.failure());
+    let failures = Vec::from_iter(checker.counterexample.clone());
     all.extend(Violation::of_failures(&failures, &names_in_history(&failures, faults)));
     for (number, sentence) in checker.sentences().iter().enumerate() {
-        let rule =
-            checker.details.get("violations").and_then(|all| all.get(number)?.get("invariant")?.as_str());
+        let rule = checker.violations.get(number).and_then(|one| one.get("invariant")?.as_str());
         all.push(rule.map_or_else(|| of_sentence(name, sentence), |rule| Violation::of_rule(rule, sentence)));
     }
     if all.is_empty() { vec![of_sentence(name, "")] } else { all }
-}
-
-/// Why a checker without a stored [`Obstacle`] could not judge, if so.
-pub(crate) fn obstacle(checker: &CheckerResult) -> Option<Obstacle> {
-    let kind = match checker.verdict {
-        Verdict::Valid | Verdict::Invalid => return None,
-        Verdict::Vacuous => Hindrance::TooLittle,
-        Verdict::Unknown => Hindrance::GaveUp,
-        Verdict::Harness => Hindrance::Harness,
-    };
-    Some(Obstacle::new(kind, checker.sentences().join("; ")))
 }
 
 /// The name of each counterexample of a history until release 0.4.0. A restart between the write and the read made a write lost.

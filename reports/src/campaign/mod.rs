@@ -281,7 +281,7 @@ fn violation(results: &Results) -> (String, String, Option<u64>) {
     let Some((oracle, checker)) = worst else {
         return (results.verdict.to_string(), results.reasons.first().cloned().unwrap_or_default(), None);
     };
-    let name = checker.typed().broken_rules().next().and_then(|rule| rule.name);
+    let name = checker.broken_rules().next().and_then(|rule| rule.name);
     // A sentence without a name has numbers that differ from run to run, so the checker alone identifies the cause.
     (oracle.clone(), name.unwrap_or_default(), None)
 }

@@ -1,4 +1,4 @@
-//! Properties of [`Proof::verdict`] and of the verdict of a night, on runs that a seed draws.
+//! Properties of [`CheckSummary::verdict`] and of the verdict of a night, on runs that a seed draws.
 
 use rafture_checker::verdict::Verdict;
 use rand::seq::IndexedRandom;
@@ -9,27 +9,28 @@ use super::failures::Accepted;
 use super::signature::Symptom;
 use super::verdict::{Gap, PlannedCanary};
 use super::{Canary, Entry, Night, Setup, StoredEntry, StoredNight};
-use crate::results::findings::{Finding, Hindrance, Obstacle, Proof, RECOVERY, WORK_MIN};
+use crate::results::RECOVERY;
 use crate::results::violations::{Kind, Violation};
+use rafture_checker::summary::{CheckResult, CheckSummary, Reason, ReasonKind, WORK_MIN};
 
 const SEEDS: u64 = 1500;
 const CHECKS: [&str; 4] = ["crashes", "faults", "linearizability", RECOVERY];
 const NAMES: [&str; 3] = ["a", "b", "c"];
-const HINDRANCES: [Hindrance; 4] =
-    [Hindrance::Violation, Hindrance::TooLittle, Hindrance::GaveUp, Hindrance::Harness];
+const HINDRANCES: [ReasonKind; 4] =
+    [ReasonKind::Violation, ReasonKind::TooLittle, ReasonKind::GaveUp, ReasonKind::Harness];
 
 #[derive(Debug, Clone)]
 struct Run {
-    findings: Vec<(&'static str, Finding)>,
+    findings: Vec<(&'static str, CheckResult<Violation>)>,
     work: f64,
 }
 
-fn obstacle(random: &mut ChaCha8Rng) -> Obstacle {
-    Obstacle::new(*HINDRANCES.choose(random).expect("a kind"), "the reason")
+fn obstacle(random: &mut ChaCha8Rng) -> Reason {
+    Reason::new(*HINDRANCES.choose(random).expect("a kind"), "the reason")
 }
 
-fn violated(name: &str, rest: Option<Obstacle>) -> Finding {
-    Finding::Violated { violations: vec![Violation::new(Kind::Crash, name, "the evidence")], rest }
+fn violated(name: &str, rest: Option<Reason>) -> CheckResult<Violation> {
+    CheckResult::Failed { violations: vec![Violation::new(Kind::Crash, name, "the evidence")], rest }
 }
 
 fn accepting(names: &[&str]) -> Vec<Accepted> {
@@ -39,7 +40,7 @@ fn accepting(names: &[&str]) -> Vec<Accepted> {
 
 impl Run {
     fn proved() -> Run {
-        Run { findings: CHECKS.map(|name| (name, Finding::Proved(String::new()))).into(), work: 1.0 }
+        Run { findings: CHECKS.map(|name| (name, CheckResult::Passed)).into(), work: 1.0 }
     }
 
     fn drawn(random: &mut ChaCha8Rng) -> Run {
@@ -50,7 +51,7 @@ impl Run {
             if random.random_bool(trouble) {
                 let (name, rest) = (NAMES.choose(random).expect("a name"), obstacle(random));
                 *finding = match random.random_range(0..4) {
-                    0 => Finding::Unjudged(rest),
+                    0 => CheckResult::Inconclusive(rest),
                     1 => violated(name, Some(rest)),
                     _ => violated(name, None),
                 };
@@ -59,7 +60,7 @@ impl Run {
         run
     }
 
-    fn with(mut self, name: &'static str, finding: Finding) -> Run {
+    fn with(mut self, name: &'static str, finding: CheckResult<Violation>) -> Run {
         self.findings.retain(|(other, _)| *other != name);
         self.findings.push((name, finding));
         self
@@ -69,7 +70,7 @@ impl Run {
         let entry = Entry::broken(cell, format!("run {cell}"), "", "the run".into(), String::new(), 1.0);
         let mut run = StoredEntry::new(entry, None);
         run.facts.proof =
-            Some(Proof::new(self.findings.iter().map(|(name, one)| (*name, one)), Some(self.work)));
+            Some(CheckSummary::new(self.findings.iter().map(|(name, one)| (*name, one)), Some(self.work)));
         (run.facts.planned_s, run.facts.is_drawn) = (10.0, true);
         let found = self.findings.iter().flat_map(|(_, one)| one.violations().to_vec());
         run.set_symptoms(Symptom::each(found.collect()));
@@ -86,8 +87,8 @@ impl Run {
 
     /// The verdict of its worst obstacle that no violation explains.
     fn floor(&self) -> Verdict {
-        let kinds = self.findings.iter().filter_map(|(_, one)| Some(one.obstacle()?.kind));
-        Verdict::worst(kinds.filter(|kind| *kind != Hindrance::Violation).map(Hindrance::verdict))
+        let kinds = self.findings.iter().filter_map(|(_, one)| Some(one.reason()?.kind));
+        Verdict::worst(kinds.filter(|kind| *kind != ReasonKind::Violation).map(ReasonKind::verdict))
     }
 }
 
@@ -132,7 +133,7 @@ fn a_further_violation_or_obstacle_never_improves_a_run() {
         let (run, obstacle) = (Run::drawn(random), obstacle(random));
         let with = |finding| run.clone().with("further", finding).verdict(accepted);
         assert_eq!(with(violated("new", None)), Verdict::Invalid, "{run:?}");
-        assert!(with(Finding::Unjudged(obstacle)) >= run.verdict(accepted), "{accepted:?} {run:?}");
+        assert!(with(CheckResult::Inconclusive(obstacle)) >= run.verdict(accepted), "{accepted:?} {run:?}");
         // An accepted violation explains only what a violation has hindered.
         assert!(
             with(violated(accepted.first().unwrap_or(&"new"), None)) >= run.floor(),
@@ -145,7 +146,7 @@ fn a_further_violation_or_obstacle_never_improves_a_run() {
 fn no_run_is_valid_without_a_proved_check() {
     for_each_seed(SEEDS, |random, _| {
         let mut run = Run::drawn(random);
-        run.findings.retain(|(_, finding)| !matches!(finding, Finding::Proved(_)));
+        run.findings.retain(|(_, finding)| !matches!(finding, CheckResult::Passed));
         assert_ne!(run.verdict(&NAMES), Verdict::Valid, "{run:?}");
     });
 }
@@ -153,11 +154,11 @@ fn no_run_is_valid_without_a_proved_check() {
 #[test]
 fn only_a_run_that_has_proved_the_same_property_refutes() {
     let outage = Symptom { check: RECOVERY.into(), is_starved: true, ..Symptom::default() };
-    let refutes = |run: &Run| run.stored(0).facts.proof.is_some_and(|proof| proof.refutes(&outage));
+    let refutes = |run: &Run| run.stored(0).facts.proof.is_some_and(|proof| proof.refutes(&outage.check));
     assert!(refutes(&Run::proved()));
     for_each_seed(SEEDS, |random, _| {
         let run = Run::drawn(random);
-        let has_proved = run.findings.contains(&(RECOVERY, Finding::Proved(String::new())));
+        let has_proved = run.findings.contains(&(RECOVERY, CheckResult::Passed));
         assert!(!refutes(&run) || has_proved && run.floor() == Verdict::Valid, "{run:?}");
     });
 }
@@ -166,7 +167,7 @@ fn only_a_run_that_has_proved_the_same_property_refutes() {
 fn a_run_that_proves_nothing_behind_an_accepted_violation_is_no_passed_repeat_and_tests_no_fault() {
     let known = Run::proved().with("crashes", violated("a", None));
     let broken =
-        known.clone().with("faults", Finding::Unjudged(Obstacle::new(Hindrance::Harness, "no kill")));
+        known.clone().with("faults", CheckResult::Inconclusive(Reason::new(ReasonKind::Harness, "no kill")));
     let before = night(&[Run::proved().with("crashes", violated("b", None))], &[], true);
     for (run, said, verdict) in
         [(known, "2 runs passed", Verdict::Valid), (broken, "not tried", Verdict::Harness)]
@@ -209,7 +210,7 @@ fn a_night_is_valid_only_with_evidence_and_no_further_trouble_improves_it() {
             );
             assert!(runs.iter().map(|run| run.work).sum::<f64>() >= WORK_MIN * runs.len() as f64, "{about}");
         }
-        for further in [Finding::Unjudged(obstacle(random)), violated("new", None)] {
+        for further in [CheckResult::Inconclusive(obstacle(random)), violated("new", None)] {
             runs[0] = runs[0].clone().with("further", further);
             assert!(night(&runs, accepted, is_exploring).verdict() >= verdict, "{about}");
         }
@@ -220,11 +221,11 @@ fn a_night_is_valid_only_with_evidence_and_no_further_trouble_improves_it() {
 #[test]
 fn what_an_accepted_violation_had_outranked_shows_in_each_summary() {
     for (kind, is_exploring) in
-        [(Hindrance::Harness, false), (Hindrance::GaveUp, true), (Hindrance::TooLittle, true)]
+        [(ReasonKind::Harness, false), (ReasonKind::GaveUp, true), (ReasonKind::TooLittle, true)]
     {
         let known = Run::proved().with("crashes", violated("a", None));
         let hindered =
-            known.clone().with("faults", Finding::Unjudged(Obstacle::new(kind, "no fault worked")));
+            known.clone().with("faults", CheckResult::Inconclusive(Reason::new(kind, "no fault worked")));
         let stored = night(&[hindered, known.clone(), known], &["a"], is_exploring);
         assert_eq!(stored.verdict(), if is_exploring { Verdict::Valid } else { kind.verdict() });
         for text in [stored.terminal(), stored.markdown(), stored.junit(), stored.html(&str::to_owned)] {
@@ -245,7 +246,7 @@ fn a_night_needs_a_tenth_of_its_planned_work_and_one_run_that_has_reached_its_en
     };
     assert_eq!(verdict([(1.0, 2.0), (0.05, 60.0)]), Verdict::Vacuous);
     assert_eq!(verdict([(1.0, 60.0), (0.05, 2.0)]), Verdict::Valid);
-    let ended = Finding::Unjudged(Obstacle::new(Hindrance::Violation, "the node is down"));
+    let ended = CheckResult::Inconclusive(Reason::new(ReasonKind::Violation, "the node is down"));
     let crashed = Run::proved().with("crashes", violated("a", None)).with(RECOVERY, ended);
     for is_exploring in [false, true] {
         assert_eq!(

@@ -54,13 +54,19 @@ pub struct Symptom {
     pub story: Option<Story>,
 }
 
+impl rafture_checker::summary::Excusable for Symptom {
+    fn has_excuse(&self) -> bool {
+        self.is_starved
+    }
+}
+
 impl Symptom {
     /// All that is wrong in a run, causes before their consequences.
     pub fn all(results: &Results, faults: &[FaultSpan]) -> Vec<Symptom> {
         let mut found = Vec::new();
         // A counterexample explains most, and `answer` belongs to it.
         let (drawn, others): (Vec<_>, Vec<_>) =
-            results.checkers.iter().partition(|(_, checker)| checker.failure().is_some());
+            results.checkers.iter().partition(|(_, checker)| checker.counterexample.is_some());
         for (name, checker) in drawn.into_iter().chain(others) {
             let own = earlier::found(name, checker, faults).into_iter();
             found.extend(own.map(|one| Violation { check: name.clone(), ..one }));

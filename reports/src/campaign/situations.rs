@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::stored::StoredEntry;
 use super::verdict::Gap;
-use crate::results::details::Visit;
+use crate::results::figures::Visit;
 use crate::terminal::Row;
 use crate::wording::counted;
 

@@ -17,9 +17,9 @@ use super::{Entry, Group, Night};
 use crate::line_coverage::LineCoverage;
 use crate::recovery_time::{FaultTime, RecoveryTimes, Summary, Time};
 use crate::results::Results;
-use crate::results::findings::Proof;
 use crate::story::logs::{self, Level, LoggedError};
 use crate::wording::counted;
+use rafture_checker::summary::CheckSummary;
 
 /// A passed run keeps so many of its errors as lines.
 const QUOTED_MAX: usize = 3;
@@ -41,7 +41,7 @@ pub struct StoredEntry {
 pub struct Facts {
     pub symptoms: Vec<Symptom>,
     /// What else decides its verdict. Release 0.4.0 and earlier ones have kept none.
-    pub proof: Option<Proof>,
+    pub proof: Option<CheckSummary>,
     /// Its time limit.
     pub planned_s: f64,
     pub example: Example,
@@ -139,7 +139,7 @@ impl StoredEntry {
         StoredEntry {
             entry,
             facts: Facts {
-                proof: results.map(Proof::of),
+                proof: results.map(Results::summary),
                 planned_s: results.map_or(0.0, |results| results.time_limit_s),
                 ..Facts::default()
             },

@@ -1,7 +1,7 @@
 //! What a violation means for a night, and what the night was not able to test.
 //!
 //! [`Meaning::of`] is the only place that decides about a violation, and [`StoredEntry::verdict`] hands those that stay open to
-//! [`Proof::verdict`]. The search, the limit of failures, the pages and the exit code ask these two.
+//! [`CheckSummary::verdict`]. The search, the limit of failures, the pages and the exit code ask these two.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 use super::failures::{Accepted, POWER_LOSS};
 use super::signature::Symptom;
 use super::{Canary, Facts, Setup, StoredEntry};
-use crate::results::findings::{Proof, RECOVERY, State, WORK_MIN};
+use crate::results::RECOVERY;
 use crate::results::violations::{Kind, LOST_WRITE, Violation};
 use crate::wording::{capitalized, counted, ended, shortened_prose};
+use rafture_checker::summary::{CheckState, CheckSummary, WORK_MIN};
 
 /// The name of the gap of a night that needs no canary.
 const NO_CANARY: &str = "canary";
@@ -146,7 +147,7 @@ impl StoredEntry {
     /// `None` if that is its own verdict.
     pub(super) fn remainder(&self, accepted: &[Accepted]) -> Option<Remainder> {
         let verdict = Some(self.verdict(accepted)).filter(|verdict| *verdict != self.entry.verdict)?;
-        let obstacle = self.facts.proof.as_ref().and_then(Proof::obstacle).map(|one| &one.reason);
+        let obstacle = self.facts.proof.as_ref().and_then(CheckSummary::reason).map(|one| &one.sentence);
         let doubt = self.facts.with(Meaning::Doubt, accepted).next().map(|one| &one.sentence);
         let reason = doubt.or(obstacle).map_or("no check has proved anything", String::as_str);
         let sentence = (!is_conclusive(verdict)).then(|| {
@@ -210,7 +211,7 @@ pub fn is_conclusive(verdict: Verdict) -> bool {
     matches!(verdict, Verdict::Valid | Verdict::Invalid)
 }
 
-/// Release 0.4.0 and earlier ones have kept no [`Proof`]. Their nights keep the verdicts that they had.
+/// Release 0.4.0 and earlier ones have kept no [`CheckSummary`]. Their nights keep the verdicts that they had.
 pub(super) fn without_proof(own: Verdict, are_all_accepted: bool) -> Verdict {
     if own == Verdict::Invalid && are_all_accepted { Verdict::Valid } else { own }
 }
@@ -276,7 +277,7 @@ fn too_little_work(entries: &[StoredEntry]) -> Option<Gap> {
 /// An accepted crash can also end each run before it asks whether the cluster serves.
 fn unproved_service(entries: &[StoredEntry]) -> Option<Gap> {
     let has_judged = |run: &StoredEntry| match &run.facts.proof {
-        Some(proof) => proof.checks.get(RECOVERY).is_some_and(|state| *state != State::Unjudged),
+        Some(proof) => proof.checks.get(RECOVERY).is_some_and(|state| *state != CheckState::Inconclusive),
         None => run.entry.is_conclusive(),
     };
     (entries.iter().any(|run| run.facts.proof.is_some()) && !entries.iter().any(has_judged)).then(|| {

@@ -76,6 +76,10 @@ fn fault_recovery(
         recovered: gap.ends_in_success,
         after_heal_ms: fault.undone_ns.and_then(|undone_ns| after_heal_ms(operations, undone_ns)),
         new_leader_ms: new_leader_ms(leaders, applied_ns.max(gap.from_ns), gap.until_ns, applied_ns),
+        recovery_ms: None,
+        forced_ms: None,
+        at_least: None,
+        cause: None,
     })
 }
 

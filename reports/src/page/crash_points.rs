@@ -5,12 +5,12 @@ use maud::{Markup, html};
 use super::Column::{Number, Text};
 use super::table;
 use crate::results::Results;
-use crate::results::details::{CrashPoint, Details};
+use crate::results::figures::CrashPoint;
 use crate::wording::counted;
 
 /// Empty if the run had no such fault.
 pub(super) fn section(results: &Results) -> Markup {
-    let Some(points) = results.all_details().find_map(Details::crash_points) else { return html! {} };
+    let Some(points) = results.figure(|figures| figures.crash_points.as_ref()) else { return html! {} };
     let count = |number: u64| if number == 0 { "–".to_owned() } else { number.to_string() };
     let columns = [
         Text("operation"),
@@ -21,7 +21,7 @@ pub(super) fn section(results: &Results) -> Markup {
         Number("hit after"),
     ];
     let rows = html! {
-        @for point in &points {
+        @for point in points {
             tr {
                 th scope="row" { code { (point.operation) } }
                 td { @match &point.follows { Some(follows) => code { (follows) }, None => "the start" } }

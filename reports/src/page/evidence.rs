@@ -16,7 +16,7 @@ use crate::write::COUNTEREXAMPLE;
 /// All violations of a run: those in client histories with their operations, the others with their sentences.
 pub(super) fn section(results: &Results, span: Option<ViolationSpan>) -> Markup {
     let failures = results.failures();
-    let others = results.checkers.iter().filter(|(_, checker)| checker.failure().is_none());
+    let others = results.checkers.iter().filter(|(_, checker)| checker.counterexample.is_none());
     let others: Vec<_> = others.filter(|(_, checker)| checker.verdict == Verdict::Invalid).collect();
     html! {
         @if !failures.is_empty() || !others.is_empty() {

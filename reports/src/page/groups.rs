@@ -5,9 +5,8 @@ use maud::{Markup, html};
 use super::Column::{Number, Text};
 use super::{facts, folded, prose, table};
 use crate::fault::FaultSpan;
-use crate::groups::{GROUPS, Group, GroupFigures};
+use crate::groups::{Group, GroupFigures};
 use crate::results::Results;
-use crate::results::details::Details;
 use crate::wording::{capitalized, counted, duration_or_dash, shortened};
 
 /// The table shows so many groups. The others are folded away.
@@ -25,7 +24,7 @@ const COLORS: [&str; 9] =
 
 /// Empty if the cluster is one group of equal nodes.
 pub(super) fn section(results: &Results, faults: &[FaultSpan]) -> Markup {
-    let Some(figures) = results.details_of(GROUPS).and_then(Details::groups) else {
+    let Some(figures) = results.figure(|figures| figures.groups.as_ref()) else {
         return html! {};
     };
     let columns = [

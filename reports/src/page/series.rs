@@ -256,7 +256,7 @@ fn bands(page: &ReportPage<'_>, end_ns: u64, nodes: &[String]) -> Vec<Band> {
 }
 
 fn crashes(page: &ReportPage<'_>, end_ns: u64, nodes: &[String]) -> Vec<Crash> {
-    let crash = |down: violation::Down| {
+    let crash = |down: crate::results::figures::Down| {
         Some(Crash {
             from: us(down.from_ns.min(end_ns)),
             until: us(down.until_ns.unwrap_or(end_ns)),

@@ -1,16 +1,14 @@
 //! The tables of `report.html`: faults, operations, checkers.
 
 use maud::{Markup, PreEscaped, html};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Column::{Number, Text};
 use super::{overview, prose, table};
 use crate::fault::FaultSpan;
 use crate::figures;
-use crate::recovery_time::{Phases, RecoveryTimes, TIMES};
-use crate::results::findings::{OBSTACLE, WORK};
-use crate::results::violations::FOUND;
-use crate::results::{CRASH_POINTS, CheckerResult, Results, SEEN};
+use crate::recovery_time::{Phases, RecoveryTimes};
+use crate::results::{Figures, Results, StoredCheck};
 use crate::wording::{duration, duration_or_dash, seconds, self_checks};
 use crate::write::RunView;
 
@@ -148,7 +146,7 @@ pub(super) fn checkers(results: &Results) -> Markup {
             tr {
                 th scope="row" { (name) }
                 td { span class=(format!("verdict {}", checker.verdict)) { (checker.verdict) } }
-                td { (checker.typed().seen().unwrap_or("–")) }
+                td { (checker.seen.as_deref().unwrap_or("–")) }
                 td { (details(checker)) }
             }
         }
@@ -156,20 +154,21 @@ pub(super) fn checkers(results: &Results) -> Markup {
     html! {
         section {
             h2 { "Checkers" }
-            (table("Verdicts of the checkers", &[Text("checker"), Text("verdict"), Text(SEEN), Text("details")], &rows))
+            (table("Verdicts of the checkers", &[Text("checker"), Text("verdict"), Text("seen"), Text("details")], &rows))
         }
     }
 }
 
-/// All details, without those that the page shows elsewhere.
-fn details(checker: &CheckerResult) -> Markup {
-    let is_explained = checker.failure().is_some();
-    let obstacle = checker.typed().obstacle().filter(|one| Some(&*one.reason) != checker.typed().reason());
+/// Its reasons, remarks and figures, without those that the page shows elsewhere.
+fn details(checker: &StoredCheck) -> Markup {
+    let obstacle = checker.obstacle.as_ref().filter(|one| Some(&one.sentence) != checker.reason.as_ref());
+    let figures = json!(Figures { crash_points: None, times: None, work: None, ..checker.figures.clone() });
     html! {
-        @if let Some(obstacle) = obstacle { span { "could not judge: " (prose(&obstacle.reason)) } (PreEscaped(" &nbsp; ")) }
-        @if let Some(work) = checker.typed().work() { span { (format!("{:.0} % of the planned work", 100.0 * work)) } (PreEscaped(" &nbsp; ")) }
-        @for (name, value) in &checker.details {
-            @if !value.is_null() && ![CRASH_POINTS, FOUND, OBSTACLE, SEEN, TIMES, WORK].contains(&name.as_str()) && (name != "failure" || !is_explained) {
+        @if let Some(obstacle) = obstacle { span { "could not judge: " (prose(&obstacle.sentence)) } (PreEscaped(" &nbsp; ")) }
+        @for sentence in checker.sentences().iter().chain(&checker.remarks) { span { (prose(sentence)) } (PreEscaped(" &nbsp; ")) }
+        @if let Some(work) = checker.figures.work { span { (format!("{:.0} % of the planned work", 100.0 * work)) } (PreEscaped(" &nbsp; ")) }
+        @for (name, value) in figures.as_object().into_iter().flatten() {
+            @if !value.is_null() {
                 @match value {
                     Value::String(text) => span { (name) ": " (prose(text)) },
                     other => span.time { (name) ": " code { (other) } },

@@ -8,8 +8,6 @@
 //!
 //! This file has the stored figures. `gaps` finds the cause of each gap between acknowledged writes, `statuses` splits the gap by what
 //! the nodes reported, and `summary` has the quantiles. `docs/report.md` has the definitions for users.
-//!
-//! [`Results`] is released and cannot get a field, so these figures are a detail of the checker `recovery`.
 
 mod gaps;
 mod statuses;
@@ -21,14 +19,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::results::{CheckerResult, FaultRecovery, Results};
+use crate::results::{FaultRecovery, Recovery, Results};
 pub use gaps::{AFTERMATH_NS, Observations};
 pub use statuses::Statuses;
 pub(crate) use summary::{Summary, Time, supports};
-
-const CHECKER: &str = "recovery";
-/// The detail of that checker.
-pub(crate) const TIMES: &str = "times";
 
 /// The recovery times of one run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -100,16 +94,20 @@ impl FaultTime {
 }
 
 impl RecoveryTimes {
-    /// Stores them in the results of the checkers.
-    pub fn add_to(&self, checkers: &mut BTreeMap<String, CheckerResult>) {
-        if let Some(checker) = checkers.get_mut(CHECKER) {
-            checker.details.insert(TIMES.into(), serde_json::to_value(self).expect("plain data"));
+    /// Gives each fault among these outages its recovery time.
+    pub fn add_to(&self, outages: &mut Recovery) {
+        let times = self.by_id();
+        for fault in &mut outages.each {
+            if let Some(time) = times.get(&fault.id) {
+                (fault.recovery_ms, fault.forced_ms) = (Some(time.recovery_ms), Some(time.forced_ms));
+                (fault.at_least, fault.cause) = (Some(time.at_least), time.cause.clone());
+            }
         }
     }
 
-    /// `None` for a run without writes, and for one of release 0.2.0 or earlier.
+    /// `None` for a run that has not measured them, such as one without writes.
     pub(crate) fn of(results: &Results) -> Option<RecoveryTimes> {
-        results.details_of(CHECKER)?.times()
+        results.figure(|figures| figures.times.clone())
     }
 
     /// What the reports of a single run show: its recovery times, or else its outages under that name.

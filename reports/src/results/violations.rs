@@ -5,12 +5,10 @@ use std::ops::Range;
 use rafture_checker::failure::Failure;
 use serde::{Deserialize, Serialize};
 
-use super::{CheckerResult, Results};
+use super::{Results, StoredCheck};
 use crate::campaign::signature::{distinguished, is_plain, signature};
 use crate::story::Story;
 
-/// The detail of a checker with its [`Violation`]s.
-pub const FOUND: &str = "found";
 /// The name of a write that was acknowledged and is gone.
 pub const LOST_WRITE: &str = "lost write";
 /// The name of a read that has missed a write which was still there.
@@ -157,24 +155,16 @@ impl Violation {
     }
 }
 
-impl CheckerResult {
-    /// What this checker has found. It is empty in the runs of release 0.3.0 and before.
-    pub fn found(&self) -> Vec<Violation> {
-        self.typed().found().unwrap_or_default()
-    }
-
-    /// Adds to these.
+impl StoredCheck {
+    /// Adds to its violations.
     pub fn add_found(&mut self, more: Vec<Violation>) {
-        if !more.is_empty() {
-            let more = more.into_iter().map(distinguished).collect();
-            self.details.insert(FOUND.into(), serde_json::json!([self.found(), more].concat()));
-        }
+        self.found.extend(more.into_iter().map(distinguished));
     }
 }
 
 impl Results {
     /// What all checkers have found.
     pub fn found(&self) -> Vec<Violation> {
-        self.checkers.values().flat_map(CheckerResult::found).collect()
+        self.checkers.values().flat_map(|checker| checker.found.clone()).collect()
     }
 }

@@ -16,7 +16,7 @@ use super::{Event, NodeState, Source, Story, logs};
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
 use crate::results::Results;
-use crate::results::violations::{FOUND, Kind, Violation};
+use crate::results::violations::{Kind, Violation};
 use crate::violation::circumstances;
 use crate::wording::shortened;
 
@@ -61,22 +61,21 @@ struct Teller<'a, 's> {
 
 /// Gives the first violation of each signature its story.
 pub fn add_stories(results: &mut Results, sources: &Sources<'_>) {
-    let (mut told, drawn) = (BTreeSet::new(), results.failures().first().map(|(name, _)| (*name).to_owned()));
-    let mut names = Vec::from_iter(results.checkers.keys().cloned());
-    // The order in which `Symptom::all` takes them.
-    names.order_by_key(|name| results.checkers[name].failure().is_none());
-    for name in names {
-        let (mut found, failure) = (results.checkers[&name].found(), results.checkers[&name].failure());
-        let checked = sources.checked.filter(|_| drawn.as_ref() == Some(&name));
-        for (number, one) in found.iter_mut().enumerate() {
+    let mut checkers = Vec::from_iter(&results.checkers);
+    // The order in which a night takes them.
+    checkers.order_by_key(|(_, checker)| checker.counterexample.is_none());
+    let (mut told, mut stories) = (BTreeSet::new(), Vec::new());
+    for (place, (name, checker)) in checkers.into_iter().enumerate() {
+        let checked = sources.checked.filter(|_| place == 0);
+        for (number, one) in checker.found.iter().enumerate() {
             if told.len() < STORIES_MAX && told.insert((one.signature(), one.excuse.is_some())) {
-                one.story =
-                    Some(tell(one, failure.as_ref().filter(|_| number == 0), checked, results, sources));
+                let drawn = checker.counterexample.as_ref().filter(|_| number == 0);
+                stories.push((name.clone(), number, tell(one, drawn, checked, results, sources)));
             }
         }
-        if let Some(checker) = results.checkers.get_mut(&name).filter(|_| !found.is_empty()) {
-            checker.details.insert(FOUND.into(), serde_json::json!(found));
-        }
+    }
+    for (name, number, story) in stories {
+        results.checkers.entry(name).and_modify(|checker| checker.found[number].story = Some(story));
     }
 }
 

@@ -1,5 +1,6 @@
-//! Reads what one run has shown. [`Proof::verdict`] says whether it proves anything, and the known failures mean the same as in a night.
+//! Reads what one run has shown. [`CheckSummary::verdict`] says whether it proves anything, and the known failures mean the same as in a night.
 
+use rafture_checker::summary::{CheckState, CheckSummary};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::Facts;
 use rafture_reports::campaign::failures::{Accepted, Example};
@@ -8,7 +9,6 @@ use rafture_reports::campaign::verdict::Meaning;
 use rafture_reports::comparison::{Observation, Role, Samples, Service, Side, Sighting};
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::RunHistory;
-use rafture_reports::results::findings::{Proof, State};
 use rafture_reports::{Results, RunFolder};
 use rafture_workloads::workload;
 
@@ -77,7 +77,7 @@ impl Question<'_> {
             has_started,
             violations: symptoms.iter().filter(is_listed).map(sighting).collect(),
             obstacle: if has_started {
-                self.obstacle(&Proof::of(results), &symptoms)
+                self.obstacle(&results.summary(), &symptoms)
             } else {
                 Some(run.sentence.into())
             },
@@ -129,15 +129,15 @@ impl Question<'_> {
     }
 
     /// Why the run is not `valid` even without the violations that are certain, or why it cannot have seen the failure.
-    fn obstacle(&self, proof: &Proof, symptoms: &[(Symptom, Role)]) -> Option<String> {
+    fn obstacle(&self, proof: &CheckSummary, symptoms: &[(Symptom, Role)]) -> Option<String> {
         let open = symptoms.iter().filter(|(_, role)| *role != Role::Accepted);
         let mut starved = open.map(|(symptom, _)| symptom).filter(|symptom| symptom.is_starved);
         if proof.verdict(starved.clone()) != Verdict::Valid {
-            let reason = starved.next().map(|one| &one.sentence).or(proof.obstacle().map(|one| &one.reason));
+            let reason = starved.next().map(|one| &one.sentence).or(proof.reason().map(|one| &one.sentence));
             return Some(reason.cloned().unwrap_or_else(|| "no check has proved anything".into()));
         }
         let Failure { signature, check, .. } = self.failure?;
-        let is_hidden = proof.checks.get(check) == Some(&State::Unjudged)
+        let is_hidden = proof.checks.get(check) == Some(&CheckState::Inconclusive)
             || MISSED_WRITES.contains(&&**signature)
                 && symptoms.iter().any(|(one, _)| one.signature == LOST_OR_STALE);
         is_hidden.then(|| format!("another violation may have hidden `{signature}`"))
@@ -188,12 +188,12 @@ mod tests {
     fn an_accepted_violation_must_not_hide_the_failure() {
         let question = Question { failure: Some(&failure(MISSED_WRITES[0], false)), accepted: &[] };
         for (state, name, is_hidden) in [
-            (State::Violated, violations::STALE_READ, false),
-            (State::Violated, violations::LOST_OR_STALE, true),
-            (State::Unjudged, violations::STALE_READ, true),
+            (CheckState::Failed, violations::STALE_READ, false),
+            (CheckState::Failed, violations::LOST_OR_STALE, true),
+            (CheckState::Inconclusive, violations::STALE_READ, true),
         ] {
-            let checks = [("history".into(), state), ("other".into(), State::Proved)].into();
-            let proof = Proof { checks, obstacles: Vec::new(), work: Some(1.0) };
+            let checks = [("history".into(), state), ("other".into(), CheckState::Passed)].into();
+            let proof = CheckSummary { checks, reasons: Vec::new(), work: Some(1.0) };
             assert_eq!(
                 question.obstacle(&proof, &[(symptom(name), Role::Accepted)]).is_some(),
                 is_hidden,

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::comparison::{Reference, Repeats};
-use rafture_reports::results::findings::Proof;
 use rafture_workloads::systems::Leadership;
 use rafture_workloads::systems::guarantees::Guarantees;
 
@@ -84,8 +83,7 @@ impl Failure {
             let message = format!("the run `{shown}` has no `{wanted}` (hint: it has {})", all.join(", "));
             return Err(Error::Argument(message));
         };
-        let has_earlier_name =
-            Proof::of(&results).work.is_none() || found.is_crash() && found.exact.is_none();
+        let has_earlier_name = results.summary().work.is_none() || found.is_crash() && found.exact.is_none();
         let Symptom { signature, check, .. } = found;
         // The history only adds to what is known of the old build, and it may have been deleted.
         let service = read_history(&path.join("history.jsonl"))

@@ -10,8 +10,8 @@ use rafture_checker::verdict::Verdict;
 use rafture_nemesis::schedule::PlannedFault;
 use rafture_node::rules::{Defect, Rules};
 use rafture_reports::Results;
-use rafture_reports::results::CheckerResult;
-use rafture_reports::results::details::BrokenRule;
+use rafture_reports::results::BrokenRule;
+use rafture_reports::results::StoredCheck;
 use rafture_reports::store::UtcTime;
 use rafture_simulated_node::adaptor::{BuiltIn, SELF_CHECKS};
 use rafture_simulated_node::{Finding, Plan, Strategy, shrink};
@@ -296,17 +296,17 @@ fn first_violation(results: &Results) -> Option<(f64, String, String)> {
         };
         Some((seconds, oracle.to_owned(), rule.sentence))
     };
-    let first = |(name, checker): (&String, &CheckerResult)| {
+    let first = |(name, checker): (&String, &StoredCheck)| {
         checker
-            .typed()
             .broken_rules()
             .filter_map(|one| of_node(name, one))
             .min_by(|one, other| one.0.total_cmp(&other.0))
             .unwrap_or_else(|| {
-                let seconds = checker.typed().found_at_s().unwrap_or(end);
+                let seconds = checker.figures.found_at_s.unwrap_or(end);
                 let oracle = if name.starts_with("linearizability") { "history" } else { name };
                 let sentence = checker
-                    .failure()
+                    .counterexample
+                    .clone()
                     .map_or_else(|| checker.sentences().join("; "), |failure| failure.sentence);
                 (seconds, oracle.to_owned(), sentence)
             })

@@ -138,7 +138,7 @@ impl RunPlan {
             }
         }
         let results = folder.results().ok();
-        let began_ms = results.and_then(|results| results.details_of("operations")?.began_ms()).unwrap_or(0);
+        let began_ms = results.and_then(|results| results.figure(|figures| figures.began_ms)).unwrap_or(0);
         Ok(schedule.as_postponed(|id| Some((injected(id)?.planned_ns / 1_000_000).saturating_sub(began_ms))))
     }
 

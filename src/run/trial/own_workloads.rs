@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::results::details::Details;
 use rafture_workloads::systems::described::own::OwnWorkload;
 use rafture_workloads::systems::described::trial::Finding;
 use rafture_workloads::workload::Workload;
@@ -53,7 +52,7 @@ impl Examination<'_> {
             self.show(failed);
             return Ok(());
         }
-        let began_ms = results.details_of("operations").and_then(Details::began_ms).unwrap_or(0);
+        let began_ms = results.figure(|figures| figures.began_ms).unwrap_or(0);
         self.trial.late_write(Duration::from_millis(began_ms)).into_iter().for_each(|late| self.show(late));
         let history = read_values(&folder.join("history.jsonl"), None, true)?;
         let passed =

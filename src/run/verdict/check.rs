@@ -2,52 +2,50 @@
 
 use std::collections::BTreeMap;
 
-use rafture_reports::results::findings::{Finding, Hindrance, OBSTACLE, Obstacle};
+use rafture_checker::counterexample::Counterexample;
+use rafture_checker::summary::{CheckResult, Reason, ReasonKind};
 use rafture_reports::results::violations::Violation;
-use rafture_reports::results::{CheckerResult, REMARKS, SEEN};
+use rafture_reports::results::{Figures, StoredCheck};
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::machine;
 use crate::run::plan::Item;
 
-/// The detail with one sentence or object for each violation.
-pub(super) const VIOLATIONS: &str = "violations";
-/// The detail with a counterexample. It stands in for those sentences.
-pub(super) const FAILURE: &str = "failure";
-
-pub(in crate::run) struct Check {
-    pub(super) finding: Finding,
-    /// How much it has seen, if it has not proved its property.
-    seen: Option<String>,
-    /// Whether it had no observation. Any other obstacle says more than that.
+pub(super) struct Check {
+    pub(super) result: CheckResult<Violation>,
+    /// How much it has seen, in a few words.
+    pub(super) seen: Option<String>,
+    /// Whether it had no observation. Any other reason says more than that.
     is_empty: bool,
     /// The items that it has tested, and for some others why it could not.
     evidence: BTreeMap<Item, Result<(), String>>,
     /// Sentences that every report shows, whatever the verdict is.
-    pub(in crate::run) remarks: Vec<String>,
-    /// Figures for reports and scripts. No verdict depends on them.
-    details: Map<String, Value>,
+    pub(super) remarks: Vec<String>,
+    /// The operations that show its first violation, and what the checker of histories has said beside them.
+    pub(super) counterexample: Option<(Counterexample, Option<String>)>,
+    pub(super) rules: Vec<Value>,
+    pub(super) figures: Figures,
 }
 
 impl Check {
-    /// A check that has found no violation in so many observations. Without any, it has proved nothing. `seen` says what they were.
-    pub(super) fn proved(observations: u64, seen: impl Into<String>) -> Check {
+    /// A check that has found no violation in so many observations. Without any, it has not passed. `seen` says what they were.
+    pub(super) fn passed(observations: u64, seen: impl Into<String>) -> Check {
         let seen = seen.into();
         if observations > 0 {
-            return Check::of(Finding::Proved(seen));
+            return Check::of(CheckResult::Passed).having_seen(seen);
         }
-        let empty = Check::unjudged(Hindrance::TooLittle, format!("there was nothing to check: {seen}"));
+        let empty = Check::inconclusive(ReasonKind::TooLittle, format!("there was nothing to check: {seen}"));
         Check { is_empty: true, ..empty.having_seen(seen) }
     }
 
-    pub(super) fn unjudged(kind: Hindrance, reason: impl Into<String>) -> Check {
-        Check::of(Finding::Unjudged(Obstacle::new(kind, reason)))
+    pub(super) fn inconclusive(kind: ReasonKind, sentence: impl Into<String>) -> Check {
+        Check::of(CheckResult::Inconclusive(Reason::new(kind, sentence)))
     }
 
-    fn of(finding: Finding) -> Check {
-        let (evidence, remarks, details) = Default::default();
-        Check { finding, seen: None, is_empty: false, evidence, remarks, details }
+    fn of(result: CheckResult<Violation>) -> Check {
+        let (evidence, remarks, rules, figures) = Default::default();
+        Check { result, seen: None, is_empty: false, evidence, remarks, counterexample: None, rules, figures }
     }
 
     /// Notes how many observations have tested an item that the run may owe. If there are none, `why_not` explains that.
@@ -60,37 +58,18 @@ impl Check {
         self.evidence.get(item)
     }
 
-    /// The same with these violations, if there are any. An obstacle stays behind them, and shows if they are accepted.
-    pub(super) fn unless(mut self, mut found: Vec<Violation>) -> Check {
-        if !found.is_empty() {
-            self.finding = match self.finding {
-                Finding::Proved(seen) => {
-                    self.seen = Some(seen);
-                    Finding::Violated { violations: found, rest: None }
-                }
-                Finding::Unjudged(obstacle) => Finding::Violated { violations: found, rest: Some(obstacle) },
-                Finding::Violated { mut violations, rest } => {
-                    violations.append(&mut found);
-                    Finding::Violated { violations, rest }
-                }
-            };
-        }
-        self
+    /// The same with these violations, if there are any. A reason stays behind them, and shows if they are accepted.
+    pub(super) fn unless(self, found: Vec<Violation>) -> Check {
+        let all = [self.result.violations(), &found].concat();
+        Check { result: CheckResult::new(all, self.result.reason().cloned()), ..self }
     }
 
-    /// The same with an obstacle, unless it has one that is at least as bad.
-    pub(super) fn hindered(mut self, obstacle: Option<Obstacle>) -> Check {
-        let own = self.finding.obstacle().filter(|_| !self.is_empty).map(|own| own.kind);
-        let Some(obstacle) = obstacle.filter(|new| Some(new.kind) > own) else { return self };
-        match &mut self.finding {
-            Finding::Proved(seen) => {
-                self.seen = Some(std::mem::take(seen));
-                self.finding = Finding::Unjudged(obstacle);
-            }
-            Finding::Unjudged(own) => *own = obstacle,
-            Finding::Violated { rest, .. } => *rest = Some(obstacle),
-        }
-        Check { is_empty: false, ..self }
+    /// The same with a reason why it could not judge, unless it has one that is at least as bad.
+    pub(super) fn hindered(self, reason: Option<Reason>) -> Check {
+        let own = self.result.reason().filter(|_| !self.is_empty).map(|own| own.kind);
+        let Some(reason) = reason.filter(|new| Some(new.kind) > own) else { return self };
+        let result = CheckResult::new(self.result.violations().to_vec(), Some(reason));
+        Check { result, is_empty: false, ..self }
     }
 
     pub(super) fn having_seen(self, seen: impl Into<String>) -> Check {
@@ -102,42 +81,45 @@ impl Check {
         self
     }
 
-    /// The same with the keys of this object among its details.
-    pub(super) fn with(mut self, details: Value) -> Check {
-        let Value::Object(details) = details else { unreachable!("details are an object") };
-        self.details.extend(details);
+    /// Adds a figure that is only shown. One that code reads needs a field in [`Figures`].
+    pub(super) fn show(&mut self, name: &str, figure: impl Serialize) {
+        self.figures.shown.insert(name.into(), json!(figure));
+    }
+
+    /// The same with each key of this object as such a figure.
+    pub(super) fn showing(mut self, figures: Value) -> Check {
+        let Value::Object(figures) = figures else { unreachable!("figures are an object") };
+        self.figures.shown.extend(figures);
         self
     }
 
-    pub(in crate::run) fn set(&mut self, name: &str, detail: impl Serialize) {
-        self.details.insert(name.into(), json!(detail));
-    }
-
-    pub(in crate::run) fn stored(mut self) -> CheckerResult {
-        let found = self.finding.violations().to_vec();
-        let certain =
-            Vec::from_iter(found.iter().filter(|one| one.excuse.is_none()).map(|one| &one.evidence));
-        let (seen, reason) = match &self.finding {
-            Finding::Proved(seen) => (Some(seen.clone()), None),
-            Finding::Unjudged(obstacle) => (self.seen.take(), Some(obstacle.reason.clone())),
-            Finding::Violated { .. } => {
-                (self.seen.take(), certain.is_empty().then(|| machine::sentence(&found[0])))
+    pub(super) fn stored(self) -> StoredCheck {
+        let Check { result, seen, remarks, counterexample, mut rules, figures, .. } = self;
+        let (counterexample, caveat) = counterexample.unzip();
+        let certain = Vec::from_iter(result.violations().iter().filter(|one| one.excuse.is_none()));
+        let reason = match &result {
+            CheckResult::Passed => None,
+            CheckResult::Inconclusive(reason) => Some(reason.sentence.clone()),
+            CheckResult::Failed { violations, .. } if certain.is_empty() => {
+                Some(machine::sentence(&violations[0]))
             }
+            CheckResult::Failed { .. } => caveat.flatten(),
         };
-        if !certain.is_empty() && !self.details.contains_key(FAILURE) {
-            self.details.entry(VIOLATIONS).or_insert(json!(certain));
+        if rules.is_empty() && counterexample.is_none() {
+            rules = certain.iter().map(|one| json!(one.evidence)).collect();
         }
-        let remarks = (!self.remarks.is_empty()).then(|| json!(self.remarks));
-        let obstacle = self.finding.obstacle().map(|obstacle| json!(obstacle));
-        let known = [
-            (SEEN, seen.map(Value::from)),
-            ("reason", reason.map(Value::from)),
-            (REMARKS, remarks),
-            (OBSTACLE, obstacle),
-        ];
-        self.details.extend(known.into_iter().filter_map(|(name, detail)| Some((name.to_owned(), detail?))));
-        let mut stored = CheckerResult { verdict: self.finding.verdict(), details: self.details };
-        stored.add_found(found);
+        let mut stored = StoredCheck {
+            verdict: result.verdict(),
+            seen,
+            reason,
+            obstacle: result.reason().cloned(),
+            remarks,
+            found: Vec::new(),
+            counterexample,
+            violations: rules,
+            figures,
+        };
+        stored.add_found(result.violations().to_vec());
         stored
     }
 }

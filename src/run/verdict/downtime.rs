@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use rafture_checker::outages::Disruption;
+use rafture_checker::summary::{CheckResult, ReasonKind};
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{Cluster, SLOW_START};
 use rafture_reports::counted;
-use rafture_reports::results::findings::{Finding, Hindrance};
+use rafture_reports::results::figures::Down;
 use serde::{Deserialize, Serialize};
 
 use super::{Check, Checks, Evidence, FAULTS, LIVENESS, OPERATIONS};
@@ -15,19 +16,20 @@ use crate::run::plan::Item;
 /// The crashes and the longest restart of a run.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::run) struct Downtime {
-    crashes: Vec<Down>,
+    pub(super) crashes: Vec<Down>,
     /// The longest restart and its node, if it was slow.
-    slow_restart: Option<(String, Duration)>,
+    pub(super) slow_restart: Option<(String, Duration)>,
 }
 
-/// A node that has crashed, as `results.json` has it. Times are nanoseconds since the start of the run.
-#[derive(Debug, Serialize, Deserialize)]
-struct Down {
-    node: String,
-    from_ns: u64,
-    /// `None` if it was down until the end.
-    until_ns: Option<u64>,
-    at_restart: bool,
+/// The checker `crashes`, which has one sentence for each.
+pub(super) fn crashes(Evidence { record, nodes, .. }: &Evidence) -> Check {
+    let (deaths, end_ns) = (&record.deaths, record.history.last_event_ns());
+    let seen = format!("{} for {:.1} s", counted(nodes.len() as u64, "node"), end_ns as f64 / 1e9);
+    let check = Check::passed(end_ns + deaths.found.len() as u64, seen);
+    let mut check = check.unless(deaths.found.clone()).remarking(deaths.remarks.clone());
+    check.tested(Item::Logs, record.named_logs, None);
+    check.figures.down = record.downtime.crashes.clone();
+    check
 }
 
 impl Downtime {
@@ -47,22 +49,6 @@ impl Downtime {
     /// How much longer an outage may last, because a node needs this time before it can serve.
     pub(in crate::run) fn allowance(&self) -> Duration {
         self.slow_restart.as_ref().map_or(Duration::ZERO, |(_, took)| *took)
-    }
-
-    /// The result of the checker `crashes`, which has one sentence for each.
-    pub(super) fn judge(&self, Evidence { deaths, named_logs, nodes, history, .. }: &Evidence<'_>) -> Check {
-        let seen = format!(
-            "{} for {:.1} s",
-            counted(nodes.len() as u64, "node"),
-            history.last_event_ns() as f64 / 1e9
-        );
-        let check = Check::proved(history.last_event_ns() + deaths.found.len() as u64, seen);
-        let mut check = check.unless(deaths.found.clone()).remarking(deaths.remarks.clone());
-        check.tested(Item::Logs, *named_logs, None);
-        if !self.crashes.is_empty() {
-            check.set("down", &self.crashes);
-        }
-        check
     }
 
     /// Whether a node has crashed, and was down until the end.
@@ -94,11 +80,13 @@ impl Downtime {
             12.0 * seconds
         );
         for (name, check) in checks {
-            match (name.as_str(), &mut check.finding) {
-                (OPERATIONS | FAULTS, Finding::Unjudged(why)) if why.kind == Hindrance::TooLittle => {
-                    why.reason += &format!("; {hint}");
+            match (name.as_str(), &mut check.result) {
+                (OPERATIONS | FAULTS, CheckResult::Inconclusive(why))
+                    if why.kind == ReasonKind::TooLittle =>
+                {
+                    why.sentence += &format!("; {hint}");
                 }
-                (LIVENESS, _) => check.set("longest_restart_s", super::rounded(took.as_secs_f64())),
+                (LIVENESS, _) => check.show("longest_restart_s", super::rounded(took.as_secs_f64())),
                 _ => {}
             }
         }
@@ -113,7 +101,7 @@ mod tests {
     fn a_vacuous_run_with_a_slow_restart_says_what_to_try() {
         let mut checkers = Checks::from([(
             "operations".into(),
-            Check::unjudged(Hindrance::TooLittle, "no `read` succeeded"),
+            Check::inconclusive(ReasonKind::TooLittle, "no `read` succeeded"),
         )]);
         let slow_restart = Some(("n2".into(), Duration::from_millis(9600)));
         Downtime { slow_restart, ..Downtime::default() }.explain(&mut checkers);

@@ -1,8 +1,8 @@
 //! The checker `durability`: the keys that the run has written once must be there at its end.
 
 use rafture_checker::models::ModelKind;
+use rafture_checker::summary::ReasonKind;
 use rafture_reports::counted;
-use rafture_reports::results::findings::Hindrance;
 use rafture_reports::results::violations::{Kind, LOST_WRITE, STALE_READ, Violation};
 use rafture_workloads::load::{Durability, Written};
 use serde_json::json;
@@ -11,25 +11,31 @@ use super::check::Check;
 use super::{Evidence, keys};
 
 /// What the report says instead of this checker, if the system has taken none of these keys.
-pub(super) fn refusal(evidence: &Evidence<'_>) -> Option<String> {
+pub(super) fn refusal(evidence: &Evidence) -> Option<String> {
     let remark = "no write to `k1000` or a later key was acknowledged, so the run cannot tell a lost write from a stale read";
-    evidence.durability.filter(|keys| **keys == Durability::default()).map(|_| remark.into())
+    evidence
+        .record
+        .ending
+        .durability
+        .as_ref()
+        .filter(|keys| **keys == Durability::default())
+        .map(|_| remark.into())
 }
 
 /// `None` if the run has no such keys, or has not read them.
-pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
+pub(super) fn judge(evidence: &Evidence) -> Option<Check> {
     let Durability { kept, late, lost, missing, open } =
-        evidence.durability.filter(|_| refusal(evidence).is_none())?;
+        evidence.record.ending.durability.as_ref().filter(|_| refusal(evidence).is_none())?;
     let all = counted((kept + lost.len() + missing + open) as u64, "key");
     let seen = format!("{kept} of {all} that were written once");
     let unread = format!("{} of {all} that were written once could not be read at the end", open + missing);
     let is_explained = keys::is_silence_explained(evidence);
     let check = match (lost.is_empty() && open + missing > 0, is_explained) {
-        (false, _) => Check::proved((kept + lost.len()) as u64, seen),
+        (false, _) => Check::passed((kept + lost.len()) as u64, seen),
         // Other checks judge why a key has no service.
-        (true, true) if *kept == 0 => Check::unjudged(Hindrance::Violation, unread).having_seen(seen),
-        (true, true) => Check::proved(*kept as u64, seen).remarking([unread]),
-        (true, false) => Check::unjudged(Hindrance::TooLittle, unread).having_seen(seen),
+        (true, true) if *kept == 0 => Check::inconclusive(ReasonKind::Violation, unread).having_seen(seen),
+        (true, true) => Check::passed(*kept as u64, seen).remarking([unread]),
+        (true, false) => Check::inconclusive(ReasonKind::TooLittle, unread).having_seen(seen),
     };
     let loss = lost.first().map(|write| {
         let (seconds, gone) = (evidence.serve_within.as_secs_f64(), lost.len() + missing);
@@ -54,7 +60,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let remarks = noted.into_iter().map(|one| one.evidence);
     let figures =
         json!({ "kept": kept, "late": late.len(), "missing": lost.len() + missing, "unread": open });
-    Some(check.unless(loss.into_iter().chain(found).collect()).remarking(remarks).with(figures))
+    Some(check.unless(loss.into_iter().chain(found).collect()).remarking(remarks).showing(figures))
 }
 
 fn violation(name: &str, Written { key, value, time_ns, node, .. }: &Written, fate: &str) -> Violation {

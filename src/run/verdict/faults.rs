@@ -1,16 +1,30 @@
-//! The checker `faults`: whether each kind of fault took effect, and was undone.
+//! The checker `faults`: whether each kind of fault took effect and was undone, and which crash points and situations the run has reached.
 
+use rafture_checker::summary::ReasonKind;
+use rafture_nemesis::{disk, injector};
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::fault_counts;
-use rafture_reports::results::findings::Hindrance;
+use rafture_reports::results::figures::{CrashPoint, Visit};
+use serde_json::json;
 
-use super::outages::declined;
-use super::{Check, Evidence, forgetful};
+use super::{Check, Evidence};
 use crate::run::plan::{Item, Owed};
 
-/// A fault that could not be injected or undone is a failure of the suite. `None` if the run has no faults.
-pub(super) fn judge(evidence: &Evidence<'_>, owed: &Owed) -> Option<Check> {
+/// `None` if the run has no faults.
+pub(super) fn judge(evidence: &Evidence, owed: &Owed) -> Option<Check> {
+    let (record, mut check) = (&evidence.record, effects(evidence, owed)?);
+    record.crash_points.iter().for_each(|points| add_crash_points(points, &mut check));
+    add_situations(&record.visits, &mut check);
+    check.figures.assumption = (!record.assumptions.is_empty()).then(|| {
+        let all = record.assumptions.join(", and that ");
+        format!("a power loss took more than ext4 would, so the verdict assumes that {all}")
+    });
+    Some(check)
+}
+
+/// A fault that could not be injected or undone is a failure of the suite.
+fn effects(evidence: &Evidence, owed: &Owed) -> Option<Check> {
     let (all, proven) =
         (evidence.faults.len(), evidence.faults.iter().filter(|fault| fault.proven()).count());
     let rest = if proven < all { "; `faults.jsonl` says why the rest did not" } else { "" };
@@ -25,20 +39,21 @@ pub(super) fn judge(evidence: &Evidence<'_>, owed: &Owed) -> Option<Check> {
         let step = if fault.applied_ns.is_none() { "applied" } else { "undone" };
         let error = fault.error.as_deref().unwrap_or_default();
         let mut reason = format!("the fault `{}` could not be {step}: {error}", fault.label);
-        let forgetful = Vec::from_iter(forgetful(evidence.faults)).join(" ");
-        if declined(fault).is_some() && !forgetful.is_empty() {
+        let forgetful = Vec::from_iter(evidence.forgetful()).join(" ");
+        if fault.refusal.is_some() && !forgetful.is_empty() {
             reason +=
                 &format!("; faults took synced data from {forgetful}, so the cluster may lack a quorum");
         }
-        return Some(Check::unjudged(Hindrance::Harness, reason).having_seen(seen));
+        return Some(Check::inconclusive(ReasonKind::Harness, reason).having_seen(seen));
     }
     if evidence.fault_kinds.is_empty() {
         // A situation can consist of waits alone.
-        return (evidence.visits > 0).then(|| Check::proved(evidence.visits, seen));
+        let visits = evidence.record.visits.len() as u64;
+        return (visits > 0).then(|| Check::passed(visits, seen));
     }
-    let (counts, mut check) = (fault_counts(evidence.faults), Check::proved(proven as u64, seen));
+    let (counts, mut check) = (fault_counts(&evidence.faults), Check::passed(proven as u64, seen));
     let (mut left_out, mut refused) = (Vec::new(), None);
-    for kind in evidence.fault_kinds {
+    for kind in &evidence.fault_kinds {
         let (item, count) = (Item::Fault(kind.clone()), counts.get(kind).copied().unwrap_or_default());
         let why_not = (count.proven == 0).then(|| without_effect(evidence, kind, count.applied > 0));
         match &why_not {
@@ -53,29 +68,67 @@ pub(super) fn judge(evidence: &Evidence<'_>, owed: &Owed) -> Option<Check> {
         }
         check.tested(item, count.proven, why_not);
     }
-    refused.into_iter().for_each(|kind| check.set("refused", kind));
+    check.figures.refused = refused.cloned();
     if !left_out.is_empty() {
-        check.set("left_out", left_out);
+        check.show("left_out", left_out);
     }
     Some(check)
 }
 
 /// Whether the system has refused a kind of fault each time, also when it was healthy. Then its version may lack the command. The built-in
 /// node has all commands.
-fn is_refused(evidence: &Evidence<'_>, kind: &str) -> bool {
+fn is_refused(evidence: &Evidence, kind: &str) -> bool {
     let mut of_kind = evidence.faults.iter().filter(|fault| fault.kind == kind && fault.planned_ns > 0);
     let last = of_kind.clone().max_by_key(|fault| fault.planned_ns);
-    last.and_then(declined).is_some() && of_kind.all(|fault| fault.is_declined) && !evidence.is_built_in
+    last.is_some_and(|fault| fault.refusal.is_some())
+        && of_kind.all(|fault| fault.is_declined)
+        && !evidence.is_built_in
 }
 
 /// Why a kind of fault never took effect.
-fn without_effect(evidence: &Evidence<'_>, kind: &str, was_applied: bool) -> String {
-    let was_cut_short =
-        evidence.online.iter().flat_map(|(_, online)| online).any(|online| online.violation().is_some());
+fn without_effect(evidence: &Evidence, kind: &str, was_applied: bool) -> String {
+    let was_cut_short = evidence
+        .record
+        .online
+        .iter()
+        .flat_map(|(_, online)| online)
+        .any(|online| online.violation().is_some());
     if was_cut_short && !was_applied {
         return format!("a violation ended the run before the first `{kind}`");
     }
     let of_kind = evidence.faults.iter().rev().filter(|fault| fault.kind == kind);
     let error = of_kind.filter_map(|fault| fault.error.as_ref()).next();
     format!("`{kind}` never took effect{}", error.map(|error| format!(": {error}")).unwrap_or_default())
+}
+
+/// Adds the list to the check, with a sentence for the summary.
+fn add_crash_points(points: &[disk::CrashPoint], check: &mut Check) {
+    let stored = |disk::CrashPoint { operation, follows, seen, rare, hit_before, hit_after, .. }| {
+        CrashPoint { operation, follows, seen, rare, hit_before, hit_after }
+    };
+    let points = Vec::from_iter(points.iter().cloned().map(stored));
+    check.remarks.push(format!(
+        "{} of {} were hit, with {} in all",
+        points.iter().filter(|point| point.hits() > 0).count(),
+        counted(points.len() as u64, "crash point"),
+        counted(points.iter().map(CrashPoint::hits).sum(), "kill")
+    ));
+    check.figures.crash_points = Some(points);
+}
+
+/// The same for the attempts to reach a situation.
+fn add_situations(visits: &[injector::Visit], check: &mut Check) {
+    let Some(last) = visits.last() else { return };
+    check.remarks.push(format!(
+        "the run reached its situation in {} of {}; the last one was `{}`, from {:.1} s on",
+        visits.iter().filter(|visit| visit.proved.unwrap_or(visit.reached)).count(),
+        counted(visits.len() as u64, "attempt"),
+        last.name,
+        last.time_ns as f64 / 1e9
+    ));
+    let stored = |injector::Visit { name, group, time_ns, reached, obstacle, proof, proved, .. }| {
+        let proof = json!(proof).as_str().map(str::to_owned);
+        Visit { name, group, time_ns, reached, obstacle, proof, proved }
+    };
+    check.figures.situations = visits.iter().cloned().map(stored).collect();
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use rafture_checker::liveness::Window;
+use rafture_checker::summary::ReasonKind;
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
-use rafture_reports::results::findings::Hindrance;
 use rafture_workloads::load::ServiceProof;
 use rafture_workloads::service::{MISSES_MIN, Miss, Streak};
 use rafture_workloads::systems::described::groups::Faults;
@@ -26,7 +26,7 @@ pub(in crate::run) const NO_SERVICE: [&str; 4] = [NO_RECOVERY, KEY_OUTAGE, READ_
 const NAMED_MAX: usize = 5;
 
 /// The result of the proof of service at the end of a run.
-pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u64) -> Check {
+pub(super) fn at_end(evidence: &Evidence, proof: &ServiceProof, healed_ns: u64) -> Check {
     let mut by_name: BTreeMap<&str, Vec<&Streak>> = BTreeMap::new();
     let (doubtful, certain): (Vec<_>, Vec<_>) =
         proof.unserved.iter().partition(|one| may_be_absent(evidence, &one.key));
@@ -65,37 +65,38 @@ pub(super) fn at_end(evidence: &Evidence<'_>, proof: &ServiceProof, healed_ns: u
             let circumstance = format!("until the end of the run{}", their_groups(evidence, &doubtful));
             let sentence = sentence(&doubtful, &(doubtful[0].time().start..proof.time.end), &circumstance);
             let hint = "hint: if such a key may be absent, list that answer under `missing` or `mismatch`";
-            Check::unjudged(Hindrance::TooLittle, format!("{sentence} ({hint})")).having_seen(seen)
+            Check::inconclusive(ReasonKind::TooLittle, format!("{sentence} ({hint})")).having_seen(seen)
         }
         // The machine is slow, or the system refuses many requests.
         Some(streak) if by_name.is_empty() && excuses(evidence, u64::MAX, None).is_empty() => {
             let sentence = sentence(&[streak], &streak.time(), "when the run had to end");
-            Check::unjudged(Hindrance::TooLittle, sentence).having_seen(seen)
+            Check::inconclusive(ReasonKind::TooLittle, sentence).having_seen(seen)
         }
         // The crash may hide another reason for that outage.
         Some(_) if !remarks.is_empty() && crashed(evidence) > 0 => {
-            Check::unjudged(Hindrance::Violation, "a key got no service after a node had crashed")
+            Check::inconclusive(ReasonKind::Violation, "a key got no service after a node had crashed")
                 .having_seen(seen)
         }
-        None if proof.served.is_empty() => {
-            Check::unjudged(Hindrance::TooLittle, "the run ended before it could ask for service on a key")
-        }
+        None if proof.served.is_empty() => Check::inconclusive(
+            ReasonKind::TooLittle,
+            "the run ended before it could ask for service on a key",
+        ),
         _ if by_name.is_empty() && !proof.failing.is_empty() => {
             let lack = |(f, reason): &(String, String)| {
                 format!("no `{f}` got service at the end, and the last one had failed ({reason})")
             };
             let reasons = Vec::from_iter(proof.failing.iter().map(lack));
-            Check::unjudged(Hindrance::TooLittle, reasons.join(", and ")).having_seen(seen)
+            Check::inconclusive(ReasonKind::TooLittle, reasons.join(", and ")).having_seen(seen)
         }
-        _ => Check::proved((proof.served.len() + proof.unserved.len()) as u64, seen),
+        _ => Check::passed((proof.served.len() + proof.unserved.len()) as u64, seen),
     };
     check.unless(blame(evidence, slow)).remarking(remarks)
 }
 
 /// Whether a correct server may lack the group of a key. Only the user knows if an own operation or an own fault removes groups, or
 /// if an own workload works on other keys than its usual ones.
-fn may_be_absent(evidence: &Evidence<'_>, key: &str) -> bool {
-    evidence.parts.is_some_and(|Parts { groups, .. }| {
+fn may_be_absent(evidence: &Evidence, key: &str) -> bool {
+    evidence.parts.as_ref().is_some_and(|Parts { groups, .. }| {
         let is_own = |fault: &FaultSpan| fault.applied_ns.is_some() && groups.is_own_fault(&fault.kind);
         let has_own =
             evidence.workloads.iter().any(|one| one.as_own().is_some()) || evidence.faults.iter().any(is_own);
@@ -104,8 +105,8 @@ fn may_be_absent(evidence: &Evidence<'_>, key: &str) -> bool {
 }
 
 /// Whether another check judges why some keys got no answer at the end, or a fault allows it.
-pub(super) fn is_silence_explained(evidence: &Evidence<'_>) -> bool {
-    evidence.service.is_none_or(|proof| !proof.unserved.is_empty())
+pub(super) fn is_silence_explained(evidence: &Evidence) -> bool {
+    evidence.record.ending.service.as_ref().is_none_or(|proof| !proof.unserved.is_empty())
         || !excuses(evidence, u64::MAX, None).is_empty()
 }
 
@@ -116,7 +117,7 @@ fn has_lasted(streak: &Streak, proof: &ServiceProof, healed_ns: u64) -> bool {
 }
 
 /// The keys whose requests have kept failing for the limit while no fault was active, and while other keys got service.
-pub(super) fn during_run(evidence: &Evidence<'_>) -> Option<Slowness> {
+pub(super) fn during_run(evidence: &Evidence) -> Option<Slowness> {
     let long = Vec::from_iter(
         of_the_load(evidence).filter_map(|streak| Some((streak, calm_part(evidence, streak)?))),
     );
@@ -126,8 +127,8 @@ pub(super) fn during_run(evidence: &Evidence<'_>) -> Option<Slowness> {
 /// The same for a cluster with groups, whatever faults were active. A key is judged while its group has what it needs. If its group is not
 /// known, that is in the `common` times of all groups.
 pub(super) fn in_groups(
-    evidence: &Evidence<'_>,
-    parts: &Parts<'_>,
+    evidence: &Evidence,
+    parts: &Parts,
     faults: Faults<'_>,
     common: &[Window],
 ) -> Option<Slowness> {
@@ -173,7 +174,7 @@ fn is_affected(faults: Faults<'_>, node: &String, time: &Range<u64>) -> bool {
 }
 
 /// The part of a sentence that names the groups of these keys, if they are known.
-fn their_groups(evidence: &Evidence<'_>, streaks: &[&Streak]) -> String {
+fn their_groups(evidence: &Evidence, streaks: &[&Streak]) -> String {
     let parts = evidence.parts.iter().filter(|parts| parts.groups.main().is_none());
     let groups = Vec::from_iter(
         parts.flat_map(|parts| streaks.iter().filter_map(|streak| parts.groups.of_key(&streak.key))),
@@ -183,7 +184,7 @@ fn their_groups(evidence: &Evidence<'_>, streaks: &[&Streak]) -> String {
 
 /// The earliest of these outages, with the others that overlap it.
 fn first_outage(
-    evidence: &Evidence<'_>,
+    evidence: &Evidence,
     long: &[(&Streak, Range<u64>)],
     circumstance: impl Fn(&[&Streak]) -> String,
 ) -> Option<Slowness> {
@@ -195,20 +196,20 @@ fn first_outage(
 }
 
 /// The streaks that the proof at the end does not judge.
-fn of_the_load<'e>(evidence: &'e Evidence<'_>) -> impl Iterator<Item = &'e Streak> {
+fn of_the_load(evidence: &Evidence) -> impl Iterator<Item = &Streak> {
     let is_at_end = |streak: &Streak| {
-        let mut unserved = evidence.service.iter().flat_map(|proof| &proof.unserved);
+        let mut unserved = evidence.record.ending.service.iter().flat_map(|proof| &proof.unserved);
         streak.ended_ns.is_none() && unserved.any(|one| (&one.f, &one.key) == (&streak.f, &streak.key))
     };
     // A key that has never worked may only be slower than the timeout of the load. The proof at the end waits longer.
     // In a cluster with many groups, most keys get their first request late.
     let has_worked =
         |streak: &Streak| streak.served_ns.is_some() || evidence.parts.is_some() && streak.ended_ns.is_some();
-    evidence.streaks.iter().filter(move |streak| has_worked(streak) && !is_at_end(streak))
+    evidence.record.streaks.iter().filter(move |streak| has_worked(streak) && !is_at_end(streak))
 }
 
 /// The first part of a streak that is a violation.
-fn calm_part(evidence: &Evidence<'_>, streak: &Streak) -> Option<Range<u64>> {
+fn calm_part(evidence: &Evidence, streak: &Streak) -> Option<Range<u64>> {
     let limit_ns = evidence.serve_within.as_nanos() as u64;
     let is_active = |fault: &FaultSpan, time: &Range<u64>| {
         let end_ns =
@@ -232,14 +233,11 @@ fn calm_part(evidence: &Evidence<'_>, streak: &Streak) -> Option<Range<u64>> {
 
 /// Each node that need not serve at this time, with a sentence. A key that has got service at `served_ns` did not need a node that had
 /// crashed by then.
-pub(super) fn excuses(
-    evidence: &Evidence<'_>,
-    time_ns: u64,
-    served_ns: Option<u64>,
-) -> Vec<(String, String)> {
+pub(super) fn excuses(evidence: &Evidence, time_ns: u64, served_ns: Option<u64>) -> Vec<(String, String)> {
     let so_far = Vec::from_iter(evidence.faults.iter().filter(|fault| fault.planned_ns < time_ns).cloned());
     let why = |node: &String| {
         let mut crashes = evidence
+            .record
             .downtime
             .disruptions()
             .filter(|down| down.affected.contains(node) && served_ns < Some(down.from_ns));
@@ -252,7 +250,7 @@ pub(super) fn excuses(
 }
 
 /// The times in which writes of one key failed while other keys were written. `end_ns` is the end of the load.
-pub(in crate::run) fn dead_times(streaks: &[Streak], end_ns: u64) -> Vec<Range<u64>> {
+pub(super) fn dead_times(streaks: &[Streak], end_ns: u64) -> Vec<Range<u64>> {
     let is_dead = |streak: &&Streak| {
         let alone = streak.misses.iter().filter(|miss| miss.is_alone && miss.time.start < end_ns);
         !streak.is_read && alone.count() >= MISSES_MIN
@@ -287,7 +285,7 @@ fn sentence(streaks: &[&Streak], time: &Range<u64>, circumstance: &str) -> Strin
 mod tests {
     use rafture_checker::verdict::Verdict;
 
-    use super::super::tests::{SECOND, proof, signatures, verdict};
+    use super::super::tests::{SECOND, down, proof, set_faults, signatures, verdict};
     use super::*;
     use crate::run::starvation::tests::starving;
     use crate::run::traces::node_names;
@@ -313,8 +311,9 @@ mod tests {
         FaultSpan { kind, nodes, planned_ns, applied_ns: Some(planned_ns), undone_ns, ..FaultSpan::default() }
     }
 
-    fn among_three<'a>(evidence: Evidence<'a>, faults: Vec<FaultSpan>) -> Evidence<'a> {
-        Evidence { faults: faults.leak(), fault_kinds: &[], nodes: node_names(3).leak(), ..evidence }
+    fn among_three(evidence: &mut Evidence, faults: Vec<FaultSpan>) {
+        evidence.nodes = node_names(3);
+        set_faults(evidence, faults);
     }
 
     #[test]
@@ -333,9 +332,9 @@ mod tests {
                 time: 6 * SECOND..16 * SECOND,
                 ..proof(served)
             };
-            let found = signatures(|evidence| Evidence {
-                service: Some(Box::leak(Box::new(service))),
-                ..among_three(evidence, vec![fault(fault_kind, 1..2)])
+            let found = signatures(|evidence| {
+                evidence.record.ending.service = Some(service);
+                among_three(evidence, vec![fault(fault_kind, 1..2)]);
             });
             assert_eq!(found, expected, "{f}, {served:?}, {fault_kind}");
         }
@@ -344,8 +343,7 @@ mod tests {
     #[test]
     fn a_kind_that_has_failed_and_was_never_asked_again_is_not_proved() {
         let service = ServiceProof { failing: vec![("release".into(), "500".into())], ..proof(&["acquire"]) };
-        let (found, reasons) =
-            verdict(|evidence| Evidence { service: Some(Box::leak(Box::new(service))), ..evidence });
+        let (found, reasons) = verdict(|evidence| evidence.record.ending.service = Some(service));
         assert!(
             found == Verdict::Vacuous && reasons[0].starts_with("no `release` got service"),
             "{reasons:?}"
@@ -355,18 +353,12 @@ mod tests {
     #[test]
     fn a_crash_excuses_only_a_key_that_has_not_worked_since() {
         for (crash_s, expected) in [(2, "liveness/key-outage"), (4, "")] {
-            let down = serde_json::json!({ "node": "n1", "from_ns": crash_s * SECOND, "at_restart": false });
-            let downtime =
-                serde_json::from_value(serde_json::json!({ "crashes": [down] })).expect("a downtime");
             let (unserved, time) = (vec![streak("write", 6..16)], 6 * SECOND..16 * SECOND);
-            let found = signatures(|evidence| Evidence {
-                service: Some(Box::leak(Box::new(ServiceProof {
-                    unserved,
-                    time,
-                    ..proof(&["read", "write"])
-                }))),
-                downtime: Box::leak(downtime),
-                ..among_three(evidence, Vec::new())
+            let found = signatures(|evidence| {
+                evidence.record.ending.service =
+                    Some(ServiceProof { unserved, time, ..proof(&["read", "write"]) });
+                evidence.record.downtime.crashes = vec![down(crash_s * SECOND)];
+                among_three(evidence, Vec::new());
             });
             assert_eq!(found, expected);
         }
@@ -381,10 +373,9 @@ mod tests {
         ] {
             let unserved = vec![streak("write", asked)];
             let service = ServiceProof { unserved, time: 6 * SECOND..16 * SECOND, ..proof(&["read"]) };
-            let (found, reasons) = verdict(|evidence| Evidence {
-                service: Some(Box::leak(Box::new(service))),
-                machine: starving(starved),
-                ..evidence
+            let (found, reasons) = verdict(|evidence| {
+                evidence.record.ending.service = Some(service);
+                evidence.record.machine = starving(starved);
             });
             assert!(
                 found == expected && reasons[0].starts_with("`write` on `k1` got no service"),
@@ -406,9 +397,9 @@ mod tests {
             (streak("read", 10..26), vec![fault("io-error", 30..31)], true),
         ] {
             let context = format!("{:?}, {faults:?}", dead.time());
-            let found = signatures(|evidence| Evidence {
-                streaks: vec![dead].leak(),
-                ..among_three(evidence, faults)
+            let found = signatures(|evidence| {
+                evidence.record.streaks = vec![dead];
+                among_three(evidence, faults);
             });
             assert_eq!(found, if is_violation { "liveness/key-outage" } else { "" }, "{context}");
         }

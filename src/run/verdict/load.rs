@@ -1,13 +1,13 @@
-//! Whether the load was the one that was asked for and reached every node, and whether every node answered it.
+//! Whether the load was the one that was asked for and reached every node, whether every node answered it, and how many messages it took.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rafture_checker::summary::ReasonKind;
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::{Request, operation_counts};
-use rafture_reports::results::findings::Hindrance;
-use rafture_reports::results::{REMARKS, SHORTFALL};
+use rafture_workloads::systems::maelstrom::count_messages;
 use serde_json::json;
 
 use super::machine::{self, Slowness, blame};
@@ -25,23 +25,24 @@ const STARVED_SHARE_MIN: f64 = 0.1;
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// How many operations the load had.
-pub(super) fn seen(evidence: &Evidence<'_>) -> String {
-    let counts = operation_counts(evidence.history);
+pub(super) fn seen(evidence: &Evidence) -> String {
+    let counts = operation_counts(&evidence.record.history);
     let (ok, invoked) = counts.values().fold((0, 0), |sum, one| (sum.0 + one.ok, sum.1 + one.invoked));
     format!("{}, and {} % succeeded", counted(invoked, "operation"), 100 * ok / invoked.max(1))
 }
 
 /// The share of the planned operations that the run has carried out. Without a rate, the share of the planned time in which it served.
-pub(super) fn work(evidence: &Evidence<'_>) -> f64 {
+pub(super) fn work(evidence: &Evidence) -> f64 {
     // A run with situations ends after the last one.
-    let began_ns = evidence.idle.first().map_or(0, |wait| wait.end);
-    let end_ns = evidence.healed_ns.unwrap_or(began_ns + evidence.planned.as_nanos() as u64);
+
+    let end_ns =
+        evidence.record.healed_ns.unwrap_or(evidence.began_ns() + evidence.planned.as_nanos() as u64);
     let planned_ns = evidence.busy_ns(end_ns).max(1);
-    let share = match evidence.rate {
+    let share = match evidence.arguments.rate {
         Some(rate) => answered(evidence, end_ns) as f64 / (rate * planned_ns as f64 / 1e9),
         None => {
             // A success stands for the time since the one before it, but not for an outage.
-            let began = evidence.history.successes().map(|(invoked_ns, _)| invoked_ns.min(end_ns));
+            let began = evidence.record.history.successes().map(|(invoked_ns, _)| invoked_ns.min(end_ns));
             let (_, busy_ns) = began.fold((0, 0), |(last_ns, sum), ns: u64| {
                 (ns.max(last_ns), sum + ns.saturating_sub(last_ns).min(SECOND_NS))
             });
@@ -52,24 +53,23 @@ pub(super) fn work(evidence: &Evidence<'_>) -> f64 {
 }
 
 /// The operations before `end_ns` that got an answer. A condition that does not hold is an answer, too.
-fn answered(evidence: &Evidence<'_>, end_ns: u64) -> usize {
-    let early = evidence.history.requests().filter(|one| one.invoked_ns < end_ns);
+fn answered(evidence: &Evidence, end_ns: u64) -> usize {
+    let early = evidence.record.history.requests().filter(|one| one.invoked_ns < end_ns);
     early.filter(|one| one.is_ok || one.is_mismatch || one.is_fail && CONDITIONAL.contains(&one.f)).count()
 }
 
 /// What the load has left out. `None` if nothing.
-pub(super) fn reach(evidence: &Evidence<'_>) -> Option<Check> {
-    let (gaps, asked) = (evidence.gaps, evidence.history.asked_nodes());
+pub(super) fn reach(evidence: &Evidence) -> Option<Check> {
+    let (gaps, asked) = (&evidence.record.gaps, evidence.record.history.asked_nodes());
     let (mut reasons, mut remarks) = (Vec::new(), Vec::new());
-    let serving = evidence
-        .nodes
-        .iter()
-        .enumerate()
-        .filter(|(node, _)| evidence.parts.is_none_or(|parts| parts.client_nodes.contains(node)));
+    let serving =
+        evidence.nodes.iter().enumerate().filter(|(node, _)| {
+            evidence.parts.as_ref().is_none_or(|parts| parts.client_nodes.contains(node))
+        });
     let never =
         Vec::from_iter(serving.filter(|(_, name)| !asked.contains(name)).map(|(_, name)| name.as_str()));
     // A run that ended early has a better reason.
-    if !never.is_empty() && !asked.is_empty() && evidence.healed_ns.is_some() {
+    if !never.is_empty() && !asked.is_empty() && evidence.record.healed_ns.is_some() {
         let hint = "hint: --concurrency 2n, or more operations";
         // One node alone shows nothing about a cluster.
         let sentences = if asked.len() == 1 { &mut reasons } else { &mut remarks };
@@ -104,27 +104,45 @@ pub(super) fn reach(evidence: &Evidence<'_>) -> Option<Check> {
         return None;
     }
     let slow = shortfall.map(|(share, sentence)| {
-        let time = 0..evidence.history.last_event_ns();
+        let time = 0..evidence.record.history.last_event_ns();
         (share, Slowness::new("shortfall", time, Duration::MAX, sentence).judged(evidence))
     });
     let seen = slow.as_ref().map_or_else(|| seen(evidence), |(_, slow)| slow.evidence.clone());
     let mut judged = match &slow {
         Some((share, slow)) if slow.excuse.is_some() && *share < STARVED_SHARE_MIN => {
-            Check::unjudged(Hindrance::Harness, machine::sentence(slow))
+            Check::inconclusive(ReasonKind::Harness, machine::sentence(slow))
         }
-        _ if reasons.is_empty() => Check::proved(evidence.history.requests().count() as u64, &seen),
-        _ => Check::unjudged(Hindrance::TooLittle, reasons.join(", and ")),
+        _ if reasons.is_empty() => Check::passed(evidence.record.history.requests().count() as u64, &seen),
+        _ => Check::inconclusive(ReasonKind::TooLittle, reasons.join(", and ")),
     };
-    if let Some((_, slow)) = slow {
-        judged.set(SHORTFALL, slow.evidence);
-    }
-    let figures = json!({ "never_asked": never, "late": gaps.late, "left_out": gaps.left_out, REMARKS: [] });
-    Some(judged.having_seen(seen).with(figures).remarking(remarks))
+    judged.figures.shortfall = slow.map(|(_, slow)| slow.evidence);
+    let figures = json!({ "never_asked": never, "late": gaps.late, "left_out": gaps.left_out });
+    Some(judged.having_seen(seen).showing(figures).remarking(remarks))
 }
 
-/// Every request must succeed, unless a fault has stopped its node or stands between the node and its clients.
-pub(super) fn availability(evidence: &Evidence<'_>) -> Check {
-    let requests = || evidence.history.requests();
+/// The numbers of messages of a program for Maelstrom. `None` if its nodes have recorded none.
+pub(super) fn messages(evidence: &Evidence) -> Option<Check> {
+    evidence.maelstrom.filter(|_| !evidence.record.history.is_empty())?;
+    let counts =
+        count_messages(evidence.nodes.iter().map(|node| evidence.folder.join("nodes").join(node))).ok()?;
+    let operations = operation_counts(&evidence.record.history);
+    let invoked = operations.values().map(|of_kind| of_kind.invoked).sum();
+    let per = |operations: u64| (100.0 * counts.between_servers as f64 / operations as f64).round() / 100.0;
+    let figures = json!({ "all": counts.all, "between_servers": counts.between_servers, "per_operation": per(invoked) });
+    let mut check = Check::passed(invoked, counted(counts.all, "message")).showing(figures);
+    let mut remark = format!("messages between servers: {} per operation", per(invoked));
+    if let Some(broadcasts) = operations.get("broadcast") {
+        remark = format!("{remark}, {} per broadcast", per(broadcasts.invoked));
+        check.show("per_broadcast", per(broadcasts.invoked));
+    }
+    Some(check.remarking((counts.between_servers > 0).then_some(remark)))
+}
+
+/// Every request must succeed, unless a fault has stopped its node or stands between the node and its clients. `None` unless the
+/// system promises that.
+pub(super) fn availability(evidence: &Evidence) -> Option<Check> {
+    evidence.maelstrom.filter(|options| options.is_totally_available)?;
+    let requests = || evidence.record.history.requests();
     // A node needs time to start again. So an excuse lasts until the node has answered a request from after the fault.
     let excuse = |fault: &FaultSpan, node: &str| {
         let undone_ns = fault.undone_ns.unwrap_or(u64::MAX);
@@ -148,10 +166,10 @@ pub(super) fn availability(evidence: &Evidence<'_>) -> Check {
             })
     };
     let mut missed = requests().filter(|request| !request.is_ok && !is_excused(request));
-    let check = Check::proved(requests().count() as u64, seen(evidence));
-    let Some(first) = missed.next() else { return check };
+    let check = Check::passed(requests().count() as u64, seen(evidence));
+    let Some(first) = missed.next() else { return Some(check) };
     let others = missed.clone().count();
-    let error = evidence.history.usual_error(first.f).map(|error| format!(" (usual reason: {error})"));
+    let error = evidence.record.history.usual_error(first.f).map(|error| format!(" (usual reason: {error})"));
     let sentence = format!(
         "not totally available: {} of {} operations did not succeed, first `{}` at {} at {:.3} s{}",
         others + 1,
@@ -164,24 +182,26 @@ pub(super) fn availability(evidence: &Evidence<'_>) -> Check {
     let slow = Slowness::new("outage", first.invoked_ns..first.completed_ns + 1, Duration::MAX, sentence);
     // Only a missing answer can be slowness.
     if first.is_fail || missed.any(|request| request.is_fail) {
-        return check.unless(vec![slow.violation]);
+        return Some(check.unless(vec![slow.violation]));
     }
-    check.unless(blame(evidence, vec![slow]))
+    Some(check.unless(blame(evidence, vec![slow])))
 }
 
 /// A sentence, if the run did less than a third of what it planned, and the share that it did.
-fn shortfall(evidence: &Evidence<'_>) -> Option<(f64, String)> {
+fn shortfall(evidence: &Evidence) -> Option<(f64, String)> {
     /// A smaller plan says too little.
     const PLANNED_MIN: u64 = 6;
-    let end_ns = evidence.healed_ns?;
-    let successes = || evidence.history.successes().filter(|&(invoked_ns, _)| invoked_ns < end_ns);
+    let end_ns = evidence.record.healed_ns?;
+    let successes = || evidence.record.history.successes().filter(|&(invoked_ns, _)| invoked_ns < end_ns);
     let seconds: BTreeSet<u64> = successes().map(|(_, completed_ns)| completed_ns / SECOND_NS).collect();
-    let operations = evidence.rate.map_or(0.0, |rate| rate * evidence.busy_ns(end_ns) as f64 / 1e9) as u64;
+    let operations =
+        evidence.arguments.rate.map_or(0.0, |rate| rate * evidence.busy_ns(end_ns) as f64 / 1e9) as u64;
     // A rate may leave seconds without any operation.
-    let busy_seconds = if evidence.rate.is_some() { 0 } else { evidence.busy_ns(end_ns) / SECOND_NS };
+    let busy_seconds =
+        if evidence.arguments.rate.is_some() { 0 } else { evidence.busy_ns(end_ns) / SECOND_NS };
     let proven = evidence.faults.iter().filter(|fault| fault.proven()).count();
     let refusal = evidence.faults.iter().find_map(|fault| {
-        Some(format!(" (the cluster refused `{}`: {})", fault.kind, super::outages::declined(fault)?))
+        Some(format!(" (the cluster refused `{}`: {})", fault.kind, fault.refusal.as_ref()?))
     });
     let of_faults = format!("planned faults took effect{}", refusal.unwrap_or_default());
     let parts = [
@@ -206,23 +226,25 @@ mod tests {
     use rafture_workloads::load::Gaps;
     use rafture_workloads::systems::maelstrom::MaelstromOptions;
 
-    use super::super::tests::{history, verdict};
+    use super::super::tests::{history, set_faults, verdict};
     use super::*;
     use crate::run::traces::node_names;
 
     /// Operations in the seconds 1, 3 and 5 at these nodes. The second write fails.
-    fn asked(nodes: [&'static str; 3]) -> &'static RunHistory {
+    fn asked(nodes: [&'static str; 3]) -> RunHistory {
         let mut events = history(&[1000, 3000, 5000]);
         events.iter_mut().enumerate().for_each(|(at, event)| event.node = Some(nodes[at / 4].into()));
         events[5].kind = EventKind::Fail;
-        Box::leak(Box::new(RunHistory::of(&events)))
+        RunHistory::of(&events)
     }
 
     #[test]
     fn a_run_that_did_not_reach_the_cluster_is_vacuous() {
         let judged = |history, gaps: Gaps| {
-            let gaps = Box::leak(Box::new(gaps));
-            verdict(|evidence| Evidence { history, gaps, nodes: node_names(3).leak(), ..evidence })
+            verdict(|evidence| {
+                (evidence.record.history, evidence.record.gaps) = (history, gaps);
+                evidence.nodes = node_names(3);
+            })
         };
         assert_eq!(judged(asked(["n1", "n2", "n1"]), Gaps::default()).0, Verdict::Valid);
         let (found, reasons) = judged(asked(["n1"; 3]), Gaps::default());
@@ -243,7 +265,7 @@ mod tests {
     fn a_run_whose_last_operations_got_no_answer_is_vacuous() {
         let mut gaps = Gaps::default();
         gaps.unfinished = 4;
-        let (found, reasons) = verdict(|evidence| Evidence { gaps: Box::leak(Box::new(gaps)), ..evidence });
+        let (found, reasons) = verdict(|evidence| evidence.record.gaps = gaps);
         assert!(
             found == Verdict::Vacuous && reasons[0].starts_with("4 of the last operations"),
             "{reasons:?}"
@@ -268,12 +290,11 @@ mod tests {
                 undone_ns: Some(4_000_000_000),
                 ..FaultSpan::default()
             };
-            let (found, reasons) = verdict(|evidence| Evidence {
-                history: asked(["n1", "n2", "n2"]),
-                faults: vec![fault].leak(),
-                fault_kinds: &[],
-                maelstrom: MaelstromOptions::read(&[("availability".into(), "total".into())].into()).ok(),
-                ..evidence
+            let (found, reasons) = verdict(|evidence| {
+                evidence.record.history = asked(["n1", "n2", "n2"]);
+                evidence.maelstrom =
+                    MaelstromOptions::read(&[("availability".into(), "total".into())].into()).ok();
+                set_faults(evidence, [fault]);
             });
             assert_eq!(found, expected, "{label}@{node}: {reasons:?}");
         }

@@ -7,7 +7,7 @@ use rafture_reports::results::violations::{Kind, Violation};
 use serde_json::json;
 
 use super::{Check, Evidence, rounded};
-use crate::run::starvation::Reading;
+use crate::run::starvation::{Machine, Reading};
 
 /// Something that took too long.
 pub(super) struct Slowness {
@@ -31,13 +31,14 @@ impl Slowness {
     }
 
     /// Its violation, with an excuse if the machine explains it.
-    pub(super) fn judged(self, evidence: &Evidence<'_>) -> Violation {
+    pub(super) fn judged(self, evidence: &Evidence) -> Violation {
         let is_confirmed = evidence
+            .record
             .machine
             .confirmed
             .is_some_and(|awaited| crate::run::quiet::confirms(awaited).contains(&&*self.violation.name));
         Violation {
-            excuse: evidence.machine.excuse(&self.time, self.limit).filter(|_| !is_confirmed),
+            excuse: evidence.record.machine.excuse(&self.time, self.limit).filter(|_| !is_confirmed),
             ..self.violation
         }
     }
@@ -52,13 +53,13 @@ pub(super) fn sentence(Violation { evidence, excuse, .. }: &Violation) -> String
 }
 
 /// The violations, each with an excuse if the machine explains it.
-pub(super) fn blame(evidence: &Evidence<'_>, slow: Vec<Slowness>) -> Vec<Violation> {
+pub(super) fn blame(evidence: &Evidence, slow: Vec<Slowness>) -> Vec<Violation> {
     slow.into_iter().map(|one| one.judged(evidence)).collect()
 }
 
 /// `None` if nothing was measured. A busy machine alone does not spoil a run, so the result is always `valid`.
-pub(super) fn figures(evidence: &Evidence<'_>) -> Option<Check> {
-    let (machine, run) = (evidence.machine, 0..u64::MAX);
+pub(super) fn figures(machine: &Machine) -> Option<Check> {
+    let run = 0..u64::MAX;
     machine.readings.first()?;
     let mean = |figure: fn(&Reading) -> f64| rounded(machine.mean(&run, figure));
     let starved = machine.starved(&run);
@@ -66,19 +67,18 @@ pub(super) fn figures(evidence: &Evidence<'_>) -> Option<Check> {
         "the machine slowed the cluster down for {:.0} % of the run, which is no violation",
         100.0 * starved
     );
-    let mut details = json!({
-        "overloaded": machine.is_overloaded(),
+    let mut check = Check::passed(machine.readings.len() as u64, seen).showing(json!({
         "starved": rounded(starved),
-        "node_cpu_wait": mean(|reading| reading.nodes.iter().map(|node| node.waited).fold(0.0, f64::max)),
         "suite_cpu_wait": mean(|reading| reading.suite.waited),
         "other_programs_cpus": mean(|reading| reading.others),
         "memory_wait": mean(|reading| reading.memory_wait),
         "longest_sync_ms": machine.longest_sync().map(|sync| rounded(sync.as_secs_f64() * 1e3)),
-    });
-    if machine.extended.or(machine.confirmed).is_some() {
-        details[crate::run::quiet::CONFIRMED] = machine.confirmed.into();
-    }
+    }));
+    check.figures.overloaded = Some(machine.is_overloaded());
+    check.figures.node_cpu_wait =
+        Some(mean(|reading| reading.nodes.iter().map(|node| node.waited).fold(0.0, f64::max)));
+    check.figures.stuck_on_quiet_machine =
+        machine.extended.or(machine.confirmed).map(|_| machine.confirmed.map(Into::into));
     let remark = "the machine was overloaded, so recovery times and latencies are too long";
-    let check = Check::proved(machine.readings.len() as u64, seen);
-    Some(check.with(details).remarking(machine.is_overloaded().then(|| remark.into())))
+    Some(check.remarking(machine.is_overloaded().then(|| remark.into())))
 }

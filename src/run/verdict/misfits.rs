@@ -8,60 +8,59 @@ use std::collections::HashSet;
 
 use rafture_checker::history::{Datum, History, Values};
 use rafture_checker::models::ModelKind;
+use rafture_checker::summary::{CheckResult, Reason, ReasonKind};
 use rafture_reports::measure::operation_counts;
-use rafture_reports::results::findings::{Finding, Hindrance, Obstacle, RECOVERY};
 use rafture_workloads::operation::{UNKNOWN_ERROR, WRONG_ANSWER};
 
-use super::{Check, Checks, DURABILITY, Evidence, LIVENESS, OPERATIONS, load};
+use super::{Check, Checks, DURABILITY, Evidence, LIVENESS, NODES, OPERATIONS, RECOVERY};
 use crate::run::history::check_name;
 
 /// A reason has at most this many characters of a value.
 const VALUE_MAX: usize = 200;
 
 /// Changes the results of the other checkers if answers do not fit.
-pub(super) fn judge(evidence: &Evidence<'_>, checkers: &mut Checks) {
+pub(super) fn judge(evidence: &Evidence, checkers: &mut Checks) {
     let first_fault_ns = evidence.first_fault_ns();
     let misfit = wrong_answers(evidence, first_fault_ns)
         .or_else(|| foreign_value(evidence, checkers, first_fault_ns))
         .or_else(|| unknown_errors(evidence).filter(|_| first_fault_ns == u64::MAX));
     let Some(misfit) = misfit else { return };
     // The protocol of the built-in node is ours, so its violations stand.
-    if misfit.kind == Hindrance::Harness && !evidence.is_built_in {
+    if misfit.kind == ReasonKind::Harness && !evidence.is_built_in {
         let rests_on_answers = |name: &str| {
-            name.starts_with(&check_name(None)) || [LIVENESS, RECOVERY, "nodes", DURABILITY].contains(&name)
+            name.starts_with(&check_name(None)) || [LIVENESS, RECOVERY, NODES, DURABILITY].contains(&name)
         };
-        for (_, result) in checkers.iter_mut().filter(|(name, _)| rests_on_answers(name)) {
-            *result = Check::unjudged(
-                Hindrance::GaveUp,
-                "not judged, because the clients do not understand all answers",
-            );
+        for (_, check) in checkers.iter_mut().filter(|(name, _)| rests_on_answers(name)) {
+            let sentence = "not judged, because the clients do not understand all answers";
+            let judged = std::mem::replace(check, Check::inconclusive(ReasonKind::GaveUp, sentence));
+            // The recovery times accuse nobody.
+            check.figures.times = judged.figures.times;
         }
     }
-    checkers.insert(
-        OPERATIONS.into(),
-        Check::unjudged(misfit.kind, misfit.reason).having_seen(load::seen(evidence)),
-    );
+    if let Some(operations) = checkers.get_mut(OPERATIONS) {
+        operations.result = CheckResult::Inconclusive(misfit);
+    }
 }
 
 /// Answers that a client has rejected: any before the first fault, or most of one kind.
-fn wrong_answers(evidence: &Evidence<'_>, first_fault_ns: u64) -> Option<Obstacle> {
-    operation_counts(evidence.history).into_iter().find_map(|(f, counts)| {
-        let wrong = evidence.history.labelled_errors(&f, WRONG_ANSWER)?;
+fn wrong_answers(evidence: &Evidence, first_fault_ns: u64) -> Option<Reason> {
+    operation_counts(&evidence.record.history).into_iter().find_map(|(f, counts)| {
+        let wrong = evidence.record.history.labelled_errors(&f, WRONG_ANSWER)?;
         (wrong.first_ns < first_fault_ns || 2 * wrong.count > counts.invoked).then(|| {
             let (count, invoked, first) = (wrong.count, counts.invoked, &wrong.first);
             let reason = format!(
                 "the clients do not understand {count} of {invoked} answers to `{f}`, such as {first}"
             );
-            Obstacle::new(Hindrance::Harness, reason)
+            Reason::new(ReasonKind::Harness, reason)
         })
     })
 }
 
 /// Errors that leave the outcome unknown, if most operations end with one, or two thirds of one kind.
-fn unknown_errors(evidence: &Evidence<'_>) -> Option<Obstacle> {
-    let counts = operation_counts(evidence.history);
+fn unknown_errors(evidence: &Evidence) -> Option<Reason> {
+    let counts = operation_counts(&evidence.record.history);
     let unknown = counts.iter().filter_map(|(f, counts)| {
-        Some((f, counts.invoked, evidence.history.labelled_errors(f, UNKNOWN_ERROR)?))
+        Some((f, counts.invoked, evidence.record.history.labelled_errors(f, UNKNOWN_ERROR)?))
     });
     let all: u64 = counts.values().map(|counts| counts.invoked).sum();
     let are_most = 2 * unknown.clone().map(|(_, _, errors)| errors.count).sum::<u64>() > all;
@@ -71,7 +70,7 @@ fn unknown_errors(evidence: &Evidence<'_>) -> Option<Obstacle> {
         "{} of {invoked} `{f}` operations have an unknown outcome although there was no fault, with answers such as `{}`",
         errors.count, errors.first
     );
-    Some(if evidence.is_described {
+    Some(if evidence.is_described() {
         let hint = match evidence.has_client_process {
             true => {
                 "hint: if this error is certain to mean that nothing has happened, let the client process say so"
@@ -80,18 +79,18 @@ fn unknown_errors(evidence: &Evidence<'_>) -> Option<Obstacle> {
                 "hint: if the program says what this answer means, list it in the description; see `rafture init`"
             }
         };
-        Obstacle::new(Hindrance::Harness, format!("{reason} ({hint})"))
+        Reason::new(ReasonKind::Harness, format!("{reason} ({hint})"))
     } else {
-        Obstacle::new(Hindrance::TooLittle, reason)
+        Reason::new(ReasonKind::TooLittle, reason)
     })
 }
 
 /// A result before the first fault with a value that no client has sent. Only a history that is not valid can have one.
-fn foreign_value(evidence: &Evidence<'_>, checkers: &Checks, first_fault_ns: u64) -> Option<Obstacle> {
-    evidence.workloads.iter().filter(|_| evidence.is_described).find_map(|workload| {
-        let part = (evidence.workloads.len() > 1).then_some(workload.name());
-        checkers.get(&check_name(part)).filter(|check| !matches!(check.finding, Finding::Proved(_)))?;
-        let history = (evidence.read_values)(part).ok()?;
+fn foreign_value(evidence: &Evidence, checkers: &Checks, first_fault_ns: u64) -> Option<Reason> {
+    evidence.workloads.iter().filter(|_| evidence.is_described()).find_map(|workload| {
+        let name = check_name(evidence.part(&**workload).as_deref());
+        checkers.get(&name).filter(|check| check.result != CheckResult::Passed)?;
+        let history = evidence.read_values(&**workload).ok()?;
         let (f, value) = first_foreign_value(&history, workload.model(), first_fault_ns)?;
         let hint = match value.trim_matches('"').parse::<i64>() {
             _ if evidence.has_client_process => "check what the client process returns, above all for a key without a value; if that is right, the server invents values",
@@ -102,7 +101,7 @@ fn foreign_value(evidence: &Evidence<'_>, checkers: &Checks, first_fault_ns: u64
         let reason = format!(
             "the description does not fit the program: before any fault, a `{f}` returned `{value}`, which no client has written (hint: {hint})"
         );
-        Some(Obstacle::new(Hindrance::Harness, reason))
+        Some(Reason::new(ReasonKind::Harness, reason))
     })
 }
 
@@ -148,8 +147,7 @@ mod tests {
     use rafture_reports::measure::RunHistory;
     use serde_json::{Value, json};
 
-    use super::super::tests::{history, verdict};
-    use super::*;
+    use super::super::tests::{history, set_faults, verdict, write_history};
 
     /// The verdict on five writes and reads of a described program, at 1 s to 5 s, with a fault at this second.
     fn judged(fault_s: Option<u64>, change: impl FnOnce(&mut [Event])) -> (Verdict, String) {
@@ -157,13 +155,11 @@ mod tests {
         change(&mut events);
         let fault =
             fault_s.map(|second| FaultSpan { planned_ns: second * 1_000_000_000, ..FaultSpan::default() });
-        let (found, reasons) = verdict(|evidence| Evidence {
-            history: Box::leak(Box::new(RunHistory::of(&events))),
-            read_values: Box::leak(Box::new(move |_: Option<&str>| History::of(&events))),
-            faults: Vec::from_iter(fault).leak(),
-            fault_kinds: &[],
-            is_described: true,
-            ..evidence
+        let (found, reasons) = verdict(|evidence| {
+            evidence.record.history = RunHistory::of(&events);
+            write_history(evidence, &events);
+            set_faults(evidence, fault);
+            evidence.arguments.system = "server.toml".into();
         });
         (found, reasons.join("; "))
     }

@@ -27,15 +27,15 @@ pub(in crate::run) fn excusing_fault<'f>(node: &str, faults: &'f [FaultSpan]) ->
 }
 
 /// `None` if the run ended before the nodes were asked.
-pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
-    let absent = evidence.absent.filter(|_| evidence.failure.is_none())?;
+pub(super) fn judge(evidence: &Evidence) -> Option<Check> {
+    let absent = evidence.record.ending.absent.as_ref().filter(|_| evidence.record.failure.is_none())?;
     let (mut slow, mut remarks) = (Vec::new(), Vec::new());
     for Absent { node, asked, got, is_certain } in absent {
-        if evidence.downtime.is_down(node) {
+        if evidence.record.downtime.is_down(node) {
             // The checker `crashes` names it.
             continue;
         }
-        if let Some(fault) = excusing_fault(node, evidence.faults) {
+        if let Some(fault) = excusing_fault(node, &evidence.faults) {
             remarks.push(format!("{node} did not answer at the end, which `{}` allows", fault.label));
         } else if *is_certain {
             let limit = Duration::from_nanos(asked.end - asked.start);
@@ -55,9 +55,9 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
     let (all, missing): (_, Vec<&str>) =
         (evidence.nodes.len(), absent.iter().map(|one| &*one.node).collect());
     let seen = format!("{} of {all} nodes answered at the end", all - missing.len());
-    let mut judged = Check::proved(all as u64, seen);
+    let mut judged = Check::passed(all as u64, seen);
     if !missing.is_empty() {
-        judged.set("missing", missing);
+        judged.show("missing", missing);
     }
     remarks.retain(|_| slow.is_empty());
     Some(judged.unless(blame(evidence, slow)).remarking(remarks))
@@ -67,7 +67,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
 mod tests {
     use rafture_checker::verdict::Verdict;
 
-    use super::super::tests::verdict;
+    use super::super::tests::{set_faults, verdict};
     use super::*;
     use crate::run::starvation::tests::starving;
     use crate::run::traces::node_names;
@@ -93,13 +93,11 @@ mod tests {
         ] {
             let asked = 5_000_000_000..15_000_000_000;
             let absent = vec![Absent { node: "n3".into(), asked, got: "503".into(), is_certain: true }];
-            let (found, reasons) = verdict(|evidence| Evidence {
-                absent: Some(absent.leak()),
-                faults: faults.leak(),
-                fault_kinds: &[],
-                nodes: node_names(3).leak(),
-                machine: starving(starved),
-                ..evidence
+            let (found, reasons) = verdict(|evidence| {
+                evidence.record.ending.absent = Some(absent);
+                evidence.record.machine = starving(starved);
+                evidence.nodes = node_names(3);
+                set_faults(evidence, faults);
             });
             assert_eq!(found, expected, "{reasons:?}");
             assert!(reasons.iter().all(|reason| reason.starts_with("n3 did not come back")), "{reasons:?}");

@@ -1,23 +1,22 @@
-//! The results of the checkers that look at the state of each node from outside. The rules are in [`rafture_checker::samples`].
+//! The results of the checkers that look at the state of each node from outside. The rules are in [`rafture_checker::raft::samples`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::time::Duration;
 
-use rafture_checker::samples::{
+use rafture_checker::raft::samples::{
     self, Circumstances, Disturbance, Harm, Outcome, Promise, Promises, Transfer,
 };
+use rafture_checker::summary::ReasonKind;
 use rafture_nemesis::fault::{FaultKind, Simulated, Target};
 use rafture_reports::counted;
 use rafture_reports::fault::FaultSpan;
-use rafture_reports::results::findings::Hindrance;
 use rafture_reports::results::violations::{Kind, Violation};
 use rafture_workloads::load::Replicas;
 use serde_json::json;
 
 use super::machine::{Slowness, blame};
 use super::outages::crashed;
-use super::{Check, Evidence, forgetful, rounded};
+use super::{Check, Evidence, rounded};
 use crate::run::observation;
 use crate::run::plan::Item;
 
@@ -25,59 +24,62 @@ use crate::run::plan::Item;
 const DIFFERENCES_MAX: usize = 5;
 
 /// What is needed to judge the samples of a run.
-pub(in crate::run) struct Observed<'a> {
-    /// The folder of the run.
-    pub(in crate::run) run: &'a Path,
-    /// A busy machine extends the limit for catching up beyond the end of the run. These sentences show such a node anyway.
-    pub(in crate::run) behind: &'a [String],
-    pub(in crate::run) promises: Promises,
+#[derive(Default)]
+pub(super) struct Observed {
+    pub(super) promises: Promises,
     /// How long the cluster is asked to move its leadership.
-    pub(in crate::run) command_time: Duration,
+    pub(super) command_time: Duration,
     /// How long a healthy node may stay behind without any progress.
-    pub(in crate::run) catch_up: Duration,
-    pub(in crate::run) election_timeout: Option<Duration>,
+    pub(super) catch_up: Duration,
+    pub(super) election_timeout: Option<Duration>,
 }
 
 /// The result, or a remark if the statuses allow no check. Neither if the run had no observer.
-pub(super) fn judge(evidence: &Evidence<'_>) -> (Option<Check>, Option<String>) {
-    let observed = evidence.observed.filter(|_| evidence.parts.is_none_or(|parts| parts.are_checked));
-    let checked = observed.and_then(|one| Some((one, check(evidence, one, &circumstances(evidence, one))?)));
-    let Some((observed, mut outcome)) = checked else { return (None, None) };
-    let found = Vec::from_iter(outcome.violations.iter().map(|broken| judged(broken, evidence, observed)));
+pub(super) fn judge(evidence: &Evidence) -> (Option<Check>, Option<String>) {
+    let is_wanted = evidence.parts.as_ref().is_none_or(|parts| parts.are_checked);
+    let checked = is_wanted.then(|| check(evidence, &circumstances(evidence))).flatten();
+    let Some(mut outcome) = checked else { return (None, None) };
+    let found = Vec::from_iter(outcome.violations.iter().map(|broken| judged(broken, evidence)));
     let mut each = found.iter();
     outcome.violations.retain(|_| each.next().is_some_and(|one| one.excuse.is_none()));
     // As in traces, so that reports find the place.
     let times = outcome.violations.iter_mut().flat_map(|violation| &mut violation.times_ns);
-    times.for_each(|time| *time += evidence.clock_start_ns);
+    times.for_each(|time| *time += evidence.record.clock.start_ns());
     let gap = gap(&outcome);
-    let rest =
-        (!outcome.blind.is_empty() || is_blind(&outcome)).then(|| without_restarts(evidence, observed));
+    let rest = (!outcome.blind.is_empty() || is_blind(&outcome)).then(|| without_restarts(evidence));
     let rest = rest.flatten();
     let is_blind = is_blind(&outcome) && rest.as_ref().is_none_or(is_blind);
     let checked = BTreeSet::from_iter(rest.iter().chain([&outcome]).flat_map(|one| &one.checked));
     let mut check = match gap {
         // A run that a violation has ended early says nothing about the status.
-        Some(gap) if is_blind && evidence.healed_ns.is_none() => Check::unjudged(Hindrance::Violation, gap),
-        Some(gap) if is_blind => Check::unjudged(Hindrance::TooLittle, gap),
+        Some(gap) if is_blind && evidence.record.healed_ns.is_none() => {
+            Check::inconclusive(ReasonKind::Violation, gap)
+        }
+        Some(gap) if is_blind => Check::inconclusive(ReasonKind::TooLittle, gap),
         gap if checked.is_empty() && found.is_empty() => return (None, gap),
         gap => {
-            let remarks = gap.into_iter().chain(observed.behind.iter().cloned()).filter(|_| found.is_empty());
-            Check::proved((checked.len() + found.len()) as u64, seen(&outcome)).remarking(remarks)
+            // A busy machine extends the limit for catching up beyond the end of the run. These sentences show such a node anyway.
+            let remarks = gap
+                .into_iter()
+                .chain(evidence.record.ending.behind.iter().cloned())
+                .filter(|_| found.is_empty());
+            Check::passed((checked.len() + found.len()) as u64, seen(&outcome)).remarking(remarks)
         }
     };
-    for &promise in outcome.blind.iter().filter(|_| evidence.healed_ns.is_some()) {
+    for &promise in outcome.blind.iter().filter(|_| evidence.record.healed_ns.is_some()) {
         let why =
             format!("`{}` was not checked: the status was missing for most of the run", promise.title());
         check.tested(Item::Promise(promise), 0, Some(why));
     }
     checked.into_iter().for_each(|&promise| check.tested(Item::Promise(promise), 1, None));
-    let limit = json!({ "catch_up_limit_s": rounded(observed.catch_up.as_secs_f64()) });
-    (Some(check.having_seen(seen(&outcome)).unless(found).with(json!(outcome)).with(limit)), None)
+    check.rules = outcome.violations.drain(..).map(|broken| json!(broken)).collect();
+    let limit = json!({ "catch_up_limit_s": rounded(evidence.observed.catch_up.as_secs_f64()) });
+    (Some(check.having_seen(seen(&outcome)).unless(found).showing(json!(outcome)).showing(limit)), None)
 }
 
-fn check(evidence: &Evidence<'_>, observed: &Observed<'_>, circumstances: &Circumstances) -> Option<Outcome> {
-    let answers = &mut observation::answers(observed.run)?;
-    let Some(parts) = evidence.parts else { return Some(samples::check(answers, circumstances)) };
+fn check(evidence: &Evidence, circumstances: &Circumstances) -> Option<Outcome> {
+    let answers = &mut observation::answers(&evidence.folder)?;
+    let Some(parts) = &evidence.parts else { return Some(samples::check(answers, circumstances)) };
     let mut outcome = samples::check_groups(answers, &parts.groups.for_checks(), circumstances);
     outcome.samples.extend(parts.groups.silent_nodes().into_iter().map(|node| (node, 0)));
     Some(outcome)
@@ -88,17 +90,17 @@ fn is_blind(outcome: &Outcome) -> bool {
 }
 
 /// The outcome if a slow restart counts as part of its fault, because a node has no status while it starts. `None` if no restart was slow.
-fn without_restarts(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Option<Outcome> {
-    let restart_ns = Some(evidence.downtime.allowance().as_nanos() as u64).filter(|ns| *ns > 0)?;
-    let mut circumstances = circumstances(evidence, observed);
+fn without_restarts(evidence: &Evidence) -> Option<Outcome> {
+    let restart_ns = Some(evidence.record.downtime.allowance().as_nanos() as u64).filter(|ns| *ns > 0)?;
+    let mut circumstances = circumstances(evidence);
     for stop in circumstances.disturbances.iter_mut().filter(|one| matches!(one.harm, Harm::Stop)) {
         stop.time.end = stop.time.end.saturating_add(restart_ns);
     }
-    check(evidence, observed, &circumstances)
+    check(evidence, &circumstances)
 }
 
 /// The machine can excuse a violation only if its check has a time limit.
-fn judged(broken: &samples::Violation, evidence: &Evidence<'_>, observed: &Observed<'_>) -> Violation {
+fn judged(broken: &samples::Violation, evidence: &Evidence) -> Violation {
     use Promise::{Calm, CatchUp, CheckQuorum, Members, PreVote, Transfer};
     /// A violation with a single time was caused in about this time around it.
     const AROUND_NS: u64 = 1_000_000_000;
@@ -116,7 +118,11 @@ fn judged(broken: &samples::Violation, evidence: &Evidence<'_>, observed: &Obser
     let violation =
         Violation { first_node: first.filter(|first| violation.node.as_ref() != Some(first)), ..violation };
     let is_timed = matches!(broken.invariant, Calm | CatchUp | CheckQuorum | Members | PreVote | Transfer);
-    if is_timed { Slowness { time, limit: observed.catch_up, violation }.judged(evidence) } else { violation }
+    if is_timed {
+        Slowness { time, limit: evidence.observed.catch_up, violation }.judged(evidence)
+    } else {
+        violation
+    }
 }
 
 /// The nodes that never gave a status.
@@ -155,22 +161,25 @@ fn seen(outcome: &Outcome) -> String {
     shares.fold(counted(outcome.samples.values().sum(), "sample") + nothing, |text, share| text + &share)
 }
 
-fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstances {
+fn circumstances(evidence: &Evidence) -> Circumstances {
     let mut all = Circumstances::default();
-    (all.nodes, all.promises) = (evidence.nodes.to_vec(), observed.promises.clone());
-    all.learners = evidence.learners.clone();
-    all.has_data_loss = !forgetful(evidence.faults).is_empty();
-    (all.election_timeout, all.end_ns) = (observed.election_timeout, evidence.history.last_event_ns());
-    if evidence.has_correct_clocks() && evidence.failure.is_none() {
-        all.catch_up = observed.catch_up;
+    (all.nodes, all.promises) = (evidence.nodes.clone(), evidence.observed.promises.clone());
+    all.learners = evidence.record.learners.clone();
+    all.has_data_loss = !evidence.forgetful().is_empty();
+    (all.election_timeout, all.end_ns) =
+        (evidence.observed.election_timeout, evidence.record.history.last_event_ns());
+    if evidence.has_correct_clocks() && evidence.record.failure.is_none() {
+        all.catch_up = evidence.observed.catch_up;
     }
     // A fault that was skipped has no time.
     for fault in evidence.faults.iter().filter(|fault| fault.planned_ns > 0) {
         let kind = FaultKind::recorded(&fault.kind);
         if kind.simulated == Some(Simulated::Transfer) {
-            let end = fault.applied_ns.unwrap_or(fault.planned_ns + observed.command_time.as_nanos() as u64);
+            let end = fault
+                .applied_ns
+                .unwrap_or(fault.planned_ns + evidence.observed.command_time.as_nanos() as u64);
             // A busy machine may need longer.
-            let is_done = fault.applied_ns.is_some() || evidence.machine.is_overloaded();
+            let is_done = fault.applied_ns.is_some() || evidence.record.machine.is_overloaded();
             all.transfers.push(Transfer { time: fault.planned_ns..end, is_done });
         } else if !fault.affected.is_empty() && !fault.label.starts_with("partition:clients") {
             let time = fault.planned_ns..fault.undone_ns.unwrap_or(u64::MAX);
@@ -181,7 +190,7 @@ fn circumstances(evidence: &Evidence<'_>, observed: &Observed<'_>) -> Circumstan
             });
         }
     }
-    all.disturbances.extend(evidence.downtime.disruptions().map(|down| Disturbance {
+    all.disturbances.extend(evidence.record.downtime.disruptions().map(|down| Disturbance {
         time: down.from_ns..down.undone_ns.unwrap_or(u64::MAX),
         nodes: down.affected.to_vec(),
         harm: Harm::Stop,
@@ -207,13 +216,13 @@ fn harm(fault: &FaultSpan, kind: FaultKind, has_parts: bool) -> Harm {
 }
 
 /// The comparison of the copies at the end. A node that has lost synced data, crashed or is no member may stay behind for ever.
-pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
-    let Replicas { equal, open, differences, odd_node, .. } = evidence.replicas?;
+pub(super) fn replicas(evidence: &Evidence) -> Option<Check> {
+    let Replicas { equal, open, differences, odd_node, .. } = evidence.record.ending.replicas.as_ref()?;
     let is_whole =
         evidence.faults.iter().all(|fault| fault.applied_ns.is_none() || fault.undone_ns.is_some());
-    let is_judged = is_whole && forgetful(evidence.faults).is_empty() && crashed(evidence) == 0;
+    let is_judged = is_whole && evidence.forgetful().is_empty() && crashed(evidence) == 0;
     // A starved node may still be catching up. The comparison is the end of the run.
-    let time = evidence.history.last_event_ns()..u64::MAX;
+    let time = evidence.record.history.last_event_ns()..u64::MAX;
     let slow = differences.iter().take(if is_judged { DIFFERENCES_MAX } else { 0 });
     let slow = slow.map(|sentence| Slowness {
         time: time.clone(),
@@ -225,13 +234,18 @@ pub(super) fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
     let seen = format!("{} of {} at all nodes", all - left, counted(all as u64, "key"));
     let sentence = format!("the copies of {left} of {all} keys could not be compared");
     let mut check = match 2 * left > all {
-        true if is_judged => Check::unjudged(Hindrance::TooLittle, sentence),
-        true if crashed(evidence) > 0 => Check::unjudged(Hindrance::Violation, sentence),
+        true if is_judged => Check::inconclusive(ReasonKind::TooLittle, sentence),
+        true if crashed(evidence) > 0 => Check::inconclusive(ReasonKind::Violation, sentence),
         _ if left == all => return None,
-        _ => Check::proved((all - left) as u64, &seen).remarking((left > 0).then_some(sentence)),
+        _ => Check::passed((all - left) as u64, &seen).remarking((left > 0).then_some(sentence)),
     };
     check.tested(Item::Promise(Promise::State), (all - left) as u64, None);
-    Some(check.having_seen(seen).unless(blame(evidence, slow.collect())).with(json!({ "equal_keys": equal })))
+    Some(
+        check
+            .having_seen(seen)
+            .unless(blame(evidence, slow.collect()))
+            .showing(json!({ "equal_keys": equal })),
+    )
 }
 
 #[cfg(test)]
@@ -240,28 +254,18 @@ mod tests {
     use rafture_reports::measure::RunHistory;
     use rafture_workloads::observer::SAMPLES;
 
-    use super::super::tests::{history, verdict};
+    use super::super::tests::{history, set_faults, verdict};
     use super::*;
     use crate::run::traces::node_names;
 
     #[test]
     fn a_status_that_is_missing_only_during_a_restart_leaves_the_run_valid() {
         // The only node gives its status in the first and the last second of 20.
-        let folder = tempfile::tempdir().expect("a folder");
         let line = |tenth: u64| {
             let time = tenth * 100_000_000;
             json!({ "time": time, "asked": time, "node": "n1", "life": 1, "disk": 0, "sample": { "term": 1 } }).to_string() + "\n"
         };
-        std::fs::write(folder.path().join(SAMPLES), String::from_iter((0..10).chain(190..200).map(line)))
-            .expect("a file");
-        let observed: &Observed<'_> = Box::leak(Box::new(Observed {
-            behind: &[],
-            run: Box::leak(folder.path().into()),
-            promises: Promises::default(),
-            command_time: Duration::ZERO,
-            catch_up: Duration::from_secs(20),
-            election_timeout: None,
-        }));
+        let samples = String::from_iter((0..10).chain(190..200).map(line));
         for (kind, restart_s, is_blind) in
             [("kill", 17, false), ("power-loss", 17, false), ("kill", 4, true), ("delay", 17, true)]
         {
@@ -272,15 +276,12 @@ mod tests {
                 undone_ns: Some(2_000_000_000),
                 ..FaultSpan::default()
             };
-            let downtime = json!({ "crashes": [], "slow_restart": ["n1", Duration::from_secs(restart_s)] });
-            let (found, reasons) = verdict(|evidence| Evidence {
-                history: Box::leak(Box::new(RunHistory::of(&history(&[1, 5000, 12_000, 20_000])))),
-                nodes: node_names(1).leak(),
-                faults: vec![fault].leak(),
-                fault_kinds: &[],
-                downtime: Box::leak(serde_json::from_value(downtime).expect("a downtime")),
-                observed: Some(observed),
-                ..evidence
+            let (found, reasons) = verdict(|evidence| {
+                std::fs::write(evidence.folder.join(SAMPLES), &samples).expect("a file");
+                evidence.record.history = RunHistory::of(&history(&[1, 5000, 12_000, 20_000]));
+                evidence.record.downtime.slow_restart = Some(("n1".into(), Duration::from_secs(restart_s)));
+                evidence.observed.catch_up = Duration::from_secs(20);
+                set_faults(evidence, [fault]);
             });
             assert_eq!(
                 found,

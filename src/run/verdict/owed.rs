@@ -4,10 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use rafture_reports::groups::GROUPS;
-use rafture_reports::results::findings::{Hindrance, Obstacle};
+use rafture_checker::summary::{Reason, ReasonKind};
 
-use super::{CRASHES, Check, Checks, FAULTS, OBSERVER, OPERATIONS, OWN_CHECKS};
+use super::{CRASHES, Check, Checks, FAULTS, GROUPS, OBSERVER, OPERATIONS, OWN_CHECKS};
 use crate::run::plan::{Item, Owed};
 
 /// A reason names at most this many items.
@@ -19,7 +18,7 @@ pub(in crate::run) const NO_NAMED_LOG: &str =
 
 /// Hinders the checker of each item that has no evidence. `is_complete` says whether the run has reached its last steps.
 pub(super) fn settle(owed: &Owed, checks: &mut Checks, is_complete: bool) {
-    let mut missing: BTreeMap<&str, (Hindrance, Vec<String>, Option<&str>)> = BTreeMap::new();
+    let mut missing: BTreeMap<&str, (ReasonKind, Vec<String>, Option<&str>)> = BTreeMap::new();
     for item in owed {
         let mut reports = checks.values().filter_map(|check| check.evidence_of(item));
         let has_run = matches!(item, Item::Checker(name) if checks.contains_key(name));
@@ -27,10 +26,10 @@ pub(super) fn settle(owed: &Owed, checks: &mut Checks, is_complete: bool) {
             continue;
         }
         let (kind, reason) = match reports.find_map(|report| report.as_ref().err()) {
-            Some(reason) => (Hindrance::TooLittle, reason.clone()),
-            None if is_complete => (Hindrance::TooLittle, lack(item)),
+            Some(reason) => (ReasonKind::TooLittle, reason.clone()),
+            None if is_complete => (ReasonKind::TooLittle, lack(item)),
             // Whatever has ended the run early is the better reason.
-            None => (Hindrance::Violation, lack(item)),
+            None => (ReasonKind::Violation, lack(item)),
         };
         let (worst, reasons, hint) = missing.entry(checker(item)).or_insert((kind, Vec::new(), None));
         *hint = matches!(item, Item::Promise(_)).then_some(PROMISE_HINT);
@@ -42,8 +41,8 @@ pub(super) fn settle(owed: &Owed, checks: &mut Checks, is_complete: bool) {
         reasons.truncate(NAMED_MAX);
         reasons.extend((more > 0).then(|| format!("so on for {more} more")));
         let reason = reasons.join(", and ") + hint.unwrap_or_default();
-        let check = checks.remove(name).unwrap_or_else(|| Check::proved(0, "nothing"));
-        checks.insert(name.into(), check.hindered(Some(Obstacle::new(kind, reason))));
+        let check = checks.remove(name).unwrap_or_else(|| Check::passed(0, "nothing"));
+        checks.insert(name.into(), check.hindered(Some(Reason::new(kind, reason))));
     }
 }
 
@@ -75,7 +74,7 @@ fn lack(item: &Item) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rafture_checker::samples::Promise;
+    use rafture_checker::raft::samples::Promise;
     use rafture_checker::verdict::Verdict;
 
     use super::super::{of, stored};
@@ -93,21 +92,21 @@ mod tests {
         let items = [Item::Check(name()), Item::Fault(name()), Item::Operation(name())];
         for item in items.into_iter().chain([Item::Promise(Promise::Term), Item::Logs]) {
             let with = |count| {
-                let mut check = Check::proved(1, "something").remarking(["it was left out".into()]);
+                let mut check = Check::passed(1, "something").remarking(["it was left out".into()]);
                 check.tested(item.clone(), count, None);
                 check
             };
             assert_eq!(verdict(&item, with(1)), Verdict::Valid, "{item:?}");
             assert_eq!(verdict(&item, with(0)), Verdict::Vacuous, "{item:?}");
-            assert_eq!(verdict(&item, Check::proved(1, "something else")), Verdict::Vacuous, "{item:?}");
+            assert_eq!(verdict(&item, Check::passed(1, "something else")), Verdict::Vacuous, "{item:?}");
         }
     }
 
     #[test]
     fn a_checker_must_have_run_and_must_have_seen_something() {
         let checker = |name: &str| Item::Checker(name.into());
-        assert_eq!(verdict(&checker("other"), Check::proved(1, "1 key")), Verdict::Valid);
-        assert_eq!(verdict(&checker("other"), Check::proved(0, "0 keys")), Verdict::Vacuous);
-        assert_eq!(verdict(&checker("skipped"), Check::proved(1, "1 key")), Verdict::Vacuous);
+        assert_eq!(verdict(&checker("other"), Check::passed(1, "1 key")), Verdict::Valid);
+        assert_eq!(verdict(&checker("other"), Check::passed(0, "0 keys")), Verdict::Vacuous);
+        assert_eq!(verdict(&checker("skipped"), Check::passed(1, "1 key")), Verdict::Vacuous);
     }
 }

@@ -4,25 +4,25 @@ use std::cmp::Reverse;
 use std::ops::Range;
 
 use rafture_checker::liveness::AffectedSpan;
+use rafture_checker::summary::{Reason, ReasonKind};
 use rafture_reports::counted;
-use rafture_reports::groups::{self, DRAWN_MAX, GROUPS, GroupFigures};
-use rafture_reports::results::findings::{Hindrance, Obstacle};
+use rafture_reports::groups::{self, DRAWN_MAX, GroupFigures};
 use rafture_types::topology::Connectivity;
 use rafture_workloads::systems::System;
 use rafture_workloads::systems::described::groups::{Faults, Groups, Outage, Outline, Reach, Summary};
 
 use super::{Check, Evidence, keys, rounded};
-use crate::run::RunPlan;
+use crate::run::Arguments;
 use crate::run::plan::Item;
 use crate::run::record::Record;
 
-pub(in crate::run) struct Parts<'a> {
-    pub(super) groups: &'a Groups,
-    pub(in crate::run) summaries: Vec<Summary>,
+pub(in crate::run) struct Parts {
+    pub(in crate::run) groups: Groups,
+    pub(super) summaries: Vec<Summary>,
     pub(super) client_nodes: Vec<usize>,
     /// Whether the user wants the checks of the statuses.
     pub(super) are_checked: bool,
-    changes: &'a [(u64, Connectivity)],
+    changes: Vec<(u64, Connectivity)>,
     /// When the load ended.
     end_ns: u64,
     /// The groups that the load had to reach. A run that has ended early has none, because it has a better reason.
@@ -30,29 +30,24 @@ pub(in crate::run) struct Parts<'a> {
     unasked_keys: usize,
 }
 
-impl<'a> Parts<'a> {
-    /// `None` if the cluster is one group of equal nodes.
-    pub(in crate::run) fn of(plan: &RunPlan, system: &dyn System, record: &'a Record) -> Option<Parts<'a>> {
-        let groups = record.groups.as_ref()?;
+impl Parts {
+    pub(super) fn of(arguments: &Arguments, system: &dyn System, groups: Groups, record: &Record) -> Parts {
         let mut parts = Parts {
-            groups,
             summaries: Vec::new(),
-            client_nodes: Outline::of(system, plan.arguments.nodes).client_nodes,
-            are_checked: plan.arguments.has_observer(),
-            changes: &record.availability.quorum_loss.changes,
+            client_nodes: Outline::of(system, arguments.nodes).client_nodes,
+            are_checked: arguments.has_observer(),
+            changes: record.availability.quorum_loss.changes.clone(),
             end_ns: record.availability.end_ns,
             reach: record.healed_ns.map(|healed_ns| groups.reach(healed_ns)).unwrap_or_default(),
             unasked_keys: record.ending.unasked_keys,
+            groups,
         };
         parts.summaries = parts.groups.summaries(parts.faults(&[], parts.end_ns));
-        Some(parts)
+        parts
     }
 
-    pub(super) fn faults<'f>(&self, affected: &'f [AffectedSpan], end_ns: u64) -> Faults<'f>
-    where
-        'a: 'f,
-    {
-        Faults { affected, changes: self.changes, end_ns }
+    pub(super) fn faults<'f>(&'f self, affected: &'f [AffectedSpan], end_ns: u64) -> Faults<'f> {
+        Faults { affected, changes: &self.changes, end_ns }
     }
 
     /// The groups that this run owes.
@@ -61,14 +56,14 @@ impl<'a> Parts<'a> {
     }
 
     /// The times in which the faults kept a group with data from serving.
-    pub(in crate::run) fn forced_times(&self) -> Vec<Range<u64>> {
+    pub(super) fn forced_times(&self) -> Vec<Range<u64>> {
         self.groups.forced_times(&self.summaries, self.faults(&[], self.end_ns))
     }
 }
 
 /// `None` if the cluster is one group of equal nodes. It must come after `liveness`, which finds out whether `serves` has a value.
-pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
-    let parts = evidence.parts?;
+pub(super) fn judge(evidence: &Evidence) -> Option<Check> {
+    let parts = evidence.parts.as_ref()?;
     let figures = figures(evidence, parts);
     let kinds = Vec::from_iter(figures.kinds.iter().map(|(kind, nodes)| format!("{} × {kind}", nodes.len())));
     let seen = match figures.without_request() {
@@ -79,8 +74,8 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
         None => counted(figures.each.len() as u64, "group"),
     };
     let mut check = match parts.groups.problem() {
-        Some(problem) => Check::unjudged(Hindrance::Harness, problem).having_seen(seen),
-        None => Check::proved((figures.each.len() + kinds.len()) as u64, seen),
+        Some(problem) => Check::inconclusive(ReasonKind::Harness, problem).having_seen(seen),
+        None => Check::passed((figures.each.len() + kinds.len()) as u64, seen),
     };
     // The recovery times of the run are those of its only group.
     check.remarks.extend((figures.each.len() > 1 && figures.disturbed() > 0).then(|| figures.headline()));
@@ -88,9 +83,9 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Option<Check> {
         let successes = if one.is_listed { one.successes } else { 0 };
         check.tested(Item::Group(one.group.clone()), successes, Some(why_untested(one)));
     }
-    check.set(GROUPS, figures);
+    check.figures.groups = Some(figures);
     let gap = unproved(evidence, parts).filter(|_| !keys::is_silence_explained(evidence));
-    Some(check.hindered(gap.map(|reason| Obstacle::new(Hindrance::TooLittle, reason))))
+    Some(check.hindered(gap.map(|reason| Reason::new(ReasonKind::TooLittle, reason))))
 }
 
 fn why_untested(Reach { group, is_listed, requests, .. }: &Reach) -> String {
@@ -106,17 +101,18 @@ fn why_untested(Reach { group, is_listed, requests, .. }: &Reach) -> String {
 }
 
 /// What the proof of service has not reached, although it has worked before.
-fn unproved(evidence: &Evidence<'_>, parts: &Parts<'_>) -> Option<String> {
+fn unproved(evidence: &Evidence, parts: &Parts) -> Option<String> {
     if parts.reach.is_empty() {
         let count = counted(parts.unasked_keys as u64, "further key");
         return (parts.unasked_keys > 0).then(|| format!("{count} got no service after the healing"));
     }
-    let silent = parts.reach.iter().filter(|one| one.successes > 0 && one.served_ns < evidence.healed_ns);
+    let silent =
+        parts.reach.iter().filter(|one| one.successes > 0 && one.served_ns < evidence.record.healed_ns);
     let names = keys::listed(silent.map(|one| &*one.group))?;
     Some(format!("{names} served no request after the healing"))
 }
 
-fn figures(evidence: &Evidence<'_>, parts: &Parts<'_>) -> GroupFigures {
+fn figures(evidence: &Evidence, parts: &Parts) -> GroupFigures {
     let ms = |ns: u64| rounded(ns as f64 / 1e6);
     let outage = |outage: &Outage| {
         // A status shows the last moment before a fault.

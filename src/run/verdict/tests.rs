@@ -1,12 +1,23 @@
 //! Verdicts for evidence that is made by hand.
 
+use std::path::Path;
+
 use rafture_checker::history::{Event, EventKind, Process};
-use rafture_nemesis::injector::DECLINED;
+use rafture_reports::fault::FaultSpan;
+use rafture_reports::measure::RunHistory;
+use rafture_reports::results::figures::Down;
+use rafture_workloads::load::{Durability, ServiceProof, Written};
 use rafture_workloads::workload;
+use serde_json::json;
 
 use super::*;
-use crate::run::own_checks::Finding;
+use crate::error::Error;
+use crate::run::Arguments;
+use crate::run::own_checks::{Ended, Finding};
+use crate::run::plan::Item;
+use crate::run::record::Record;
 use crate::run::starvation::tests::starving;
+use crate::run::traces::node_names;
 
 pub(super) const SECOND: u64 = 1_000_000_000;
 
@@ -35,8 +46,43 @@ pub(super) fn history(times_ms: &[u64]) -> Vec<Event> {
     times_ms.iter().flat_map(both).collect()
 }
 
-fn workloads(names: &str) -> Vec<Box<dyn Workload>> {
-    workload::named(names).expect("workloads")
+/// Such operations, of which those fail that `is_refused` selects.
+fn refusing(times_ms: impl Iterator<Item = u64>, is_refused: impl Fn(&Event) -> bool) -> RunHistory {
+    let mut events = history(&Vec::from_iter(times_ms));
+    let refused = events.iter_mut().filter(|event| event.kind == EventKind::Ok && is_refused(event));
+    refused.for_each(|event| event.kind = EventKind::Fail);
+    RunHistory::of(&events)
+}
+
+/// Replaces the file from which the checkers read the values of the history.
+pub(super) fn write_history(evidence: &Evidence, events: &[Event]) {
+    let line = |(index, event): (u64, &Event)| format!("{}\n", json!(Event { index, ..event.clone() }));
+    let text = String::from_iter((0..).zip(events).map(line));
+    std::fs::write(evidence.folder.join("history.jsonl"), text).expect("a history");
+}
+
+/// Adds the trace of a node, and has the traces judged.
+fn add_trace(evidence: &mut Evidence, node: &str, lines: &str) {
+    let folder = evidence.folder.join("nodes").join(node);
+    std::fs::create_dir_all(&folder).expect("a folder");
+    std::fs::write(folder.join("trace.jsonl"), lines).expect("a trace");
+    (evidence.traces, evidence.reads_traces) = (traces::of_run(&evidence.folder, 2), true);
+}
+
+/// Replaces the faults. The run owes none of them.
+pub(super) fn set_faults(evidence: &mut Evidence, faults: impl IntoIterator<Item = FaultSpan>) {
+    (evidence.faults, evidence.fault_kinds) = (Vec::from_iter(faults), Vec::new());
+}
+
+/// A fault to which the cluster has responded with this refusal.
+fn refused(refusal: &str) -> FaultSpan {
+    let error = Some(format!("the cluster did not do it: {refusal}"));
+    FaultSpan { planned_ns: 1, error, refusal: Some(refusal.into()), ..FaultSpan::default() }
+}
+
+/// `n1` has crashed at this time, and has stayed down.
+pub(super) fn down(from_ns: u64) -> Down {
+    Down { node: "n1".into(), from_ns, until_ns: None, at_restart: false }
 }
 
 /// A proof that these kinds got service on five keys, after all operations of the other evidence.
@@ -52,20 +98,31 @@ pub(super) fn proof(served: &[&str]) -> ServiceProof {
 }
 
 /// The verdict and the reasons after a change of valid evidence.
-pub(super) fn verdict(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> (Verdict, Vec<String>) {
+pub(super) fn verdict(change: impl FnOnce(&mut Evidence)) -> (Verdict, Vec<String>) {
     let checkers = checkers(change);
     (of(&checkers), reasons(&checkers))
 }
 
 /// The signatures of all violations after such a change.
-pub(super) fn signatures(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> String {
-    let found = checkers(change).into_values().flat_map(|checker| checker.found());
+pub(super) fn signatures(change: impl FnOnce(&mut Evidence)) -> String {
+    let found = checkers(change).into_values().flat_map(|checker| checker.found);
     Vec::from_iter(found.map(|one| one.signature())).join(" ")
 }
 
-fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checkers {
+fn checkers(change: impl FnOnce(&mut Evidence)) -> StoredChecks {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut evidence = valid(folder.path());
+    change(&mut evidence);
+    // A default run only offers `snapshot`.
+    let faults = evidence.fault_kinds.iter().filter(|kind| *kind != "snapshot").cloned().map(Item::Fault);
+    let kinds = evidence.workloads.iter().flat_map(|one| one.operations());
+    let owed = faults.chain(kinds.map(|&f| Item::Operation(f.into()))).collect();
+    judge(&owed, &evidence)
+}
+
+/// One node has served before and after a `kill`.
+fn valid(folder: &Path) -> Evidence {
     let events = history(&[1, 5000]);
-    let kinds = ["kill".to_owned()];
     let proven = FaultSpan {
         kind: "kill".into(),
         label: "kill@one".into(),
@@ -74,95 +131,63 @@ fn checkers(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>) -> Checke
         proven_ns: Some(3),
         ..FaultSpan::default()
     };
+    let mut record =
+        Record { history: RunHistory::of(&events), healed_ns: Some(4 * SECOND), ..Record::new() };
+    record.ending.service = Some(proof(&["read", "write"]));
     let evidence = Evidence {
-        history: &RunHistory::of(&events),
-        read_values: &|_| History::of(&events),
-        online: &Vec::new(),
-        workloads: &workloads("register"),
-        is_described: false,
-        has_client_process: false,
-        consistency_of: &Consistency::strongest,
-        model_program: None,
-        gaps: &Gaps::default(),
-        streaks: &[],
-        service: Some(&proof(&["read", "write"])),
-        durability: None,
-        planned: Duration::from_secs(4),
-        maelstrom: None,
-        own_checks: &[],
-        assertions: &Assertions::default(),
-        traces: None,
-        is_built_in: false,
-        observed: None,
-        replicas: None,
-        leaders: &[],
-        faults: &[proven],
-        fault_kinds: &kinds,
-        visits: 0,
-        assumptions: &[],
-        deaths: &Deaths::default(),
-        named_logs: 0,
-        has_started_before: &|| false,
-        downtime: &Downtime::default(),
-        idle: &[],
-        waited_in_vain: None,
-        healed_ns: Some(4_000_000_000),
-        clock_start_ns: 0,
-        nodes: &["n1".into()],
-        learners: Learners::NONE,
+        arguments: Arguments::default(),
+        folder: folder.into(),
+        record,
+        faults: vec![proven],
+        fault_kinds: vec!["kill".into()],
+        nodes: node_names(1),
         parts: None,
+        workloads: workload::named("register").expect("a workload"),
+        planned: Duration::from_secs(4),
+        is_built_in: false,
+        has_self_checks: false,
+        has_client_process: false,
+        maelstrom: None,
+        traces: BTreeMap::new(),
+        reads_traces: false,
+        traced_leaders: Vec::new(),
+        leaders: Vec::new(),
+        observed: observer::Observed::default(),
         serve_within: Duration::from_secs(10),
         usual_failover: None,
-        machine: &Machine::default(),
-        absent: None,
-        rate: None,
-        time_limit: Duration::from_secs(10),
-        interruption: None,
-        failure: None,
     };
-    let evidence = change(evidence);
-    // A default run only offers `snapshot`.
-    let faults = evidence.fault_kinds.iter().filter(|kind| *kind != "snapshot").cloned().map(Item::Fault);
-    let kinds = evidence.workloads.iter().flat_map(|one| one.operations());
-    let owed = faults.chain(kinds.map(|&f| Item::Operation(f.into()))).collect();
-    stored(judge(&owed, &evidence))
+    write_history(&evidence, &events);
+    evidence
 }
 
-fn check(change: impl for<'a> FnOnce(Evidence<'a>) -> Evidence<'a>, expected: Verdict, reason: &str) {
+fn check(change: impl FnOnce(&mut Evidence), expected: Verdict, reason: &str) {
     let (found, reasons) = verdict(change);
     assert_eq!((found, reasons.join("; ")), (expected, reason.to_owned()));
 }
 
 #[test]
 fn a_run_without_findings_is_valid() {
-    check(|evidence| evidence, Verdict::Valid, "");
+    check(|_| {}, Verdict::Valid, "");
 }
 
 #[test]
 fn a_bad_line_in_a_trace_is_named_and_accuses_nobody() {
-    let run = tempfile::tempdir().expect("a folder");
-    let folder = run.path().join("nodes/n1");
-    std::fs::create_dir_all(&folder).expect("a folder");
     let lines = "{\"time\": 1, \"event\": \"save\", \"term\": 1}\n{\"time\": 2}\n";
-    std::fs::write(folder.join("trace.jsonl"), lines).expect("a trace");
-    let traces: &'static Traces = Box::leak(Box::new(crate::run::traces::of_run(run.path(), 1)));
-    let (found, reasons) = verdict(|evidence| Evidence { traces: Some(traces), ..evidence });
+    let (found, reasons) = verdict(|evidence| add_trace(evidence, "n1", lines));
     assert!(found == Verdict::Harness && reasons[0].contains("trace.jsonl`: 2:"), "{found}: {reasons:?}");
 }
 
 #[test]
 fn a_cluster_that_did_not_start_is_invalid_if_its_traces_show_a_bug() {
-    let run = tempfile::tempdir().expect("a folder");
-    for (node, expected) in [("n1", Verdict::Harness), ("n2", Verdict::Invalid)] {
-        let folder = run.path().join("nodes").join(node);
-        let line = json!({ "time": 1, "event": "role", "role": "leader", "term": 1, "leader": node });
-        std::fs::create_dir_all(&folder).expect("a folder");
-        std::fs::write(folder.join("trace.jsonl"), format!("{line}\n")).expect("a trace");
-        let traces: &'static Traces = Box::leak(Box::new(crate::run::traces::of_run(run.path(), 2)));
-        let history: &'static RunHistory = Box::leak(Box::default());
-        let failure = Some("the cluster did not start".to_owned());
-        let (found, reasons) =
-            verdict(|evidence| Evidence { history, traces: Some(traces), failure, ..evidence });
+    for (leaders, expected) in [(1, Verdict::Harness), (2, Verdict::Invalid)] {
+        let (found, reasons) = verdict(|evidence| {
+            for node in node_names(leaders) {
+                let line = json!({ "time": 1, "event": "role", "role": "leader", "term": 1, "leader": node });
+                add_trace(evidence, &node, &format!("{line}\n"));
+            }
+            evidence.record.history = RunHistory::default();
+            evidence.record.failure = Some(Error::Cluster("the cluster did not start".into()));
+        });
         assert_eq!(found, expected, "{reasons:?}");
     }
 }
@@ -172,42 +197,32 @@ fn events_that_are_not_a_history_are_unknown() {
     let mut events = history(&[1, 5000]);
     // A process invokes an operation before its last one is complete.
     events.remove(1);
-    let read_values: &'static (dyn Fn(Option<&str>) -> _ + Sync) =
-        Box::leak(Box::new(move |_: Option<&str>| History::of(&events)));
-    let (found, reasons) = verdict(move |evidence| Evidence { read_values, ..evidence });
+    let (found, reasons) = verdict(|evidence| write_history(evidence, &events));
     assert_eq!((found, reasons.len()), (Verdict::Unknown, 1), "{reasons:?}");
     assert!(reasons[0].starts_with("the recorded events are not a history: "), "{reasons:?}");
 }
 
 #[test]
 fn missing_traces_are_unknown_only_if_the_system_writes_them() {
-    let none: &'static BTreeMap<_, _> = Box::leak(Box::default());
-    let (found, _) = verdict(move |evidence| Evidence { traces: Some(none), ..evidence });
-    assert_eq!(found, Verdict::Unknown);
-    check(|evidence| Evidence { traces: None, ..evidence }, Verdict::Valid, "");
+    assert_eq!(verdict(|evidence| evidence.reads_traces = true).0, Verdict::Unknown);
+    check(|evidence| evidence.reads_traces = false, Verdict::Valid, "");
+}
+
+/// For 30 s, reads succeed. Writes succeed only in the first 5 s.
+fn refuse_writes(evidence: &mut Evidence) {
+    let is_refused = |event: &Event| event.f == "write" && event.time > 5 * SECOND;
+    evidence.record.history = refusing((0..30_000).step_by(100), is_refused);
+    evidence.record.healed_ns = Some(29 * SECOND);
 }
 
 #[test]
 fn a_cluster_that_refuses_all_writes_does_not_serve() {
-    let mut events = history(&(0..300).map(|number| 100 * number).collect::<Vec<u64>>());
-    let refused =
-        |event: &&mut Event| event.f == "write" && event.kind == EventKind::Ok && event.time > 5_000_000_000;
-    events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
-    let run: &'static RunHistory = Box::leak(Box::new(RunHistory::of(&events)));
-    let nodes: &'static [String] = Box::leak(Box::new(["n1".to_owned()]));
-    check(
-        |evidence| Evidence { history: run, nodes, healed_ns: Some(29_000_000_000), ..evidence },
-        Verdict::Invalid,
-        "no `write` succeeded for 24.1 s, from 4.9 s on, although a majority was healthy: n1",
-    );
+    let reason = "no `write` succeeded for 24.1 s, from 4.9 s on, although a majority was healthy: n1";
+    check(refuse_writes, Verdict::Invalid, reason);
 }
 
 #[test]
 fn writes_that_a_fault_has_stopped_do_not_excuse_a_later_outage_of_writes() {
-    let mut events = history(&(0..300).map(|number| 100 * number).collect::<Vec<u64>>());
-    let refused =
-        |event: &&mut Event| event.f == "write" && event.kind == EventKind::Ok && event.time > 5 * SECOND;
-    events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
     let pause = FaultSpan {
         kind: "pause".into(),
         planned_ns: 5 * SECOND,
@@ -215,13 +230,9 @@ fn writes_that_a_fault_has_stopped_do_not_excuse_a_later_outage_of_writes() {
         affected: vec!["n1".into()],
         ..FaultSpan::default()
     };
-    let (_, reasons) = verdict(|evidence| Evidence {
-        history: Box::leak(Box::new(RunHistory::of(&events))),
-        nodes: crate::run::traces::node_names(1).leak(),
-        faults: vec![pause].leak(),
-        fault_kinds: &[],
-        healed_ns: Some(29 * SECOND),
-        ..evidence
+    let (_, reasons) = verdict(|evidence| {
+        refuse_writes(evidence);
+        set_faults(evidence, [pause]);
     });
     assert!(reasons.join("").starts_with("no `write` succeeded for 17.0 s"), "{reasons:?}");
 }
@@ -236,11 +247,8 @@ fn an_outage_is_compared_with_the_time_before_the_faults() {
         ("slow-disk", 10, 300, Verdict::Valid),
     ];
     for (kind, gap_ms, failover_ms, expected) in cases {
-        let mut events =
-            history(&(0..20_000).step_by(gap_ms).chain((20_000..30_000).step_by(100)).collect::<Vec<u64>>());
-        let outage = 20_000_000_000..25_000_000_000;
-        let refused = |event: &&mut Event| event.kind == EventKind::Ok && outage.contains(&event.time);
-        events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
+        let times = (0..20_000).step_by(gap_ms).chain((20_000..30_000).step_by(100));
+        let outage = 20 * SECOND..25 * SECOND;
         let fault = FaultSpan {
             kind: kind.into(),
             planned_ns: outage.start,
@@ -248,14 +256,12 @@ fn an_outage_is_compared_with_the_time_before_the_faults() {
             affected: vec!["n1".into()],
             ..FaultSpan::default()
         };
-        let (found, reasons) = verdict(|evidence| Evidence {
-            history: Box::leak(Box::new(RunHistory::of(&events))),
-            nodes: crate::run::traces::node_names(3).leak(),
-            faults: vec![fault].leak(),
-            fault_kinds: &[],
-            healed_ns: Some(29 * SECOND),
-            usual_failover: Some(Duration::from_millis(failover_ms)),
-            ..evidence
+        let (found, reasons) = verdict(|evidence| {
+            evidence.record.history = refusing(times, |event| outage.contains(&event.time));
+            evidence.record.healed_ns = Some(29 * SECOND);
+            evidence.nodes = node_names(3);
+            evidence.usual_failover = Some(Duration::from_millis(failover_ms));
+            set_faults(evidence, [fault]);
         });
         assert_eq!(found, expected, "{kind}, {gap_ms} ms, {failover_ms} ms: {reasons:?}");
     }
@@ -264,39 +270,30 @@ fn an_outage_is_compared_with_the_time_before_the_faults() {
 /// In the outage, the clients try 15 reads and 15 writes.
 #[test]
 fn an_outage_counts_if_the_clients_have_tried_enough_operations_of_any_kind() {
-    let outage = 20_000_000_000..25_000_000_000;
+    let outage = 20 * SECOND..25 * SECOND;
     let times = (0..20_000).step_by(10).chain((20_000..30_000).step_by(350));
-    let mut events = history(&times.collect::<Vec<u64>>());
-    let refused = |event: &&mut Event| event.kind == EventKind::Ok && outage.contains(&event.time);
-    events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
     let kill = FaultSpan { kind: "kill".into(), planned_ns: outage.start, ..FaultSpan::default() };
-    let (_, reasons) = verdict(|evidence| Evidence {
-        history: Box::leak(Box::new(RunHistory::of(&events))),
-        nodes: crate::run::traces::node_names(3).leak(),
-        faults: vec![kill].leak(),
-        fault_kinds: &[],
-        usual_failover: Some(Duration::from_millis(300)),
-        ..evidence
+    let (_, reasons) = verdict(|evidence| {
+        evidence.record.history = refusing(times, |event| outage.contains(&event.time));
+        evidence.nodes = node_names(3);
+        evidence.usual_failover = Some(Duration::from_millis(300));
+        set_faults(evidence, [kill]);
     });
     assert!(reasons.join("").starts_with("no operation succeeded for 5.3 s"), "{reasons:?}");
 }
 
 #[test]
 fn a_member_that_cannot_join_a_healed_cluster_is_the_failure_of_the_system_unless_it_was_starved() {
-    let events = history(&(0..9000).step_by(10).collect::<Vec<u64>>());
-    let declined = "the cluster did not do it: too slow";
-    for (error, starved, expected) in [
-        (declined, 0..0, Verdict::Invalid),
-        (declined, 0..60, Verdict::Harness),
-        ("cannot start n1", 0..0, Verdict::Harness),
+    for (fault, starved, expected) in [
+        (refused("too slow"), 0..0, Verdict::Invalid),
+        (refused("too slow"), 0..60, Verdict::Harness),
+        (FaultSpan { error: Some("cannot start n1".into()), ..FaultSpan::default() }, 0..0, Verdict::Harness),
     ] {
-        let (planned_ns, error) = (2_000_000_000, Some(error.to_owned()));
-        let fault = FaultSpan { planned_ns, applied_ns: Some(planned_ns), error, ..FaultSpan::default() };
-        let (found, reasons) = verdict(|evidence| Evidence {
-            history: Box::leak(Box::new(RunHistory::of(&events))),
-            faults: vec![fault].leak(),
-            machine: starving(starved),
-            ..evidence
+        let (found, reasons) = verdict(|evidence| {
+            evidence.record.history = refusing((0..9000).step_by(10), |_| false);
+            evidence.record.machine = starving(starved);
+            evidence.faults =
+                vec![FaultSpan { planned_ns: 2 * SECOND, applied_ns: Some(2 * SECOND), ..fault }];
         });
         assert_eq!(found, expected, "{reasons:?}");
     }
@@ -304,11 +301,10 @@ fn a_member_that_cannot_join_a_healed_cluster_is_the_failure_of_the_system_unles
 
 #[test]
 fn a_member_that_cannot_join_is_explained_by_a_loss_of_synced_data() {
-    let (label, error) = ("wipe@n1".to_owned(), Some(format!("{DECLINED}no node leads")));
-    let wipe = FaultSpan { label, planned_ns: 1, applied_ns: Some(2), error, ..FaultSpan::default() };
+    let wipe = FaultSpan { label: "wipe@n1".into(), applied_ns: Some(2), ..refused("no node leads") };
     let amnesia = FaultSpan { nodes: vec!["n2".into()], loses_synced_data: true, ..FaultSpan::default() };
     check(
-        |evidence| Evidence { faults: vec![amnesia, wipe].leak(), ..evidence },
+        |evidence| evidence.faults = vec![amnesia, wipe],
         Verdict::Harness,
         "the fault `wipe@n1` could not be undone: the cluster did not do it: no node leads; \
          faults took synced data from n2, so the cluster may lack a quorum",
@@ -317,12 +313,9 @@ fn a_member_that_cannot_join_is_explained_by_a_loss_of_synced_data() {
 
 #[test]
 fn a_run_that_proves_nothing_is_vacuous() {
-    check(
-        |evidence| Evidence { workloads: Box::leak(Box::new(workloads("cas-register"))), ..evidence },
-        Verdict::Vacuous,
-        "no `cas` operation succeeded",
-    );
-    check(|evidence| Evidence { faults: &[], ..evidence }, Verdict::Vacuous, "`kill` never took effect");
+    let with_cas = workload::named("cas-register").expect("a workload");
+    check(|evidence| evidence.workloads = with_cas, Verdict::Vacuous, "no `cas` operation succeeded");
+    check(|evidence| evidence.faults.clear(), Verdict::Vacuous, "`kill` never took effect");
 }
 
 #[test]
@@ -334,33 +327,23 @@ fn a_fault_that_cannot_be_applied_is_a_harness_failure() {
         error: Some("not permitted".into()),
         ..FaultSpan::default()
     };
-    let failed = [failed];
-    let (found, reasons) = {
-        let faults: &'static [FaultSpan] = Box::leak(Box::new(failed));
-        verdict(move |evidence| Evidence { faults, ..evidence })
-    };
-    assert_eq!(found, Verdict::Harness);
-    assert_eq!(reasons, ["the fault `kill@one` could not be applied: not permitted"]);
+    let reason = "the fault `kill@one` could not be applied: not permitted";
+    check(|evidence| evidence.faults = vec![failed], Verdict::Harness, reason);
 }
 
 #[test]
 fn a_run_that_did_not_finish_is_a_harness_failure() {
-    let failure = || Some("n1 ended".to_owned());
-    let none: &'static RunHistory = Box::leak(Box::default());
-    check(
-        |evidence| Evidence { history: none, failure: failure(), ..evidence },
-        Verdict::Harness,
-        "n1 ended",
-    );
-    check(|evidence| Evidence { failure: failure(), ..evidence }, Verdict::Harness, "n1 ended");
+    for history in [RunHistory::default(), RunHistory::of(&history(&[1, 5000]))] {
+        let end = |evidence: &mut Evidence| {
+            evidence.record.history = history;
+            evidence.record.failure = Some(Error::Cluster("n1 ended".into()));
+        };
+        check(end, Verdict::Harness, "n1 ended");
+    }
 }
 
 #[test]
 fn checks_of_the_owner_can_fail_or_not_work() {
-    let ended = |finding| {
-        let ended = Ended { name: "finally_sums".into(), at_ns: 5_000_000_000, finding };
-        Box::leak(Box::new([ended]))
-    };
     let cases = [
         (Finding::Right, Verdict::Valid, ""),
         (
@@ -375,37 +358,39 @@ fn checks_of_the_owner_can_fail_or_not_work() {
         ),
     ];
     for (finding, expected, reason) in cases {
-        check(|evidence| Evidence { own_checks: ended(finding), ..evidence }, expected, reason);
+        let ended = Ended { name: "finally_sums".into(), at_ns: 5 * SECOND, finding };
+        check(|evidence| evidence.record.own_checks = vec![ended], expected, reason);
     }
 }
 
 #[test]
 fn an_interrupted_run_is_never_valid() {
-    let stopped = || Some("stopped after 8.0 s of 60.0 s".to_owned());
-    let reason = "stopped after 8.0 s of 60.0 s";
-    check(|evidence| Evidence { interruption: stopped(), ..evidence }, Verdict::Unknown, reason);
+    let reason = "stopped after 3.0 s of 4.0 s";
+    check(|evidence| evidence.record.stopped_ns = Some(3 * SECOND), Verdict::Unknown, reason);
 }
 
 #[test]
 fn a_cluster_that_does_not_recover_is_invalid() {
+    let healed_ns = Some(5_500_000_000);
     check(
-        |evidence| Evidence { healed_ns: Some(5_500_000_000), ..evidence },
+        |evidence| evidence.record.healed_ns = healed_ns,
         Verdict::Invalid,
         "no operation succeeded in the 0.0 s after all faults were healed",
     );
     check(
-        |evidence| Evidence { healed_ns: Some(5_500_000_000), machine: starving(0..60), ..evidence },
+        |Evidence { record, .. }| (record.healed_ns, record.machine) = (healed_ns, starving(0..60)),
         Verdict::Harness,
         "no operation succeeded in the 0.0 s after all faults were healed, but the machine was overloaded: \
          in 100 % of that time, the nodes had to wait for a CPU (hint: fewer clusters or programs at the same time)",
     );
     let early = "the run ended before the cluster had time to recover";
-    check(|evidence| Evidence { healed_ns: None, ..evidence }, Verdict::Vacuous, early);
+    check(|evidence| evidence.record.healed_ns = None, Verdict::Vacuous, early);
     let unproved = "the run ended before the proof of service";
-    check(|evidence| Evidence { service: None, ..evidence }, Verdict::Vacuous, unproved);
+    check(|evidence| evidence.record.ending.service = None, Verdict::Vacuous, unproved);
     let disturbed = "n1 was ended by another program";
+    let failure = Some(Error::Cluster(disturbed.into()));
     check(
-        |evidence| Evidence { healed_ns: Some(5_500_000_000), failure: Some(disturbed.into()), ..evidence },
+        |Evidence { record, .. }| (record.healed_ns, record.failure) = (healed_ns, failure),
         Verdict::Harness,
         disturbed,
     );
@@ -416,31 +401,30 @@ fn a_fault_that_the_system_always_refuses_is_left_out_only_if_it_is_not_owed() {
     let reason = "`transfer` never took effect: the cluster did not do it: unknown method";
     for (kind, expected, reason) in [("snapshot", Verdict::Valid, ""), ("transfer", Verdict::Vacuous, reason)]
     {
-        let error = Some(format!("{DECLINED}unknown method"));
-        let refused =
-            FaultSpan { kind: kind.into(), planned_ns: 1, is_declined: true, error, ..FaultSpan::default() };
-        let fault_kinds: &[_] = vec!["kill".into(), kind.to_owned()].leak();
-        check(
-            |evidence| Evidence {
-                faults: [evidence.faults, &[refused]].concat().leak(),
-                fault_kinds,
-                ..evidence
-            },
-            expected,
-            reason,
-        );
+        let refuse = |evidence: &mut Evidence| {
+            evidence.faults.push(FaultSpan {
+                kind: kind.into(),
+                is_declined: true,
+                ..refused("unknown method")
+            });
+            evidence.fault_kinds.push(kind.into());
+        };
+        check(refuse, expected, reason);
     }
 }
 
 #[test]
 fn the_time_before_the_first_write_is_no_outage_but_it_has_a_deadline() {
-    let history: &RunHistory = Box::leak(Box::new(RunHistory::of(&history(&[12_000, 13_000, 15_000]))));
-    let (healed_ns, idle): (_, &[_]) = (Some(14 * SECOND), Vec::from_iter(Some(0..12 * SECOND)).leak());
-    assert_eq!(signatures(|evidence| Evidence { history, healed_ns, ..evidence }), "liveness/outage");
-    check(|evidence| Evidence { history, healed_ns, idle, ..evidence }, Verdict::Valid, "");
-    let waited_in_vain = Some(Duration::from_secs(12));
-    let (found, reasons) =
-        verdict(|evidence| Evidence { history, healed_ns, idle, waited_in_vain, ..evidence });
+    let late = |has_waited: bool, waited_in_vain| {
+        move |Evidence { record, .. }: &mut Evidence| {
+            record.history = RunHistory::of(&history(&[12_000, 13_000, 15_000]));
+            (record.healed_ns, record.waited_in_vain) = (Some(14 * SECOND), waited_in_vain);
+            record.idle.extend(has_waited.then_some(0..12 * SECOND));
+        }
+    };
+    assert_eq!(signatures(late(false, None)), "liveness/outage");
+    check(late(true, None), Verdict::Valid, "");
+    let (found, reasons) = verdict(late(true, Some(Duration::from_secs(12))));
     assert!(
         found == Verdict::Vacuous && reasons[0].starts_with("no write succeeded in the first 12 s"),
         "{reasons:?}"
@@ -449,14 +433,14 @@ fn the_time_before_the_first_write_is_no_outage_but_it_has_a_deadline() {
 
 #[test]
 fn an_outage_of_a_starved_cluster_accuses_nobody() {
-    let history: &RunHistory = Box::leak(Box::new(RunHistory::of(&history(&[1, 1000, 30_000, 31_000]))));
-    let (nodes, healed_ns): (&[_], _) = (crate::run::traces::node_names(3).leak(), Some(30_500_000_000));
     for (starved, expected) in
         [(0..0, Verdict::Invalid), (0..30, Verdict::Harness), (30..60, Verdict::Invalid)]
     {
-        let machine = starving(starved);
-        let (found, reasons) =
-            verdict(|evidence| Evidence { history, nodes, healed_ns, machine, ..evidence });
+        let (found, reasons) = verdict(|Evidence { record, nodes, .. }| {
+            record.history = RunHistory::of(&history(&[1, 1000, 30_000, 31_000]));
+            (record.healed_ns, record.machine) = (Some(30_500_000_000), starving(starved));
+            *nodes = node_names(3);
+        });
         assert_eq!(found, expected, "{reasons:?}");
     }
 }
@@ -468,29 +452,23 @@ fn the_wait_for_a_quiet_machine_decides_about_a_stuck_cluster_and_hides_no_late_
         (false, Some(NO_RECOVERY), Verdict::Invalid),
         (true, None, Verdict::Harness),
     ] {
-        let mut events = history(&[1, 1000, 40_000]);
-        let refused =
-            |event: &&mut Event| !serves_again && event.kind == EventKind::Ok && event.time > 2_000_000_000;
-        events.iter_mut().filter(refused).for_each(|event| event.kind = EventKind::Fail);
-        let machine = Machine {
-            readings: starving(0..60).readings.clone(),
-            confirmed,
-            extended: Some(NO_RECOVERY),
-            ..Machine::default()
-        };
-        let (history, machine): (&_, &_) =
-            (Box::leak(Box::new(RunHistory::of(&events))), Box::leak(Box::new(machine)));
-        let (found, reasons) =
-            verdict(|evidence| Evidence { history, healed_ns: Some(2_000_000_000), machine, ..evidence });
+        let (found, reasons) = verdict(|Evidence { record, .. }| {
+            record.history =
+                refusing([1, 1000, 40_000].into_iter(), |event| !serves_again && event.time > 2 * SECOND);
+            (record.healed_ns, record.machine) = (Some(2 * SECOND), starving(0..60));
+            (record.machine.confirmed, record.machine.extended) = (confirmed, Some(NO_RECOVERY));
+        });
         assert_eq!(found, expected, "{reasons:?}");
     }
 }
 
 #[test]
 fn a_starved_run_that_did_hardly_anything_is_not_valid() {
-    check(|evidence| Evidence { rate: Some(100.0), ..evidence }, Verdict::Valid, "");
-    let (found, reasons) =
-        verdict(|evidence| Evidence { rate: Some(100.0), machine: starving(0..60), ..evidence });
+    check(|evidence| evidence.arguments.rate = Some(100.0), Verdict::Valid, "");
+    let (found, reasons) = verdict(|evidence| {
+        evidence.arguments.rate = Some(100.0);
+        evidence.record.machine = starving(0..60);
+    });
     let expected =
         "the run did far less than it planned: only 2 of 400 planned operations were carried out, but";
     assert!(found == Verdict::Harness && reasons[0].starts_with(expected), "{reasons:?}");
@@ -498,17 +476,15 @@ fn a_starved_run_that_did_hardly_anything_is_not_valid() {
 
 #[test]
 fn traces_that_stop_early_have_not_passed() {
-    for (last_ns, expected) in [(100_000_000_u64, Verdict::Vacuous), (3_900_000_000, Verdict::Valid)] {
-        let run = tempfile::tempdir().expect("a folder");
-        for (node, role) in [("n1", "leader"), ("n2", "follower")] {
-            let folder = run.path().join("nodes").join(node);
-            let role = json!({ "time": 1, "event": "role", "role": role, "term": 1 });
-            let apply = json!({ "time": last_ns, "event": "apply", "first": 1, "entries": [[1, 0, 7]] });
-            std::fs::create_dir_all(&folder).expect("a folder");
-            std::fs::write(folder.join("trace.jsonl"), format!("{role}\n{apply}\n")).expect("a trace");
-        }
-        let traces: &'static Traces = Box::leak(Box::new(crate::run::traces::of_run(run.path(), 2)));
-        let (found, reasons) = verdict(|evidence| Evidence { traces: Some(traces), ..evidence });
+    for (last_ns, expected) in [(100_000_000, Verdict::Vacuous), (3_900_000_000, Verdict::Valid)] {
+        let (found, reasons) = verdict(|evidence| {
+            let start_ns = evidence.record.clock.start_ns();
+            for (node, role) in [("n1", "leader"), ("n2", "follower")] {
+                let role = json!({ "time": start_ns + 1, "event": "role", "role": role, "term": 1 });
+                let apply = json!({ "time": start_ns + last_ns, "event": "apply", "first": 1, "entries": [[1, 0, 7]] });
+                add_trace(evidence, node, &format!("{role}\n{apply}\n"));
+            }
+        });
         assert_eq!(found, expected, "{reasons:?}");
     }
 }
@@ -521,31 +497,22 @@ fn what_an_accepted_crash_has_outranked_shows() {
         (300, None, Verdict::Vacuous),
         (3000, Some("not permitted"), Verdict::Harness),
     ] {
-        let down =
-            json!({ "node": "n1", "from_ns": crash_ms * 1_000_000, "until_ns": null, "at_restart": false });
-        let deaths =
-            Deaths { found: vec![Violation::new(Kind::Crash, "panic", "n1 died")], ..Deaths::default() };
         let failed =
             error.map(|error| FaultSpan { planned_ns: 1, error: Some(error.into()), ..FaultSpan::default() });
-        let checkers = checkers(|evidence| Evidence {
-            history: Box::leak(Box::new(RunHistory::of(&history(&Vec::from_iter(
-                (0..crash_ms).step_by(50),
-            ))))),
-            nodes: crate::run::traces::node_names(1).leak(),
-            deaths: Box::leak(Box::new(deaths)),
-            downtime: Box::leak(serde_json::from_value(json!({ "crashes": [down] })).expect("a downtime")),
-            faults: Vec::from_iter(failed).leak(),
-            fault_kinds: &[],
-            service: None,
-            ..evidence
+        let checkers = checkers(|evidence| {
+            evidence.record.history = refusing((0..crash_ms).step_by(50), |_| false);
+            evidence.record.deaths.found = vec![Violation::new(Kind::Crash, "panic", "n1 died")];
+            evidence.record.downtime.crashes = vec![down(crash_ms * 1_000_000)];
+            evidence.record.ending.service = None;
+            set_faults(evidence, failed);
         });
-        assert_eq!((of(&checkers), Proof::of_checkers(&checkers).verdict([])), (Verdict::Invalid, expected));
+        let accepted = summary(&checkers).verdict::<Violation>([]);
+        assert_eq!((of(&checkers), accepted), (Verdict::Invalid, expected));
     }
 }
 
 #[test]
 fn a_key_that_was_written_once_must_be_read_at_the_end() {
-    use rafture_workloads::load::Written;
     let (key, node) = ("k1000".to_owned(), "n1".to_owned());
     let write = vec![Written { key, value: 7, time_ns: SECOND, node, instead: Some(json!(null)) }];
     let phantom = vec![Written { instead: Some(json!(8)), ..write[0].clone() }];
@@ -557,16 +524,14 @@ fn a_key_that_was_written_once_must_be_read_at_the_end() {
         (Durability { late: phantom, ..kept.clone() }, Verdict::Invalid, "phantom read: n1 acknowledged"),
         (Durability { open: 1, ..kept }, Verdict::Vacuous, "1 of 100 keys that were written once could not"),
     ] {
-        let (found, reasons) =
-            verdict(|evidence| Evidence { durability: Some(Box::leak(Box::new(keys))), ..evidence });
+        let (found, reasons) = verdict(|evidence| evidence.record.ending.durability = Some(keys));
         assert!(found == expected && reasons.concat().starts_with(start), "{found}: {reasons:?}");
     }
 }
 
 #[test]
 fn a_system_that_takes_none_of_those_keys_gets_a_note_and_no_proof() {
-    let none = Box::leak(Box::default());
-    let checkers = checkers(|evidence| Evidence { durability: Some(none), ..evidence });
+    let checkers = checkers(|evidence| evidence.record.ending.durability = Some(Durability::default()));
     assert!(!checkers.contains_key(DURABILITY));
-    assert!(checkers[OPERATIONS].details["remarks"].to_string().contains("`k1000`"));
+    assert!(checkers[OPERATIONS].remarks.concat().contains("`k1000`"));
 }

@@ -155,7 +155,7 @@ impl Explorer<'_> {
         let mut made = self.make(&settings, Purpose::Canary)?;
         let (verdict, entry) = (made.stored.verdict(self.accepted()), made.stored.entry.clone());
         let reason =
-            made.stored.facts.proof.as_ref().and_then(|proof| Some(proof.obstacle()?.reason.clone()));
+            made.stored.facts.proof.as_ref().and_then(|proof| Some(proof.reason()?.sentence.clone()));
         let signatures = self.judge_canary(&mut made, wait_s.is_some())?;
         let is_found = !signatures.is_empty();
         let changed = if verdict == Verdict::Valid { self.change_results(&made)? } else { None };
@@ -228,7 +228,7 @@ impl Explorer<'_> {
         let fault_ns = faults.iter().map(|fault| fault.planned_ns).filter(|&ns| ns > 0).min();
         let checkers = made.results.iter().flat_map(|results| &results.checkers);
         let found = checkers.flat_map(|(name, checker)| {
-            checker.found().into_iter().map(|one| Violation { check: name.clone(), ..one })
+            checker.found.iter().cloned().map(|one| Violation { check: name.clone(), ..one })
         });
         let is_accepted = |one: &Symptom| {
             Accepted::find(self.accepted(), &one.signature, &one.earlier, &made.stored.facts.example.features)

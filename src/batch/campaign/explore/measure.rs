@@ -9,7 +9,6 @@ use rafture_nemesis::cluster::SLOW_START;
 use rafture_nemesis::fault::{FaultSpec, Target};
 use rafture_reports::Results;
 use rafture_reports::campaign::verdict::Gap;
-use rafture_reports::groups::GROUPS;
 use rafture_reports::text_drawing::plain;
 use rafture_workloads::systems::guarantees;
 use serde::{Deserialize, Serialize};
@@ -212,11 +211,13 @@ impl Explorer<'_> {
         let has_recovered = matches!(made.stored.verdict(self.accepted()), Verdict::Valid | Verdict::Vacuous);
         let outages = made.results.iter().flat_map(|results| &results.recovery.each);
         // Other groups serve while one is out, so the clients see hardly any outage.
-        let groups = made.results.as_ref().and_then(|results| results.details_of(GROUPS)?.groups());
+        let groups =
+            made.results.as_ref().and_then(|results| results.figure(|figures| figures.groups.as_ref()));
         let worst_ms = groups.and_then(|groups| Some(groups.each.first()?.worst.as_ref()?.recovery_ms));
         let median_ms = upper_median(outages.map(|one| one.outage_ms).collect());
         let outage_ms = median_ms.into_iter().chain(worst_ms).reduce(f64::max).filter(|_| has_recovered);
-        let waited = made.results.as_ref().and_then(|results| results.details_of("machine")?.node_cpu_wait());
+        let waited =
+            made.results.as_ref().and_then(|results| results.figure(|figures| figures.node_cpu_wait));
         self.count_measured(made).map(|()| (outage_ms.map(|ms| ms / 1e3), waited > Some(BUSY_WAIT_SHARE)))
     }
 }

@@ -159,7 +159,8 @@ impl Made {
     fn lacked_cpu_for_situations(&self) -> bool {
         let visits = self.stored.facts.reached.situations.values();
         let (tried, worked) = visits.fold((0, 0), |sums, one| (sums.0 + one.tried, sums.1 + one.reached));
-        let waited = self.results.as_ref().and_then(|results| results.details_of("machine")?.node_cpu_wait());
+        let waited =
+            self.results.as_ref().and_then(|results| results.figure(|figures| figures.node_cpu_wait));
         2 * worked < tried && self.stored.facts.symptoms.is_empty() && waited > Some(measure::BUSY_WAIT_SHARE)
     }
 

@@ -48,7 +48,7 @@ impl Made {
     /// The kind of fault that the system has refused each time, if the run proves nothing.
     fn refused_fault(&self, accepted: &[Accepted]) -> Option<&str> {
         let results = self.results.as_ref().filter(|_| self.stored.verdict(accepted) == Verdict::Vacuous)?;
-        results.details_of("faults")?.refused()
+        results.figure(|figures| figures.refused.as_deref())
     }
 }
 

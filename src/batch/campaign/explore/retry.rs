@@ -27,7 +27,11 @@ impl Explorer<'_> {
         let starved = self.stored(retry.cell)?;
         let refutes = |made: &Made| {
             let mut doubts = starved.facts.with(Meaning::Doubt, self.accepted());
-            made.stored.facts.proof.as_ref().is_some_and(|proof| doubts.all(|doubt| proof.refutes(doubt)))
+            made.stored
+                .facts
+                .proof
+                .as_ref()
+                .is_some_and(|proof| doubts.all(|doubt| proof.refutes(&doubt.check)))
         };
         let is_confirmed = || retry.doubts.iter().all(|key| self.state().tally.runs_with(key) > 0);
         workers::for_each((0..copies).filter(|_| copies > 1), copies, |_| {
