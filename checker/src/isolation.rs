@@ -4,8 +4,6 @@
 //! Each level also forbids all anomalies of the levels above it. If a cycle contains process or real-time edges, only the session and the
 //! real-time variants of a level forbid it.
 
-use crate::consistency::Consistency;
-
 /// An anomaly of transactions, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IsolationAnomaly {
@@ -160,53 +158,17 @@ impl IsolationAnomaly {
             _ => CycleOrder::None,
         }
     }
-
-    /// Whether `consistency` always forbids it.
-    pub fn is_forbidden_by(self, consistency: Consistency) -> bool {
-        // They forbid some read skews too, but only the cycle itself shows which.
-        if matches!(consistency, Consistency::ReadAtomic | Consistency::Causal) {
-            let breaks_read_committed =
-                self.properties().2.is_some_and(|weakest| weakest <= IsolationLevel::ReadCommitted);
-            return self == IsolationAnomaly::NonRepeatableRead
-                || (breaks_read_committed && self.order() <= CycleOrder::Process);
-        }
-        let (Some(weakest), Some((isolation, order))) = (self.properties().2, level(consistency)) else {
-            return false;
-        };
-        weakest <= isolation && self.order() <= order
-    }
 }
 
 /// What a level promises about concurrent transactions, the weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IsolationLevel {
-    /// See [`Consistency::ReadUncommitted`].
+    /// The isolation of the consistency model `read-uncommitted`.
     ReadUncommitted,
-    /// See [`Consistency::ReadCommitted`].
+    /// The isolation of the consistency model `read-committed`.
     ReadCommitted,
-    /// See [`Consistency::SnapshotIsolation`].
+    /// The isolation of the consistency model `snapshot-isolation`.
     SnapshotIsolation,
-    /// See [`Consistency::Serializable`].
+    /// The isolation of the consistency model `serializable`.
     Serializable,
-}
-
-/// A consistency model of transactions: its isolation, and the order that it respects.
-pub(crate) type Level = (IsolationLevel, CycleOrder);
-
-/// The levels that a dependency graph decides, strongest first.
-pub(crate) const LEVELS: [(Consistency, IsolationLevel, CycleOrder); 8] = [
-    (Consistency::StrictSerializable, IsolationLevel::Serializable, CycleOrder::Realtime),
-    (Consistency::StrongSessionSerializable, IsolationLevel::Serializable, CycleOrder::Process),
-    (Consistency::Serializable, IsolationLevel::Serializable, CycleOrder::None),
-    (Consistency::StrongSnapshotIsolation, IsolationLevel::SnapshotIsolation, CycleOrder::Realtime),
-    (Consistency::StrongSessionSnapshotIsolation, IsolationLevel::SnapshotIsolation, CycleOrder::Process),
-    (Consistency::SnapshotIsolation, IsolationLevel::SnapshotIsolation, CycleOrder::None),
-    (Consistency::ReadCommitted, IsolationLevel::ReadCommitted, CycleOrder::None),
-    (Consistency::ReadUncommitted, IsolationLevel::ReadUncommitted, CycleOrder::None),
-];
-
-/// `None` if a dependency graph does not decide this consistency model.
-pub(crate) fn level(consistency: Consistency) -> Option<Level> {
-    let found = LEVELS.iter().find(|(level, ..)| *level == consistency);
-    found.map(|&(_, isolation, order)| (isolation, order))
 }

@@ -88,9 +88,9 @@
 //!   operations (`events`). `unused` judges the fields that are left;
 //! - [`effect`]: whether an operation writes, for code that has only its name;
 //! - [`monitors`]: fast algorithms for one kind of object each;
-//! - [`consistency`]: what a system promises about its histories;
 //! - [`isolation`] and [`anomaly`]: the kinds of violations;
 //! - [`models`]: what a single correct copy of an object returns. A model can be a program of the user;
+//! - [`consistency`]: what a system promises about its histories;
 //! - [`verdict`] and [`counterexample`]: the result of a check, and its evidence;
 //! - [`summary`]: what the checks of a run have found, and the one function that makes a verdict of it;
 //! - [`question`]: the types of a check: the question, the limits, and the outcome;

@@ -4,8 +4,46 @@ use std::collections::BTreeMap;
 
 use crate::consistency::Consistency;
 use crate::counterexample::Counterexample;
-use crate::isolation::{CycleOrder, IsolationAnomaly, IsolationLevel, LEVELS, Level};
+use crate::isolation::{CycleOrder, IsolationAnomaly, IsolationLevel};
 use crate::sorting::inserted;
+
+/// A consistency model of transactions: its isolation, and the order that it respects.
+pub(super) type Level = (IsolationLevel, CycleOrder);
+
+/// The levels that a dependency graph decides, strongest first.
+const LEVELS: [(Consistency, IsolationLevel, CycleOrder); 8] = [
+    (Consistency::StrictSerializable, IsolationLevel::Serializable, CycleOrder::Realtime),
+    (Consistency::StrongSessionSerializable, IsolationLevel::Serializable, CycleOrder::Process),
+    (Consistency::Serializable, IsolationLevel::Serializable, CycleOrder::None),
+    (Consistency::StrongSnapshotIsolation, IsolationLevel::SnapshotIsolation, CycleOrder::Realtime),
+    (Consistency::StrongSessionSnapshotIsolation, IsolationLevel::SnapshotIsolation, CycleOrder::Process),
+    (Consistency::SnapshotIsolation, IsolationLevel::SnapshotIsolation, CycleOrder::None),
+    (Consistency::ReadCommitted, IsolationLevel::ReadCommitted, CycleOrder::None),
+    (Consistency::ReadUncommitted, IsolationLevel::ReadUncommitted, CycleOrder::None),
+];
+
+/// `None` if a dependency graph does not decide this consistency model.
+pub(super) fn level(consistency: Consistency) -> Option<Level> {
+    let found = LEVELS.iter().find(|(level, ..)| *level == consistency);
+    found.map(|&(_, isolation, order)| (isolation, order))
+}
+
+impl IsolationAnomaly {
+    /// Whether `consistency` always forbids it.
+    pub fn is_forbidden_by(self, consistency: Consistency) -> bool {
+        // They forbid some read skews too, but only the cycle itself shows which.
+        if matches!(consistency, Consistency::ReadAtomic | Consistency::Causal) {
+            let breaks_read_committed =
+                self.properties().2.is_some_and(|weakest| weakest <= IsolationLevel::ReadCommitted);
+            return self == IsolationAnomaly::NonRepeatableRead
+                || (breaks_read_committed && self.order() <= CycleOrder::Process);
+        }
+        let (Some(weakest), Some((isolation, order))) = (self.properties().2, level(consistency)) else {
+            return false;
+        };
+        weakest <= isolation && self.order() <= order
+    }
+}
 
 /// All anomalies of a history: how often each occurred, and the evidence for the first of each.
 #[derive(Debug, Default)]

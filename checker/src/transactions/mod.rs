@@ -2,7 +2,7 @@
 //!
 //! 1. `list_append` and `rw_register` infer dependencies: which transaction must come before which.
 //! 2. `graph` stores them as edges, `components` and `cycles` find cycles.
-//! 3. `crate::isolation` names the cycles and knows the levels that forbid them. `anomalies` counts them, and `explain` describes them.
+//! 3. `crate::isolation` names the cycles. `anomalies` counts them and knows the levels that forbid them, and `explain` describes them.
 //!
 //! Each reported anomaly is certain. Appends to lists reveal all dependencies, so a graph without a cycle proves a level, and
 //! `serial_order` makes a witness of it. Registers reveal only a part of them. So snapshot isolation and serializability of registers hold
@@ -32,12 +32,12 @@ mod visibility;
 use crate::anomaly::Anomaly;
 use crate::consistency::Consistency;
 use crate::history::{Datum, History};
-use crate::isolation::{self, CycleKind, CycleOrder, IsolationAnomaly, IsolationLevel, Level};
+use crate::isolation::{CycleKind, CycleOrder, IsolationAnomaly, IsolationLevel};
 use crate::lists::sorted;
 use crate::models::{LISTS, ModelKind, REGISTERS};
 use crate::question::{Examined, Limits, Outcome, ShapeError};
 use crate::verdict::Verdict;
-use anomalies::Anomalies;
+use anomalies::{Anomalies, Level};
 use conflicts::Conflict;
 use dependencies::Dependencies;
 use graph::EdgeKind;
@@ -80,7 +80,7 @@ pub(crate) fn decides(model: ModelKind, consistency: Consistency) -> bool {
             matches!(model, ModelKind::Append | ModelKind::RwRegister)
         }
         Consistency::ReadAtomic | Consistency::Causal => model == ModelKind::Append,
-        _ => model.is_transactional() && isolation::level(consistency).is_some(),
+        _ => model.is_transactional() && anomalies::level(consistency).is_some(),
     }
 }
 
@@ -285,7 +285,7 @@ fn find_cycles(
         };
         found.proven.extend(holds.then_some(candidate));
     }
-    let level = isolation::level(consistency).expect("`decides` was asked");
+    let level = anomalies::level(consistency).expect("`decides` was asked");
     if initial.is_some() && level.0 >= IsolationLevel::SnapshotIsolation && found.proves(consistency) {
         found.engine = SEARCH;
     }

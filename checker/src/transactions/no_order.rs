@@ -2,12 +2,13 @@
 //!
 //! An order of the whole history also explains each part that has all writers of its reads. So such a part is a proof.
 
+use super::anomalies::Level;
 use super::explain;
 use super::micro_ops::Transactions;
 use super::order_search::{self, Effort, Member, SearchResult};
 use crate::counterexample::Counterexample;
 use crate::history::{Datum, Outcome};
-use crate::isolation::{CycleOrder, IsolationAnomaly, Level};
+use crate::isolation::{CycleOrder, IsolationAnomaly};
 use crate::sorting::ordered;
 
 /// Leaves out members as long as the rest has no order: first many at once, then one by one. More remain if the time runs out.

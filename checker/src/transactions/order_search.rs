@@ -12,10 +12,11 @@
 //! If both edges close a cycle, the search goes back to the latest choice that is part of these cycles (Prosser 1993). So it never tries
 //! the choices of independent parts in combination. Its time is nearly linear for most histories, and exponential in the worst case.
 
+use super::anomalies::Level;
 use super::micro_ops::Transactions;
 use super::precedence::Precedence;
 use crate::history::{Datum, Outcome};
-use crate::isolation::{CycleOrder, IsolationLevel, Level};
+use crate::isolation::{CycleOrder, IsolationLevel};
 use crate::lists::{Lists, sorted};
 use crate::models::Numbering;
 use crate::sorting::ordered;

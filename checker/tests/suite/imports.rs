@@ -4,15 +4,18 @@
 use std::fs;
 use std::path::Path;
 
-const ORDER: [&str; 18] = [
+const ORDER: [&str; 21] = [
     "sorting",
+    "line_ends",
     "lines",
     "history",
     "monitors",
+    "isolation",
+    "anomaly",
     "models",
     "consistency",
     "verdict",
-    "failure",
+    "counterexample",
     "question",
     "linearizability",
     "transactions",
