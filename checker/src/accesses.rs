@@ -2,7 +2,7 @@
 //!
 //! Explanations need it for operations that no engine checks, such as failed writes.
 
-use std::collections::BTreeSet;
+use hashbrown::HashSet;
 
 use crate::history::{Datum, History, Operation, Outcome};
 use crate::models::{MicroOperation, REGISTERS, steps_of};
@@ -60,7 +60,7 @@ pub(crate) fn written_with_other_type(history: &History, (key, value): (Datum, D
 /// A value that was read, but that no operation wrote to that key, must have been there before. So the first such read
 /// leaves only one candidate.
 pub fn initial_values(history: &History, candidates: &[Datum]) -> Vec<Datum> {
-    let (mut written, mut read) = (BTreeSet::new(), Vec::new());
+    let (mut written, mut read) = (HashSet::new(), Vec::new());
     for operation in &history.operations {
         for access in accesses(history, operation) {
             match access {

@@ -11,6 +11,7 @@ mod program;
 
 use std::collections::BTreeSet;
 
+use hashbrown::HashSet;
 use serde_json::{Value, json};
 
 use crate::history::{History, Operation, Outcome};
@@ -27,7 +28,7 @@ pub fn verify(history: &History, of: (ModelKind, &Value), orders: &[Vec<u32>]) -
     verify_positions(history, orders, &|operation| {
         operation.outcome == Outcome::Ok || history.is_mismatch(operation)
     })?;
-    let mut keys = BTreeSet::new();
+    let mut keys = HashSet::new();
     for order in orders {
         let (mut state, mut key) = (initial_state(of), None);
         for &place in order {

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use hashbrown::HashSet;
+
 use super::keys::Keys;
 use super::{Starts, check_from};
 use crate::accesses::accesses;
@@ -48,7 +50,7 @@ fn operations<'k>(keys: &'k Keys<'_>, number: usize) -> impl Iterator<Item = &'k
 
 /// The initial values of a register that can make a difference. `null` stands for all that no operation found.
 fn register_values(keys: &Keys<'_>, number: usize) -> Vec<Datum> {
-    let (mut found, mut written, mut first_write) = (Vec::new(), BTreeSet::new(), u32::MAX);
+    let (mut found, mut written, mut first_write) = (Vec::new(), HashSet::new(), u32::MAX);
     for operation in operations(keys, number) {
         let completed = operation.completed_at().filter(|_| operation.outcome == OperationOutcome::Ok);
         let completed = completed.unwrap_or(u32::MAX);

@@ -182,7 +182,7 @@ const LOG: &[&str] = &[
 impl ModelKind {
     /// Guesses the model of a history from the names and results of its operations.
     pub fn of(history: &History) -> Option<ModelKind> {
-        let used: BTreeSet<_> = inserted(history.operations.iter().map(|operation| operation.f));
+        let used: HashSet<_> = history.operations.iter().map(|operation| operation.f).collect();
         let names: BTreeSet<&str> =
             inserted(history.names().filter(|(name, _)| used.contains(name)).map(|(_, text)| text));
         let only = |all: &[&str]| names.iter().all(|name| all.contains(name));

@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hashbrown::HashMap;
+
 use super::call::{Call, Method, Step};
 use super::findings::Findings;
 use super::message::{KeyValue, Keys};
@@ -26,7 +28,7 @@ pub(super) struct Replay<'h> {
     pub(super) checked: u64,
     pub(super) partly_checked: u64,
     /// The revision of each write with an unknown outcome that was seen, by the start of the call.
-    pub(super) settled: BTreeMap<u32, i64>,
+    pub(super) settled: HashMap<u32, i64>,
     sightings: &'h Sightings<'h>,
     real_time: &'h RealTime<'h>,
     coverage: &'h Coverage<'h>,

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use hashbrown::HashMap;
+
 use super::anomalies::Anomalies;
 use super::explain::failure;
 use super::{Found, balances};
@@ -82,7 +84,7 @@ fn right_total(history: &History, totals: &[(&Operation, i64)]) -> Option<i64> {
             && !is_over
             && Some(transfer.invoked_at) < first.completed_at()
     };
-    let mut counts: BTreeMap<i64, usize> = BTreeMap::new();
+    let mut counts: HashMap<i64, usize> = HashMap::new();
     totals.iter().for_each(|&(_, total)| *counts.entry(total).or_default() += 1);
     let repeated = totals.iter().map(|&(_, total)| total).find(|total| counts[total] > 1);
     Some(repeated.filter(|_| history.operations.iter().any(overlaps)).unwrap_or(total))

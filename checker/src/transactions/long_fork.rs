@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use hashbrown::HashMap;
+
 use super::Found;
 use super::anomalies::Anomalies;
 use super::explain;
@@ -20,7 +22,7 @@ use crate::sorting::SharedSort;
 pub(super) fn find(history: &History) -> Result<Found, ShapeError> {
     let transactions = Transactions::of(history, REGISTERS)?;
     let mut groups: BTreeMap<Vec<u32>, Vec<(Vec<u32>, u32)>> = BTreeMap::new();
-    let mut values: BTreeMap<u32, Datum> = BTreeMap::new();
+    let mut values: HashMap<u32, Datum> = HashMap::new();
     let mut unclear = None;
     for reader in 0..transactions.len() as u32 {
         let (mut read, mut written) = (Vec::new(), Vec::new());

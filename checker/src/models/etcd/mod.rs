@@ -16,6 +16,8 @@ mod state_tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hashbrown::HashMap;
+
 use super::Model;
 use super::interned::Numbering;
 use crate::anomaly::Anomaly;
@@ -31,7 +33,7 @@ pub struct Etcd {
     /// Revisions that a successful write returned.
     claimed: BTreeSet<u64>,
     /// For each revision the changes that ranges and watches observed.
-    observed: BTreeMap<u64, Vec<(Key, Option<Datum>)>>,
+    observed: HashMap<u64, Vec<(Key, Option<Datum>)>>,
     /// The watches, by the revision after which each started: the last revision that it covers, and its keys.
     watched: BTreeMap<u64, Vec<(u64, KeyRange)>>,
     /// The revisions at which a compaction is needed to explain a refused request.

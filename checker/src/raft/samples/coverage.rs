@@ -1,6 +1,6 @@
 //! How much of a run the observer has seen. A check that had no samples for most of the run has not passed.
 
-use std::collections::BTreeMap;
+use hashbrown::HashMap;
 
 use super::{Answer, Circumstances, Promise};
 use crate::sorting::SharedSort;
@@ -13,9 +13,9 @@ const STEADY_PARTS: [&str; 5] = ["term", "role", "last", "commit", "applied"];
 /// Follows the answers of all nodes.
 #[derive(Default)]
 pub(super) struct Coverage {
-    nodes: BTreeMap<String, Node>,
+    nodes: HashMap<String, Node>,
     /// When any node reported a part. Some systems report a term only at the leader.
-    parts: BTreeMap<&'static str, Seen>,
+    parts: HashMap<&'static str, Seen>,
 }
 
 #[derive(Default)]

@@ -7,6 +7,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use hashbrown::HashMap;
+
 use rafture_types::topology::Topology;
 
 use super::majority::{Lacked, Majority, Reached};
@@ -22,11 +24,11 @@ pub struct Monitor {
     promises: Promises,
     size: usize,
     learners: Learners,
-    nodes: BTreeMap<String, Node>,
+    nodes: HashMap<String, Node>,
     /// The first answer that showed the leader of each term.
-    leaders: BTreeMap<u64, Answer>,
+    leaders: HashMap<u64, Answer>,
     /// The first answer with each state, and these states in the order of their arrival.
-    states: BTreeMap<String, (String, Reached)>,
+    states: HashMap<String, (String, Reached)>,
     state_order: VecDeque<String>,
     terms: Majority,
     entries: Majority,
@@ -58,9 +60,9 @@ impl Monitor {
             promises,
             size,
             learners: Learners::default(),
-            nodes: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-            states: BTreeMap::new(),
+            nodes: HashMap::new(),
+            leaders: HashMap::new(),
+            states: HashMap::new(),
             state_order: VecDeque::new(),
             terms: Majority::default(),
             entries: Majority::default(),

@@ -3,7 +3,7 @@
 //! With pre-votes, a node that is partitioned, comes back or was removed cannot cause that (dissertation, 9.6 and 4.2.3). A busy machine can,
 //! in a way that samples do not always show. So it must happen twice in one run.
 
-use std::collections::BTreeMap;
+use hashbrown::HashMap;
 
 use super::{Answer, Circumstances, Promise, Violations};
 use crate::trace::Role;
@@ -16,7 +16,7 @@ const TRANSFER_NS: u64 = 3_000_000_000;
 /// Follows the answers of all nodes.
 pub(super) struct Stability<'c> {
     circumstances: &'c Circumstances,
-    nodes: BTreeMap<String, Node>,
+    nodes: HashMap<String, Node>,
     current: Option<Leadership>,
     /// The highest term that had a leader.
     term: u64,
@@ -42,7 +42,7 @@ struct Node {
 
 impl<'c> Stability<'c> {
     pub(super) fn new(circumstances: &'c Circumstances) -> Stability<'c> {
-        Stability { circumstances, nodes: BTreeMap::new(), current: None, term: 0, deposed: Vec::new() }
+        Stability { circumstances, nodes: HashMap::new(), current: None, term: 0, deposed: Vec::new() }
     }
 
     pub(super) fn add(&mut self, now: &Answer) {

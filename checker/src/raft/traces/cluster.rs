@@ -38,7 +38,7 @@ pub(super) struct Cluster {
     /// For each node, the term in which it is leader.
     leads: HashMap<usize, u64>,
     /// The first leader of each term.
-    leaders: BTreeMap<u64, Source>,
+    leaders: HashMap<u64, Source>,
     /// The chain of each entry by index and term, and the first trace that contains it.
     entries: HashMap<(u64, u64), (u32, Source)>,
     pub(super) applied: HashMap<u64, Applied>,

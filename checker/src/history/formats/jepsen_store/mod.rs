@@ -6,11 +6,12 @@
 
 mod fressian;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::Write;
 
 use crc32fast::Hasher;
 use fressian::{Decoder, Value};
+use hashbrown::HashMap;
 
 /// The latest version: 0 has the history in one block, 1 in several.
 const VERSION: u32 = 1;
@@ -33,7 +34,7 @@ pub struct JepsenStore<R> {
     /// The length of the file.
     bytes: u64,
     /// Where each block begins.
-    blocks: BTreeMap<u32, u64>,
+    blocks: HashMap<u32, u64>,
     /// The blocks of the history that are not read yet.
     remaining: VecDeque<u32>,
 }
@@ -49,7 +50,7 @@ impl<R: Fn(&mut [u8], u64) -> Result<(), String>> JepsenStore<R> {
     /// # Errors
     /// A file that cannot be read, is damaged, or has a newer version.
     pub fn open(bytes: u64, read_at: R) -> Result<JepsenStore<R>, String> {
-        let mut store = JepsenStore { read_at, bytes, blocks: BTreeMap::new(), remaining: VecDeque::new() };
+        let mut store = JepsenStore { read_at, bytes, blocks: HashMap::new(), remaining: VecDeque::new() };
         let version = u32::from_be_bytes(store.bytes_at(VERSION_AT)?);
         if version > VERSION {
             return Err(format!(
