@@ -7,7 +7,6 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::fault::Fault;
 
@@ -90,17 +89,6 @@ pub struct LedgerLine {
     pub refusal: Option<String>,
 }
 
-/// A line in the file. It also has the names that `affected` and `trigger` had at 4b444a4, for scripts that read them.
-#[derive(Serialize)]
-struct StoredLine<'a> {
-    #[serde(flatten)]
-    line: &'a LedgerLine,
-    #[serde(skip_serializing_if = "<[String]>::is_empty")]
-    harmed: &'a [String],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    moment: Option<Value>,
-}
-
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
 pub(crate) fn is_false(flag: &bool) -> bool {
     !flag
@@ -146,11 +134,7 @@ impl Ledger {
     /// # Errors
     /// When it cannot be written; then the fault must not be injected.
     pub fn write(&mut self, line: &LedgerLine) -> io::Result<()> {
-        let moment = line
-            .trigger
-            .as_ref()
-            .map(|LedgerTrigger { node, time, text }| json!({ "node": node, "time": time, "words": text }));
-        let mut text = serde_json::to_vec(&StoredLine { line, harmed: &line.affected, moment })?;
+        let mut text = serde_json::to_vec(line)?;
         text.push(b'\n');
         self.file.write_all(&text)
     }

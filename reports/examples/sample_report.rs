@@ -13,8 +13,8 @@ use std::error::Error;
 use std::time::{Duration, Instant, SystemTime};
 
 use rafture_checker::history::{Event, EventKind, History};
-// `sample` finds the three modules under these names.
-use rafture_reports::{RunView, Store, fault, measure, results, write_reports, write_results};
+// `sample` finds the four modules under these names.
+use rafture_reports::{RunView, Store, fault, measure, migrate, results, write_reports, write_results};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

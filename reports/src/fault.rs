@@ -81,7 +81,7 @@ pub fn parse_ledger(text: &str) -> Result<Vec<FaultSpan>, LedgerError> {
         if line.trim().is_empty() {
             continue;
         }
-        match serde_json::from_str::<LedgerLine>(line) {
+        match serde_json::from_str::<LedgerLine>(&crate::migrate::ledger_line(line)) {
             Ok(line) => spans.entry(line.id).or_default().add(line),
             Err(_) if !line.ends_with('\n') => break,
             Err(source) => {
@@ -137,8 +137,8 @@ impl FaultSpan {
         if !line.nodes.is_empty() {
             self.nodes = line.nodes;
         }
-        if let Some(affected) = [line.affected, line.harmed].into_iter().find(|nodes| !nodes.is_empty()) {
-            self.affected = affected;
+        if !line.affected.is_empty() {
+            self.affected = line.affected;
         }
         if !line.detail.is_empty() {
             self.detail = line.detail;
@@ -169,9 +169,6 @@ struct LedgerLine {
     nodes: Vec<String>,
     #[serde(default)]
     affected: Vec<String>,
-    /// The name of `affected` at 4b444a4. It is no alias, because newer lines have both keys.
-    #[serde(default)]
-    harmed: Vec<String>,
     #[serde(default)]
     detail: String,
     color: Option<String>,

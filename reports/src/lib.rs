@@ -1,12 +1,23 @@
-//! The run store, and the reports of runs for people and for scripts.
+//! The run store, and the reports of runs for people and for scripts. This crate stores and shows verdicts, and decides none.
 //!
-//! Of one run: `results` is its record, `fault` its faults and leaders, `measure` and `recovery_time` compute its figures, `store` manages its folder,
-//! `node_log` reads the logs of its nodes, `violation` finds the time of its violation, and `story` what led to it. These render it: `plot`, `page`, `terminal`,
-//! `text_drawing`, `figures`, `junit`. `write` writes all reports with one call.
-//!
-//! Of many runs: `campaign` is one night, `index` the table of all runs, `trend` finds changes over time, `web` serves the store
-//! to browsers. `tune` is about the measurement of election timeouts, `comparison` about two builds, and `line_coverage` about the lines of a
-//! server that ran.
+//! | module | content |
+//! |---|---|
+//! | [`store`] | the folders of all runs. `store/ownership.rs` proves that a folder or a link is ours |
+//! | [`migrate`] | the format of stored files, and the conversion of earlier ones. No other module knows an earlier release |
+//! | [`results`] | the record of one run, with its violations and their signatures |
+//! | [`fault`], [`node_log`], `messages` | read the faults and leaders of a run, and the logs and messages of its nodes |
+//! | [`measure`], [`groups`] | figures of a run: outages, latency, throughput |
+//! | [`recovery_time`] | the cause of each gap in the writes, and its length without the time that the faults forced |
+//! | `violation`, [`story`] | the time of a violation, the events that led to it, and which violation of a run leads |
+//! | [`plot`], `page` | plots as SVG and PNG, and self-contained pages |
+//! | [`terminal`], [`text_drawing`], `event_order`, `figures`, `junit`, `wording` | the same as text |
+//! | `write` | writes all reports of a run with one call |
+//! | [`campaign`] | one night, with its coverage and the memory for the next night |
+//! | [`comparison`] | the figures, the sequential tests and the pages of `rafture compare`. Nights use its test for failures too |
+//! | [`tune`] | the record and the reports of `rafture tune` |
+//! | [`line_coverage`] | the summary and the page of `--coverage` |
+//! | `index`, `trend` | the SQLite table of all runs, and the figures that have changed for good |
+//! | [`web`] | the pages of `rafture serve` |
 
 pub mod campaign;
 pub mod comparison;
@@ -19,6 +30,7 @@ mod junit;
 pub mod line_coverage;
 pub mod measure;
 mod messages;
+pub mod migrate;
 pub mod node_log;
 mod page;
 pub mod plot;
@@ -41,7 +53,7 @@ pub use page::{Counterexample, counterexample_html, own_counterexample_html};
 pub use results::Results;
 pub use store::{RunFolder, Store};
 pub use violation::{LostFiles, answer, answer_after_losses};
-pub use wording::{counted, visible};
+pub use wording::{capitalized, counted, visible};
 pub use write::{ReportError, RunView, write_reports, write_results};
 
 #[cfg(test)]

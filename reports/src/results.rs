@@ -6,6 +6,7 @@
 mod checks;
 pub mod figures;
 pub mod missed_writes;
+pub(crate) mod signatures;
 pub mod violations;
 
 use std::collections::BTreeMap;
@@ -17,12 +18,16 @@ use rafture_checker::summary::CheckSummary;
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
+use crate::migrate::Format;
 pub use checks::{BrokenRule, StoredCheck, StoredChecks, summary};
 pub use figures::Figures;
 
 /// The content of `results.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Results {
+    /// The format of the file.
+    #[serde(skip_deserializing)]
+    pub format: Format,
     /// The worst verdict of all checkers.
     pub verdict: Verdict,
     /// Why the verdict is not simply `valid`, one sentence each.

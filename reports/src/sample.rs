@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::measure::{RunHistory, measure};
+use crate::results::violations::{STALE_READ, Violation};
 use crate::results::{Lateness, Results};
 
 const MS: u64 = 1_000_000;
@@ -89,6 +90,7 @@ pub(crate) fn results() -> Results {
         "recovery": {"verdict": "valid", "seen": "1.0 s after the healing", "times": times},
     });
     Results {
+        format: crate::migrate::Format,
         verdict: Verdict::Valid,
         reasons: Vec::new(),
         name: "register".into(),
@@ -132,7 +134,9 @@ pub(crate) fn invalid_results() -> Results {
     });
     let mut results = results();
     results.verdict = Verdict::Invalid;
-    let checker = serde_json::from_value(json!({ "verdict": "invalid", "failure": failure }));
+    let found =
+        Violation::of_failures(&[serde_json::from_value(failure.clone()).expect("a failure")], &[STALE_READ]);
+    let checker = serde_json::from_value(json!({ "verdict": "invalid", "failure": failure, "found": found }));
     results.checkers.insert("linearizability".into(), checker.expect("a checker's result"));
     results
 }

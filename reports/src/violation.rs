@@ -3,7 +3,6 @@
 use rafture_checker::failure::{Failure, FailureOperation};
 use rafture_checker::verdict::Verdict;
 
-use crate::campaign::earlier;
 use crate::fault::{FaultSpan, LeaderChange, restarts_nodes};
 use crate::results::Results;
 use crate::results::StoredCheck;
@@ -36,8 +35,7 @@ pub(crate) fn span(results: &Results) -> Option<ViolationSpan> {
 
 pub(crate) fn crashed_nodes(results: &Results) -> Vec<String> {
     let crashes = results.checkers.get(CRASHES).filter(|checker| checker.verdict == Verdict::Invalid);
-    let found = crashes.map(|crashes| earlier::found(CRASHES, crashes, &[])).unwrap_or_default();
-    found.into_iter().filter_map(|crash| crash.node).collect()
+    crashes.into_iter().flat_map(|crashes| &crashes.found).filter_map(|crash| crash.node.clone()).collect()
 }
 
 /// When nodes were down after crashes.

@@ -74,7 +74,7 @@ fn checker_sentence(results: &Results) -> Option<String> {
 }
 
 /// The text as the start of a sentence. A name such as `n2` stays as it is.
-pub(crate) fn capitalized(text: &str) -> String {
+pub fn capitalized(text: &str) -> String {
     if text.chars().nth(1).is_some_and(|second| second.is_ascii_digit()) {
         return text.to_owned();
     }

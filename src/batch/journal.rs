@@ -9,6 +9,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex, Once};
 
+use rafture_reports::migrate::{self, Format};
 use rafture_reports::store::replace;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -28,9 +29,9 @@ pub(super) struct Journal<R> {
     lines: Mutex<BTreeMap<String, Stamped<R>>>,
 }
 
-/// How the results lie on disk. All three forms are released, and scripts may read them.
+/// How the results lie on disk. Scripts may read all three forms.
 pub(super) enum Layout<R> {
-    /// `KEY.json` in a folder. A damaged file is an error, because it could hide a failed run.
+    /// The runs of a night, as `KEY.json` in a folder. A damaged file is an error, because it could hide a failed run.
     Cells,
     /// `KEY/attempt.json` in a folder. A task that is not finished has only its log there.
     Attempts,
@@ -40,9 +41,11 @@ pub(super) enum Layout<R> {
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Stamped<R> {
+    #[serde(skip_deserializing)]
+    format: Format,
     #[serde(flatten)]
     result: R,
-    /// Releases up to 0.2.0 did not write it.
+    /// `None` if it is not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     build: Option<String>,
 }
@@ -69,7 +72,7 @@ impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
 
     /// The result of a task if it is readable, with a warning if another build made it.
     pub(super) fn get(&self, key: &str) -> Option<R> {
-        let Stamped { result, build } = self.read(key).ok()??;
+        let Stamped { result, build, .. } = self.read(key).ok()??;
         check_build(build.as_ref(), &self.path);
         Some(result)
     }
@@ -80,7 +83,12 @@ impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
     }
 
     pub(super) fn put(&self, key: String, result: R) -> Result<(), Error> {
-        self.store(key, Stamped { result, build: BUILD.clone() })
+        self.store(key, Stamped { format: Format, result, build: BUILD.clone() })
+    }
+
+    /// The same for a result that another build may have made.
+    pub(super) fn put_copy(&self, key: String, result: R) -> Result<(), Error> {
+        self.store(key, Stamped { format: Format, result, build: None })
     }
 
     fn keys(&self) -> Vec<String> {
@@ -107,7 +115,7 @@ impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
         let file = self.file(key);
         match self.layout {
             Layout::Cells if matches!(file.try_exists(), Ok(false)) => Ok(None),
-            Layout::Cells => read_json(&file).map(Some),
+            Layout::Cells => Ok(Some(migrate::File::Entry.read(&file)?)),
             Layout::Attempts => Ok(read_json(&file).ok()),
             Layout::Lines(_) => Ok(self.lines.lock().expect(NO_PANIC).get(key).cloned()),
         }
@@ -172,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_released_layout_opens_and_keeps_its_old_results_beside_new_ones() {
+    fn each_layout_keeps_results_without_a_build_beside_new_ones() {
         for (number, file) in ["in/1.json", "in/1/attempt.json", "in"].into_iter().enumerate() {
             let folder = tempfile::tempdir().expect("a folder");
             let open = |name: &str| {
@@ -184,7 +192,8 @@ mod tests {
             open("in").put("2".into(), json!({ "seed": 2 })).expect("a file");
 
             let both = open("in");
-            assert_eq!(both.all().expect(file), [json!({ "seed": 1 }), json!({ "seed": 2 })], "{file}");
+            let seeds = both.all().expect(file).into_iter().map(|mut result| result["seed"].take());
+            assert_eq!(Vec::from_iter(seeds), [1, 2], "{file}");
             let build = |key| both.read(key).expect(file).expect("a result").build;
             assert!(build("1").is_none() && build("2").is_some(), "{file}");
         }
@@ -198,6 +207,8 @@ mod tests {
         write(&folder.path().join("7.json"), "{").expect("a file");
         assert!(running.all().is_err(), "the journal has kept the result in memory");
         let opened = Journal::<Value>::open(folder.path().to_owned(), Layout::Cells);
-        assert!(opened.is_err_and(|error| error.to_string().contains("7.json:1:1")));
+        assert!(opened.is_err_and(|error| {
+            error.to_string().contains("7.json`: EOF while parsing an object at line 1 column 1")
+        }));
     }
 }

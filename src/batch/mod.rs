@@ -6,6 +6,7 @@
 //! | `journal` | the results of finished tasks on disk, and the build that made them |
 //! | `build` | which build of a server a run tests |
 //! | `gate` | how many clusters run at once |
+//! | `triage` | what a violation means for a night or a comparison |
 //! | `campaign` | the runs of a night |
 //! | `compare` | the same runs of two builds |
 //! | `hunt` | exact runs, until one fails |
@@ -22,3 +23,4 @@ pub(crate) mod hunt;
 mod journal;
 pub(crate) mod record;
 mod runner;
+pub(crate) mod triage;

@@ -14,8 +14,8 @@ use crate::error::{Error, require};
 
 /// Delete old runs
 ///
-/// A run is deleted if it exceeds any of the limits. Active runs are kept, and so are the summaries of campaigns and all
-/// folders that rafture has not made.
+/// A run is deleted if it exceeds any of the limits. Active runs are kept, and so are the summaries of campaigns, the runs
+/// of a later rafture, and all folders that rafture has not made.
 #[derive(Debug, Args)]
 pub(crate) struct PruneArguments {
     /// Delete runs that are older than this, such as `14d`
@@ -88,7 +88,7 @@ pub(crate) fn prune(arguments: &PruneArguments) -> Result<Verdict, Error> {
     Ok(Verdict::Valid)
 }
 
-/// All runs that are not active, the oldest first, and the size of the store.
+/// All runs that are neither active nor of a later format, the oldest first, and the size of the store.
 fn candidates(store: &Store) -> Result<(Vec<Candidate>, u64), Error> {
     let (mut candidates, mut total) = (Vec::new(), 0);
     for name in store.names()? {
@@ -97,7 +97,7 @@ fn candidates(store: &Store) -> Result<(Vec<Candidate>, u64), Error> {
             total += bytes;
             let verdict = match run.results() {
                 Ok(results) => results.verdict.to_string(),
-                Err(_) if is_active(&run) => continue,
+                Err(_) if run.is_of_later_format() || is_active(&run) => continue,
                 Err(_) => UNFINISHED.to_owned(),
             };
             candidates.push(Candidate { run, verdict, bytes, newer });
@@ -108,9 +108,7 @@ fn candidates(store: &Store) -> Result<(Vec<Candidate>, u64), Error> {
 }
 
 fn is_active(run: &RunFolder) -> bool {
-    let plan: Value =
-        run.read("plan.json").ok().and_then(|plan| serde_json::from_str(&plan).ok()).unwrap_or_default();
-    plan["controller"].as_str().is_some_and(clean::is_alive)
+    run.plan().is_ok_and(|plan| plan["controller"].as_str().is_some_and(clean::is_alive))
 }
 
 /// Runs with a lower name are older than this, because their names begin with the time of their start.

@@ -13,7 +13,7 @@ use rafture_nemesis::schedule::reduce::{cut_short, reduce};
 use rafture_nemesis::schedule::window::latest_ms;
 use rafture_nemesis::schedule::{Schedule, record};
 use rafture_reports::RunFolder;
-use rafture_reports::campaign::verdict::is_conclusive;
+use rafture_reports::campaign::is_conclusive;
 use rafture_reports::results::Results;
 use serde::Serialize;
 use serde_json::json;

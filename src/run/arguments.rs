@@ -29,7 +29,9 @@ pub(super) const TIME_LIMIT: Span = Span(Duration::from_secs(30));
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Make one run: start a cluster, inject faults, check the history, write a report
-#[derive(Debug, Clone, Parser)]
+// The fields are also the keys of `plan.json`. The plan has the labels as a map. `pack` and `json` concern one command, and not the runs
+// that `shrink` or `replay` make from its plan. A new field needs a default, because stored plans do not have it.
+#[derive(Debug, Clone, Parser, Serialize, Deserialize)]
 pub struct Arguments {
     /// System under test (see `rafture systems`); NAME@VERSION installs that version
     #[arg(long, default_value = "rafture", value_name = "NAME")]
@@ -62,7 +64,7 @@ pub struct Arguments {
     #[arg(long, value_name = "DURATION", value_parser = time_limit)]
     pub time_limit: Option<Span>,
     /// How long the load continues without faults
-    #[arg(long, default_value = "2s", value_name = "DURATION", alias = "quiet", value_parser = time_limit)]
+    #[arg(long, default_value = "2s", value_name = "DURATION", value_parser = time_limit)]
     pub recovery_time: Span,
     /// Number of clients; `2n` is two per node
     #[arg(long, default_value = "10", value_name = "COUNT")]
@@ -71,7 +73,7 @@ pub struct Arguments {
     #[arg(long, value_name = "PER SECOND")]
     pub rate: Option<f64>,
     /// Time until an operation without answer is `info` [default: 200ms, or more while answers are slow]
-    #[arg(long, value_name = "DURATION", alias = "patience")]
+    #[arg(long, value_name = "DURATION")]
     pub operation_timeout: Option<Span>,
     /// File with the machines for the nodes, one in each line as for ssh: `root@node1`
     #[arg(long, value_name = "FILE")]
@@ -90,15 +92,18 @@ pub struct Arguments {
     pub store: PathBuf,
     /// Record the run in a deterministic VM, so that `rafture replay` repeats it exactly
     #[arg(long, on_or_off(), action = clap::ArgAction::Set, default_value_t, hide_default_value = true)]
+    #[serde(default)]
     pub exact: bool,
     /// Give the threads of that VM random priorities, which explores more interleavings
     #[arg(long, value_name = "SEED", value_parser = clap::value_parser!(u64).range(1..))]
     pub disturb: Option<u64>,
     /// With --exact: write a file that repeats the run on any machine with QEMU: `rafture replay FILE`
     #[arg(long, on_or_off())]
+    #[serde(skip)]
     pub pack: bool,
     /// Further file or folder for that VM; repeatable
     #[arg(long, value_name = "PATH")]
+    #[serde(default)]
     pub with: Vec<PathBuf>,
     /// Linux kernel of that VM [default: the installed one, or that of the distribution]
     #[arg(long, value_name = "PATH")]
@@ -111,6 +116,7 @@ pub struct Arguments {
     pub keep: Keep,
     /// Label for reports, such as `commit=4f2a9c1`; repeatable
     #[arg(long = "label", value_name = "NAME=VALUE")]
+    #[serde(skip)]
     pub labels: Vec<String>,
     /// Range of election timeouts
     #[arg(long, default_value = "150ms..300ms", value_name = "RANGE")]
@@ -123,9 +129,10 @@ pub struct Arguments {
     pub defect: Option<String>,
     /// End the run as soon as a node crashes, a thread dies, or a trace shows a broken rule. Without it, the run goes on after these
     #[arg(long, on_or_off())]
+    #[serde(default)]
     pub fail_fast: bool,
     /// The built-in nodes check all the time that they would survive a power loss [default: with `power-loss` in --faults]
-    #[arg(long = "trial-crashes", alias = "audit-disks", on_or_off())]
+    #[arg(long = "trial-crashes", on_or_off())]
     pub audit_disks: Option<bool>,
     /// The built-in nodes get some messages late or twice [default: with `loss`, `duplicate` or `reorder` in --faults]
     #[arg(long, on_or_off())]
@@ -144,6 +151,7 @@ pub struct Arguments {
     pub check_time_limit: Span,
     /// Print one JSON object on one line
     #[arg(long)]
+    #[serde(skip)]
     pub json: bool,
     /// A program with your own model, which must explain the history
     #[arg(long, value_name = "PROGRAM")]

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{DeadThread, REPLACED};
 use rafture_nemesis::logs::Cause;
-use rafture_reports::campaign::earlier;
 use rafture_reports::results::violations::{Kind, Violation};
 use rafture_workloads::systems::System;
 use rafture_workloads::systems::described::operator;
@@ -17,6 +16,7 @@ use crate::error::Error;
 
 /// A cancelled CI job signals all of its processes within about this time.
 const CANCEL_TIME: Duration = Duration::from_secs(1);
+const FATAL_LINE: &str = "; its fatal line is: ";
 
 /// What has died in a run.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -26,9 +26,9 @@ pub(super) struct Deaths {
     pub(super) has_panic: bool,
     /// One sentence for each kind of dead thread that the description calls harmless, for each core dump, and about nodes without a log.
     pub(super) remarks: Vec<String>,
-    /// For each of `found`: all names of its cause, which may have words that its signature lacks.
+    /// The cause of each of `found`.
     #[serde(skip)]
-    pub(super) names: Vec<Vec<String>>,
+    causes: Vec<Cause>,
 }
 
 impl Deaths {
@@ -43,8 +43,7 @@ impl Deaths {
         cluster.notice_crashes();
         for (crash, exit, sentence) in cluster.exits() {
             if !(exit.may_follow_signal && stopped.is_some_and(|stopped| stopped < crash.at + CANCEL_TIME)) {
-                let found = deaths.add(&exit.cause, cluster.name(crash.node), time(crash.at), sentence);
-                found.earlier_signatures.push(earlier::of_crash(&exit.status, &exit.last_lines));
+                deaths.add(&exit.cause, cluster.name(crash.node), time(crash.at), sentence);
             }
         }
         let dead = cluster.dead_threads()?;
@@ -54,9 +53,7 @@ impl Deaths {
                 deaths
                     .remarks
                     .push(format!("a thread of {name} died, which is harmless ({reason}): {cause}"));
-            } else if let Some(known) = deaths.known(&violation(cause, name, "")) {
-                known.earlier_signatures.extend(violation(cause, name, "").earlier_signatures);
-            } else {
+            } else if !deaths.has(&violation(cause, name, "")) {
                 deaths.add(cause, name, time(*at), &format!("a thread of {name} died: {cause}")).lives_on =
                     true;
             }
@@ -83,22 +80,23 @@ impl Deaths {
     /// The first of these lines matches a pattern of `fatal`. It may belong to a death that is known already.
     fn add_fatal(&mut self, node: &str, lines: &[&str]) {
         let (cause, line) = (Cause::of(lines), lines[0]);
-        let is_part = |(known, names): (&Violation, &Vec<String>)| {
-            let mut own = cause.earlier.iter().chain([&cause.name]).filter(|name| !name.is_empty());
-            known.node.as_deref() == Some(node) && own.any(|own| names.iter().any(|name| name.contains(own)))
-        };
-        let found = match self.found.iter().zip(&self.names).position(is_part) {
-            Some(place) => &mut self.found[place],
+        let is_part =
+            |(known, own): (&Violation, &Cause)| known.node.as_deref() == Some(node) && own.includes(&cause);
+        match self.found.iter().zip(&self.causes).position(is_part).map(|place| &mut self.found[place]) {
+            // The evidence of a dead thread has only its message, and not the line that the description calls fatal.
+            Some(known) if known.lives_on && !known.evidence.contains(FATAL_LINE) => {
+                known.evidence += &format!("{FATAL_LINE}{line}");
+            }
+            Some(_) => {}
             None => {
                 let shown = if cause.is_panic { cause.to_string() } else { line.to_owned() };
-                self.add(&cause, node, None, &format!("{node} logged a fatal line: {shown}"))
+                self.add(&cause, node, None, &format!("{node} logged a fatal line: {shown}"));
             }
-        };
-        found.earlier_signatures.push(earlier::of_crash("", line));
+        }
     }
 
-    fn known(&mut self, new: &Violation) -> Option<&mut Violation> {
-        self.found.iter_mut().find(|known| {
+    fn has(&self, new: &Violation) -> bool {
+        self.found.iter().any(|known| {
             (&known.node, &known.name, &known.distinction) == (&new.node, &new.name, &new.distinction)
         })
     }
@@ -106,7 +104,7 @@ impl Deaths {
     fn add(&mut self, cause: &Cause, node: &str, time_ns: Option<u64>, sentence: &str) -> &mut Violation {
         self.has_panic |= cause.is_panic;
         self.found.push(Violation { time_ns, ..violation(cause, node, sentence) });
-        self.names.push(cause.earlier.iter().chain([&cause.name]).cloned().collect());
+        self.causes.push(cause.clone());
         self.found.last_mut().expect("it was just added")
     }
 }
@@ -117,12 +115,10 @@ pub(super) fn harmless(system: &dyn System, dead: &DeadThread) -> Option<String>
 }
 
 fn violation(cause: &Cause, node: &str, sentence: &str) -> Violation {
-    let (cause, named) =
-        (cause.clone().with_comparisons(), |name: &str| Violation::new(Kind::Crash, name, sentence));
+    let cause = cause.clone().with_comparisons();
     Violation {
-        earlier_signatures: cause.earlier.iter().map(|name| named(name).signature()).collect(),
         distinction: cause.line().filter(|_| !cause.has_line).map(str::to_owned),
         has_line: cause.has_line,
-        ..named(&cause.name).at(Some(node), None)
+        ..Violation::new(Kind::Crash, &cause.name, sentence).at(Some(node), None)
     }
 }

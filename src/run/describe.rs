@@ -56,6 +56,7 @@ pub(super) fn describe(
     }
     let verdict = verdict::of(&checkers);
     let mut results = Results {
+        format: rafture_reports::migrate::Format,
         verdict,
         reasons: verdict::reasons(&checkers),
         name: arguments.run_name(),

@@ -2,7 +2,7 @@
 
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::FaultSpec;
-use rafture_reports::campaign::failures::{Features, POWER_LOSS};
+use rafture_reports::campaign::{Feature, Features, POWER_LOSS};
 use rafture_reports::fault::{FaultSpan, restarts_nodes};
 use rafture_workloads::systems::System;
 
@@ -11,10 +11,12 @@ use crate::run::{Arguments, FaultList, RunPlan};
 /// The features of a run with these faults.
 pub(crate) fn of_run(arguments: &Arguments, faults: impl Iterator<Item = FaultSpec>) -> Features {
     let cluster =
-        [format!("system={}", arguments.system.without_version()), format!("nodes={}", arguments.nodes)];
-    let workloads = arguments.workload.split(',').map(|name| format!("workload={name}"));
+        [Feature::System(arguments.system.without_version().into()), Feature::Nodes(arguments.nodes)];
+    let workloads = arguments.workload.split(',').map(|name| Feature::Workload(name.into()));
     let options = arguments.options.iter().cloned().chain(arguments.option_like_flags());
-    cluster.into_iter().chain(workloads).chain(options).chain(faults.flat_map(of_fault)).collect()
+    let (options, faults) =
+        (options.map(|option| Feature::from(&*option)), faults.flat_map(of_fault).map(Feature::Fault));
+    cluster.into_iter().chain(workloads).chain(options).chain(faults).collect()
 }
 
 /// The faults that may have had an effect. A command that the cluster has not completed can still cause a failure.

@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::CpuTimes;
 use rafture_reports::Results;
-use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::results::violations::{Kind, Violation};
 use tokio::time::timeout;
 
@@ -61,11 +60,12 @@ pub(super) fn confirms(awaited: &str) -> Vec<&str> {
 
 /// For an overloaded run that had other clusters beside it. It does not excuse nodes that keep the CPUs busy themselves, but they may still have had
 /// too little CPU time.
-pub(crate) fn doubt_time_limits(results: &Results, symptoms: &mut [Symptom]) {
-    let names = outcome(results).flatten().into_iter().flat_map(confirms);
-    let confirmed = Symptom::each(names.map(|name| Violation::new(Kind::Liveness, name, "")).collect());
-    for symptom in symptoms.iter_mut().filter(|symptom| symptom.is(Kind::Liveness)) {
-        symptom.is_starved |= confirmed.iter().all(|one| one.signature != symptom.signature);
+pub(crate) fn doubt_time_limits(results: &Results, violations: &mut [Violation]) {
+    let confirmed = Vec::from_iter(outcome(results).flatten().into_iter().flat_map(confirms));
+    for one in
+        violations.iter_mut().filter(|one| one.kind == Kind::Liveness && !confirmed.contains(&&*one.name))
+    {
+        one.excuse.get_or_insert_with(|| "other clusters had overloaded the machine".into());
     }
 }
 

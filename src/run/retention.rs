@@ -20,7 +20,7 @@ use super::plan::RunPlan;
 /// The number of valid runs with the same name that keep their history under [`Keep::Recent`].
 const RECENT_RUNS: usize = 3;
 
-/// What is large in the folder of a node: its data, the messages of a program for Maelstrom, and the core dump of an earlier release.
+/// What is large in the folder of a node: its data, the messages of a program for Maelstrom, and a core dump that was left there.
 const NODE_DATA: [&str; 3] = ["data", "messages.jsonl", core_dumps::CORE];
 /// What reports are made of.
 const RAW_DATA: [&str; 3] = ["history.jsonl", "nodes", SAMPLES];

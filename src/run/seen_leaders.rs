@@ -62,7 +62,7 @@ pub(crate) fn shown(run: &Path, traced: Vec<LeaderChange>) -> Vec<LeaderChange> 
     if !traced.is_empty() {
         return traced;
     }
-    // Runs of earlier releases have no such file.
+    // A stored run may have no such file.
     let text = fs::read_to_string(run.join(FILE)).unwrap_or_default();
     let seen = text.lines().map_while(|line| serde_json::from_str(line).ok());
     seen.map(|Seen { time, node, term }| LeaderChange { time_ns: time, node, term }).collect()

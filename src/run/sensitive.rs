@@ -58,7 +58,6 @@ pub(super) fn remove(run: &Path, record: &mut Record) -> Result<(), Error> {
                 .filter(|word| !word.is_empty() && !is_secret(word));
             death.name = Vec::from_iter(others).join("-");
         }
-        death.earlier_signatures.retain(|signature| !words(signature).iter().any(is_secret));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ const PARTS: [(&str, &[&str]); 15] = [
     ("checker", &["types"]),
     ("nemesis", &["types"]),
     ("workloads", &["checker", "types"]),
-    ("reports", &["checker"]),
+    ("reports", &["checker", "types"]),
     ("simulator/adaptor", &[]),
     ("simulator", &["adaptor", "checker"]),
     ("simulated-node", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),

@@ -90,7 +90,8 @@ fn failed_runs_keep_all_files_and_are_in_every_summary() {
         let stored: Value =
             serde_json::from_slice(&fs::read(run.join("results.json")).expect("results")).expect("json");
         assert_eq!(stored["labels"]["commit"], "4f2a9c1");
-        assert_eq!(entry["cause"]["fault"], "kill", "{entry}");
+        let has_run = |failure: &Value| failure["cells"].as_array().expect("cells").contains(&entry["cell"]);
+        assert!(results["failures"].as_array().expect("failures").iter().any(has_run), "{entry}");
     }
     let summary = fs::read_to_string(folder.join("summary.md")).expect("a summary");
     assert!(summary.starts_with("## night, ") && summary.contains("### What failed"), "{summary}");

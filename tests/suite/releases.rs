@@ -3,13 +3,14 @@
 
 mod clusters;
 mod comparisons;
+mod formats;
 mod nights;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 
 use flate2::read::GzDecoder;
@@ -19,6 +20,8 @@ use rafture_checker::consistency::Consistency;
 use rafture_nemesis::fault;
 use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_reports::RunFolder;
+use rafture_reports::migrate::File;
+use rafture_reports::tune::Tuning;
 use rafture_workloads::{systems, workload};
 use serde_json::{Value, json};
 
@@ -33,6 +36,10 @@ const FIFTH: &str = "08d8ff00";
 /// Its archive has only what is new in it. `clusters` has its tests.
 const SIXTH: &str = "65f40556";
 const RELEASES: [&str; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
+
+/// The keys that no user page shows, and that have an upgrade step in the changelog.
+const REMOVED_KEYS: &str = "quiet patience harmed moment entries.cause without_end burden \
+    longest_silence_ms terms_mean mean p5 p25 p75 p90 p50_interval figure16 studies earlier_signatures corrected earlier";
 
 /// A copy of what one release has written.
 fn stored_by(release: &str) -> Folder {
@@ -73,7 +80,7 @@ fn add_keys(path: &str, value: &Value, keys: &mut BTreeSet<String>) {
     keys.extend([path.to_owned(), format!("{path}{kind}")]);
 }
 
-/// Fails unless the JSON lines of today have all keys of the old ones, with the same types.
+/// Fails unless the JSON lines of today have all keys of the old ones with the same types, apart from the [`REMOVED_KEYS`].
 fn assert_keys_stay(what: &str, old: &str, today: &str) {
     let [old, today] = [old, today].map(|text| {
         let mut keys = BTreeSet::new();
@@ -81,7 +88,15 @@ fn assert_keys_stay(what: &str, old: &str, today: &str) {
         keys
     });
     assert!(old.len() > 2, "{what} has printed nothing");
-    assert_eq!(old.difference(&today).collect::<Vec<_>>(), [""; 0], "{what}: these keys are gone");
+    let is_removed = |path: &&String| {
+        let path = path.replace("[]", "").replace(':', ".") + ".";
+        REMOVED_KEYS.split(' ').any(|key| path.contains(&format!(".{key}.")))
+    };
+    assert_eq!(
+        old.difference(&today).filter(|path| !is_removed(path)).collect::<Vec<_>>(),
+        [""; 0],
+        "{what}: these keys are gone"
+    );
 }
 
 #[test]
@@ -110,25 +125,30 @@ fn all_names_are_still_known() {
     }
 }
 
-/// `outputs/NAME.txt` has a command, its exit code, and what it printed.
+/// `outputs/NAME.txt` has a command, its exit code, and what it printed. This is the last release whose archive has these.
 #[test]
 fn every_output_keeps_its_keys_and_its_exit_code() {
-    at_once(&RELEASES, |release| {
-        let stored = stored_by(release);
-        let files = fs::read_dir(stored.join("outputs")).expect("outputs");
-        let files: BTreeSet<PathBuf> = files.map(|entry| entry.expect("a file").path()).collect();
-        assert!(files.len() >= 9, "{files:?}");
-        for file in files {
-            let text = fs::read_to_string(file).expect("a file");
-            let [command, code, old] = text.splitn(3, '\n').collect::<Vec<_>>()[..] else { panic!("{text}") };
-            let today = stored.end(command);
-            assert_eq!(today.code.to_string(), code, "{release} {command}: {today}");
-            // These lists of sentences may be empty: a planted bug may need no fault, and a tuning no warning.
-            let out = ["schedule", "warnings"].iter().fold(today.out, |out, key| {
-                out.replace(&format!(r#""{key}":[]"#), &format!(r#""{key}":[""]"#))
-            });
-            assert_keys_stay(&format!("{release} {command}"), old, &out);
-        }
+    let names = [
+        "bench",
+        "check-invalid",
+        "check-traces",
+        "check-valid",
+        "defects",
+        "dry-run",
+        "prune",
+        "run",
+        "search",
+    ];
+    at_once(&names, |name| {
+        let stored = stored_by(FIFTH);
+        let text = stored.read(&format!("outputs/{name}.txt"));
+        let [command, code, old] = text.splitn(3, '\n').collect::<Vec<_>>()[..] else { panic!("{text}") };
+        let flags = [("--set ", "--option "), ("--threads ", "--jobs "), ("--duration ", "--time-limit ")];
+        let today =
+            stored.end(&flags.iter().fold(command.to_owned(), |line, (old, new)| line.replace(old, new)));
+        assert_eq!(today.code.to_string(), code, "{command}: {today}");
+        // This list of sentences may be empty, because a planted bug may need no fault.
+        assert_keys_stay(command, old, &today.out.replace(r#""schedule":[]"#, r#""schedule":[""]"#));
     });
 }
 
@@ -232,7 +252,8 @@ fn a_run_opens_with_all_operations_and_faults() {
 fn the_plan_of_an_exact_run_opens() {
     let stored = stored_by(SECOND);
     let request = stored.json("runs/exact/latest/exact/request.json");
-    let plan: RunPlan = serde_json::from_value(request["plan"].clone()).expect("a plan");
+    stored.write("plan.json", request["plan"].to_string());
+    let plan: RunPlan = File::Plan.read(&stored.join("plan.json")).expect("a plan");
     assert!(plan.arguments.exact);
     assert_eq!(json!(plan.schedule), request["plan"]["schedule"]);
     assert_keys_stay("the plan", &request["plan"].to_string(), &json!(plan).to_string());
@@ -301,8 +322,9 @@ fn an_interrupted_night_goes_on() {
 #[test]
 fn a_tuning_opens_with_all_candidates() {
     for release in RELEASES {
-        let old = stored_by(release).json("runs/tunings/latest/tune.json");
-        let tuning = rafture_reports::tune::json::read(old.clone()).expect("a record");
+        let (stored, file) = (stored_by(release), "runs/tunings/latest/tune.json");
+        let (old, tuning): (_, Tuning) =
+            (stored.json(file), File::Tuning.read(&stored.join(file)).expect("a record"));
         let candidates = old["candidates"].as_array().expect("candidates");
         assert_eq!((tuning.settings.len(), candidates.len() >= 2), (candidates.len(), true));
         for (setting, old) in tuning.settings.iter().zip(candidates) {

@@ -36,12 +36,8 @@ pub struct Crash {
 /// How a node exited unexpectedly.
 #[derive(Debug, Clone)]
 pub struct Exit {
-    /// Such as `signal 11`.
-    pub status: String,
-    /// Whether a program has this status after an orderly shutdown.
+    /// Whether a program has its status after an orderly shutdown.
     pub may_follow_signal: bool,
-    /// As [`Process::log_tail`] gives them.
-    pub last_lines: String,
     /// Its message and its place.
     pub cause: Cause,
 }
@@ -174,18 +170,20 @@ impl Ends {
                 fatal.or(last.filter(|_| has_code)).filter(|cause| !cause.name.is_empty())
             };
             let needs_files = fatal.is_none() && (in_files.fatal.is_some() || lines.is_empty());
-            let mut logged = reason(fatal, last);
-            if let Some(mut cause) = reason(in_files.fatal, in_files.last).filter(|_| needs_files) {
-                // Release 0.4.0 has not read the files.
-                cause.add_earlier([logged.map_or_else(|| how.clone(), |released| released.name)]);
-                logged = Some(cause);
-            }
+            let (in_output, has_files) = (reason(fatal, last), needs_files && !in_files.lines.is_empty());
+            // If the files explain the end, the output still shows what a user sees on the terminal.
+            let output = match &in_output {
+                _ if !has_files => String::new(),
+                _ if lines.is_empty() => "; its output is empty".into(),
+                Some(cause) => format!("; its output ends with: {lines}; the last message there is: {cause}"),
+                None => format!("; its output ends with: {lines}"),
+            };
+            let logged = reason(in_files.fatal, in_files.last).filter(|_| needs_files).or(in_output);
             let is_at_restart =
                 self.restarts[node].is_some_and(|restart| was_starting || restart.elapsed() < RESTART_TIME);
             let when = if is_at_restart { " at a restart," } else { "" };
             let last_lines = if lines.is_empty() { "its logs are empty".into() } else { lines };
-            let shown =
-                if needs_files && !in_files.lines.is_empty() { in_files.lines } else { last_lines.clone() };
+            let shown = if has_files { in_files.lines } else { last_lines };
             let is_first = |cause: &Cause| {
                 cause.is_panic || shown.split(" / ").take(1).any(|line| line.contains(&cause.message))
             };
@@ -195,16 +193,11 @@ impl Ends {
             };
             let point = self.last_points[node].as_ref().filter(|_| is_at_restart);
             let point = point.map(|point| format!("; before that restart, it {point}")).unwrap_or_default();
-            self.crashes.push(format!("{name} exited unexpectedly{when} with {how}: {words}{point}"));
+            self.crashes.push(format!("{name} exited unexpectedly{when} with {how}: {words}{output}{point}"));
             self.summary = Some(self.crashes.join("; "));
             self.times.push(Crash { node, at: Instant::now(), is_at_restart, until: None });
-            let cause = self.lives[node].crashed(logged.unwrap_or_else(|| Cause::of_status(how.clone())));
-            self.exits.push(Exit {
-                status: how,
-                may_follow_signal: machine::may_follow_signal(status),
-                last_lines,
-                cause,
-            });
+            let cause = self.lives[node].crashed(logged.unwrap_or_else(|| Cause::of_status(how)));
+            self.exits.push(Exit { may_follow_signal: machine::may_follow_signal(status), cause });
         }
     }
 }

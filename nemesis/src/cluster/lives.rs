@@ -217,10 +217,9 @@ impl Life {
                 search.is_excused |= mark.is_excused;
                 let cause = cause.without_script(&self.command);
                 let is_consequence = !search.dead.is_empty() && cause.message.contains("PoisonError");
-                match search.dead.iter_mut().find(|known| known.cause.is_same(&cause)) {
-                    _ if search.is_excused || is_consequence => {}
-                    Some(known) => known.cause.add_earlier(cause.earlier),
-                    None => search.dead.push(DeadThread { node, at: mark.at, line, cause }),
+                let is_known = search.dead.iter().any(|known| known.cause.is_same(&cause));
+                if !(search.is_excused || is_consequence || is_known) {
+                    search.dead.push(DeadThread { node, at: mark.at, line, cause });
                 }
             }
         }

@@ -10,8 +10,6 @@ use super::name::{comparisons, stable_words, without_values};
 use super::{is_in_stack, report};
 
 const MESSAGE_CHARACTERS: usize = 300;
-/// The most earlier names of one cause. Each printed value could add one.
-const EARLIER_MAX: usize = 20;
 
 /// Why a thread or a process has died.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,9 +25,6 @@ pub struct Cause {
     pub name: String,
     /// Whether it is a panic, an uncaught exception, a failed assertion or the report of a sanitizer.
     pub is_panic: bool,
-    /// Its other names in release 0.4.0, under which users may have accepted it.
-    #[serde(default)]
-    pub earlier: Vec<String>,
     /// Whether the name ends with the number of a line, which an edit of the file can change.
     #[serde(default)]
     pub has_line: bool,
@@ -58,12 +53,7 @@ impl Cause {
                 .iter()
                 .find_map(|read| read(first, rest))
         };
-        // Release 0.4.0 has read the lines as they are.
-        let unrestored = read(lines);
-        let mut found = read(&Vec::from_iter(restored.iter().map(String::as_str))).or(unrestored.clone())?;
-        let released = unrestored.unwrap_or_else(|| of_line(lines[0]));
-        found.earlier.clear();
-        found.add_earlier([released.earlier.into_iter().next().unwrap_or(released.name)]);
+        let found = read(&Vec::from_iter(restored.iter().map(String::as_str))).or_else(|| read(lines))?;
         Some(Cause { is_panic: true, ..found })
     }
 
@@ -82,18 +72,18 @@ impl Cause {
     pub fn with_comparisons(mut self) -> Cause {
         let words = comparisons(&self.message);
         if !words.is_empty() && !self.has_line {
-            let name = format!("{} {}", self.name, words.join(" "));
-            self.earlier.insert(0, std::mem::replace(&mut self.name, name));
+            self.name = format!("{} {}", self.name, words.join(" "));
         }
         self
     }
 
-    pub(crate) fn add_earlier(&mut self, names: impl IntoIterator<Item = String>) {
-        for name in names {
-            if name != self.name && !self.earlier.contains(&name) && self.earlier.len() < EARLIER_MAX {
-                self.earlier.push(name);
-            }
-        }
+    /// Whether a line of the same log, with this cause, is a part of it. The line may lack the place, or have other printed values.
+    pub fn includes(&self, line: &Cause) -> bool {
+        let has = |all: &str, part: &str| !part.is_empty() && all.contains(part);
+        let [own, other] = [self, line].map(|one| stable_words(&without_values(&one.message)));
+        let has_message = has(&stable_words(&self.message), &stable_words(&line.message))
+            || own == other && !own.is_empty();
+        has(&self.name, &line.name) || has_message && (line.place.is_none() || line.place == self.place)
     }
 
     /// Leaves the file out of the name if it is the script among these words of a command, or a module beside it. Another build has
@@ -109,9 +99,7 @@ impl Cause {
         if let Some(file) = self.file.as_deref().filter(is_script).and_then(|file| file.file_name()?.to_str())
             && let Some((words, function)) = self.name.rsplit_once(&format!(" {file}"))
         {
-            let name = format!("{words}{function}");
-            let released = std::mem::replace(&mut self.name, name);
-            self.add_earlier([released]);
+            self.name = format!("{words}{function}");
         }
         self
     }
@@ -140,9 +128,8 @@ impl Cause {
 
     /// The same for a message into which a program may have printed values.
     fn printed(message: &str, frame: Option<Frame<'_>>) -> Cause {
-        let released = Cause::new(message, frame);
-        let name = Cause::new(&without_values(&released.message), frame).name;
-        Cause { name, earlier: vec![released.name.clone()], ..released }
+        let whole = Cause::new(message, frame);
+        Cause { name: Cause::new(&without_values(&whole.message), frame).name, ..whole }
     }
 }
 
@@ -180,12 +167,10 @@ fn rust(first: &str, rest: &[&str]) -> Option<Cause> {
         "^(called `|index out of|range |attempt to |explicit panic|assertion `left .. right` failed$|internal error: entered unreachable code$|not (yet )?implemented$)"
     );
     let (place, is_general) = (source(place)?, general.is_match(message));
-    let released =
-        Cause::new(message, Some(Frame { function: if is_general { place.line } else { "" }, ..place }));
     let needs_function = is_general || stable_words(&without_values(message)).is_empty();
     let function = if needs_function { rust_function(rest).unwrap_or(place.line) } else { "" };
     let found = Cause::printed(message, Some(Frame { function, ..place }));
-    Some(Cause { has_line: function == place.line, earlier: vec![released.name], ..found })
+    Some(Cause { has_line: function == place.line, ..found })
 }
 
 /// The first function of the program in the backtrace below a message.
@@ -387,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_knows_the_name_that_it_had_in_the_release() {
+    fn a_name_has_no_script_and_has_a_line_only_without_a_function() {
         let cause = Cause::of(&[
             "Traceback (most recent call last):",
             "  File \"/a/kv.py\", line 4, in tick",
@@ -398,7 +383,9 @@ mod tests {
             cause.without_script(&["/b/main.py".into()]),
         );
         assert_eq!([&own.name, &library.name], ["KeyError tick", "KeyError kv.py tick"]);
-        assert!([own, library].iter().all(|cause| cause.earlier[0] == "KeyError alpha kv.py tick"));
+        let is_part = |line| own.includes(&Cause::of(&[line]));
+        assert!(own.includes(&library) && is_part("KeyError: 'alpha'") && is_part("KeyError: 'beta'"));
+        assert!(!is_part("ValueError: 'alpha'") && !is_part("ERROR other.py:9 KeyError: 'alpha'"));
         let lines = [
             "thread 'a' panicked at a.rs:9:5:",
             "explicit panic",
@@ -411,7 +398,6 @@ mod tests {
             (&*traced.name, traced.has_line, plain.has_line),
             ("explicit panic a.rs step", false, true)
         );
-        assert_eq!(traced.earlier, [plain.name]);
     }
 
     #[test]
@@ -419,7 +405,6 @@ mod tests {
         let cause = |message| Cause::of(&["thread 'a' panicked at a.rs:9:5:", message]).with_comparisons();
         let (less, greater) = (cause("assertion failed: a < b"), cause("assertion failed: a >= b"));
         assert_eq!([&less.name, &greater.name], ["assertion failed a.rs lt", "assertion failed a.rs ge"]);
-        assert_eq!(less.earlier[0], "assertion failed a.rs");
         assert_eq!(
             cause("assertion `left == right` failed: term").name,
             "assertion left right failed term a.rs"

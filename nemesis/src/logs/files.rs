@@ -10,6 +10,8 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use walkdir::WalkDir;
+
 use super::{FILES, dead_threads};
 use crate::disk;
 use crate::node_spec::{DATA, DISK, unmounted_data};
@@ -104,24 +106,12 @@ impl LogFiles {
 
     /// Whether the data folder has a file that is no log, and that was written after a time.
     pub(crate) fn has_newer_data(&self, folder: &Path, time: SystemTime) -> bool {
-        let mut waiting = vec![unmounted_data(folder)];
-        while let Some(folder) = waiting.pop() {
-            for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-                let Ok(about) = entry.metadata() else { continue };
-                let is_log = || self.followed.iter().any(|log| log.inode == (about.dev(), about.ino()));
-                let is_probe = entry.file_name().as_encoded_bytes().starts_with(b".rafture-");
-                if about.is_dir() {
-                    waiting.push(entry.path());
-                } else if about.is_file()
-                    && about.modified().is_ok_and(|written| written > time)
-                    && !is_log()
-                    && !is_probe
-                {
-                    return true;
-                }
-            }
-        }
-        false
+        WalkDir::new(unmounted_data(folder)).into_iter().flatten().any(|entry| {
+            let Ok(about) = fs::symlink_metadata(entry.path()) else { return false };
+            let is_log = || self.followed.iter().any(|log| log.inode == (about.dev(), about.ino()));
+            let is_probe = entry.file_name().as_encoded_bytes().starts_with(b".rafture-");
+            about.is_file() && about.modified().is_ok_and(|written| written > time) && !is_log() && !is_probe
+        })
     }
 
     /// A file that cannot be read now gets another try in the next search.

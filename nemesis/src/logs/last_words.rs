@@ -1,6 +1,6 @@
 //! Finds the lines of a log that tell why a process ended. The message of a crash is seldom the last line: stacks follow it.
 //!
-//! Release 0.3.0 made its signatures from these lines. With other lines, the crashes that users have accepted would be new again.
+//! `rafture_reports::migrate` derives signatures from these lines. With other lines, some crashes that users have accepted would be new again.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};

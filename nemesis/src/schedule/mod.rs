@@ -46,8 +46,7 @@ pub use sequences::SEQUENCES_FROM;
 /// Faults over time.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Schedule {
-    /// The index of each fault is its `id`. Plans of earlier versions have the key `episodes`.
-    #[serde(alias = "episodes")]
+    /// The index of each fault is its `id`.
     pub faults: Vec<PlannedFault>,
     /// When the run ends, if the schedule decides it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -203,11 +202,11 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_of_an_earlier_version_can_be_read() {
-        let text = r#"{"episodes":[{"id":0,"at_ms":1000,"lasts_ms":700,"kind":"partition","shape":"bridge","target":"leader","seed":18446744073709551615}]}"#;
+    fn a_stored_schedule_comes_back() {
+        let text = r#"{"faults":[{"id":0,"at_ms":1000,"lasts_ms":700,"kind":"partition","shape":"bridge","target":"leader","seed":18446744073709551615}]}"#;
         let schedule: Schedule = serde_json::from_str(text).expect("a schedule");
         assert_eq!((schedule.faults[0].at_ms, schedule.end), (1000, None));
-        assert_eq!(serde_json::to_string(&schedule).expect("plain data"), text.replace("episodes", "faults"));
+        assert_eq!(serde_json::to_string(&schedule).expect("plain data"), text);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 pub use super::situations::Visits;
-use super::verdict::Gap;
+use super::{Entry, Untested, situations};
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
 use crate::results::Results;
@@ -26,7 +26,7 @@ const LINES_MAX: usize = 5000;
 const LISTED_MAX: usize = 20;
 
 /// Counts by name. Zero means that it is possible, and was never reached.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Coverage {
     /// By the pattern of their file.
     pub crash_points: BTreeMap<String, BTreeMap<String, u64>>,
@@ -191,14 +191,19 @@ impl Coverage {
         }
     }
 
+    /// What no night has reached. `runs` are those of this night.
+    pub fn untested(&self, runs: &[Entry]) -> Vec<Untested> {
+        situations::untested(&self.situations, runs).into_iter().chain(self.untested_faults()).collect()
+    }
+
     /// Names the kinds of faults that were possible, and have never taken effect.
-    pub(super) fn gap_in_faults(&self) -> Option<Gap> {
+    fn untested_faults(&self) -> Option<Untested> {
         let unused = self.faults.iter().filter(|(_, met)| met.values().all(|count| *count == 0));
         let names =
             unused.map(|(kind, _)| format!("`{kind}`")).reduce(|all, next| format!("{all}, {next}"))?;
         let sentence = format!("No night has tested these kinds of faults: {names}.");
         let advice = "For the faults that were not tested, run a further night. It has other seeds.";
-        Some(Gap::new("each kind of fault was used", Verdict::Valid, sentence, advice))
+        Some(Untested::new("each kind of fault was used", Verdict::Valid, sentence, advice))
     }
 
     /// How often each kind of fault has met each role and activity. The first row is the heading.
@@ -260,11 +265,11 @@ mod tests {
             Coverage::of(folder.path(), &results, &[fault("kill", "n2"), fault("pause", "n1")], &leaders);
         let rows = Vec::from_iter(reached.table()[1..].iter().map(|row| row.join(" ")));
         assert_eq!(rows, ["kill 1 never 1 1", "pause 1 1 never never"]);
-        assert_eq!(reached.gap_in_faults(), None);
+        assert_eq!(reached.untested_faults(), None);
         let mut possible = Coverage::default();
         possible.faults.extend(["kill", "loss", "wipe"].map(|kind| (kind.into(), BTreeMap::new())));
         possible.add(&reached);
-        let gap = possible.gap_in_faults().expect("two kinds are open");
+        let gap = possible.untested_faults().expect("two kinds are open");
         assert_eq!(gap.sentence, "No night has tested these kinds of faults: `loss`, `wipe`.");
         assert_eq!(reached.lists()[0].1, ["saving snapshot 17"]);
     }

@@ -3,7 +3,7 @@
 use rafture_checker::Anomaly;
 use rafture_checker::raft::rules::{SAMPLES, TRACES};
 
-use super::signature::signature;
+use crate::results::signatures::signature;
 use crate::results::violations::{Kind, Violation};
 
 const KINDS: [Kind; 7] =

@@ -2,9 +2,8 @@
 
 use rafture_checker::verdict::Verdict;
 
-use super::StoredNight;
 use super::failures::Status;
-use super::verdict::brief;
+use super::{Night, brief};
 use crate::wording::{capitalized, counted};
 
 pub(super) const UNTESTED: &str = "What could not be tested";
@@ -14,10 +13,10 @@ pub(super) const ADVICE: &str = "What to do now";
 /// The most causes of inconclusive runs that the overview names.
 const CAUSES_MAX: usize = 2;
 
-impl StoredNight {
+impl Night {
     /// What the verdict means, for a reader who sees it for the first time.
     pub(super) fn headline(&self) -> &'static str {
-        match self.verdict() {
+        match self.verdict {
             Verdict::Invalid => "the system has failed",
             Verdict::Valid if self.failures.is_empty() => "no run has found a violation",
             Verdict::Valid => "all failures are known and accepted",
@@ -28,10 +27,9 @@ impl StoredNight {
     }
 
     /// One sentence for each thing that the night could not test.
-    pub(super) fn untested(&self) -> Vec<String> {
-        let missed =
-            self.night.canaries.iter().filter(|canary| !canary.is_found).map(super::text::canary_sentence);
-        let mut all = Vec::from_iter(missed.chain(self.gaps.iter().map(|gap| gap.sentence.clone())));
+    pub(super) fn about_untested(&self) -> Vec<String> {
+        let missed = self.canaries.iter().filter(|canary| !canary.is_found).map(super::text::canary_sentence);
+        let mut all = Vec::from_iter(missed.chain(self.untested.iter().map(|one| one.sentence.clone())));
         all.extend(self.setup.is_unfinished.then(|| "The night has not made all of its runs.".into()));
         let mut groups = self.groups();
         groups.retain(|group| {
@@ -65,29 +63,40 @@ impl StoredNight {
         corrections.chain(unmatched).collect()
     }
 
+    /// How the night was made.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let canaries =
+            self.canaries.iter().filter(|canary| canary.is_found).map(super::text::canary_sentence);
+        let coverage = self.setup.is_exploring.then(|| self.coverage.sentence());
+        canaries.chain(self.setup.notes.clone()).chain(coverage).collect()
+    }
+
     /// What the user should do, the most urgent first. Each sentence comes with a command, which may be empty.
     pub(super) fn advice(&self) -> Vec<(&str, &str)> {
         let has_failed =
             self.groups().iter().any(|group| group.is_failure && group.status != Some(Status::Accepted));
-        let (mut all, verdict) = (Vec::new(), self.verdict());
+        let (mut all, verdict) = (Vec::new(), self.verdict);
         if has_failed {
             all.push("Open the report of each failure, and repeat it with its command. Fix it, or accept it with a reason.");
         }
-        if self.night.canaries.iter().any(|canary| !canary.is_found) {
+        if self.canaries.iter().any(|canary| !canary.is_found) {
             all.push("Repeat the canary's run. Check that the server keeps its data in `{folder}`, and that the clients read it.");
         }
         if self.setup.is_unfinished {
             all.push("If the night no longer runs, the same command continues it. In CI, keep `--time-budget` below the limit of the job.");
         } else if !matches!(verdict, Verdict::Valid | Verdict::Invalid)
-            && self.gaps.iter().all(|gap| gap.verdict != verdict)
+            && self.untested.iter().all(|one| one.verdict != verdict)
         {
             all.push(match self.groups().iter().all(|group| group.is_failure) {
                 true => "If the night was too short for its runs, give it a longer `--time-budget`.",
                 false => "Read the reports of the runs that proved nothing. The first of each cause has kept its logs.",
             });
         }
-        let of_gaps =
-            self.gaps.iter().filter(|gap| !gap.advice.is_empty()).map(|gap| (&*gap.advice, &*gap.command));
-        all.into_iter().map(|advice| (advice, "")).chain(of_gaps).collect()
+        let of_untested = self
+            .untested
+            .iter()
+            .filter(|one| !one.advice.is_empty())
+            .map(|one| (&*one.advice, &*one.command));
+        all.into_iter().map(|advice| (advice, "")).chain(of_untested).collect()
     }
 }

@@ -3,13 +3,13 @@
 use maud::{Markup, html};
 use rafture_checker::verdict::Verdict;
 
-use super::causes::SharedError;
+use super::circumstances::SharedError;
 use super::failures::Status;
+use super::groups::Group;
 use super::overview::{ADVICE, CONSEQUENCES, UNTESTED};
 use super::situations;
 use super::text::{figures, overload_note, previous, sentence};
-use super::verdict::brief;
-use super::{Entry, Group, Night, StoredNight};
+use super::{Entry, Night, brief};
 use crate::page::Column::{Number, Text};
 use crate::page::{self, SCRIPT, STYLE, command, document, prose, table};
 use crate::wording::{capitalized, counted, duration, rate};
@@ -17,26 +17,21 @@ use crate::wording::{capitalized, counted, duration, rate};
 /// At most this many runs of one cause are listed with it. The table of all runs has the others.
 const LISTED_MAX: usize = 4;
 
-/// The page. `link` returns the address of a run's report for the run's folder in the store.
-pub fn html(night: &Night, link: &dyn Fn(&str) -> String) -> String {
-    StoredNight::plain(night).html(link)
-}
-
-impl StoredNight {
+impl Night {
     /// The night as a page. `link` returns the address of a run's report.
     pub fn html(&self, link: &dyn Fn(&str) -> String) -> String {
-        let title = format!("{} · {} · {}", self.verdict(), self.night.name, self.night.night);
+        let title = format!("{} · {} · {}", self.verdict, self.name, self.night);
         document(&title, &[STYLE], &self.content(link), &html! {}, &[SCRIPT])
     }
 
     /// The same without the frame of the page.
     pub(crate) fn content(&self, link: &dyn Fn(&str) -> String) -> Markup {
-        let (night, verdict) = (&self.night, self.verdict());
+        let verdict = self.verdict;
         html! {
             header class=(verdict) {
-                p.eyebrow { (night.name) " · " (night.night) }
+                p.eyebrow { (self.name) " · " (self.night) }
                 h1 { (capitalized(&verdict.to_string())) span { (self.headline()) } }
-                p.why { (sentence(night, self.setup.is_exploring)) }
+                p.why { (sentence(self)) }
             }
             (overview(self))
             (failures(self, link))
@@ -66,13 +61,13 @@ impl StoredNight {
                     details { summary { (title) } ul { @for item in items { li { code { (item) } } } } }
                 }
             } }
-            @if night.has_load() { section {
+            @if self.has_load() { section {
                 h2 { "Recovery and throughput" }
                 @if self.setup.is_exploring { p.note { "Only the first runs count here, because they are the same in each night." } }
                 @let figures = figures(self);
                 @if figures.len() > 1 { (page::figures("Figures of the valid runs of each system", &figures)) }
                 @else { p { "There are no figures: no run was valid on a machine that was not overloaded." } }
-                @if let Some(note) = overload_note(&self.comparable()) { p.note { (prose(&note)) } }
+                @if let Some(note) = overload_note(self) { p.note { (prose(&note)) } }
             } }
             (runs(self, link))
         }
@@ -80,8 +75,8 @@ impl StoredNight {
 }
 
 /// The first screen.
-fn overview(stored: &StoredNight) -> Markup {
-    let (groups, untested, advice) = (stored.groups(), stored.untested(), stored.advice());
+fn overview(night: &Night) -> Markup {
+    let (groups, untested, advice) = (night.groups(), night.about_untested(), night.advice());
     let failed = groups.iter().enumerate().filter(|(_, group)| group.is_failure);
     let (accepted, failed): (Vec<_>, Vec<_>) =
         failed.partition(|(_, group)| group.status == Some(Status::Accepted));
@@ -89,7 +84,7 @@ fn overview(stored: &StoredNight) -> Markup {
         section.overview {
             h2 { "What failed" }
             @if failed.is_empty() {
-                p { @if stored.verdict() == Verdict::Valid { "Nothing new." } @else { "This night cannot tell. The next list says why." } }
+                p { @if night.verdict == Verdict::Valid { "Nothing new." } @else { "This night cannot tell. The next list says why." } }
             }
             ul {
                 @for (number, group) in failed.iter().take(LISTED_MAX) { li {
@@ -99,7 +94,7 @@ fn overview(stored: &StoredNight) -> Markup {
                 } }
                 @if failed.len() > LISTED_MAX { li { "See below for " (counted((failed.len() - LISTED_MAX) as u64, "more failure")) "." } }
                 @if !accepted.is_empty() { li { (counted(accepted.len() as u64, "accepted failure")) " came again." } }
-                @for line in stored.about_lines() { li { (prose(&line)) } }
+                @for line in night.about_lines() { li { (prose(&line)) } }
             }
             h2 { (UNTESTED) }
             @if untested.is_empty() { p { "Each run had a result." } }
@@ -113,14 +108,14 @@ fn overview(stored: &StoredNight) -> Markup {
     }
 }
 
-fn failures(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
-    let (groups, gone) = (stored.groups(), stored.gone());
+fn failures(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
+    let (groups, gone) = (night.groups(), night.gone());
     let (failed, open): (Vec<_>, Vec<_>) = groups.iter().enumerate().partition(|(_, group)| group.is_failure);
     html! {
         @for (title, groups) in [("Each failure", failed), ("Runs that prove nothing", open)] {
             @if !groups.is_empty() { section {
                 h2 { (title) }
-                @for (number, group) in groups { (card(number, group, stored, link)) }
+                @for (number, group) in groups { (card(number, group, night, link)) }
             } }
         }
         @if !gone.is_empty() { section {
@@ -130,12 +125,12 @@ fn failures(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
     }
 }
 
-fn card(number: usize, group: &Group<'_>, stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
-    let (night, count) = (&stored.night, group.entries.len());
+fn card(number: usize, group: &Group<'_>, night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
+    let count = group.entries.len();
     // Runs that prove nothing can have one cause and different reasons.
     let reason = |entry: &Entry| {
-        let own = stored.remainder(entry).map_or_else(|| entry.sentence.clone(), |rest| rest.sentence);
-        (!group.is_failure && own != group.sentence).then(|| brief(&own))
+        let own = night.remainders.get(&entry.cell).map_or(&entry.sentence, |rest| &rest.sentence);
+        (!group.is_failure && own != group.sentence).then(|| brief(own))
     };
     html! {
         article id={ "cause-" (number) } {
@@ -181,8 +176,8 @@ fn name(entry: &Entry, link: &dyn Fn(&str) -> String) -> Markup {
     }
 }
 
-fn runs(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
-    let (night, times) = (&stored.night, &stored.recovery_times);
+fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
+    let times = &night.recovery_times;
     let columns = [
         Text("run"),
         Text("verdict"),
@@ -199,7 +194,7 @@ fn runs(stored: &StoredNight, link: &dyn Fn(&str) -> String) -> Markup {
                 td { (name(entry, link)) @if let Some(seed) = entry.seed { small { "seed " (seed) } } }
                 td {
                     span class=(format!("verdict {}", entry.verdict)) { (entry.verdict) }
-                    @if let Some(rest) = stored.remainder(entry) { small { "counts as " (rest.verdict) } }
+                    @if let Some(rest) = night.remainders.get(&entry.cell) { small { "counts as " (rest.verdict) } }
                     @if entry.is_overloaded { small { "machine overloaded" } }
                 }
                 td.number { (duration(entry.seconds * 1e3)) }

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use super::stored::StoredEntry;
-use super::verdict::Gap;
+use super::{Entry, Untested};
 use crate::results::figures::Visit;
 use crate::terminal::Row;
 use crate::wording::counted;
@@ -18,7 +17,7 @@ pub(super) const LEGEND: &str = "Proved: the nodes have reported a fact that sho
 const NAMED_MAX: usize = 5;
 
 /// The attempts to steer a cluster into one situation.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Visits {
     /// The situation in words. The file of a single run leaves it out.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -95,7 +94,7 @@ pub(super) fn table(situations: &BTreeMap<String, Visits>) -> Vec<Row> {
 }
 
 /// Names the `situations` that no night has reached. The runs of this night show how long an attempt takes.
-pub(super) fn gap(situations: &BTreeMap<String, Visits>, runs: &[StoredEntry]) -> Option<Gap> {
+pub(super) fn untested(situations: &BTreeMap<String, Visits>, runs: &[Entry]) -> Option<Untested> {
     let open = Vec::from_iter(situations.iter().filter(|(_, visits)| !visits.is_reached()));
     let mut names = Vec::from_iter(open.iter().take(NAMED_MAX).map(|(name, _)| format!("`{name}`")));
     names.extend((open.len() > NAMED_MAX).then(|| format!("and {} more", open.len() - NAMED_MAX)));
@@ -121,7 +120,7 @@ pub(super) fn gap(situations: &BTreeMap<String, Visits>, runs: &[StoredEntry]) -
     if open.iter().any(|(_, visits)| visits.reached > 0) {
         advice += " More time may not help where all steps have worked and the proof is still missing.";
     }
-    (!open.is_empty()).then(|| Gap::new("each situation was reached", Verdict::Valid, sentence, &advice))
+    (!open.is_empty()).then(|| Untested::new("each situation was reached", Verdict::Valid, sentence, &advice))
 }
 
 #[cfg(test)]
@@ -155,14 +154,14 @@ mod tests {
                 "It (a) proved 2 1 1"
             ]
         );
-        let gap = gap(&all, &[]).expect("two are open");
+        let gap = untested(&all, &[]).expect("two are open");
         assert_eq!(gap.sentence, "No night has reached 2 of the 4 situations: `c`, `d`.");
     }
 
     #[test]
-    fn the_attempts_of_earlier_releases_count_as_tried() {
-        let visits: Visits = serde_json::from_str(r#"{"tried":2,"reached":1}"#).expect("the old form");
+    fn stored_attempts_without_a_count_of_proofs_are_tried() {
+        let visits: Visits = serde_json::from_str(r#"{"tried":2,"reached":1}"#).expect("two counts");
         assert_eq!(visits.state(), State::Tried);
-        assert_eq!(gap(&[("a".into(), visits)].into(), &[]), None);
+        assert_eq!(untested(&[("a".into(), visits)].into(), &[]), None);
     }
 }

@@ -5,9 +5,9 @@ use std::fmt::Write;
 use rafture_checker::verdict::Verdict;
 
 use super::failures::Status;
+use super::groups::Group;
 use super::overview::{ADVICE, CONSEQUENCES, LINES, UNTESTED};
-use super::verdict::brief;
-use super::{Canary, Entry, Group, Night, StoredNight};
+use super::{Canary, Entry, Night, brief};
 use crate::junit::{self, Case};
 use crate::line_coverage::LineCoverage;
 use crate::page::markdown;
@@ -22,20 +22,15 @@ const LISTED_MAX: usize = 5;
 const VERDICTS: [Verdict; 5] =
     [Verdict::Invalid, Verdict::Harness, Verdict::Unknown, Verdict::Vacuous, Verdict::Valid];
 
-/// The night as GitHub-flavoured Markdown.
-pub fn markdown(night: &Night) -> String {
-    StoredNight::plain(night).markdown()
-}
-
-impl StoredNight {
-    /// The night as Markdown.
+impl Night {
+    /// The night as GitHub-flavoured Markdown.
     pub fn markdown(&self) -> String {
-        let (night, verdict) = (&self.night, self.verdict());
+        let verdict = self.verdict;
         let mut text = format!(
             "## {}, {}: **{verdict}**\n\n{}\n\n",
-            cell(&night.name),
-            cell(&night.night),
-            sentence(night, self.setup.is_exploring)
+            cell(&self.name),
+            cell(&self.night),
+            sentence(self)
         );
         text.extend(self.notes().iter().map(|note| format!("- {}\n", markdown::cell(&plain(note)))));
         let groups = self.groups();
@@ -72,7 +67,7 @@ impl StoredNight {
         if figures.len() > 1 {
             let _ = write!(text, "\n### Recovery and throughput\n{}", markdown::table(&figures));
         }
-        text.extend(overload_note(&self.comparable()).map(|note| format!("\n{note}\n")));
+        text.extend(overload_note(self).map(|note| format!("\n{note}\n")));
         text
     }
 
@@ -81,7 +76,8 @@ impl StoredNight {
         let without_commands = |sentences: Vec<String>| {
             Vec::from_iter(sentences.iter().map(|sentence| (plain(sentence), String::new())))
         };
-        let (lines, untested) = (without_commands(self.about_lines()), without_commands(self.untested()));
+        let (lines, untested) =
+            (without_commands(self.about_lines()), without_commands(self.about_untested()));
         let advice =
             self.advice().into_iter().map(|(sentence, command)| (plain(sentence), plain(command))).collect();
         [(LINES, lines), (UNTESTED, untested), (ADVICE, advice)]
@@ -91,13 +87,9 @@ impl StoredNight {
 
     /// The night for the terminal.
     pub fn terminal(&self) -> String {
-        let (night, verdict) = (&self.night, self.verdict());
-        let mut text = format!(
-            "{} {}: {verdict}\n  {}\n",
-            plain(&night.name),
-            plain(&night.night),
-            sentence(night, self.setup.is_exploring)
-        );
+        let verdict = self.verdict;
+        let mut text =
+            format!("{} {}: {verdict}\n  {}\n", plain(&self.name), plain(&self.night), sentence(self));
         text.extend(self.notes().iter().map(|note| format!("  {}\n", plain(note))));
         // The page has the few drawn runs that prove nothing. Here they would hide the failures.
         let shows_all = !self.setup.is_exploring || !matches!(verdict, Verdict::Valid | Verdict::Invalid);
@@ -124,8 +116,59 @@ impl StoredNight {
             text.push('\n');
             crate::terminal::push_table(&mut text, &figures, false);
         }
-        text.extend(overload_note(&self.comparable()).map(|note| format!("\n  {note}\n")));
+        text.extend(overload_note(self).map(|note| format!("\n  {note}\n")));
         text
+    }
+
+    /// `junit.xml`. Accepted failures pass, and each test has the same name in each night.
+    pub fn junit(&self) -> String {
+        let stop = if self.stopped.is_some() { Verdict::Unknown } else { Verdict::Valid };
+        let mut cases = vec![case("all runs were made", stop, &sentence(self), "")];
+        cases.extend(self.canaries.iter().map(|Canary { defect, is_found, sentence, command, .. }| {
+            let verdict = if *is_found { Verdict::Valid } else { Verdict::Vacuous };
+            case(&format!("canary {defect}"), verdict, sentence, command)
+        }));
+        if self.setup.is_exploring {
+            cases.extend(self.failures.iter().map(|one| match one.status {
+                Status::Accepted => case(
+                    &format!("{} (accepted)", one.signature),
+                    Verdict::Valid,
+                    &one.sentence,
+                    &one.command,
+                ),
+                _ => case(&one.signature, Verdict::Invalid, &one.sentence, &one.command),
+            }));
+        } else {
+            cases.extend(self.entries.iter().map(
+                |entry @ Entry { title, seed, seconds, command, .. }| {
+                    let rest = self.remainders.get(&entry.cell);
+                    let (verdict, sentence) =
+                        rest.map_or((entry.verdict, &entry.sentence), |rest| (rest.verdict, &rest.sentence));
+                    Case { seed: *seed, seconds: *seconds, ..case(title, verdict, sentence, command) }
+                },
+            ));
+        }
+        let untested = self.untested.iter().filter(|one| one.verdict != Verdict::Valid);
+        cases.extend(untested.map(|one| case(&one.name, one.verdict, &one.sentence, &one.command)));
+        cases.extend(
+            self.conclusiveness
+                .map(|verdict| case("most runs were conclusive", verdict, &sentence(self), "")),
+        );
+        let groups = self.unproved_groups();
+        if self.setup.is_exploring && !groups.is_empty() {
+            let line = |group: &Group<'_>| {
+                format!("{}: {}", wording::counted(group.entries.len() as u64, "run"), group.sentence)
+            };
+            let lines = Vec::from_iter(groups.iter().map(line)).join("\n");
+            // This makes a skipped test. Whether there are too many such runs is the matter of another one.
+            cases.push(case(
+                "runs with accepted failures were conclusive",
+                Verdict::Vacuous,
+                &lines,
+                groups[0].command,
+            ));
+        }
+        junit::xml(&self.name, &cases)
     }
 }
 
@@ -160,8 +203,8 @@ fn details(text: &mut String, group: &Group<'_>) {
 }
 
 /// The figures of each system, and how they changed. The first row is the heading.
-pub(super) fn figures(stored: &StoredNight) -> Vec<Row> {
-    let (night, times) = (&stored.comparable(), &stored.recovery_times);
+pub(super) fn figures(night: &Night) -> Vec<Row> {
+    let times = &night.recovery_times;
     let since = format!("change since {}", previous(night));
     let heading = [
         "system",
@@ -207,8 +250,9 @@ fn change(name: &str, now: Option<f64>, before: Option<f64>) -> Option<String> {
 
 /// Why figures of some runs are missing, if so.
 pub(super) fn overload_note(night: &Night) -> Option<String> {
-    let overloaded = night.entries.iter().filter(|entry| entry.is_overloaded).count();
-    let runs = night.entries.len();
+    let comparable = night.entries.iter().filter(|entry| night.is_comparable(entry));
+    let (overloaded, runs) =
+        (comparable.clone().filter(|entry| entry.is_overloaded).count(), comparable.count());
     (overloaded > 0).then(|| {
         format!(
             "{overloaded} of {runs} comparable runs do not count for recovery and throughput, because the machine was overloaded (hint: use fewer `--jobs`)."
@@ -236,16 +280,21 @@ pub(super) fn canary_sentence(canary: &Canary) -> String {
 }
 
 /// How many runs there were, and their verdicts.
-pub(super) fn sentence(night: &Night, is_exploring: bool) -> String {
+pub(super) fn sentence(night: &Night) -> String {
     let grouped = |count: usize| wording::grouped(count as u64);
     let stopped = if night.stopped.is_some() { "Stopped after " } else { "" };
     let runs = wording::counted(night.share as u64, "run");
-    let made = if is_exploring { String::new() } else { format!("{} of ", grouped(night.entries.len())) };
+    let made = if night.setup.is_exploring {
+        String::new()
+    } else {
+        format!("{} of ", grouped(night.entries.len()))
+    };
     let mut text = format!("{stopped}{made}{runs}");
     if night.share < night.cells {
         let _ = write!(text, " (this shard; {} in all shards)", grouped(night.cells));
     }
-    let counts = VERDICTS.map(|verdict| (verdict, night.count(verdict))).into_iter();
+    let count = |verdict| night.entries.iter().filter(|entry| entry.verdict == verdict).count();
+    let counts = VERDICTS.map(|verdict| (verdict, count(verdict))).into_iter();
     let counts = counts
         .filter(|(_, count)| *count > 0)
         .map(|(verdict, count)| format!("{} {verdict}", grouped(count)));
@@ -260,40 +309,16 @@ pub(super) fn sentence(night: &Night, is_exploring: bool) -> String {
     text
 }
 
-/// The night for the terminal.
-pub fn terminal(night: &Night) -> String {
-    StoredNight::plain(night).terminal()
-}
-
-/// `junit.xml`, with a test case for each planted bug and each run, and one that fails if the night was stopped.
-pub fn junit(night: &Night) -> String {
-    let complete = Case {
-        name: "all runs were made".to_owned(),
+/// A test in `junit.xml` that is no run.
+fn case(name: &str, verdict: Verdict, sentence: &str, command: &str) -> Case {
+    Case {
+        name: name.into(),
         seed: None,
         seconds: 0.0,
-        verdict: if night.stopped.is_some() { Verdict::Unknown } else { Verdict::Valid },
-        reasons: vec![sentence(night, false)],
-        command: String::new(),
-    };
-    let canary = |canary: &Canary| Case {
-        name: format!("canary {}", canary.defect),
-        seed: None,
-        seconds: 0.0,
-        verdict: if canary.is_found { Verdict::Valid } else { Verdict::Vacuous },
-        reasons: vec![canary.sentence.clone()],
-        command: canary.command.clone(),
-    };
-    let entry = |entry: &Entry| Case {
-        name: entry.title.clone(),
-        seed: entry.seed,
-        seconds: entry.seconds,
-        verdict: entry.verdict,
-        reasons: vec![entry.sentence.clone()],
-        command: entry.command.clone(),
-    };
-    let runs = night.entries.iter().map(entry);
-    let cases = std::iter::once(complete).chain(night.canaries.iter().map(canary)).chain(runs);
-    junit::xml(&night.name, &cases.collect::<Vec<Case>>())
+        verdict,
+        reasons: vec![sentence.into()],
+        command: command.into(),
+    }
 }
 
 /// Text that cannot end a table cell, a line or inline code, or become an HTML element.

@@ -120,7 +120,7 @@ impl Comparison {
             "## {}: **{}**\n\n{}\n",
             cell(self.subject()),
             self.answer.words(),
-            cell(&ended(&capitalized(&self.reason())))
+            cell(&ended(&capitalized(&self.reason)))
         );
         text.extend(self.tables().iter().map(|rows| markdown::table(rows)));
         let lines = self.violations.iter().map(Sighting::line).chain(self.notes());
@@ -147,7 +147,7 @@ impl Comparison {
             header class=(self.answer.verdict()) {
                 p.eyebrow { "comparison · " (self.subject()) }
                 h1 { (capitalized(self.answer.words())) }
-                p.why { (prose(&ended(&capitalized(&self.reason())))) }
+                p.why { (prose(&ended(&capitalized(&self.reason)))) }
             }
             section {
                 h2 { "Evidence" }

@@ -29,18 +29,21 @@ const MAY_CONFLICT: [&str; 4] = ["txn", "transfer", "kv-compact", "lease-revoke"
 
 /// The operations of one run, by their kind.
 #[derive(Debug, Clone, Default)]
-pub struct Service(pub(super) BTreeMap<String, Served>);
+pub struct Service(pub BTreeMap<String, Served>);
 
+/// The operations of one kind.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Served {
-    pub(super) served: usize,
-    pub(super) carried_out: usize,
+pub struct Served {
+    /// Those that were carried out or declined.
+    pub served: usize,
+    /// Those that were carried out.
+    pub carried_out: usize,
     /// The most operations in a row of which none was carried out.
-    pub(super) stalled: usize,
+    pub stalled: usize,
     /// At least one.
-    pub(super) asked: usize,
+    pub asked: usize,
     /// Whether a violation of the run may come from carrying out too many of them.
-    pub(super) is_blamed: bool,
+    pub is_blamed: bool,
 }
 
 /// Which operations a share counts.
@@ -56,13 +59,14 @@ pub(super) enum Figure {
 
 /// The shares of all pairs of runs, by the kind of operation.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Shares {
+pub struct Shares {
     pub(super) kinds: BTreeMap<(Figure, String), Share>,
     batches: Batches,
 }
 
+/// One share of one kind of operation, in both builds.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct Share {
+pub struct Share {
     #[serde(skip)]
     figure: Figure,
     /// The mean of the runs, from 0 to 1.
@@ -142,7 +146,7 @@ impl Served {
 
 impl Shares {
     /// Adds a pair of runs with the same plan.
-    pub(super) fn add(&mut self, old: &Service, new: &Service) {
+    pub fn add(&mut self, old: &Service, new: &Service) {
         let both = Vec::from_iter(both(old, new));
         let unseen = both.iter().filter(|(key, _)| !self.kinds.contains_key(key));
         let error_rate = self.batches.part(SHARES_ERROR_RATE, unseen.count());
@@ -159,7 +163,7 @@ impl Shares {
     }
 
     /// Adds a run that has no partner. One `stored` run can make a share suspect, but it cannot prove it worse.
-    pub(super) fn add_alone(&mut self, stored: &Service, new: &Service) {
+    pub fn add_alone(&mut self, stored: &Service, new: &Service) {
         for ((figure, kind), [old, new]) in both(stored, new) {
             let share =
                 self.kinds.entry((figure, kind)).or_insert_with(|| Share { figure, ..Share::default() });
@@ -169,7 +173,7 @@ impl Shares {
     }
 
     /// The first share that has this property, in words.
-    pub(super) fn find(&self, has: fn(&Share) -> bool) -> Option<String> {
+    pub fn find(&self, has: fn(&Share) -> bool) -> Option<String> {
         let ((figure, kind), Share { old, new, .. }) = self.kinds.iter().find(|(_, share)| has(share))?;
         let (which, old, new) = (figure.words(), percent(*old), percent(*new));
         Some(format!("the share of `{kind}` operations that {which} went from {old} to {new}"))
@@ -235,12 +239,13 @@ impl Share {
         part * self.old - self.new >= FALL_MIN
     }
 
-    pub(super) fn is_worse(&self) -> bool {
+    /// Whether its fall is proved.
+    pub fn is_worse(&self) -> bool {
         self.has_fallen() && self.low.is_proved()
     }
 
     /// Whether more runs may well prove it worse.
-    pub(super) fn is_suspect(&self) -> bool {
+    pub fn is_suspect(&self) -> bool {
         let (fall, pairs) = (self.old - self.new, self.pairs as f64);
         let variance = (self.squares / pairs - fall.powi(2)).max(0.0);
         let error = (variance / (pairs - 1.0).max(1.0)).sqrt();

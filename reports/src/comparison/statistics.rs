@@ -1,4 +1,4 @@
-//! The sequential tests of a comparison. All may be asked after each run, and `tests.rs` measures their error rates.
+//! The sequential tests of a comparison. All may be asked after each run, and the tests of `rafture compare` measure their error rates.
 //!
 //! The chance that one command reports a difference between two equal builds is at most 1 %. Its three parts are the constants below.
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The part for the question itself: the failure, or the times.
 pub(super) const QUESTION_ERROR_RATE: f64 = 0.006;
 /// The part for all other violations together.
-pub(super) const VIOLATIONS_ERROR_RATE: f64 = 0.002;
+pub const VIOLATIONS_ERROR_RATE: f64 = 0.002;
 /// The part for the shares of all kinds of operations together.
 pub(super) const SHARES_ERROR_RATE: f64 = 0.002;
 /// Fisher's test is made for a fixed number of runs. Stopping at a failure adds to its error rate, so it gets less than its part.
@@ -45,7 +45,8 @@ impl Repeats {
     }
 
     /// A run that was chosen because it failed says nothing about the rate.
-    pub(crate) fn without_first(self) -> Repeats {
+    #[must_use]
+    pub fn without_first(self) -> Repeats {
         Repeats { failed: self.failed.saturating_sub(1), runs: self.runs.saturating_sub(1) }
     }
 
@@ -53,7 +54,7 @@ impl Repeats {
     ///
     /// This is Fisher's exact test. If both builds are equal, each placing of the failures among all runs is equally likely. The chance
     /// that none of them falls on the other build must be at most [`CHANCE_MAX`].
-    pub(crate) fn is_gone_after(self, passes: u64) -> bool {
+    pub fn is_gone_after(self, passes: u64) -> bool {
         let (runs, passes) = (self.runs as f64, passes as f64);
         let chances = (0..self.failed.min(RUNS_MAX))
             .map(|placed| (runs - placed as f64) / (runs + passes - placed as f64));
@@ -68,21 +69,24 @@ impl Repeats {
 
 /// Tests whether pairs of runs show something more often in the new build than in the old one.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Duel {
-    pub(super) old: Repeats,
-    pub(super) new: Repeats,
+pub struct Duel {
+    /// The runs of the old build.
+    pub old: Repeats,
+    /// The runs of the new build.
+    pub new: Repeats,
     /// With zero, it never proves anything.
     error_rate: f64,
 }
 
 impl Duel {
     /// One after this many `pairs` in which neither build has shown it.
-    pub(super) fn new(error_rate: f64, pairs: u64) -> Duel {
+    pub fn new(error_rate: f64, pairs: u64) -> Duel {
         let none = Repeats { failed: 0, runs: pairs };
         Duel { old: none, new: none, error_rate }
     }
 
-    pub(super) fn count(&mut self, [old, new]: [bool; 2]) {
+    /// Counts one pair: whether the old and the new build have shown it.
+    pub fn count(&mut self, [old, new]: [bool; 2]) {
         self.old.count(old);
         self.new.count(new);
     }
@@ -92,7 +96,7 @@ impl Duel {
     /// A pair multiplies it by `(1 - k (old - m)) (1 + k (new - m))`, where `k` is a constant. If both builds have the rate `r`, the mean
     /// of that factor is `1 - k² (r - m)²`, which is at most 1. So the chance that the mean of the bets ever reaches `1 / error_rate` is
     /// at most `error_rate` (Ville's inequality). `r` may change from pair to pair.
-    pub(super) fn is_proved(&self) -> bool {
+    pub fn is_proved(&self) -> bool {
         let power = |ratio: f64, count: u64| if count == 0 { 0.0 } else { count as f64 * ratio.ln() };
         let bets = BETS.map(|[old, new]| {
             let middle = f64::midpoint(old, new);
@@ -105,7 +109,7 @@ impl Duel {
     }
 
     /// Whether more runs may well prove it.
-    pub(super) fn is_suspect(&self) -> bool {
+    pub fn is_suspect(&self) -> bool {
         let (old, new, runs) = (self.old.failed as f64, self.new.failed as f64, self.new.runs as f64);
         new > old && new - old > SUSPECT_ERRORS * ((old + new) * (1.0 - (old + new) / (2.0 * runs))).sqrt()
     }
@@ -113,11 +117,11 @@ impl Duel {
 
 /// Divides an error rate among tests whose number is not known at the start.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Batches(u32);
+pub struct Batches(u32);
 
 impl Batches {
     /// The error rate for each of that many new `tests`. The batches get 1/2, 1/6, 1/12, … of the `whole`, which adds up to 1.
-    pub(super) fn part(&mut self, whole: f64, tests: usize) -> f64 {
+    pub fn part(&mut self, whole: f64, tests: usize) -> f64 {
         if tests == 0 {
             return 0.0;
         }

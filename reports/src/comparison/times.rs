@@ -27,7 +27,7 @@ const WARM_UP_NS: u64 = 500_000_000;
 /// What is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Measure {
+pub enum Measure {
     Recovery,
     Kill,
     Pause,
@@ -38,7 +38,7 @@ pub(super) enum Measure {
 
 /// The times of one run, in milliseconds.
 #[derive(Debug, Clone, Default)]
-pub struct Samples(pub(super) BTreeMap<Measure, Vec<f64>>);
+pub struct Samples(pub BTreeMap<Measure, Vec<f64>>);
 
 /// The times of all pairs of runs.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -63,7 +63,8 @@ pub(super) struct Figure {
 }
 
 impl Measure {
-    pub(super) const ALL: [Measure; 6] =
+    /// All of them.
+    pub const ALL: [Measure; 6] =
         [Measure::Recovery, Measure::Kill, Measure::Pause, Measure::Partition, Measure::Read, Measure::Write];
 
     pub(super) fn name(self) -> &'static str {
@@ -134,7 +135,7 @@ impl Times {
     }
 
     /// One figure that is worse decides. Any other answer needs all figures, because one of them may still turn out to be worse.
-    pub(super) fn is_decided(&self) -> bool {
+    pub fn is_decided(&self) -> bool {
         match self.answer() {
             Answer::Worse => true,
             Answer::Better => {
@@ -148,11 +149,12 @@ impl Times {
     }
 
     /// Whether more runs may well prove a figure worse.
-    pub(super) fn is_suspect(&self) -> bool {
+    pub fn is_suspect(&self) -> bool {
         self.figures.iter().any(|(measure, figure)| figure.ratio > measure.tolerance())
     }
 
-    pub(super) fn answer(&self) -> Answer {
+    /// What the figures alone say.
+    pub fn answer(&self) -> Answer {
         let has = |answer: &Answer| self.figures.values().any(|figure| figure.answer() == *answer);
         [Answer::Worse, Answer::Unknown, Answer::Better, Answer::Same]
             .into_iter()
@@ -161,7 +163,7 @@ impl Times {
     }
 
     /// The numbers behind the answer. The runs so far have taken `seconds`.
-    pub(super) fn reason(&self, seconds: f64) -> String {
+    pub fn reason(&self, seconds: f64) -> String {
         let answer = self.answer();
         let Some((measure, figure)) = self.figures.iter().find(|(_, figure)| figure.answer() == answer)
         else {

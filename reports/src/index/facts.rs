@@ -13,6 +13,7 @@ use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, Value as SqlValue, V
 use rusqlite::{Transaction, params, params_from_iter};
 use serde_json::Value;
 
+use crate::migrate::File;
 use crate::recovery_time::{FaultTime, RecoveryTimes};
 use crate::results::Results;
 use crate::store::{UtcTime, is_run};
@@ -72,15 +73,21 @@ impl Facts {
         }
         // If the file is replaced after this line, the row has an old fingerprint and is written again later.
         let fingerprint = fingerprint(&folder);
-        let text = fs::read_to_string(folder.join("results.json"));
-        let results = text.as_ref().map(|text| serde_json::from_str::<Results>(text));
+        let file = folder.join("results.json");
+        let text = fs::read(&file).map_err(|error| format!("results.json cannot be read: {error}"));
+        let text = text.and_then(|text| {
+            File::Results
+                .current(&file, text)
+                .map_err(|error| error.to_string().replace(&*folder.to_string_lossy(), path))
+        });
+        let results = text.as_ref().map(|text| serde_json::from_slice::<Results>(text));
         // The folder may have been moved since the results were written, so its path decides the name of the run.
         let (name, run) = path.split_once('/').unwrap_or(("", path));
         let (state, complaint, mut columns) = match (fingerprint, &results) {
             (None, _) => (State::Unfinished, None, other_columns(&plan(&folder), run)),
             (Some(_), Ok(Ok(results))) => (State::Finished, None, columns(results, run)),
             (Some(_), Ok(Err(error))) => {
-                let rest = text.as_ref().ok().and_then(|text| serde_json::from_str(text).ok());
+                let rest = text.as_ref().ok().and_then(|text| serde_json::from_slice(text).ok());
                 let complaint = format!("results.json is damaged or from another version: {error}");
                 (
                     State::Unreadable,
@@ -88,9 +95,8 @@ impl Facts {
                     other_columns(&rest.unwrap_or_else(|| plan(&folder)), run),
                 )
             }
-            (Some(_), Err(error)) => {
-                let complaint = format!("results.json cannot be read: {error}");
-                (State::Unreadable, Some(complaint), other_columns(&plan(&folder), run))
+            (Some(_), Err(complaint)) => {
+                (State::Unreadable, Some((*complaint).clone()), other_columns(&plan(&folder), run))
             }
         };
         columns.extend([
@@ -220,8 +226,7 @@ fn recipe(command: &str) -> String {
 }
 
 fn plan(folder: &Path) -> Value {
-    let text = fs::read(folder.join("plan.json")).ok();
-    text.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
+    File::Plan.read(&folder.join("plan.json")).unwrap_or_default()
 }
 
 /// The kinds of faults, from the keys of results or from the list of a plan.

@@ -1,6 +1,5 @@
 //! `summary.md`: the run on half a page, for the summary of a CI job.
 
-use crate::campaign::signature::Symptom;
 use crate::figures::{self, Row};
 use crate::recovery_time::RecoveryTimes;
 use crate::results::Results;
@@ -19,7 +18,7 @@ pub(crate) fn summary_markdown(results: &Results) -> String {
     if !reasons.is_empty() {
         text.push('\n');
     }
-    text.extend(Symptom::leading_story(results).map(|story| story.markdown()));
+    text.extend(results.leading_story().map(|story| story.markdown()));
     text += &format!(
         "{} · {} · {} · {} · seed {} · {} ok/s\n\n```sh\n{}\n```\n",
         cell(&results.system),

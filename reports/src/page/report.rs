@@ -12,7 +12,6 @@ use maud::{Markup, PreEscaped, html};
 use super::document::{command, document, facts, json, prose};
 use super::series::Series;
 use super::{board, crash_points, evidence, groups, messages, node_logs, overview, recovery, tables};
-use crate::campaign::signature::Symptom;
 use crate::figures;
 use crate::messages::Messages;
 use crate::node_log::{NodeLog, TermChange};
@@ -59,7 +58,7 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
     let main = html! {
         (verdict(results, times))
         (evidence::section(results, page.violation))
-        @if let Some(story) = Symptom::leading_story(results) { section { h2 { "What led to it" } (story.html()) } }
+        @if let Some(story) = results.leading_story() { section { h2 { "What led to it" } (story.html()) } }
         (messages::section(page.messages))
         (what_was_run(results))
         (recovery::section(page.run, times))

@@ -10,8 +10,7 @@ use rafture_checker::effect::Effect;
 use rafture_checker::failure::Failure;
 use rafture_checker::history::{Datum, History, Operation, Outcome, Values};
 
-use super::violations::{Kind, LOST_OR_STALE, LOST_WRITE, STALE_READ, Violation};
-use crate::campaign::earlier;
+use super::violations::{LOST_OR_STALE, LOST_WRITE, STALE_READ};
 use crate::fault::FaultSpan;
 use crate::violation::may_have_taken_write;
 
@@ -84,17 +83,6 @@ pub fn names<'f>(failures: &'f [Failure], history: &History, run: &Circumstances
     failures.iter().zip(&fates).map(name).collect()
 }
 
-/// The earliest violation of each name. `names` has one for each failure.
-pub fn violations(failures: &[Failure], names: &[&str], faults: &[FaultSpan]) -> Vec<Violation> {
-    let mut all = Violation::of_failures(failures, names);
-    for (name, old) in names.iter().zip(earlier::names_in_history(failures, faults)) {
-        if let Some(found) = all.iter_mut().find(|found| found.name == *name && found.name != old) {
-            found.corrected.get_or_insert_with(|| Violation::new(Kind::History, old, "").signature());
-        }
-    }
-    all
-}
-
 /// The name that the checker has given, without its details in parentheses.
 fn own_name(failure: &Failure) -> &str {
     match failure.anomaly.name() {
@@ -103,7 +91,7 @@ fn own_name(failure: &Failure) -> &str {
     }
 }
 
-pub(crate) fn is_read_of_register(failure: &Failure) -> bool {
+fn is_read_of_register(failure: &Failure) -> bool {
     failure.operations.iter().all(|one| one.f == "read" || !one.culprit && matches!(&*one.f, "write" | "cas"))
 }
 
@@ -178,6 +166,7 @@ mod tests {
     use rafture_checker::models::ModelKind;
 
     use super::*;
+    use crate::results::violations::Violation;
 
     const SECOND: u64 = 1_000_000_000;
     const NO_KEYS: Circumstances<'_> = Circumstances {
@@ -189,7 +178,7 @@ mod tests {
     };
     const KEPT: Circumstances<'_> = Circumstances { kept: 500, ..NO_KEYS };
 
-    /// Each operation is `F VALUE`, and has a second of its own. The result is each name, and after `<` that of release 0.4.0.
+    /// Each operation is `F VALUE`, and has a second of its own. The result is each name.
     fn named(operations: &str, run: Circumstances<'_>) -> String {
         let mut reader = Reader::new(None);
         for (second, words) in (1..).zip(operations.split("; ")) {
@@ -207,10 +196,8 @@ mod tests {
         let history = reader.finish().expect("a history").history;
         let model = if operations.starts_with("add") { ModelKind::Set } else { ModelKind::CasRegister };
         let failures = counterexamples::all(&history, &Question::strongest(model), &Limits::NONE);
-        let found = violations(&failures, &names(&failures, &history, &run), run.faults).into_iter();
-        let shown =
-            |one: Violation| one.corrected.into_iter().fold(one.name, |name, old| format!("{name} < {old}"));
-        Vec::from_iter(found.map(shown)).join(", ")
+        let found = Violation::of_failures(&failures, &names(&failures, &history, &run));
+        Vec::from_iter(found.into_iter().map(|one| one.name)).join(", ")
     }
 
     /// A kill after the second operation.
@@ -232,7 +219,7 @@ mod tests {
     fn a_write_that_a_later_read_returns_is_not_lost_even_after_a_restart() {
         let (late, faults) = ("write 1; write 2; read 1; read 2", &kill());
         assert_eq!(named(late, Circumstances { has_lost: true, ..KEPT }), STALE_READ);
-        assert_eq!(named(late, Circumstances { faults, ..NO_KEYS }), "stale read < history/lost-write");
+        assert_eq!(named(late, Circumstances { faults, ..NO_KEYS }), "stale read");
     }
 
     #[test]
@@ -240,10 +227,10 @@ mod tests {
         let (unseen, faults) = ("write 1; write 2; read 1; write 3; read 3", &kill());
         for (run, expected) in [
             (KEPT, STALE_READ),
-            (Circumstances { has_lost: true, ..KEPT }, "lost write < history/stale-read"),
-            (NO_KEYS, "lost or stale < history/stale-read"),
-            (Circumstances { faults, ..KEPT }, "lost or stale < history/lost-write"),
-            (Circumstances { faults, has_late: true, ..KEPT }, "stale read < history/lost-write"),
+            (Circumstances { has_lost: true, ..KEPT }, "lost write"),
+            (NO_KEYS, "lost or stale"),
+            (Circumstances { faults, ..KEPT }, "lost or stale"),
+            (Circumstances { faults, has_late: true, ..KEPT }, "stale read"),
         ] {
             assert_eq!(named(unseen, run), expected, "{run:?}");
         }
@@ -262,7 +249,7 @@ mod tests {
     #[test]
     fn an_element_is_lost_if_a_later_one_has_passed_it_or_its_time_is_over() {
         assert_eq!(named("add 1; add 2; add 3; read [1,3]", KEPT), LOST_WRITE);
-        assert_eq!(named("add 1; add 2; read [1]", KEPT), "stale read < history/lost-write");
+        assert_eq!(named("add 1; add 2; read [1]", KEPT), "stale read");
         assert_eq!(named(&format!("add 1; add 2{}", "; read [1]".repeat(11)), KEPT), LOST_WRITE);
     }
 
@@ -278,6 +265,6 @@ mod tests {
     #[test]
     fn another_anomaly_keeps_its_name_after_a_restart() {
         let run = Circumstances { faults: &kill(), has_lost: true, ..KEPT };
-        assert_eq!(named("write 1; cas [1,2]; cas [1,3]", run), "lost update < history/lost-write");
+        assert_eq!(named("write 1; cas [1,2]; cas [1,3]", run), "lost update");
     }
 }

@@ -5,9 +5,10 @@ use std::ops::Range;
 use rafture_checker::failure::Failure;
 use serde::{Deserialize, Serialize};
 
+use super::signatures::distinguished;
 use super::{Results, StoredCheck};
-use crate::campaign::signature::{distinguished, is_plain, signature};
 use crate::story::Story;
+use crate::wording::capitalized;
 
 /// The name of a write that was acknowledged and is gone.
 pub const LOST_WRITE: &str = "lost write";
@@ -23,10 +24,13 @@ pub struct Violation {
     pub kind: Kind,
     /// The second part, such as `lost update`. It is the same in each run with this bug.
     pub name: String,
-    /// What tells it from other causes whose names have the same words: the line of a crash, or a hash of the whole name. Releases
-    /// up to 0.5.0 have stored none, and the anomalies that our checkers name need none.
+    /// What tells it from other causes whose names have the same words: the line of a crash, or a hash of the whole name.
+    /// The anomalies that our checkers name need none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub distinction: Option<String>,
+    /// Whether its run or its night has another cause with the same words, so that its signature ends with the distinction.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_exact: bool,
     /// The node that shows it.
     pub node: Option<String>,
     /// The node of its first evidence, if that is another one.
@@ -42,12 +46,6 @@ pub struct Violation {
     /// What the machine did, if that may be the cause. Only a missed time limit can have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excuse: Option<String>,
-    /// What earlier releases called it. Users still have these signatures in their files.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier_signatures: Vec<String>,
-    /// The signature that release 0.4.0 would have given it, if that rule was wrong.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub corrected: Option<String>,
     /// Whether it is a dead thread, whose process has lived on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lives_on: bool,
@@ -57,9 +55,15 @@ pub struct Violation {
     /// Only the first violation of each signature has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
-    /// The name of its checker. Files have the violation below that name.
-    #[serde(skip)]
+    /// The name of its checker. `results.json` has the violation below that name instead.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub check: String,
+    /// The signature of the violation that came first in its run, if it can follow from that one. [`Violation::distinct`] sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<String>,
+    /// Whether that one could as well follow from this one, so that only the times have decided.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub could_lead: bool,
 }
 
 /// What was violated. A later kind is often the consequence of an earlier one.
@@ -89,18 +93,19 @@ impl Violation {
             kind,
             name: name.into(),
             distinction: None,
+            is_exact: false,
             node: None,
             first_node: None,
             time_ns: None,
             span_ns: None,
             evidence: evidence.into(),
             excuse: None,
-            earlier_signatures: Vec::new(),
-            corrected: None,
             lives_on: false,
             has_line: false,
             story: None,
             check: String::new(),
+            follows: None,
+            could_lead: false,
         }
     }
 
@@ -124,15 +129,9 @@ impl Violation {
         Violation { span_ns: span.filter(|span| !span.is_empty()), ..self }
     }
 
-    /// The name under which users accept it.
-    pub fn signature(&self) -> String {
-        let exact = self.exact_signature().filter(|_| self.kind != Kind::Crash && !is_plain(&self.name));
-        exact.unwrap_or_else(|| signature(self.kind, &self.name))
-    }
-
-    /// The signature that no other cause has.
-    pub(crate) fn exact_signature(&self) -> Option<String> {
-        Some(format!("{}-{}", signature(self.kind, &self.name), self.distinction.as_ref()?))
+    /// Its evidence with a capital letter.
+    pub fn sentence(&self) -> String {
+        capitalized(&self.evidence)
     }
 
     /// The earliest violation of each name among the counterexamples of one history. `names` has one for each.

@@ -17,6 +17,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use crate::migrate::FORMAT;
 pub use disk::disk_bytes;
 pub use ownership::create_folders;
 pub(crate) use ownership::note_created;
@@ -49,6 +50,9 @@ pub enum StoreError {
     /// A file of a run is missing or cannot be parsed.
     #[error("cannot read `{path}`: {1} (hint: was the run interrupted, or is it from another version?)", path = .0.display())]
     Read(PathBuf, #[source] Box<dyn std::error::Error + Send + Sync>),
+    /// A later rafture has written a file, in the format with this number.
+    #[error("`{path}` has format {1}, and this rafture reads up to format {FORMAT} (hint: install a later rafture)", path = .0.display())]
+    LaterFormat(PathBuf, u64),
     /// A file of a run cannot be written.
     #[error("cannot write `{path}`: {1} (hint: is the disk full?)", path = .0.display())]
     Write(PathBuf, #[source] io::Error),

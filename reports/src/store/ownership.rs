@@ -7,7 +7,8 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use super::disk::visit;
+use walkdir::WalkDir;
+
 use super::{RunFolder, Store, UtcTime};
 
 /// The folders, links and files that this process has created beside its runs.
@@ -19,7 +20,7 @@ pub(super) fn is_own_name(name: &str) -> bool {
     UtcTime::parse_compact(name.split('-').next().unwrap_or(name)).is_some()
 }
 
-/// Whether rafture has made this run. Each release writes `plan.json` first, and its first key is `rafture`.
+/// Whether rafture has made this run. It writes `plan.json` first, and its first key is `rafture`.
 pub(super) fn is_own_run(run: &RunFolder) -> bool {
     let mut start = Vec::new();
     let plan =
@@ -64,12 +65,14 @@ impl Store {
         let id = |name: &str| std::env::var(name).ok()?.parse::<u32>().ok();
         let Some((user, group)) = id("SUDO_UID").zip(id("SUDO_GID")) else { return Ok(()) };
         // A file with a second name may be a file of somebody else, to which a node has made a hard link.
-        let mut change =
-            |path: &Path, metadata: &fs::Metadata| match metadata.is_dir() || metadata.nlink() == 1 {
-                true => lchown(path, Some(user), Some(group)),
-                false => Ok(()),
-            };
-        visit(folder, &mut change)?;
+        let change = |path: &Path, metadata: &fs::Metadata| match metadata.is_dir() || metadata.nlink() == 1 {
+            true => lchown(path, Some(user), Some(group)),
+            false => Ok(()),
+        };
+        for entry in WalkDir::new(folder).follow_root_links(false) {
+            let path = entry?.into_path();
+            change(&path, &fs::symlink_metadata(&path)?)?;
+        }
         let is_here = |path: &PathBuf| path.starts_with(self.path()) || self.path().starts_with(path);
         let created = Vec::from_iter(CREATED.lock().expect(NO_PANIC).extract_if(.., is_here));
         // Some of them were temporary.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::StoreError;
 use crate::fault::{self, FaultSpan};
+use crate::migrate::{self, File};
 use crate::results::Results;
 
 /// The folder of a run has at least one of these files. The first one is written before the cluster starts.
@@ -70,7 +71,17 @@ impl RunFolder {
 
     /// The parsed `results.json`.
     pub fn results(&self) -> Result<Results, StoreError> {
-        self.parsed("results.json", |text| serde_json::from_str(text))
+        File::Results.read(&self.path.join("results.json"))
+    }
+
+    /// `plan.json`, whose type belongs to the program.
+    pub fn plan(&self) -> Result<serde_json::Value, StoreError> {
+        File::Plan.read(&self.path.join("plan.json"))
+    }
+
+    /// Whether a later rafture has made the run. Nothing is known about such a run, so nothing may change it.
+    pub fn is_of_later_format(&self) -> bool {
+        ["plan.json", "results.json"].iter().any(|file| migrate::refuse_later(&self.path.join(file)).is_err())
     }
 
     /// The faults of `faults.jsonl`.

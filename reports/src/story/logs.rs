@@ -9,7 +9,6 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::campaign::signature::field;
 use crate::node_log;
 use crate::wording::{shortened, without_colors};
 
@@ -112,6 +111,11 @@ fn trouble(line: &str) -> Option<Level> {
 /// The fields of a line of JSON.
 fn fields(line: &str) -> Option<serde_json::Map<String, Value>> {
     line.starts_with('{').then(|| serde_json::from_str(line).ok()).flatten()
+}
+
+/// A text field of a JSON log line. The line may be truncated, so a parser would refuse it.
+pub(crate) fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+    line.split_once(&format!(r#""{name}":""#))?.1.split('"').next()
 }
 
 /// The words of a line that are the same each time. In JSON, the other fields come and go.

@@ -312,7 +312,6 @@ fn answers(failure: &Failure, history: &History) -> BTreeMap<String, (i64, Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::signature::Symptom;
     use crate::sample;
 
     const SECOND_NS: u64 = 1_000_000_000;
@@ -360,7 +359,7 @@ mod tests {
             samples: &|| Box::new([(1, 9), (2, 10), (8, 12)].map(answer).into_iter()),
         };
         add_stories(&mut results, &sources);
-        let story = Symptom::leading_story(&results).expect("a story");
+        let story = results.leading_story().expect("a story");
         let expected = "\
 At 2.000 s, n4 had been partitioned for 1.00 s, and n4 was leader of term 3
   0.000 s  n4  leads in term 3

@@ -16,6 +16,7 @@ pub fn record(tuning: &Tuning, trials: &[Trial]) -> Value {
     let mut groups: BTreeMap<(usize, Source), Vec<&Trial>> = BTreeMap::new();
     trials.iter().for_each(|trial| groups.entry((trial.setting, trial.source)).or_default().push(trial));
     let mut record = json!(tuning);
+    record["format"] = json!(crate::migrate::Format);
     for ((setting, source), trials) in groups {
         let Some(setting) = record["candidates"].get_mut(setting) else { continue };
         add_first_form(&mut setting["together"], source.name(), &trials);
@@ -44,20 +45,6 @@ pub fn elections(trials: &[&Trial]) -> Value {
     parent["all"].take()
 }
 
-/// Reads a record of either form.
-///
-/// # Errors
-/// When it is not the record of a tuning with a target. Figure 16 and studies have none.
-pub fn read(mut record: Value) -> Result<Tuning, serde_json::Error> {
-    copy_key(&mut record, "without_end", "unfinished");
-    copy_key(&mut record, "burden", "condition");
-    for setting in record.get_mut("candidates").and_then(Value::as_array_mut).into_iter().flatten() {
-        let interval = setting.get_mut("false_elections_per_hour_interval");
-        interval.filter(|interval| interval[1].is_null()).map(Value::take);
-    }
-    serde_json::from_value(record)
-}
-
 /// Adds the keys of the first form to the [`Elections`] at `key`, if there are any.
 fn add_first_form(parent: &mut Value, key: &str, trials: &[&Trial]) {
     let Some(summary) = parent.get_mut(key).filter(|summary| summary.is_object()) else { return };
@@ -77,19 +64,5 @@ fn add_first_form(parent: &mut Value, key: &str, trials: &[&Trial]) {
         for percent in [5, 25, 75, 90] {
             spread.insert(format!("p{percent}"), json!(quantile(&ms, f64::from(percent) / 100.0)));
         }
-    }
-}
-
-/// Every object in `value` that has the key `from` also gets the key `to`.
-fn copy_key(value: &mut Value, from: &str, to: &str) {
-    match value {
-        Value::Array(values) => values.iter_mut().for_each(|value| copy_key(value, from, to)),
-        Value::Object(object) => {
-            object.values_mut().for_each(|value| copy_key(value, from, to));
-            if let Some(copy) = object.get(from).cloned() {
-                object.insert(to.into(), copy);
-            }
-        }
-        _ => {}
     }
 }

@@ -15,9 +15,9 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rafture_checker::sorting::SharedSort;
 use tokio::sync::mpsc::{Sender, channel};
 use tokio_stream::wrappers::ReceiverStream;
+use walkdir::WalkDir;
 
 use super::frame::failure;
 use super::{Access, Names, Shared, of_run};
@@ -93,7 +93,7 @@ fn open(access: &Access, folder: &Path, file: &str) -> Option<(File, u64)> {
     (real.starts_with(folder) && metadata.is_file() && is_allowed).then_some((opened, metadata.len()))
 }
 
-/// A dump has the environment of its process. Earlier releases kept dumps in their runs, and not all of them are private.
+/// A dump has the environment of its process. A stored run may have one, and may not be private.
 fn is_core_dump(file: &File) -> bool {
     const ET_CORE: u16 = 4;
     let mut header = [0; 18];
@@ -151,35 +151,16 @@ type Archive<'a> = tar::Builder<GzEncoder<&'a mut dyn Write>>;
 /// A core dump is sent only to a request for that file.
 fn write_archive(access: &Access, folder: &Path, run: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut archive = tar::Builder::new(GzEncoder::new(out, Compression::fast()));
-    append(&mut archive, access, folder, folder, Path::new(run))?;
-    archive.into_inner()?.finish()?;
-    Ok(())
-}
-
-fn append(
-    archive: &mut Archive<'_>,
-    access: &Access,
-    run: &Path,
-    folder: &Path,
-    below: &Path,
-) -> io::Result<()> {
-    let mut entries: Vec<fs::DirEntry> = fs::read_dir(folder)?.flatten().collect();
-    entries.order_by_key(fs::DirEntry::file_name);
-    for entry in entries {
-        let (name, Ok(kind)) = (entry.file_name(), entry.file_type()) else { continue };
-        let inside = below.join(&name);
-        if name.as_encoded_bytes().starts_with(b".") {
-            continue;
-        }
-        if kind.is_dir() {
-            append(archive, access, run, &entry.path(), &inside)?;
-        } else if let Some((opened, size)) =
-            entry.path().strip_prefix(run).ok().and_then(|file| open(access, run, file.to_str()?))
+    let entries = WalkDir::new(folder).min_depth(1).sort_by_file_name().into_iter();
+    for entry in entries.filter_entry(|entry| !entry.is_hidden()) {
+        let file = entry?.relative_path().to_owned();
+        if let Some((opened, size)) = file.to_str().and_then(|file| open(access, folder, file))
             && !is_core_dump(&opened)
         {
-            append_file(archive, &inside, &opened, size)?;
+            append_file(&mut archive, &Path::new(run).join(file), &opened, size)?;
         }
     }
+    archive.into_inner()?.finish()?;
     Ok(())
 }
 

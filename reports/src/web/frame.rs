@@ -1,14 +1,14 @@
 //! The frame of every page of the server, and helpers for addresses and common texts.
 
-use std::fmt::Write;
-
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::is_plain;
 use crate::page::{self, STYLE};
 
+/// The characters that an address cannot have as they are, by RFC 3986.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 /// The pages that every page links to.
 const PAGES: [(&str, &str); 4] =
     [("/", "Runs"), ("/nights", "Nights"), ("/tunings", "Tunings"), ("/trends", "Trends")];
@@ -56,15 +56,7 @@ pub(super) async fn style() -> Response {
 
 /// `text` encoded as one part of a path, or as a value in a query.
 pub(super) fn encoded(text: &str) -> String {
-    let mut url = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if is_plain(byte) {
-            url.push(char::from(byte));
-        } else {
-            write!(url, "%{byte:02X}").expect("a string takes everything");
-        }
-    }
-    url
+    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 pub(super) fn run_url(path: &str) -> String {

@@ -45,7 +45,8 @@ fn refuse(server: &Server, request: &Request) -> Option<Response> {
     if is_known(token, request.headers()) {
         return None;
     }
-    if query_token(request.uri()).is_some_and(|sent| is_equal(sent, token)) {
+    if query(request.uri()).find(|(name, _)| name == "token").is_some_and(|(_, sent)| is_equal(&sent, token))
+    {
         return Some(set_cookie(token, request.uri()));
     }
     let why = "This server needs a token. Open /?token=… once, or send the header `Authorization: Bearer …`.";
@@ -73,17 +74,18 @@ fn is_known(token: &str, headers: &HeaderMap) -> bool {
     bearer.chain(own).fold(false, |known, sent| is_equal(sent.trim(), token) | known)
 }
 
-fn query_token(uri: &Uri) -> Option<&str> {
-    uri.query()?.split('&').find_map(|pair| pair.strip_prefix("token="))
+fn query(uri: &Uri) -> form_urlencoded::Parse<'_> {
+    form_urlencoded::parse(uri.query().unwrap_or("").as_bytes())
 }
 
 /// Stores the token in a cookie and redirects to the same page without the token in its address.
 fn set_cookie(token: &str, uri: &Uri) -> Response {
-    let pairs = uri.query().unwrap_or("").split('&');
-    let rest: Vec<&str> = pairs.filter(|pair| !pair.is_empty() && !pair.starts_with("token=")).collect();
+    let rest = form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(query(uri).filter(|(name, _)| name != "token"))
+        .finish();
     let mark = if rest.is_empty() { "" } else { "?" };
     // A path that starts with two slashes would lead to another host.
-    let location = format!("/{}{mark}{}", uri.path().trim_start_matches('/'), rest.join("&"));
+    let location = format!("/{}{mark}{rest}", uri.path().trim_start_matches('/'));
     let cookie = format!("{COOKIE}={token}; Path=/; HttpOnly; SameSite=Strict");
     let headers = [(header::LOCATION, location), (header::SET_COOKIE, cookie)];
     (StatusCode::SEE_OTHER, headers).into_response()

@@ -33,6 +33,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 
 use crate::index::{Index, IndexError};
+use crate::migrate::File;
 use live::Live;
 
 /// The minimum time between two synchronizations of the index with the folders.
@@ -117,14 +118,11 @@ pub fn serve(
 fn check(settings: &Settings) -> Result<(), ServeError> {
     match &settings.token {
         None if !settings.listen.ip().is_loopback() => Err(ServeError::NeedsToken(settings.listen)),
-        Some(token) if token.len() < TOKEN_MIN || !token.bytes().all(is_plain) => Err(ServeError::BadToken),
+        Some(token) if token.len() < TOKEN_MIN || frame::encoded(token) != *token => {
+            Err(ServeError::BadToken)
+        }
         _ => Ok(()),
     }
-}
-
-/// Whether a byte needs no escape in a URL or a cookie.
-fn is_plain(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'~')
 }
 
 #[inline]
@@ -281,12 +279,11 @@ fn exists(folder: &Path, file: &str) -> bool {
 }
 
 /// Parses a JSON file of a folder in the store. `None` if it is missing, damaged, private or a link.
-fn read_json<T: serde::de::DeserializeOwned>(access: &Access, folder: &Path, file: &str) -> Option<T> {
-    let path = folder.join(file);
-    if !path.canonicalize().is_ok_and(|real| real == path) || !path.is_file() || !access.allows(&path) {
+fn read_json<T: serde::de::DeserializeOwned>(access: &Access, kind: File, path: &Path) -> Option<T> {
+    if !path.canonicalize().is_ok_and(|real| real == path) || !path.is_file() || !access.allows(path) {
         return None;
     }
     let mut text = Vec::new();
-    std::fs::File::open(&path).ok()?.take(JSON_BYTES_MAX).read_to_end(&mut text).ok()?;
-    serde_json::from_slice(&text).ok()
+    std::fs::File::open(path).ok()?.take(JSON_BYTES_MAX).read_to_end(&mut text).ok()?;
+    serde_json::from_slice(&kind.current(path, text).ok()?).ok()
 }

@@ -8,8 +8,9 @@ use rafture_checker::sorting::SharedSort;
 
 use super::frame::{self, encoded};
 use super::{LISTED_MAX, Names, Server, Shared, blocking, is_folder_name, read_json};
-use crate::campaign::StoredNight;
+use crate::campaign::Night;
 use crate::campaign::failures::Status;
+use crate::migrate::File;
 use crate::page::Column::{Number, Text};
 use crate::page::table;
 use crate::store::subfolders;
@@ -18,7 +19,7 @@ use crate::store::subfolders;
 struct Listed {
     name: String,
     night: String,
-    summary: Option<StoredNight>,
+    summary: Option<Night>,
 }
 
 pub(super) async fn page(State(server): Shared) -> Response {
@@ -85,11 +86,11 @@ fn row(listed: &Listed) -> Markup {
     }
 }
 
-fn cells(stored: &StoredNight) -> Markup {
-    let (night, groups) = (&stored.night, stored.groups());
+fn cells(night: &Night) -> Markup {
+    let groups = night.groups();
     let new = groups.iter().filter(|group| group.status == Some(Status::New)).count();
     html! {
-        td { (frame::verdict(&stored.verdict().to_string())) }
+        td { (frame::verdict(&night.verdict.to_string())) }
         td.number { (night.entries.len()) @if night.entries.len() < night.share { " of " (night.share) } }
         td.number { (night.entries.iter().filter(|entry| entry.is_failure()).count()) }
         td.number { (groups.len()) }
@@ -112,7 +113,7 @@ fn nights(server: &Server) -> Vec<Listed> {
     nights.into_iter().map(listed).collect()
 }
 
-fn summary(server: &Server, name: &str, night: &str) -> Option<StoredNight> {
+fn summary(server: &Server, name: &str, night: &str) -> Option<Night> {
     let folder = server.folder(name, "nights").filter(|_| is_folder_name(night))?;
-    read_json(&server.access, &folder.join(night), "summary.json")
+    read_json(&server.access, File::Night, &folder.join(night).join("summary.json"))
 }

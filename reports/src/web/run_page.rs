@@ -1,6 +1,5 @@
 //! The page of one run: its verdict, what was run, its plots and all its files. The full explanation is in its report.
 
-use std::fs;
 use std::path::Path;
 
 use axum::extract::{self, State};
@@ -9,10 +8,12 @@ use axum::response::{IntoResponse, Redirect, Response};
 use maud::{Markup, html};
 use rafture_checker::sorting::SharedSort;
 use serde_json::Value;
+use walkdir::WalkDir;
 
 use super::frame::{self, encoded};
 use super::{Names, Shared, exists, live, of_run, read_json};
 use crate::index::{Row, State as RunState};
+use crate::migrate::File;
 use crate::page::Column::{Number, Text};
 use crate::page::{self, table};
 use crate::wording::{self, bytes, duration, rate};
@@ -32,7 +33,7 @@ pub(super) async fn with_slash(State(server): Shared, extract::Path((name, run))
 pub(super) async fn page(State(server): Shared, extract::Path((name, run)): Names) -> Response {
     of_run(server, name, run, |server, path, folder| {
         let Some(row) = server.ask(|index| index.run(path))? else { return Ok(missing(path)) };
-        let plan: Option<Value> = read_json(&server.access, folder, "plan.json");
+        let plan: Option<Value> = read_json(&server.access, File::Plan, &folder.join("plan.json"));
         let command = plan.as_ref().and_then(|plan| plan["command"].as_str());
         let content = html! {
             @let is_running = row.state == RunState::Unfinished && live::is_running(folder);
@@ -125,8 +126,7 @@ fn plots(folder: &Path) -> Markup {
 }
 
 fn files(folder: &Path) -> Markup {
-    let mut files = Vec::new();
-    list(folder, "", 3, &mut files);
+    let mut files = list(folder);
     files.order();
     let rows = html! {
         @for (file, size) in &files {
@@ -139,18 +139,15 @@ fn files(folder: &Path) -> Markup {
     html! { section { h2 { "Files" } (table("Files", &[Text("file"), Number("size")], &rows)) } }
 }
 
-/// Finds regular files in up to `depth` levels of folders, without the data folders of the nodes.
-fn list(folder: &Path, below: &str, depth: usize, found: &mut Vec<(String, u64)>) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let (Ok(name), Ok(kind)) = (entry.file_name().into_string(), entry.file_type()) else { continue };
-        if name.starts_with('.') || found.len() >= FILES_MAX {
-            continue;
-        }
-        let path = format!("{below}{name}");
-        if kind.is_dir() && name != "data" && depth > 1 {
-            list(&entry.path(), &format!("{path}/"), depth - 1, found);
-        } else if kind.is_file() {
-            found.push((path, entry.metadata().map_or(0, |metadata| metadata.len())));
-        }
-    }
+/// The regular files in up to three levels of folders with their sizes, without the data folders of the nodes.
+fn list(folder: &Path) -> Vec<(String, u64)> {
+    let entries = WalkDir::new(folder).min_depth(1).max_depth(3).into_iter();
+    let entries = entries.filter_entry(|entry| !entry.is_hidden() && entry.file_name() != "data").flatten();
+    let files = entries.filter(|entry| entry.file_type().is_file()).filter_map(|entry| {
+        Some((
+            entry.relative_path().to_str()?.to_owned(),
+            entry.metadata().map_or(0, |metadata| metadata.len()),
+        ))
+    });
+    files.take(FILES_MAX).collect()
 }

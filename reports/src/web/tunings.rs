@@ -9,6 +9,7 @@ use serde::Deserialize;
 
 use super::frame::{self, encoded};
 use super::{LISTED_MAX, Names, Server, Shared, blocking, files, read_json};
+use crate::migrate::File;
 use crate::page::Column::{Number, Text};
 use crate::page::table;
 use crate::store::{TUNINGS, subfolders};
@@ -21,7 +22,7 @@ struct Listed {
     record: Option<Summary>,
 }
 
-/// The keys of a record that all of its forms have, also those of Figure 16 and of studies.
+/// The keys of a record that each tuning has, also those of Figure 16 and of studies.
 #[derive(Deserialize)]
 struct Summary {
     seed: u64,
@@ -122,7 +123,7 @@ fn tunings(server: &Server) -> Vec<Listed> {
     names.truncate(LISTED_MAX);
     let listed = |name: String| {
         let folder = server.folder(TUNINGS, &name)?;
-        Some(Listed { record: read_json(&server.access, &folder, RECORD), name })
+        Some(Listed { record: read_json(&server.access, File::Tuning, &folder.join(RECORD)), name })
     };
     names.into_iter().filter_map(listed).collect()
 }

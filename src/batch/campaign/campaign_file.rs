@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rafture_nemesis::schedule::file::Position;
 use rafture_nemesis::toml_file::{self, Key, Keys, TomlError, Value, whole_number};
+use rafture_reports::migrate::campaign_file::{self as old_keys, TABLE};
 use rafture_reports::store;
 use rafture_simulated_node::adaptor::SELF_CHECKS;
 use rafture_workloads::systems;
@@ -36,7 +37,7 @@ const TOP_KEYS: [&str; 11] = [
     "run",
     "canary",
     "labels",
-    "retention",
+    TABLE.name,
     "explore",
 ];
 
@@ -200,7 +201,7 @@ pub(crate) fn parse(text: &str) -> Result<Campaign, TomlError> {
         stop_after: top.get("stop-after").map(as_count).transpose()?,
         jobs: top.get("jobs").map(as_count).transpose()?,
         seed: top.get("seed").map(whole_number).transpose()?,
-        fixed: fixed.into_iter().flatten().chain(parse_retention(kind, &top)?).collect(),
+        fixed: fixed.into_iter().flatten().chain(parse_moved_table(kind, &top)?).collect(),
         axes,
         seeds,
         canary: parse_canary(kind, &top)?,
@@ -284,7 +285,7 @@ fn parse_setting(kind: Kind, key: Key<'_>, value: Value<'_>) -> Result<Setting, 
     parse_value(kind, &flag_name(kind, key)?, value)
 }
 
-/// The name of the flag that a key stands for. The key may be an older name.
+/// The name of the flag that a key stands for.
 fn flag_name(kind: Kind, key: Key<'_>) -> Result<String, TomlError> {
     let (name, at): (&str, _) = (key.get_ref(), key.span().start);
     if OWN_FLAGS.contains(&name) {
@@ -294,11 +295,11 @@ fn flag_name(kind: Kind, key: Key<'_>) -> Result<String, TomlError> {
         ));
     }
     if kind == Kind::Searches {
-        return searches::flag_name(name).map(str::to_owned).map_err(|message| TomlError { at, message });
+        return searches::flag_name(old_keys::key_of_search(name))
+            .map(str::to_owned)
+            .map_err(|message| TomlError { at, message });
     }
-    let run = flags::all();
-    let has_alias = |flag: &&clap::Arg| flag.get_all_aliases().is_some_and(|all| all.contains(&name));
-    let name = run.get_arguments().find(has_alias).and_then(clap::Arg::get_long).unwrap_or(name);
+    let (run, name) = (flags::all(), old_keys::key_of_run(name));
     let mut names: Vec<&str> = run.get_arguments().filter_map(clap::Arg::get_long).collect();
     names.retain(|name| !OWN_FLAGS.contains(name));
     if !names.contains(&name) {
@@ -323,15 +324,18 @@ fn parse_value(kind: Kind, name: &str, value: Value<'_>) -> Result<Setting, Toml
     Ok(Setting { flag, at: toml_file::start(value) })
 }
 
-/// `passed` in `[retention]` is the first spelling of `keep` in `[run]`.
-fn parse_retention(kind: Kind, top: &Keys<'_>) -> Result<Option<Setting>, TomlError> {
-    let Some(table) = top.get("retention") else { return Ok(None) };
+/// Reads [`TABLE`] as the flag in `[run]` that it stands for.
+fn parse_moved_table(kind: Kind, top: &Keys<'_>) -> Result<Option<Setting>, TomlError> {
+    let Some(table) = top.get(TABLE.name) else { return Ok(None) };
     if kind == Kind::Searches {
-        return Err(problem(table, &"searches keep only their findings (hint: leave [retention] out)"));
+        return Err(problem(
+            table,
+            &format!("searches keep only their findings (hint: leave [{}] out)", TABLE.name),
+        ));
     }
-    let passed = Keys::of_value(table, &["passed"])?.get("passed");
-    let default = Setting { flag: Flag::new("keep", "reports"), at: toml_file::start(table) };
-    passed.map_or(Ok(default), |value| parse_value(kind, "keep", value)).map(Some)
+    let value = Keys::of_value(table, &[TABLE.key])?.get(TABLE.key);
+    let default = Setting { flag: Flag::new(TABLE.flag, TABLE.default), at: toml_file::start(table) };
+    value.map_or(Ok(default), |value| parse_value(kind, TABLE.flag, value)).map(Some)
 }
 
 fn parse_canary(kind: Kind, top: &Keys<'_>) -> Result<Canary, TomlError> {
@@ -612,10 +616,23 @@ mod tests {
     }
 
     #[test]
-    fn the_old_and_the_new_keys_of_a_search_mean_the_same() {
-        let cells = |keys: &str| campaign(&format!("run = {{ adaptor = 'rafture', {keys} }}")).cells(0);
-        assert_eq!(cells("jobs = 2"), cells("threads = 2"));
-        assert_eq!(cells("option = ['a=1', 'b=2']"), cells("set = ['a=1', 'b=2']"));
+    fn a_key_that_the_migration_converts_means_the_same() {
+        for (stored, today) in [
+            ("run = { adaptor = 'rafture', threads = 2 }", "run = { adaptor = 'rafture', jobs = 2 }"),
+            (
+                "run = { adaptor = 'rafture', set = ['a=1'] }",
+                "run = { adaptor = 'rafture', option = ['a=1'] }",
+            ),
+            (
+                "run = { quiet = '1s', patience = '2s' }",
+                "run = { operation-timeout = '2s', recovery-time = '1s' }",
+            ),
+            ("matrix.audit-disks = [true]", "matrix.trial-crashes = [true]"),
+            ("retention.passed = 'all'", "run.keep = 'all'"),
+            ("[retention]", "run.keep = 'reports'"),
+        ] {
+            assert_eq!(campaign(stored).cells(0), campaign(today).cells(0), "{stored}");
+        }
     }
 
     #[test]

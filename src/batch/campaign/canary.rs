@@ -1,24 +1,24 @@
 //! A canary is a run that must fail. If it passes, the night would miss real bugs too.
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::Canary;
-use rafture_reports::campaign::verdict::{Gap, PlannedCanary};
+use rafture_reports::campaign::{Canary, PlannedCanary};
 
 use super::campaign_file::{Cell, Kind, mix_bits};
 use super::night_folder::{self, CANARY};
-use super::{Night, explore};
+use super::summary::untested;
+use super::{CampaignRun, explore};
 use crate::batch::journal::unwritable;
 use crate::error::Error;
 
-impl Night<'_> {
+impl CampaignRun<'_> {
     /// Writes down which canaries the night must find. It is not `valid` until each has given an answer, whatever ends it.
     pub(super) fn plan_canaries(&mut self) {
         let (campaign, setup) = (self.campaign, &mut self.folder.record.setup);
         let planted = campaign.has_canary.then(|| PlannedCanary::new(&[&campaign.canary.defect]));
         let own = (campaign.is_exploring && !campaign.is_canary_off).then(explore::own_canary);
         setup.planned_canaries = planted.into_iter().chain(own).collect();
-        setup.gaps = Vec::from_iter(
-            campaign.is_canary_off.then(|| Gap::without_canary("the campaign file turns it off")),
+        setup.untested = Vec::from_iter(
+            campaign.is_canary_off.then(|| untested::without_canary("the campaign file turns it off")),
         );
     }
 
@@ -40,8 +40,8 @@ impl Night<'_> {
         };
         let path = &self.folder.path;
         let found = if canary.is_found { "found" } else { "not found" };
-        let line = match canary.confusion(&night_folder::journal(path)?.all()?) {
-            Some(gap) => gap.sentence,
+        let line = match untested::confusion(&canary, &night_folder::journal(path)?.all()?) {
+            Some(untested) => untested.sentence,
             None => format!("canary {}: {found} in run {}", canary.defect, canary.tries),
         };
         night_folder::put_canaries(path, &[night_folder::canaries(path), vec![canary]].concat())
@@ -68,8 +68,8 @@ impl Night<'_> {
         let (wanted, kind) = (&self.campaign.canary, self.campaign.kind);
         let seed = 1 + mix_bits(self.folder.seed(self.campaign) ^ number) % 999_999_999;
         let arguments = kind.words(&wanted.flags(kind, seed));
-        let stored = self.run(&Cell { seed, arguments, ..Cell::default() }, CANARY)?;
-        let (is_found, entry) = (stored.verdict(&[]) == Verdict::Invalid, stored.entry);
+        let entry = self.run(&Cell { seed, arguments, ..Cell::default() }, CANARY)?;
+        let is_found = entry.verdict == Verdict::Invalid;
         // Keep only runs that did not find the bug, because someone has to look into them. The command of a search needs its case.
         if let Some(run) = entry.run.filter(|_| is_found && kind == Kind::Runs) {
             let path = self.folder.store.join(run);

@@ -66,7 +66,7 @@ fn accepted(KnownLine { head, needs, comment, .. }: &KnownLine<'_>) -> Result<Ac
     if comment.is_empty() {
         return Err("an accepted failure needs a reason (hint: in the file, it follows `#`)");
     }
-    let with = needs.iter().map(|word| (*word).to_owned()).collect();
+    let with = needs.iter().copied().collect();
     Ok(Accepted { signature: head[0].to_owned(), with, reason: (*comment).to_owned() })
 }
 
@@ -82,7 +82,7 @@ pub(super) fn accept(arguments: &AcceptArguments) -> Result<Verdict, Error> {
     let new = new.map_err(|why| Error::Argument(why.into()))?;
     warn(spelling::warnings(&new, &spelling::described));
     let text = if known.exists() { read_text(known, "")? } else { String::new() };
-    if Accepted::find(&parse(known, &text)?, &new.signature, &[], &new.with).is_some() {
+    if Accepted::find(&parse(known, &text)?, &new.signature, &new.with).is_some() {
         println!("`{}` accepts {signature} already", known.display());
         return Ok(Verdict::Valid);
     }

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::StoredNight;
+use rafture_reports::campaign::Night;
 use rafture_reports::{RunFolder, Store};
+use walkdir::WalkDir;
 
 use super::attempts;
 use super::night_folder::{Record, is_memory, lock, record, require_night, write_summaries};
@@ -67,7 +68,7 @@ pub(super) fn merge(arguments: &MergeArguments) -> Result<Verdict, Error> {
     let mut verdicts = Vec::new();
     for (path, sources) in nights {
         let stored = merge_night(&sources, &path)?;
-        verdicts.push(stored.verdict());
+        verdicts.push(stored.verdict);
         super::print_summary(&path, stored);
     }
     Ok(Verdict::worst(verdicts))
@@ -136,25 +137,26 @@ fn plan(run: &Path) -> Result<Vec<u8>, Error> {
 
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
-    for entry in fs::read_dir(from)? {
+    for entry in WalkDir::new(from).min_depth(1) {
         let entry = entry?;
-        let (kind, target) = (entry.file_type()?, to.join(entry.file_name()));
+        let (kind, target) = (entry.file_type(), to.join(entry.relative_path()));
         if kind.is_dir() {
-            copy(&entry.path(), &target)?;
+            fs::create_dir(target)?;
         } else if kind.is_file() {
-            fs::copy(entry.path(), &target)?;
+            fs::copy(entry.path(), target)?;
         }
     }
     Ok(())
 }
 
 /// Adds the attempts of several nights to another, and writes its summaries.
-pub(super) fn merge_night(sources: &[PathBuf], to: &Path) -> Result<StoredNight, Error> {
+pub(super) fn merge_night(sources: &[PathBuf], to: &Path) -> Result<Night, Error> {
     require_night(to)?;
     let own = (to.join("night.json").exists() && !is_memory(to)).then_some(to);
     let all = Vec::from_iter(own.into_iter().chain(sources.iter().map(PathBuf::as_path)));
     let first = record(all[0])?;
     for night in &all {
+        require_night(night)?;
         let (one, other, record) = (night.display(), all[0].display(), record(night)?);
         let hint = "(hint: start all shards of a night with the same `--night NAME`)";
         let message = format!("`{one}` and `{other}` have different campaign files {hint}");

@@ -11,6 +11,7 @@
 //! | `lines` | the sum of the line coverage |
 //! | `spelling` | names in the known failures that cannot exist |
 //! | `night_folder` | what is stored of a night |
+//! | `summary` | the failures and the verdict of a night |
 //! | `searches` | runs that are searches in the simulator |
 //! | `merge` | the stores of several machines in one |
 //! | `attempts` | one night from all attempts of its shards |
@@ -25,6 +26,7 @@ mod merge;
 mod night_folder;
 mod searches;
 mod spelling;
+mod summary;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,7 +37,8 @@ use clap::{Args, Subcommand};
 use nix::sys::signal::Signal;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
-use rafture_reports::campaign::{Entry, StoredEntry, StoredNight};
+use rafture_reports::campaign::{Entry, Night, is_conclusive};
+use rafture_reports::results::violations::Violation;
 use rafture_reports::text_drawing::plain;
 use rafture_reports::{RunFolder, Store};
 use serde_json::json;
@@ -43,6 +46,7 @@ use tokio::sync::watch;
 
 use super::journal::Journal;
 use super::runner::{Done, Runner, Shard, child};
+use super::triage::Triaged;
 use crate::command_line::as_started;
 use crate::coverage::CoverageFlags;
 use crate::duration::{Span, time_limit};
@@ -125,7 +129,7 @@ enum Other {
 }
 
 /// A night whose runs are being made.
-struct Night<'a> {
+struct CampaignRun<'a> {
     campaign: &'a Campaign,
     folder: NightFolder,
     labels: BTreeMap<String, String>,
@@ -156,7 +160,7 @@ pub fn campaign(
         "searches in the simulator have another kind of known findings (hint: the key `known` in [run])";
     require(campaign.kind == Kind::Runs || arguments.known.is_none(), message)?;
     let accepted = match known::read(arguments.known.as_deref()) {
-        // Releases did not look for the usual file, so one with that name may have another purpose.
+        // The user has not named the file, so it may have another purpose.
         Err(error) if arguments.known.is_none() && !campaign.is_exploring => {
             tracing::warn!("warning: no failure is accepted: {error}");
             Vec::new()
@@ -197,13 +201,14 @@ pub fn campaign(
     };
     (folder.record.ended, folder.record.stopped) = (false, None);
     let (cancelled, next_summary) = (OnceLock::new(), Mutex::new(Instant::now()));
-    let mut night = Night { campaign: &campaign, folder, labels, runner, cancelled, next_summary, lines };
+    let mut night =
+        CampaignRun { campaign: &campaign, folder, labels, runner, cancelled, next_summary, lines };
     let stored = if campaign.is_exploring {
         night.explore(shard, given_jobs.is_some())?
     } else {
         night.make_runs(shard)?
     };
-    let (verdict, folder) = (stored.verdict(), &night.folder.path);
+    let (verdict, folder) = (stored.verdict, &night.folder.path);
     hand_over(&store, folder);
     crate::run::warn(stored.failures.iter().filter_map(|failure| failure.warning.clone()));
     if arguments.json {
@@ -223,10 +228,9 @@ fn until_interrupt(done: Result<(), Error>) -> Result<(), Error> {
 }
 
 /// Prints the result of a night, with the commands that repeat its failures.
-fn print_summary(folder: &Path, mut stored: StoredNight) {
-    let night = &mut stored.night;
-    let entries = night.entries.iter_mut().map(|entry| &mut entry.command);
-    let canaries = night.canaries.iter_mut().map(|canary| &mut canary.command);
+fn print_summary(folder: &Path, mut stored: Night) {
+    let entries = stored.entries.iter_mut().map(|entry| &mut entry.command);
+    let canaries = stored.canaries.iter_mut().map(|canary| &mut canary.command);
     let failures = stored.failures.iter_mut().map(|failure| &mut failure.command);
     entries.chain(canaries).chain(failures).for_each(|command| *command = as_started(command));
     println!("page: {}", folder.join("night.html").display());
@@ -237,21 +241,14 @@ fn print_summary(folder: &Path, mut stored: StoredNight) {
 }
 
 /// The line that tells the user about a finished run.
-fn progress_line(stored: &StoredEntry, accepted: &[Accepted]) -> String {
-    let Entry { verdict, title, seconds, cause, .. } = &stored.entry;
-    let signatures = stored
-        .facts
-        .symptoms
-        .iter()
-        .filter(|symptom| !symptom.is_starved)
-        .map(|symptom| symptom.signature.clone());
-    let why = signatures.reduce(|all, next| format!("{all}, {next}")).or_else(|| {
-        cause.as_ref().map(|cause| {
-            // A cause groups runs, so it has lost the numbers of its sentence.
-            if stored.entry.is_conclusive() { cause.to_string() } else { stored.entry.sentence.clone() }
-        })
-    });
-    let rest = Some(stored.verdict(accepted)).filter(|rest| rest != verdict && *rest != Verdict::Valid);
+fn progress_line(stored: &Entry, accepted: &[Accepted]) -> String {
+    let Entry { verdict, title, seconds, label, sentence, facts, .. } = stored;
+    let signatures = facts.violations.iter().filter(|one| one.excuse.is_none()).map(Violation::signature);
+    // A label groups runs, so it has lost the numbers of its sentence.
+    let other = (*verdict != Verdict::Valid).then(|| if is_conclusive(*verdict) { label } else { sentence });
+    let why = signatures.reduce(|all, next| format!("{all}, {next}")).or(other.cloned());
+    let rest = Some(Triaged::alone(stored, accepted).verdict())
+        .filter(|rest| rest != verdict && *rest != Verdict::Valid);
     let rest = rest.map(|rest| format!("; {rest} without what is accepted")).unwrap_or_default();
     format!(
         "{verdict} {title} in {seconds:.1} s{}{rest}",
@@ -259,16 +256,16 @@ fn progress_line(stored: &StoredEntry, accepted: &[Accepted]) -> String {
     )
 }
 
-impl Night<'_> {
+impl CampaignRun<'_> {
     /// Draws runs until the budget is spent, and writes the summaries.
-    fn explore(&mut self, shard: Shard, has_fixed_jobs: bool) -> Result<StoredNight, Error> {
+    fn explore(&mut self, shard: Shard, has_fixed_jobs: bool) -> Result<Night, Error> {
         let journal = night_folder::journal(&self.folder.path)?;
         self.folder.recover_runs(&[], &journal)?;
         journal.all()?.iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
         let left = self.runner.budget.unwrap_or_default().saturating_sub(self.runner.spent_before);
         let (name, night) = (&self.folder.record.name, &self.folder.record.night);
         tracing::info!("{name} {night}: searching for {}", Span(Duration::from_secs(left.as_secs())));
-        self.folder.record.setup.started = explore::started_before(&self.folder);
+        self.folder.record.setup.started = explore::started_before(&self.folder)?;
         self.plan_canaries();
         self.sum_up(true)?;
         until_interrupt(self.find_canary())?;
@@ -278,16 +275,16 @@ impl Night<'_> {
     }
 
     /// Whether a run counts for `--stop-after`.
-    fn is_failure(&self, stored: &StoredEntry) -> bool {
-        let verdict = stored.verdict(&self.folder.record.setup.accepted);
+    fn is_failure(&self, stored: &Entry) -> bool {
+        let verdict = Triaged::alone(stored, &self.folder.record.setup.accepted).verdict();
         verdict == Verdict::Invalid || verdict == Verdict::Harness && !self.campaign.is_exploring
     }
 
     /// Makes a run part of the night.
-    fn count(&self, journal: &Journal<StoredEntry>, stored: &StoredEntry) -> Result<(), Error> {
-        journal.put(stored.entry.cell.to_string(), stored.clone())?;
+    fn count(&self, journal: &Journal<Entry>, stored: &Entry) -> Result<(), Error> {
+        journal.put(stored.cell.to_string(), stored.clone())?;
         self.runner.count(self.is_failure(stored));
-        self.sum_up(stored.entry.verdict != Verdict::Valid)
+        self.sum_up(stored.verdict != Verdict::Valid)
     }
 
     /// A killed night must have current summaries, and must not get its whole budget again.
@@ -302,7 +299,7 @@ impl Night<'_> {
     }
 
     /// Makes the missing runs of a shard, and writes the summaries.
-    fn make_runs(&mut self, shard: Shard) -> Result<StoredNight, Error> {
+    fn make_runs(&mut self, shard: Shard) -> Result<Night, Error> {
         let cells = self.campaign.cells(self.folder.seed(self.campaign));
         let journal = night_folder::journal(&self.folder.path)?;
         self.folder.recover_runs(&cells, &journal)?;
@@ -335,7 +332,7 @@ impl Night<'_> {
         self.finish(missing() == 0)
     }
 
-    fn finish(&mut self, is_complete: bool) -> Result<StoredNight, Error> {
+    fn finish(&mut self, is_complete: bool) -> Result<Night, Error> {
         self.folder.record.stopped = self.runner.reason_to_stop().filter(|_| !is_complete);
         // A night that has reached its own limits must not continue tomorrow.
         self.folder.record.ended = is_complete || !self.runner.is_interrupted();
@@ -344,9 +341,9 @@ impl Night<'_> {
         night_folder::write_summaries(&self.folder.path)
     }
 
-    fn make_cell(&self, cell: &Cell, journal: &Journal<StoredEntry>) -> Done<()> {
+    fn make_cell(&self, cell: &Cell, journal: &Journal<Entry>) -> Done<()> {
         let stored = self.run(cell, &cell.key())?;
-        if stored.entry.verdict == Verdict::Valid {
+        if stored.verdict == Verdict::Valid {
             let _ = std::fs::remove_file(self.folder.log(&cell.key()));
         }
         self.count(journal, &stored)?;
@@ -354,7 +351,7 @@ impl Night<'_> {
     }
 
     /// Makes one run or search. `key` is that of the cell, or [`CANARY`]. A run that an interruption has cut short is [`Error::Interrupted`].
-    fn run(&self, cell: &Cell, key: &str) -> Result<StoredEntry, Error> {
+    fn run(&self, cell: &Cell, key: &str) -> Result<Entry, Error> {
         let NightFolder { store, record, .. } = &self.folder;
         let mut arguments = vec![format!("--store={}", store.display()), format!("--name={}", record.name)];
         arguments.extend_from_slice(&cell.arguments);
@@ -362,7 +359,7 @@ impl Night<'_> {
             // One finding is enough for a canary.
             arguments.extend((key != CANARY).then(|| "--keep-going".to_owned()));
             let process = child("sim", arguments, self.folder.log(key))?;
-            return Ok(StoredEntry::new(searches::make(&process, cell, store)?, None));
+            return searches::make(&process, cell, store);
         }
         arguments.extend(night_folder::labels(self.campaign, record, key, &self.labels));
         // A run that ends at an accepted failure would not test what comes after it.
@@ -395,7 +392,7 @@ impl Night<'_> {
                 stored.facts.after_s = (10.0 * self.runner.spent().as_secs_f64()).round() / 10.0;
                 Ok(stored)
             }
-            (Err(message), seconds) => Ok(StoredEntry::new(cell.broken(&process, message, seconds), None)),
+            (Err(message), seconds) => Ok(cell.broken(&process, message, seconds)),
         }
     }
 }

@@ -24,10 +24,10 @@ use nix::fcntl::{Flock, FlockArg};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
 use rafture_reports::campaign::failures::Example;
-use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::campaign::{Canary, Entry, Setup, StoredEntry, StoredNight};
+use rafture_reports::campaign::{Canary, Entry, Night, Setup};
+use rafture_reports::migrate::{self, refuse_later};
 use rafture_reports::results::{INTERRUPTION, Results};
-use rafture_reports::store::{RunFolder, UtcTime, check_name, create_folders};
+use rafture_reports::store::{RunFolder, StoreError, UtcTime, check_name, create_folders};
 use serde::{Deserialize, Serialize};
 
 use super::attempts::{self, Attempt};
@@ -52,6 +52,7 @@ pub(super) const OWN_CANARY: &str = "canary-";
 /// The folder of the attempts that a night keeps.
 pub(super) const ATTEMPTS: &str = "attempts";
 
+const SUMMARY: &str = "summary.json";
 const OTHER_NIGHT: &str = "(hint: --night NAME starts another night)";
 /// How long a run may take to end after its campaign was killed.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
@@ -67,7 +68,7 @@ pub(super) struct Record {
     /// Number of runs in the whole matrix.
     pub(super) cells: usize,
     pub(super) shards: Vec<Shard>,
-    /// The checksum of the server that its runs have tested. Release 0.5.0 and earlier ones have stored none.
+    /// The checksum of the server that its runs have tested, if it is known.
     #[serde(default)]
     pub(super) build: Option<String>,
     /// Whether its results are computed from the attempts that it keeps.
@@ -117,15 +118,13 @@ impl Cell {
     }
 
     /// Its result, from the folder of its run.
-    pub(super) fn entry(&self, folder: &RunFolder) -> Result<StoredEntry, Error> {
+    pub(super) fn entry(&self, folder: &RunFolder) -> Result<Entry, Error> {
         let (results, faults) = (folder.results()?, folder.faults()?);
-        let arguments: Arguments = read_json(&folder.path().join("plan.json"))?;
-        let mut stored =
-            StoredEntry::new(Entry::of(self.index, self.title.clone(), &results, &faults), Some(&results));
+        let arguments = RunPlan::read(folder)?.arguments;
+        let mut stored = Entry::of(self.index, self.title.clone(), &results);
         let effective = features::effective(&faults, results.verdict);
         let flags = flags::of(&arguments).into_iter().map(|flag| (flag.name, flag.value)).collect();
         stored.facts.example = Example { flags, features: features::of_run(&arguments, effective) };
-        stored.facts.symptoms = Symptom::all(&results, &faults);
         stored.read_errors(folder.path());
         Ok(stored)
     }
@@ -208,7 +207,7 @@ impl NightFolder {
                 is_current(&stored.record),
                 &has(&format!("tested another build of the server {OTHER_NIGHT}")),
             )?;
-            if stored.record.ended && stored.summary(None).verdict() == Verdict::Harness {
+            if stored.record.ended && stored.summary(None).verdict == Verdict::Harness {
                 tracing::info!("{}, so it starts again", has("ended as `harness`"));
                 stored.keep_in(&path)?;
                 remove_results(&path)?;
@@ -244,14 +243,14 @@ impl NightFolder {
 
     /// Finds runs of this night whose results were not written down, because the campaign was killed. Complete runs count; others
     /// are deleted.
-    pub(super) fn recover_runs(&self, cells: &[Cell], journal: &Journal<StoredEntry>) -> Result<(), Error> {
+    pub(super) fn recover_runs(&self, cells: &[Cell], journal: &Journal<Entry>) -> Result<(), Error> {
         // Folders of runs begin with their time, so runs of earlier nights can be skipped.
         let began: String =
             self.record.started_at.chars().filter(|c| c.is_ascii_digit() || *c == 'T').collect();
         let runs = self.store.join(&self.record.name);
         // An earlier attempt can have made a run in the same second.
         let earlier = attempts::kept(&self.path)?.into_iter().flat_map(|attempt| attempt.runs);
-        let earlier = BTreeSet::from_iter(earlier.filter_map(|run| run.entry.run));
+        let earlier = BTreeSet::from_iter(earlier.filter_map(|run| run.run));
         let is_earlier = |name: &str| earlier.contains(&format!("{}/{name}", self.record.name));
         for name in names(&runs).into_iter().filter(|name| *name >= began && !is_earlier(name)) {
             let Ok(folder) = RunFolder::open(runs.join(&name)) else { continue };
@@ -314,8 +313,9 @@ fn wait_for_end(controller: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Refuses a folder with files that no night has written, because a night replaces and removes files in its folder.
+/// Refuses a folder with files that no night of this format has written, because a night replaces and removes files in its folder.
 pub(super) fn require_night(path: &Path) -> Result<(), Error> {
+    refuse_later(&path.join(SUMMARY))?;
     // A night that was killed before its first record has left these, and nothing in them.
     let is_empty_part = |name: &String| {
         (["cells", "logs", "lock"].contains(&name.as_str()) || name.starts_with(".writing-"))
@@ -338,8 +338,7 @@ pub(super) fn lock(path: &Path) -> Result<Flock<File>, Error> {
 
 /// Whether the folder has a summary without its runs. A CI job restores only that much of earlier nights.
 pub(super) fn is_memory(path: &Path) -> bool {
-    path.join("summary.json").exists()
-        && ["cells", "lock", ATTEMPTS].iter().all(|name| !path.join(name).exists())
+    path.join(SUMMARY).exists() && ["cells", "lock", ATTEMPTS].iter().all(|name| !path.join(name).exists())
 }
 
 /// Removes what the night in this folder has found out. The folders of its runs stay.
@@ -352,12 +351,12 @@ pub(super) fn remove_results(path: &Path) -> Result<(), Error> {
 }
 
 /// The results of the night in this folder.
-pub(super) fn journal(path: &Path) -> Result<Journal<StoredEntry>, Error> {
+pub(super) fn journal(path: &Path) -> Result<Journal<Entry>, Error> {
     Journal::open(path.join("cells"), Layout::Cells)
 }
 
 /// The finished runs of all nights in a store.
-pub(crate) fn runs_of_nights(store: &Path) -> Result<Vec<StoredEntry>, Error> {
+pub(crate) fn runs_of_nights(store: &Path) -> Result<Vec<Entry>, Error> {
     let mut runs = Vec::new();
     for nights in names(store).iter().map(|campaign| store.join(campaign).join("nights")) {
         for night in names(&nights) {
@@ -368,8 +367,10 @@ pub(crate) fn runs_of_nights(store: &Path) -> Result<Vec<StoredEntry>, Error> {
 }
 
 /// The night that has made the run in this folder, if the store still has it.
-pub(crate) fn night_of(run: &Path, results: &Results) -> Option<StoredNight> {
-    read_json(&run.parent()?.join("nights").join(results.labels.get(NIGHT)?).join("summary.json")).ok()
+pub(crate) fn night_of(run: &Path, results: &Results) -> Option<Night> {
+    migrate::File::Night
+        .read(&run.parent()?.join("nights").join(results.labels.get(NIGHT)?).join(SUMMARY))
+        .ok()
 }
 
 pub(super) fn record(path: &Path) -> Result<Record, Error> {
@@ -386,27 +387,39 @@ pub(super) fn put_canaries(path: &Path, canaries: &[Canary]) -> Result<(), Error
 }
 
 /// Sums up the night in this folder, and writes that in all formats.
-pub(super) fn write_summaries(path: &Path) -> Result<StoredNight, Error> {
+pub(super) fn write_summaries(path: &Path) -> Result<Night, Error> {
     let present = Attempt::read(path)?;
-    let mut stored = present.summary(previous_night(path, &present.record).as_ref());
+    let mut stored = present.summary(previous_night(path, &present.record)?.as_ref());
     stored.line_coverage = rafture_coverage::stored_summary(path);
-    let store = path.ancestors().nth(3).unwrap_or(path);
-    let known = stored.setup.known_file.as_ref().map(|file| format!(" --known {}", quoted(file)));
-    stored.add_comparisons(&|run| quoted(&store.join(run).to_string_lossy()), &known.unwrap_or_default());
+    add_comparisons(&mut stored, path.ancestors().nth(3).unwrap_or(path));
     write(&path.join("summary.md"), &stored.markdown())?;
     write(&path.join("junit.xml"), &stored.junit())?;
     // The store is three folders above the folder of a night.
     write(&path.join("night.html"), &stored.html(&|run| format!("../../../{run}/report.html")))?;
-    write_json(&path.join("summary.json"), &stored)?;
+    write_json(&path.join(SUMMARY), &stored)?;
     Ok(stored)
 }
 
-/// The last earlier night that has a summary.
-pub(super) fn previous_night(path: &Path, record: &Record) -> Option<StoredNight> {
-    let nights = path.parent()?;
+/// Gives each failure its command `rafture compare`.
+fn add_comparisons(night: &mut Night, store: &Path) {
+    let known =
+        night.setup.known_file.as_ref().map(|file| format!(" --known {}", quoted(file))).unwrap_or_default();
+    for failure in &mut night.failures {
+        let example = night.entries.iter().find(|entry| failure.cells.first() == Some(&entry.cell));
+        failure.compare = example.and_then(|entry| entry.run.as_deref()).map(|run| {
+            let run = quoted(&store.join(run).to_string_lossy());
+            format!("rafture compare {run}{known} --signature {} --new PROGRAM", failure.signature)
+        });
+    }
+}
+
+/// The last earlier night that has a readable summary. One of a later format is an error, because its failures would be forgotten.
+pub(super) fn previous_night(path: &Path, record: &Record) -> Result<Option<Night>, Error> {
+    let Some(nights) = path.parent() else { return Ok(None) };
     let earlier = records(nights).into_iter().rev().filter(|other| other.started_at < record.started_at);
-    let summary = |other: Record| read_json(&nights.join(other.night).join("summary.json")).ok();
-    earlier.filter_map(summary).next()
+    let mut summaries =
+        earlier.map(|other| migrate::File::Night.read(&nights.join(other.night).join(SUMMARY)));
+    Ok(summaries.find(|read| !matches!(read, Err(StoreError::Read(..)))).transpose()?)
 }
 
 /// All nights of a campaign, in the order of their start. Users can choose any name, so names do not show the order.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use clap::{Args, Command};
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::{Cause, Entry};
+use rafture_reports::campaign::Entry;
 
 use super::campaign_file::Cell;
 use crate::adaptor::findings::Line;
@@ -55,7 +55,7 @@ pub(super) fn check(flags: &[Flag]) -> Result<(), clap::Error> {
     command.try_get_matches_from(words(flags)).map(drop)
 }
 
-/// Makes a search. Its first new finding is the cause of its entry.
+/// Makes a search. Its first new finding is the label of its entry.
 pub(super) fn make(process: &RunProcess, cell: &Cell, store: &Path) -> Result<Entry, Error> {
     let (ended, seconds) = process.output()?;
     let new: Vec<Line> = Line::all(&ended.stdout).filter(|line| line.sought).collect();
@@ -63,12 +63,6 @@ pub(super) fn make(process: &RunProcess, cell: &Cell, store: &Path) -> Result<En
     let verdicts = [Verdict::Valid, Verdict::Unknown, Verdict::Vacuous];
     let verdict =
         verdicts.into_iter().find(|verdict| ended.status.code() == Some(verdict.exit_code().into()));
-    let cause = |oracle: String, anomaly: String| Cause {
-        system: cell.system.clone(),
-        oracle,
-        anomaly,
-        fault: String::new(),
-    };
     Ok(match (new.split_first(), verdict) {
         (Some((first, others)), _) => {
             let names: Vec<String> =
@@ -83,17 +77,13 @@ pub(super) fn make(process: &RunProcess, cell: &Cell, store: &Path) -> Result<En
             Entry {
                 run: folder.map(|folder| folder.to_string_lossy().into_owned()),
                 verdict: Verdict::Invalid,
-                cause: Some(cause(first.check.clone(), first.signature.clone())),
+                label: first.signature.clone(),
                 sentence: format!("{}: {}{also}", first.library, first.sentence),
                 command: first.command.clone(),
                 ..entry
             }
         }
-        (None, Some(verdict)) => Entry {
-            verdict,
-            cause: (verdict != Verdict::Valid).then(|| cause(verdict.to_string(), String::new())),
-            ..entry
-        },
+        (None, Some(verdict)) => Entry { verdict, label: String::new(), ..entry },
         (None, None) => entry,
     })
 }

@@ -7,15 +7,17 @@ use std::path::Path;
 use rafture_nemesis::fault::{self, FaultKind};
 use rafture_nemesis::toml_file;
 use rafture_reports::campaign::failures::Accepted;
-use rafture_reports::campaign::names;
+use rafture_reports::campaign::{Feature, names};
 use rafture_workloads::systems::package;
 use rafture_workloads::workload;
+use walkdir::WalkDir;
 
-use crate::batch::journal;
 use crate::run::features;
 
 /// Descriptions are sought this many folders below the current one.
 const DEPTH_MAX: usize = 2;
+/// The hint for a wrong size of a cluster.
+const NODES: &str = "a number, as in `nodes=3`";
 
 /// Returns the names that the user's descriptions define in a table, such as `faults`.
 type Described<'a> = &'a dyn Fn(&str) -> BTreeSet<String>;
@@ -32,9 +34,10 @@ pub(super) fn warnings(line: &Accepted, described: Described<'_>) -> Vec<String>
 }
 
 /// Each system has other options, so any other `NAME=VALUE` can exist.
-fn of_feature(feature: &str, described: Described<'_>) -> Option<String> {
-    let hint = match feature.split_once('=') {
-        Some(("workload", name)) => {
+fn of_feature(feature: &Feature, described: Described<'_>) -> Option<String> {
+    let word = feature.to_string();
+    let hint = match feature {
+        Feature::Workload(name) => {
             let own = workload::all().into_iter().map(|one| one.name().to_owned());
             let others = workload::OTHER_NAMES.iter().map(|(other, _)| (*other).to_owned());
             format!(
@@ -42,14 +45,14 @@ fn of_feature(feature: &str, described: Described<'_>) -> Option<String> {
                 nearest(name, own.chain(others).chain(described("workloads")).collect())?
             )
         }
-        Some(("nodes", count)) if count.parse().is_ok_and(|nodes: usize| nodes > 0) => return None,
-        Some(("nodes", _)) => "a number, as in `nodes=3`".into(),
-        Some(("system", name)) if package::split(name).0 != name => {
-            format!("leave out the version: `system={}`", package::split(name).0)
-        }
-        Some((name, _)) if !name.contains([':', '@']) => return None,
-        _ => {
-            let kind = features::name(feature);
+        Feature::Nodes(1..) => return None,
+        Feature::Nodes(0) => NODES.into(),
+        Feature::Option(name, _) if name == "nodes" => NODES.into(),
+        Feature::System(name) if package::split(name).0 == name => return None,
+        Feature::System(name) => format!("leave out the version: `system={}`", package::split(name).0),
+        Feature::Option(name, _) if !name.contains([':', '@']) => return None,
+        Feature::Option(..) | Feature::Fault(_) => {
+            let kind = features::name(&word);
             let built_in = fault::kinds().map(|kind| kind.to_string());
             let right = kind
                 .parse::<FaultKind>()
@@ -59,7 +62,7 @@ fn of_feature(feature: &str, described: Described<'_>) -> Option<String> {
                 Some(right) => {
                     format!("the nearest fault is `{right}`; no description in this folder defines `{kind}`")
                 }
-                None if kind == feature => return None,
+                None if kind == word => return None,
                 None => format!("only the kind of a fault counts: `{kind}`"),
             }
         }
@@ -80,21 +83,20 @@ fn nearest(text: &str, all: Vec<String>) -> Option<String> {
 
 /// The names in a table, such as `[faults.NAME]`, of the descriptions in the current folder.
 pub(super) fn described(table: &str) -> BTreeSet<String> {
-    names_below(Path::new("."), table, DEPTH_MAX)
+    names_below(Path::new("."), table)
 }
 
-fn names_below(folder: &Path, table: &str, depth: usize) -> BTreeSet<String> {
+fn names_below(folder: &Path, table: &str) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
-    for name in journal::names(folder).into_iter().filter(|name| !name.starts_with('.')) {
-        let path = folder.join(&name);
-        if name.ends_with(".toml") && path.is_file() {
-            let text = fs::read_to_string(&path).unwrap_or_default();
-            let Ok(file) = toml_file::parse(&text) else { continue };
-            let names = file.get_ref().get(table).and_then(|names| names.get_ref().as_table());
-            all.extend(names.into_iter().flatten().map(|(name, _)| name.get_ref().to_string()));
-        } else if depth > 0 {
-            all.extend(names_below(&path, table, depth - 1));
-        }
+    let entries = WalkDir::new(folder).follow_links(true).min_depth(1).max_depth(DEPTH_MAX + 1).into_iter();
+    let entries = entries.filter_entry(|entry| !entry.is_hidden()).flatten();
+    for entry in entries
+        .filter(|entry| entry.file_type().is_file() && entry.path().extension() == Some("toml".as_ref()))
+    {
+        let text = fs::read_to_string(entry.path()).unwrap_or_default();
+        let Ok(file) = toml_file::parse(&text) else { continue };
+        let names = file.get_ref().get(table).and_then(|names| names.get_ref().as_table());
+        all.extend(names.into_iter().flatten().map(|(name, _)| name.get_ref().to_string()));
     }
     all
 }
@@ -104,9 +106,9 @@ mod tests {
     use super::*;
 
     fn warned(line: &str) -> String {
-        let mut words = line.split(' ').map(str::to_owned);
+        let mut words = line.split(' ');
         let line = Accepted {
-            signature: words.next().expect("a word"),
+            signature: words.next().expect("a word").into(),
             with: words.collect(),
             reason: "why".into(),
         };
@@ -154,6 +156,6 @@ mod tests {
         {
             fs::write(folder.path().join(file), text).expect("a file");
         }
-        assert_eq!(Vec::from_iter(names_below(folder.path(), "faults", DEPTH_MAX)), ["seal"]);
+        assert_eq!(Vec::from_iter(names_below(folder.path(), "faults")), ["seal"]);
     }
 }

@@ -1,8 +1,9 @@
 //! `rafture compare`: is a failure fixed, and did recovery get worse?
 //!
 //! `recipe` says which run both builds make, and `builds` how they differ. `pairs` makes the runs, and `observe` reads one.
-//! [`rafture_reports::comparison`] decides and has the pages.
+//! `answer` decides, and [`rafture_reports::comparison`] has the figures and the pages.
 
+mod answer;
 mod builds;
 mod observe;
 mod pairs;
@@ -15,7 +16,7 @@ use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::Store;
 use rafture_reports::campaign::failures::Accepted;
-use rafture_reports::comparison::{Build, Comparison};
+use rafture_reports::comparison::Build;
 
 use super::campaign::known;
 use super::journal::write;
@@ -26,7 +27,7 @@ use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
 use crate::run::{Arguments, KEEP_GOING, hand_over, warn};
 use crate::{interrupt, workers};
-use recipe::Failure;
+use recipe::StoredFailure;
 
 /// The most clusters on one core. They start only while the CPUs have room.
 const JOBS_PER_CORE: usize = 2;
@@ -74,7 +75,7 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
     let failure = arguments
         .failed
         .as_deref()
-        .map(|run| Failure::read(run, arguments.signature.as_deref(), typed))
+        .map(|run| StoredFailure::read(run, arguments.signature.as_deref(), typed))
         .transpose()?;
     let mut sides = builds::of(arguments, failure.as_ref().map(|failure| &failure.recipe), typed)?;
     let schedule = failure.is_none().then(|| recipe::failovers(&sides, typed)).transpose()?.flatten();
@@ -100,7 +101,7 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
         command: flags::command_line(run),
         ..Build::default()
     };
-    let mut start = Comparison::default();
+    let mut start = answer::Evidence::default();
     (start.old, start.new) =
         (build(arguments.old.as_ref(), &sides[0]), build(Some(&arguments.new), &sides[1]));
     (start.is_bisecting, start.folder) = (arguments.bisect, folder.display().to_string());
@@ -159,7 +160,7 @@ pub(crate) fn compare(arguments: &CompareArguments, typed: &[Flag]) -> Result<Ve
 
 fn accepted(arguments: &CompareArguments) -> Result<Vec<Accepted>, Error> {
     match known::read(arguments.known.as_deref()) {
-        // Release 0.4.0 did not read the usual file here, so one with that name may have another purpose.
+        // The user has not named the file, so it may have another purpose.
         Err(error) if arguments.known.is_none() => {
             warn([format!("no failure is accepted: {error}")]);
             Ok(Vec::new())

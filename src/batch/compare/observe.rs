@@ -2,17 +2,17 @@
 
 use rafture_checker::summary::{CheckState, CheckSummary};
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::Facts;
-use rafture_reports::campaign::failures::{Accepted, Example};
-use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::campaign::verdict::Meaning;
-use rafture_reports::comparison::{Observation, Role, Samples, Service, Side, Sighting};
+use rafture_reports::campaign::failures::Accepted;
+use rafture_reports::comparison::{Role, Samples, Service, Side, Sighting};
 use rafture_reports::fault::FaultSpan;
 use rafture_reports::measure::RunHistory;
+use rafture_reports::results::violations::Violation;
 use rafture_reports::{Results, RunFolder};
 use rafture_workloads::workload;
 
-use super::recipe::Failure;
+use super::answer::Observation;
+use super::recipe::StoredFailure;
+use crate::batch::triage::{accepting_line, lines_for};
 use crate::error::Error;
 use crate::run::features;
 use crate::run::history::read_history;
@@ -25,7 +25,7 @@ const MISSED_WRITES: [&str; 2] = ["history/lost-write", "history/stale-read"];
 /// What a comparison looks for.
 pub(super) struct Question<'a> {
     /// Without one, the times are compared.
-    pub(super) failure: Option<&'a Failure>,
+    pub(super) failure: Option<&'a StoredFailure>,
     pub(super) accepted: &'a [Accepted],
 }
 
@@ -59,25 +59,25 @@ impl Question<'_> {
         let (results, path) = (run.results, folder.path().join("history.jsonl"));
         let history = if path.exists() { read_history(&path)? } else { RunHistory::default() };
         let has_started = history.requests().next().is_some();
-        let symptoms = self.symptoms(run);
+        let violations = self.violations(run);
         // That a commit does not start says nothing about its behaviour.
-        let is_listed = |(_, role): &&(Symptom, Role)| has_started || *role == Role::Failure;
-        let sighting = |(symptom, role): &(Symptom, Role)| Sighting {
+        let is_listed = |(_, role): &&(Violation, Role)| has_started || *role == Role::Failure;
+        let sighting = |(found, role): &(Violation, Role)| Sighting {
             side: run.side,
-            signature: symptom.signature.clone(),
-            sentence: symptom.sentence.clone(),
-            is_starved: symptom.is_starved,
+            signature: found.signature(),
+            sentence: found.sentence(),
+            is_starved: found.excuse.is_some(),
             role: *role,
             has_moved: *role == Role::Failure
-                && self.failure.is_some_and(|one| symptom.has_moved_from(&one.signature)),
+                && self.failure.is_some_and(|one| found.has_moved_from(&one.signature)),
             runs: 1,
             example: format!("{}/{}", results.name, results.run),
         };
         Ok(Observation {
             has_started,
-            violations: symptoms.iter().filter(is_listed).map(sighting).collect(),
+            violations: violations.iter().filter(is_listed).map(sighting).collect(),
             obstacle: if has_started {
-                self.obstacle(&results.summary(), &symptoms)
+                self.obstacle(&results.summary(), &violations)
             } else {
                 Some(run.sentence.into())
             },
@@ -87,41 +87,37 @@ impl Question<'_> {
         })
     }
 
-    fn symptoms(&self, run: &Run<'_>) -> Vec<(Symptom, Role)> {
+    fn violations(&self, run: &Run<'_>) -> Vec<(Violation, Role)> {
         let features = features::of_run(run.arguments, features::effective(run.faults, run.results.verdict));
-        let facts = Facts { example: Example { features, ..Example::default() }, ..Facts::default() };
-        let mut all = Symptom::all(run.results, run.faults);
+        let mut all = run.results.violations();
+        let lines = lines_for(&all, self.accepted);
         // A stopped run had no time to tell a lost write from a stale read, and one of them may be accepted.
-        all.retain(|one| !run.is_stopped || one.signature != LOST_OR_STALE);
-        let with_role = |mut symptom: Symptom| {
-            let is_accepted = matches!(Meaning::of(&symptom, &facts, self.accepted), Meaning::Accepted(_));
-            let role = self.role(&symptom, is_accepted);
+        all.retain(|one| !run.is_stopped || one.signature() != LOST_OR_STALE);
+        let with_role = |mut found: Violation| {
+            let is_accepted = accepting_line(&found, &features, &lines).is_some();
+            let role = self.role(&found, is_accepted);
             // The old build is known to have the failure.
             let is_expected = run.side == Side::Old && role == Role::Failure;
             if !is_expected && run.was_crowded {
-                quiet::doubt_time_limits(run.results, std::slice::from_mut(&mut symptom));
+                quiet::doubt_time_limits(run.results, std::slice::from_mut(&mut found));
             }
-            (symptom, role)
+            (found, role)
         };
         all.into_iter().map(with_role).collect()
     }
 
-    fn role(&self, symptom: &Symptom, is_accepted: bool) -> Role {
-        let is_renamed = |Failure { signature, has_earlier_name, .. }: &Failure| {
-            *has_earlier_name && symptom.earlier.iter().chain(&symptom.corrected).any(|one| one == signature)
-                || signature == LOST_OR_STALE && MISSED_WRITES.contains(&&*symptom.signature)
+    fn role(&self, found: &Violation, is_accepted: bool) -> Role {
+        let is_renamed = |StoredFailure { signature, old_name, .. }: &StoredFailure| {
+            old_name.as_ref().is_some_and(|name| name.fits(found))
+                || signature == LOST_OR_STALE && MISSED_WRITES.contains(&&*found.signature())
         };
         // A line at which the failed run has panicked too is another place.
-        let has_moved = |Failure { signature, reference, .. }: &Failure| {
-            let is_other = [&*symptom.signature, symptom.most_exact()]
-                .iter()
-                .any(|one| reference.signatures.contains(*one));
-            (symptom.has_moved_from(signature) || symptom.words() == signature) && !is_other
+        let has_moved = |StoredFailure { signature, reference, .. }: &StoredFailure| {
+            let is_other = reference.signatures.iter().any(|one| found.has_signature(one));
+            (found.has_moved_from(signature) || found.words() == *signature) && !is_other
         };
         match self.failure {
-            Some(failure) if [&*symptom.signature, symptom.most_exact()].contains(&&*failure.signature) => {
-                Role::Failure
-            }
+            Some(failure) if found.has_signature(&failure.signature) => Role::Failure,
             _ if is_accepted => Role::Accepted,
             Some(failure) if is_renamed(failure) || has_moved(failure) => Role::Failure,
             _ => Role::Open,
@@ -129,34 +125,36 @@ impl Question<'_> {
     }
 
     /// Why the run is not `valid` even without the violations that are certain, or why it cannot have seen the failure.
-    fn obstacle(&self, proof: &CheckSummary, symptoms: &[(Symptom, Role)]) -> Option<String> {
-        let open = symptoms.iter().filter(|(_, role)| *role != Role::Accepted);
-        let mut starved = open.map(|(symptom, _)| symptom).filter(|symptom| symptom.is_starved);
+    fn obstacle(&self, proof: &CheckSummary, violations: &[(Violation, Role)]) -> Option<String> {
+        let open = violations.iter().filter(|(_, role)| *role != Role::Accepted);
+        let mut starved = open.map(|(found, _)| found).filter(|found| found.excuse.is_some());
         if proof.verdict(starved.clone()) != Verdict::Valid {
-            let reason = starved.next().map(|one| &one.sentence).or(proof.reason().map(|one| &one.sentence));
-            return Some(reason.cloned().unwrap_or_else(|| "no check has proved anything".into()));
+            let reason =
+                starved.next().map(Violation::sentence).or(proof.reason().map(|one| one.sentence.clone()));
+            return Some(reason.unwrap_or_else(|| "no check has proved anything".into()));
         }
-        let Failure { signature, check, .. } = self.failure?;
+        let StoredFailure { signature, check, .. } = self.failure?;
         let is_hidden = proof.checks.get(check) == Some(&CheckState::Inconclusive)
             || MISSED_WRITES.contains(&&**signature)
-                && symptoms.iter().any(|(one, _)| one.signature == LOST_OR_STALE);
+                && violations.iter().any(|(one, _)| one.signature() == LOST_OR_STALE);
         is_hidden.then(|| format!("another violation may have hidden `{signature}`"))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use rafture_reports::comparison::{Comparison, Reference, Repeats};
-    use rafture_reports::results::violations::{self, Kind, Violation};
+    use rafture_reports::comparison::Repeats;
+    use rafture_reports::results::violations::{self, Kind};
     use rafture_workloads::operation::{Completion, Operation, Unexpected};
 
+    use super::super::answer::{Evidence, Reference};
     use super::*;
 
-    fn failure(signature: &str, has_earlier_name: bool) -> Failure {
-        Failure {
+    fn failure(signature: &str) -> StoredFailure {
+        StoredFailure {
             signature: signature.into(),
             check: "history".into(),
-            has_earlier_name,
+            old_name: None,
             reference: Reference::default(),
             recipe: Arguments::default(),
             known: Repeats::default(),
@@ -164,29 +162,28 @@ mod tests {
         }
     }
 
-    fn symptom(name: &str) -> Symptom {
-        Symptom::each(vec![Violation::new(Kind::History, name, "")]).remove(0)
+    fn found(name: &str) -> Violation {
+        Violation::new(Kind::History, name, "")
     }
 
     #[test]
     fn the_failure_counts_under_each_of_its_names() {
         let [lost, stale] = MISSED_WRITES;
-        let seen = Symptom { corrected: Some(stale.into()), ..symptom(violations::LOST_WRITE) };
-        for (wanted, has_earlier_name, is_accepted, role) in [
-            (lost, false, true, Role::Failure),
-            (stale, false, false, Role::Open),
-            (stale, true, false, Role::Failure),
-            (stale, true, true, Role::Accepted),
-            (LOST_OR_STALE, false, false, Role::Failure),
+        let seen = found(violations::LOST_WRITE);
+        for (wanted, is_accepted, role) in [
+            (lost, true, Role::Failure),
+            (stale, false, Role::Open),
+            (LOST_OR_STALE, false, Role::Failure),
+            (LOST_OR_STALE, true, Role::Accepted),
         ] {
-            let question = Question { failure: Some(&failure(wanted, has_earlier_name)), accepted: &[] };
-            assert_eq!(question.role(&seen, is_accepted), role, "{wanted} {has_earlier_name} {is_accepted}");
+            let question = Question { failure: Some(&failure(wanted)), accepted: &[] };
+            assert_eq!(question.role(&seen, is_accepted), role, "{wanted} {is_accepted}");
         }
     }
 
     #[test]
     fn an_accepted_violation_must_not_hide_the_failure() {
-        let question = Question { failure: Some(&failure(MISSED_WRITES[0], false)), accepted: &[] };
+        let question = Question { failure: Some(&failure(MISSED_WRITES[0])), accepted: &[] };
         for (state, name, is_hidden) in [
             (CheckState::Failed, violations::STALE_READ, false),
             (CheckState::Failed, violations::LOST_OR_STALE, true),
@@ -195,7 +192,7 @@ mod tests {
             let checks = [("history".into(), state), ("other".into(), CheckState::Passed)].into();
             let proof = CheckSummary { checks, reasons: Vec::new(), work: Some(1.0) };
             assert_eq!(
-                question.obstacle(&proof, &[(symptom(name), Role::Accepted)]).is_some(),
+                question.obstacle(&proof, &[(found(name), Role::Accepted)]).is_some(),
                 is_hidden,
                 "{name}"
             );
@@ -210,10 +207,10 @@ mod tests {
             let history = RunHistory::read(lines.as_bytes()).expect("a history");
             Observation { service: Service::of(&history, &[], false), ..Observation::default() }
         };
-        let mut both = Comparison::default();
+        let mut both = Evidence::default();
         both.add_pair(Some(run(Unexpected.into())), run(Completion::Fail("503".into())));
         assert_eq!(
-            serde_json::json!(both)["shares"]["cas"],
+            serde_json::json!(both.comparison)["shares"]["cas"],
             serde_json::json!({"old": 1.0, "new": 0.0, "pairs": 1})
         );
     }

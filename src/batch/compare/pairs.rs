@@ -8,9 +8,10 @@ use std::sync::{Mutex, MutexGuard};
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::Entry;
-use rafture_reports::comparison::{Comparison, Observation, Role, Side};
+use rafture_reports::comparison::{Comparison, Role, Side};
 use rafture_reports::{RunFolder, Store};
 
+use super::answer::{Evidence, Observation};
 use super::builds::changed;
 use super::observe::{Question, Run};
 use crate::batch::gate::Gate;
@@ -37,7 +38,7 @@ pub(super) struct Setup<'a> {
 struct Pairs<'a> {
     setup: &'a Setup<'a>,
     gate: Gate,
-    comparison: Mutex<Comparison>,
+    comparison: Mutex<Evidence>,
     /// The number of the next pair that counts, and the later ones that have ended.
     ended: Mutex<(u64, BTreeMap<u64, Pair>)>,
     is_decided: AtomicBool,
@@ -47,7 +48,7 @@ struct Pairs<'a> {
 type Pair = [Option<Observation>; 2];
 
 /// Adds runs to `comparison`, and gives it its answer.
-pub(super) fn make(comparison: Comparison, setup: &Setup<'_>) -> Result<Comparison, Error> {
+pub(super) fn make(comparison: Evidence, setup: &Setup<'_>) -> Result<Comparison, Error> {
     let mut gate = Gate::new(workers::processors() as f64 / 2.0, setup.has_fixed_jobs);
     // A folder can be locked like a file.
     gate.quiet = Some(setup.folder.into());
@@ -68,14 +69,14 @@ pub(super) fn make(comparison: Comparison, setup: &Setup<'_>) -> Result<Comparis
     }
     // This repairs the links to deleted runs.
     Store::open(setup.folder)?.delete_runs(&[])?;
-    let mut comparison = pairs.comparison.into_inner().expect(NO_PANIC);
-    comparison.seconds = setup.runner.spent().as_secs_f64().round();
-    comparison.conclude();
-    Ok(comparison)
+    let mut evidence = pairs.comparison.into_inner().expect(NO_PANIC);
+    evidence.seconds = setup.runner.spent().as_secs_f64().round();
+    evidence.conclude();
+    Ok(evidence.comparison)
 }
 
 impl Pairs<'_> {
-    fn comparison(&self) -> MutexGuard<'_, Comparison> {
+    fn comparison(&self) -> MutexGuard<'_, Evidence> {
         self.comparison.lock().expect(NO_PANIC)
     }
 
@@ -126,7 +127,7 @@ impl Pairs<'_> {
 
     /// The flags that both runs of a pair get. A failure keeps its seed, which chooses its faults.
     fn changes(&self, number: u64) -> Vec<Flag> {
-        let Comparison { signature, violations, .. } = &*self.comparison();
+        let Comparison { signature, violations, .. } = &self.comparison().comparison;
         let change = match signature {
             None => Some(Flag::new("seed", self.setup.sides[1].seed.wrapping_add(number))),
             // Another violation must not end a run before the wanted one can show.
@@ -165,7 +166,7 @@ impl Pairs<'_> {
         };
         let folder = RunFolder::open(store.join(&results.name).join(&results.run))?;
         let faults = folder.faults()?;
-        let Entry { is_overloaded, sentence, .. } = Entry::of(0, String::new(), &results, &faults);
+        let Entry { is_overloaded, sentence, .. } = Entry::of(0, String::new(), &results);
         let was_crowded = is_overloaded && self.setup.runner.jobs > 1;
         let ended = Run {
             side,

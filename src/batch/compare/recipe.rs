@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use rafture_reports::RunFolder;
-use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::comparison::{Reference, Repeats};
+use rafture_reports::comparison::Repeats;
+use rafture_reports::migrate::OldName;
+use rafture_reports::results::violations::Violation;
 use rafture_workloads::systems::Leadership;
 use rafture_workloads::systems::guarantees::Guarantees;
 
+use super::answer::Reference;
 use super::builds::changed;
 use super::observe;
 use crate::batch::campaign::{campaign_file, night_of};
@@ -31,17 +33,17 @@ const CALM_MS: u128 = 2000;
 const REST_MS: u128 = 300;
 
 /// The failure of a stored run.
-pub(super) struct Failure {
+pub(super) struct StoredFailure {
     pub(super) signature: String,
     /// The checker that has found it.
     pub(super) check: String,
-    /// Whether release 0.4.0 or an earlier one has named it. Today it may have another signature.
-    pub(super) has_earlier_name: bool,
+    /// Set if a new run may give it another signature.
+    pub(super) old_name: Option<OldName>,
     pub(super) reference: Reference,
     pub(super) recipe: Arguments,
     /// How often the recipe has failed on builds with the bug.
     pub(super) known: Repeats,
-    /// It has the [`Failure::known`] rates.
+    /// It has the [`StoredFailure::known`] rates.
     pub(super) file: PathBuf,
 }
 
@@ -60,14 +62,14 @@ fn system_here(stored: &Arguments, run: &Path, typed: &[Flag]) -> Result<String,
     })
 }
 
-impl Failure {
+impl StoredFailure {
     /// The `typed` flags replace those of the recipe.
-    pub(super) fn read(run: &Path, signature: Option<&str>, typed: &[Flag]) -> Result<Failure, Error> {
+    pub(super) fn read(run: &Path, signature: Option<&str>, typed: &[Flag]) -> Result<StoredFailure, Error> {
         let folder = RunFolder::open(run)?;
         let (path, results) = (folder.path(), folder.results()?);
         let faults = folder.faults()?;
-        let symptoms = Symptom::all(&results, &faults);
-        let all = Vec::from_iter(symptoms.iter().map(|symptom| symptom.signature.clone()));
+        let violations = results.violations();
+        let all = Vec::from_iter(violations.iter().map(Violation::signature));
         let (shown, verdict) = (run.display(), results.verdict);
         require(
             !all.is_empty(),
@@ -77,21 +79,18 @@ impl Failure {
         )?;
         // A night adds the line to the signature of a crash if another of its runs has crashed elsewhere.
         let wanted = signature.unwrap_or(&all[0]);
-        let Some(found) =
-            symptoms.into_iter().find(|one| [&*one.signature, one.most_exact()].contains(&wanted))
-        else {
+        let Some(found) = violations.into_iter().find(|one| one.has_signature(wanted)) else {
             let message = format!("the run `{shown}` has no `{wanted}` (hint: it has {})", all.join(", "));
             return Err(Error::Argument(message));
         };
-        let has_earlier_name = results.summary().work.is_none() || found.is_crash() && found.exact.is_none();
-        let Symptom { signature, check, .. } = found;
+        let (old_name, signature, check) = (OldName::of(&results, &found), found.signature(), found.check);
         // The history only adds to what is known of the old build, and it may have been deleted.
         let service = read_history(&path.join("history.jsonl"))
             .map(|history| observe::service(&results, &history, &faults));
         let reference =
             Reference { signatures: all.iter().cloned().collect(), service: service.unwrap_or_default() };
 
-        let mut own: Arguments = read_json(&path.join("plan.json"))?;
+        let mut own = RunPlan::read(&folder)?.arguments;
         own.system = system_here(&own, path, typed)?.as_str().into();
         let shrunk = night_of(path, &results)
             .and_then(|night| night.shrunk(wanted, &format!("{}/{}", results.name, results.run)));
@@ -117,10 +116,10 @@ impl Failure {
         let name = Some(results.name);
         let recipe =
             Arguments { store, name, exact: false, disturb: None, with: Vec::new(), kernel: None, ..recipe };
-        let mut failure = Failure {
+        let mut failure = StoredFailure {
             signature,
             check,
-            has_earlier_name,
+            old_name,
             reference,
             recipe,
             known,
@@ -147,15 +146,24 @@ impl Failure {
     }
 
     fn stored(&self) -> Result<BTreeMap<String, Repeats>, Error> {
-        if self.file.exists() { read_json(&self.file) } else { Ok(BTreeMap::new()) }
+        let all: BTreeMap<String, Repeats> =
+            if self.file.exists() { read_json(&self.file)? } else { BTreeMap::new() };
+        Ok(all.into_iter().map(|(key, repeats)| (in_order(&key), repeats)).collect())
     }
 
     /// A rate holds only for one signature and one recipe.
     fn key(&self) -> String {
         let mut flags = flags::of(&self.recipe);
         flags.retain(|flag| !["store", "name", "keep", "label"].contains(&&*flag.name));
-        format!("{} {}", self.signature, flags::words(&flags).join(" "))
+        in_order(&format!("{} {}", self.signature, flags::words(&flags).join(" ")))
     }
+}
+
+/// A key of `repeats.json` with its flags in alphabetical order. Their order means nothing.
+fn in_order(key: &str) -> String {
+    let mut words = Vec::from_iter(key.split(" --"));
+    words[1..].sort_unstable();
+    words.join(" --")
 }
 
 /// A small cluster of `system` at a fixed rate, as far as the `typed` flags leave that open.

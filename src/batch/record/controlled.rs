@@ -7,7 +7,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::signature::Symptom;
 use rafture_reports::measure::median;
 use rafture_reports::{Results, Store};
 use serde::Deserialize;
@@ -162,7 +161,7 @@ impl Finding {
 /// The anomaly in the history of a run, or else the signature of its first violation.
 fn name_of_violation(run: &Results) -> Option<String> {
     let anomaly = run.failures().into_iter().next().map(|(_, failure)| failure.anomaly.to_string());
-    anomaly.or_else(|| Some(format!("`{}`", Symptom::all(run, &[]).first()?.signature)))
+    anomaly.or_else(|| Some(format!("`{}`", run.violations().first()?.signature())))
 }
 
 fn all() -> Vec<Finding> {

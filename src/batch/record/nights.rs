@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rafture_reports::campaign::StoredEntry;
-use rafture_reports::campaign::signature::Symptom;
+use rafture_reports::campaign::Entry;
+use rafture_reports::results::violations::Violation;
 
 use super::attempts::{Attempt, Find, Kind, Task};
 use super::benchmark::Made;
@@ -17,6 +17,7 @@ use super::packages::{Prepared, prepare};
 use crate::batch::campaign::runs_of_nights;
 use crate::batch::journal::unwritable;
 use crate::batch::runner::child;
+use crate::batch::triage::Triaged;
 use crate::error::Error;
 
 /// The folder in the store that has the store of each night.
@@ -76,19 +77,19 @@ fn attempts(group: &[Task<'_>], store: &Path, budget: f64) -> Result<Vec<Attempt
     let mut runs = runs_of_nights(store)?;
     runs.sort_by(|one, other| one.facts.after_s.total_cmp(&other.facts.after_s));
     let failures =
-        || runs.iter().flat_map(|run| run.facts.failures(&[]).map(move |(symptom, _)| (run, symptom)));
+        || runs.iter().flat_map(|run| failures_of(run).into_iter().map(move |violation| (run, violation)));
     let attempt = |task: &Task<'_>| {
-        let found = failures().find(|(run, symptom)| shows(task, run, symptom));
+        let found = failures().find(|(run, violation)| shows(task, run, violation));
         Attempt {
             seconds: found.map_or(budget, |(run, _)| run.facts.after_s),
             is_late: found.is_some_and(|(run, _)| run.facts.after_s > budget),
             runs: runs.len() as u64,
-            verdicts: runs.iter().filter(|run| run.is_conclusive(&[])).count() as u64,
-            signatures: failures().map(|(_, symptom)| symptom.signature.clone()).collect(),
-            find: found.map(|(run, symptom)| Find {
-                check: symptom.signature.clone(),
-                sentence: symptom.sentence.clone(),
-                command: run.entry.command.clone(),
+            verdicts: runs.iter().filter(|run| Triaged::alone(run, &[]).is_conclusive()).count() as u64,
+            signatures: failures().map(|(_, violation)| violation.signature()).collect(),
+            find: found.map(|(run, violation)| Find {
+                check: violation.signature(),
+                sentence: violation.sentence(),
+                command: run.command.clone(),
                 case: None,
             }),
             ..Attempt::default()
@@ -98,16 +99,24 @@ fn attempts(group: &[Task<'_>], store: &Path, budget: f64) -> Result<Vec<Attempt
 }
 
 /// Whether a failure counts for the bug of `task`.
-fn shows(task: &Task<'_>, run: &StoredEntry, symptom: &Symptom) -> bool {
+fn shows(task: &Task<'_>, run: &Entry, violation: &Violation) -> bool {
     let bug = task.row.bug;
     if bug.is_regression() {
         // The edit is the only difference. So each failure counts that the unchanged server does not have.
-        return task.kind != Kind::GoodNight && task.unchanged_server_lacks(&symptom.signature);
+        return task.kind != Kind::GoodNight && task.unchanged_server_lacks(&violation.signature());
     }
     let pattern = bug.night.signature.as_ref().map_or(task.signature, |pattern| &pattern.0);
+    let signatures = Vec::from_iter(failures_of(run).into_iter().map(Violation::signature));
     // The sentence of a night begins with a capital letter, and the reason of a run does not.
-    let (first, rest) = symptom.sentence.split_at_checked(1).unwrap_or(("", &symptom.sentence));
-    let signatures = run.facts.failures(&[]).map(|(symptom, _)| symptom.signature.as_str());
-    (pattern.is_match(&symptom.sentence) || pattern.is_match(&(first.to_lowercase() + rest)))
-        && bug.night.fits(&run.facts.example.features, signatures)
+    let sentence = violation.sentence();
+    let (first, rest) = sentence.split_at_checked(1).unwrap_or(("", &sentence));
+    (pattern.is_match(&sentence) || pattern.is_match(&(first.to_lowercase() + rest)))
+        && bug.night.fits(
+            &run.facts.example.features.words().into_iter().collect(),
+            signatures.iter().map(String::as_str),
+        )
+}
+
+fn failures_of(run: &Entry) -> Vec<&Violation> {
+    Triaged::alone(run, &[]).failures().map(|(found, _)| found).collect()
 }

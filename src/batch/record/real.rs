@@ -7,8 +7,8 @@ use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::Results;
-use rafture_reports::campaign::earlier_wording::of_first_releases;
-use rafture_reports::campaign::verdict::is_conclusive;
+use rafture_reports::campaign::is_conclusive;
+use rafture_reports::migrate::first_wording;
 
 use super::attempts::{Find, Task};
 use super::benchmark::Made;
@@ -79,9 +79,8 @@ fn run(process: &RunProcess, prepared: &Prepared) -> io::Result<(Option<Results>
 
 fn find(task: &Task<'_>, results: &Results) -> Option<Find> {
     let reasons = results.reasons.iter().filter(|_| results.verdict == Verdict::Invalid);
-    // A user's file of bugs may have the words that 0.2.0 had for a crash.
     let matches =
-        |reason: &str| task.signature.is_match(reason) || task.signature.is_match(&of_first_releases(reason));
+        |reason: &str| task.signature.is_match(reason) || task.signature.is_match(&first_wording(reason));
     let sentence = reasons.into_iter().find(|reason| matches(reason))?.clone();
     let checks = results.checkers.iter().filter(|(_, checker)| checker.verdict == Verdict::Invalid);
     let check = checks.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");

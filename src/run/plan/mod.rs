@@ -23,6 +23,7 @@ use rafture_nemesis::clean;
 use rafture_nemesis::schedule::window::latest_ms;
 use rafture_nemesis::schedule::{Schedule, record};
 use rafture_reports::RunFolder;
+use rafture_reports::migrate::{File, Format};
 use rafture_workloads::systems::{self, System, package};
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +32,7 @@ use super::flags::command_line;
 use super::maelstrom;
 use crate::error::Error;
 pub(super) use faults::has_inferred_leader;
-use faults::{choose_faults, end_at, unknown_role};
+use faults::{choose_faults, unknown_role};
 pub(crate) use owed::{Item, Owed};
 use rafture_types::topology::Topology;
 
@@ -101,11 +102,7 @@ impl RunPlan {
 
     /// The plan of a stored run.
     pub(crate) fn read(folder: &RunFolder) -> Result<RunPlan, Error> {
-        let invalid = |error| Error::invalid_json(folder.path().join("plan.json"), &error);
-        let mut plan: RunPlan = serde_json::from_str(&folder.read("plan.json")?).map_err(invalid)?;
-        // In the first form of the file, a random schedule has no end.
-        plan.schedule.end = plan.schedule.end.or(plan.arguments.time_limit.map(|limit| end_at(limit.0)));
-        Ok(plan)
+        Ok(File::Plan.read(&folder.path().join("plan.json"))?)
     }
 
     /// The content of `plan.json`.
@@ -114,9 +111,10 @@ impl RunPlan {
         struct Stored<'p> {
             #[serde(flatten)]
             plan: &'p RunPlan,
+            format: Format,
             owes: &'p Owed,
         }
-        Stored { plan: self, owes }
+        Stored { plan: self, format: Format, owes }
     }
 
     /// Stores the plan in the folder of its run.

@@ -7,6 +7,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::faults::end_at;
 use super::*;
 use crate::run::arguments::TIME_LIMIT;
 use crate::run::flags;

@@ -212,5 +212,5 @@ fn named(all: &[Counterexample], history: &History, evidence: &Evidence) -> (Vec
     if [names[0], shown.anomaly.name()].iter().all(|name| [STALE_READ, LOST_WRITE].contains(name)) {
         shown.anomaly = names[0].into();
     }
-    (missed_writes::violations(all, &names, &evidence.faults), shown)
+    (Violation::of_failures(all, &names), shown)
 }

@@ -208,7 +208,6 @@ fn missing_member(evidence: &Evidence, healed_ns: u64) -> Option<Slowness> {
         format!("after all other faults were healed, {nodes} could not join the cluster again: {reason}");
     // The healing has ended with the last attempt.
     let time = healed_ns.saturating_sub(JOIN_TIME.as_nanos() as u64)..healed_ns;
-    let mut missing = Slowness::new("member does not join", time, JOIN_TIME, sentence);
-    missing.violation.earlier_signatures.push("liveness/no-recovery".into());
+    let missing = Slowness::new("member does not join", time, JOIN_TIME, sentence);
     (evidence.forgetful().is_empty() && crashed(evidence) == 0).then_some(missing)
 }

@@ -2,6 +2,9 @@
 
 use std::fs;
 
+use rafture_reports::migrate::File;
+use rafture_reports::tune::Tuning;
+
 use super::{SIXTH, assert_keys_stay, stored_by};
 use crate::command::{Folder, end, has_python, need, rafture};
 
@@ -64,7 +67,7 @@ fn a_comparison_and_a_tuning_outlast_the_runs_and_open() {
     assert!(fs::read_dir(stored.join("groups/runs/groups")).expect("a folder").next().is_none());
     assert_eq!(stored.json("groups/runs/times/comparisons/latest/comparison.json")["answer"], "worse");
     let old = stored.json("runs/tunings/latest/tune.json");
-    let tuning = rafture_reports::tune::json::read(old.clone()).expect("a record");
+    let tuning: Tuning = File::Tuning.read(&stored.join("runs/tunings/latest/tune.json")).expect("a record");
     assert_eq!(Some(tuning.settings.len()), old["candidates"].as_array().map(Vec::len));
 }
 

@@ -196,7 +196,7 @@ pub(in crate::web) fn is_running(folder: &Path) -> bool {
 
 /// The controller process of the run, as `pid:starttime`.
 fn controller(folder: &Path) -> Option<String> {
-    let plan: Value = serde_json::from_slice(&fs::read(folder.join("plan.json")).ok()?).ok()?;
+    let plan: Value = crate::migrate::File::Plan.read(&folder.join("plan.json")).ok()?;
     Some(plan["controller"].as_str()?.to_owned())
 }
 

@@ -12,15 +12,17 @@ use std::fs;
 use std::path::Path;
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::verdict::Gap;
-use rafture_reports::campaign::{Canary, Night, Setup, StoredEntry, StoredNight};
+use rafture_reports::campaign::{Canary, Entry, Night, Setup, Untested};
 use rafture_reports::counted;
+use rafture_reports::migrate::{File, Format};
 use serde::{Deserialize, Serialize};
 
 use super::campaign_file::{CELLS_MAX, hash};
 use super::night_folder::{self, ATTEMPTS, Record};
-use crate::batch::journal::{names, read_json, unwritable, write, write_json};
+use super::summary::{self, Frame};
+use crate::batch::journal::{names, unwritable, write, write_json};
 use crate::batch::runner::Shard;
+use crate::batch::triage::Triaged;
 use crate::error::Error;
 
 /// A sentence names at most this many missing shards.
@@ -28,18 +30,20 @@ const NAMED_MAX: usize = 20;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Attempt {
+    #[serde(skip_deserializing)]
+    format: Format,
     pub(super) record: Record,
     canaries: Vec<Canary>,
     /// In the order of their cells.
-    pub(super) runs: Vec<StoredEntry>,
+    pub(super) runs: Vec<Entry>,
 }
 
 impl Attempt {
     /// The present state of the night in this folder.
     pub(super) fn read(night: &Path) -> Result<Attempt, Error> {
         let (record, mut runs) = (night_folder::record(night)?, night_folder::journal(night)?.all()?);
-        runs.sort_by_key(|run| run.entry.cell);
-        Ok(Attempt { record, canaries: night_folder::canaries(night), runs })
+        runs.sort_by_key(|run| run.cell);
+        Ok(Attempt { format: Format, record, canaries: night_folder::canaries(night), runs })
     }
 
     /// Adds it to the attempts that this night keeps.
@@ -54,14 +58,14 @@ impl Attempt {
         write_json(&night.join("night.json"), &self.record)?;
         night_folder::remove_results(night)?;
         night_folder::put_canaries(night, &self.canaries)?;
-        let file = |run: &StoredEntry| night.join(format!("cells/{}.json", run.entry.cell));
-        self.runs.iter().try_for_each(|run| write_json(&file(run), run))
+        let journal = night_folder::journal(night)?;
+        self.runs.iter().try_for_each(|run| journal.put_copy(run.cell.to_string(), run.clone()))
     }
 
     /// Its summary. `before` is that of the previous night.
-    pub(super) fn summary(&self, before: Option<&StoredNight>) -> StoredNight {
-        let Attempt { record, canaries, runs } = self;
-        let further = runs.iter().filter(|run| run.entry.cell >= record.cells).count();
+    pub(super) fn summary(&self, before: Option<&Night>) -> Night {
+        let Attempt { record, canaries, runs, .. } = self;
+        let further = runs.iter().filter(|run| run.cell >= record.cells).count();
         let is_owed = |cell: &usize| record.is_merged || record.shards.iter().any(|shard| shard.has(*cell));
         let (cells, share) = match record.setup.is_exploring {
             true => (runs.len(), runs.len()),
@@ -69,21 +73,13 @@ impl Attempt {
         };
         let stopped =
             record.stopped.clone().or((!record.ended).then(|| "It still runs, or it was killed".into()));
-        let night = Night {
-            name: record.name.clone(),
-            night: record.night.clone(),
-            cells,
-            share,
-            canaries: canaries.clone(),
-            stopped: stopped.filter(|_| runs.len() < share || record.setup.is_exploring || record.is_merged),
-            before: before.map(|before| before.comparable().as_previous()),
-            entries: runs.iter().map(|run| run.entry.clone()).collect(),
-        };
-        let setup = Setup { is_unfinished: !record.ended && night.stopped.is_some(), ..record.setup.clone() };
-        StoredNight::new(night, runs, before, setup)
+        let stopped = stopped.filter(|_| runs.len() < share || record.setup.is_exploring || record.is_merged);
+        let setup = Setup { is_unfinished: !record.ended && stopped.is_some(), ..record.setup.clone() };
+        let (name, night, canaries) = (record.name.clone(), record.night.clone(), canaries.clone());
+        summary::of(Frame { name, night, cells, share, canaries, stopped, setup }, runs.clone(), before)
     }
 
-    /// One attempt for each of its shards. Only a night that release 0.5.0 or an earlier one has merged has several.
+    /// One attempt for each of its shards. A stored night can have several, and no attempts of its own.
     fn by_shard(&self) -> impl Iterator<Item = (Shard, Attempt)> {
         self.record.shards.iter().map(|&shard| {
             let mut part = self.clone();
@@ -92,7 +88,7 @@ impl Attempt {
             record.spent_s /= record.shards.len() as f64;
             record.shards = vec![shard];
             record.setup.shards_without_canary.retain(|lacking| *lacking == shard.to_string());
-            part.runs.retain(|run| shard.has(run.entry.cell));
+            part.runs.retain(|run| shard.has(run.cell));
             (shard, part)
         })
     }
@@ -100,7 +96,7 @@ impl Attempt {
 
 /// The attempts that this night keeps, in a fixed order.
 pub(super) fn kept(night: &Path) -> Result<Vec<Attempt>, Error> {
-    files(night).map(|name| read_json(&night.join(ATTEMPTS).join(name))).collect()
+    files(night).map(|name| Ok(File::Attempt.read(&night.join(ATTEMPTS).join(name))?)).collect()
 }
 
 /// Adds all attempts of one night to those that another keeps. Both may be the same night.
@@ -123,7 +119,7 @@ fn files(night: &Path) -> impl Iterator<Item = String> {
 pub(super) fn merged(all: &[Attempt]) -> Option<Attempt> {
     let mut by_shard = BTreeMap::<Shard, Vec<(Verdict, Attempt)>>::new();
     for (shard, attempt) in all.iter().flat_map(Attempt::by_shard) {
-        by_shard.entry(shard).or_default().push((attempt.summary(None).verdict(), attempt));
+        by_shard.entry(shard).or_default().push((attempt.summary(None).verdict, attempt));
     }
     let rank = |(verdict, attempt): &(Verdict, Attempt)| {
         let Record { ended, spent_s, .. } = attempt.record;
@@ -135,6 +131,7 @@ pub(super) fn merged(all: &[Attempt]) -> Option<Attempt> {
 
     let first = &best.first()?.1.1.record;
     let mut night = Attempt {
+        format: Format,
         record: Record {
             shards: best.iter().map(|(shard, _)| *shard).collect(),
             started_at: all.iter().map(|one| &one.record.started_at).min()?.clone(),
@@ -150,7 +147,7 @@ pub(super) fn merged(all: &[Attempt]) -> Option<Attempt> {
     best.iter().for_each(|(shard, (verdict, attempt))| night.add_shard(*shard, attempt, *verdict));
     night.add_runs(best.iter().map(|(_, (_, attempt))| attempt), all);
     night.record.owe_all_shards();
-    night.record.setup.gaps.extend(other_builds(all));
+    night.record.setup.untested.extend(other_builds(all));
     Some(night)
 }
 
@@ -165,7 +162,7 @@ impl Attempt {
         setup.is_exploring |= own.is_exploring;
         setup.accepted.retain(|line| own.accepted.contains(line));
         setup.started.extend(own.started.iter().cloned());
-        add_new(&mut setup.gaps, &own.gaps);
+        add_new(&mut setup.untested, &own.untested);
         add_new(&mut setup.planned_canaries, &own.planned_canaries);
         add_new(&mut self.canaries, &attempt.canaries);
         // Each shard has a machine of its own, so neither the canary nor the runs of one answer for another.
@@ -174,7 +171,7 @@ impl Attempt {
             setup.shards_without_canary.push(shard.to_string());
         }
         if attempt.record.ended && !matches!(verdict, Verdict::Valid | Verdict::Invalid) {
-            setup.gaps.push(Gap::new(
+            setup.untested.push(Untested::new(
                 &format!("shard {shard} has a result"),
                 verdict,
                 format!("Shard {shard} is `{verdict}` by itself."),
@@ -187,7 +184,7 @@ impl Attempt {
     fn add_runs<'a>(&mut self, best: impl Iterator<Item = &'a Attempt>, all: &'a [Attempt]) {
         let accepted = &self.record.setup.accepted;
         let has_violation =
-            |run: &&StoredEntry| run.entry.verdict == Verdict::Invalid && run.is_conclusive(accepted);
+            |run: &&Entry| run.verdict == Verdict::Invalid && Triaged::alone(run, accepted).is_conclusive();
         // An attempt that was merged before and after it continued has some runs twice. The later state knows more about them.
         let mut latest_first = Vec::from_iter(all);
         latest_first.sort_by(|a, b| b.record.spent_s.total_cmp(&a.record.spent_s));
@@ -195,12 +192,11 @@ impl Attempt {
         let (mut seen, mut cells, mut further) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
         let best = best.flat_map(|attempt| &attempt.runs).map(|run| (run, true));
         for (run, is_best) in best.chain(others.map(|run| (run, false))) {
-            let entry = &run.entry;
-            if !seen.insert((entry.cell, &entry.run, entry.verdict, format!("{:.6}", entry.seconds))) {
+            if !seen.insert((run.cell, &run.run, run.verdict, format!("{:.6}", run.seconds))) {
                 continue;
             }
-            if is_best && !cells.contains_key(&entry.cell) {
-                cells.insert(entry.cell, run.clone());
+            if is_best && !cells.contains_key(&run.cell) {
+                cells.insert(run.cell, run.clone());
             } else {
                 further.push(run.clone());
             }
@@ -213,8 +209,8 @@ impl Attempt {
         }
         let next = cells.keys().last().map_or(0, |last| last + 1).max(self.record.cells);
         for (cell, run) in (next..).zip(&mut further) {
-            run.entry.cell = cell;
-            run.entry.title += " · other attempt";
+            run.cell = cell;
+            run.title += " · other attempt";
         }
         self.runs = cells.into_values().chain(further).collect();
     }
@@ -237,7 +233,7 @@ impl Record {
         self.ended = lack.is_none();
         if let Some(lack) = lack {
             let advice = "Make those shards with the same `--night`, and merge their stores too.";
-            self.setup.gaps.push(Gap::new(
+            self.setup.untested.push(Untested::new(
                 "all shards have ended",
                 Verdict::Unknown,
                 format!("{lack}."),
@@ -248,15 +244,15 @@ impl Record {
     }
 }
 
-/// Earlier releases have stored no build, or only the checksum of the descriptions.
-fn other_builds(all: &[Attempt]) -> Option<Gap> {
+/// A record can lack the build, and have only the checksum of the descriptions.
+fn other_builds(all: &[Attempt]) -> Option<Untested> {
     let count = |part: fn(&Record) -> Option<&String>| {
         BTreeSet::from_iter(all.iter().filter_map(|attempt| part(&attempt.record))).len()
     };
     let builds =
         count(|record| record.build.as_ref()).max(count(|record| record.setup.descriptions.as_ref()));
     (builds > 1).then(|| {
-        Gap::new(
+        Untested::new(
             "all shards have tested one build",
             Verdict::Harness,
             format!("The shards have tested {builds} different builds of the server, so no build has had the whole night."),

@@ -2,8 +2,7 @@
 
 use std::path::PathBuf;
 
-use rafture_reports::campaign::Entry;
-use rafture_reports::campaign::signature::Symptom;
+use rafture_reports::results::violations::{Kind, Violation};
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -37,10 +36,9 @@ fn attempt(id: usize, shards: &str, end: End, is_exploring: bool) -> Attempt {
         };
         let entry =
             Entry::broken(cell, format!("run {cell}"), "mine", String::new(), String::new(), id as f64);
-        let cause = entry.cause.clone().filter(|_| verdict != Verdict::Valid);
-        let mut run = StoredEntry::new(Entry { verdict, cause, ..entry }, None);
-        let symptom = Symptom { signature: format!("history/of-{id}"), ..Symptom::default() };
-        run.facts.symptoms.extend((verdict == Verdict::Invalid).then_some(symptom));
+        let mut run = Entry { verdict, ..entry };
+        let found = Violation::new(Kind::History, &format!("of {id}"), "");
+        run.facts.violations.extend((verdict == Verdict::Invalid).then_some(found));
         run.facts.is_drawn = is_exploring;
         run
     };
@@ -50,11 +48,16 @@ fn attempt(id: usize, shards: &str, end: End, is_exploring: bool) -> Attempt {
         "started_at": format!("2027-01-01T00:00:{id:02}Z"), "spent_s": 0.1 * id as f64, "ended": !is_killed,
         "setup": { "is_exploring": is_exploring },
     });
-    Attempt { record: serde_json::from_value(record).expect("a record"), canaries: Vec::new(), runs }
+    Attempt {
+        format: Format,
+        record: serde_json::from_value(record).expect("a record"),
+        canaries: Vec::new(),
+        runs,
+    }
 }
 
 fn verdict(all: &[Attempt]) -> Verdict {
-    merged(all).expect("a night").summary(None).verdict()
+    merged(all).expect("a night").summary(None).verdict
 }
 
 #[test]
@@ -99,14 +102,14 @@ fn attempts_in_any_order_and_grouping_make_one_night_with_all_violations() {
         let has_violation = drawn.iter().any(|(_, end)| is_violated(*end));
         let is_complete = (1..=of).all(|number| drawn.contains(&(number, End::Passed)));
         let passes = is_complete && !has_violation;
-        assert_eq!(at_once.verdict() == Verdict::Invalid, has_violation, "{context}");
-        assert_eq!(at_once.verdict() == Verdict::Valid, passes, "{context}");
+        assert_eq!(at_once.verdict == Verdict::Invalid, has_violation, "{context}");
+        assert_eq!(at_once.verdict == Verdict::Valid, passes, "{context}");
         assert_eq!(
             ["<error", "<failure"].iter().all(|tag| !at_once.junit().contains(tag)),
             passes,
             "{context}"
         );
-        verdicts.insert(at_once.verdict());
+        verdicts.insert(at_once.verdict);
     }
     assert_eq!(
         Vec::from_iter(verdicts),
@@ -146,7 +149,7 @@ fn a_shard_without_a_run_does_not_hide_behind_another() {
 }
 
 #[test]
-fn a_night_that_a_release_has_merged_takes_the_rest_of_its_unfinished_shard() {
+fn a_stored_night_of_several_shards_takes_the_rest_of_its_unfinished_shard() {
     let mut old = attempt(0, "1/2 2/2", End::Passed, false);
     old.runs.pop();
     (old.record.ended, old.record.unfinished, old.record.build) = (false, vec![old.record.shards[1]], None);

@@ -174,7 +174,8 @@ impl Explorer<'_> {
             };
             let planned = self.space.plan(&settings);
             match planned.map(|(plan, _)| (features::of_plan(&plan), usual.unwrap_or(plan.time_limit()))) {
-                Ok((features, _)) if features.iter().any(|one| measured.refused.contains_key(one)) => {}
+                Ok((features, _))
+                    if features.iter().any(|one| measured.refused.contains_key(&one.to_string())) => {}
                 // At the end of the budget, a long run would only delay the verdict.
                 Ok((_, length)) if length > left + OVERTIME && number < 2 * TOUR_DRAWS_MAX => {}
                 Ok((features, _)) => candidates.push(((settings, stops), tally.worth(&features))),

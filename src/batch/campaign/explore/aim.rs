@@ -1,7 +1,8 @@
 //! Changes an earlier run so that its nodes crash at the operations on one file.
 
-use rafture_nemesis::fault::{FaultKind, FaultSpec, NodeNumber, Target};
-use rafture_reports::campaign::failures::{Example, Features};
+use rafture_nemesis::fault::{FaultSpec, NodeNumber, Target};
+use rafture_reports::campaign::Features;
+use rafture_reports::campaign::failures::Example;
 
 use super::draw::{lasting, length, time};
 use super::measure::Measured;
@@ -15,14 +16,13 @@ const OUTAGES: [&str; 7] = ["crash-point", "kill", "power-loss", "pause", "parti
 
 /// The kinds of faults of a run that may bring other files than an outage does.
 pub(super) fn special_faults(run: &Example) -> Features {
-    let is_special = |name: &&String| name.parse::<FaultKind>().is_ok() && !OUTAGES.contains(&name.as_str());
-    run.features.iter().filter(is_special).cloned().collect()
+    run.features.faults().filter(|kind| !OUTAGES.contains(kind)).collect()
 }
 
 /// Whether an aimed run has the faults of this example. One with situations has too many, and one node needs only restarts.
 pub(super) fn keeps_faults(example: &Example) -> bool {
     let mut lists = example.flags.iter().filter(|flag| flag.0 == "faults");
-    !example.features.contains("nodes=1") && !lists.any(|flag| FaultList::from(&*flag.1).has("situation"))
+    example.features.nodes() != Some(1) && !lists.any(|flag| FaultList::from(&*flag.1).has("situation"))
 }
 
 /// `example` has used the file. The same seed brings the same requests, and so the same files. The other faults bring the snapshots.

@@ -11,10 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::disk;
 use rafture_nemesis::fault::FaultSpec;
-use rafture_reports::campaign::Canary;
-use rafture_reports::campaign::failures::Accepted;
-use rafture_reports::campaign::signature::Symptom;
-use rafture_reports::campaign::verdict::PlannedCanary;
+use rafture_reports::campaign::{Canary, Feature, PlannedCanary};
 use rafture_reports::results::violations::{Kind, LOST_OR_STALE, LOST_WRITE, STALE_READ, Violation};
 use rafture_workloads::systems;
 use rafture_workloads::systems::described::groups::Outline;
@@ -22,6 +19,7 @@ use rafture_workloads::systems::described::groups::Outline;
 use super::draw::time;
 use super::settings::Settings;
 use super::{Explorer, Made, Purpose};
+use crate::batch::triage::{accepting_line, lines_for, set_violations};
 use crate::command_line::quoted;
 use crate::error::Error;
 use crate::own_checker::OwnChecker;
@@ -153,7 +151,7 @@ impl Explorer<'_> {
         let (mut settings, wait_s) = (run.with_seed(self.seed(number)), self.short_wait_s());
         wait_s.into_iter().for_each(|wait_s| settings.set("serve-within", time(wait_s)));
         let mut made = self.make(&settings, Purpose::Canary)?;
-        let (verdict, entry) = (made.stored.verdict(self.accepted()), made.stored.entry.clone());
+        let (verdict, entry) = (self.triage(&made.stored).verdict(), made.stored.clone());
         let reason =
             made.stored.facts.proof.as_ref().and_then(|proof| Some(proof.reason()?.sentence.clone()));
         let signatures = self.judge_canary(&mut made, wait_s.is_some())?;
@@ -230,14 +228,13 @@ impl Explorer<'_> {
         let found = checkers.flat_map(|(name, checker)| {
             checker.found.iter().cloned().map(|one| Violation { check: name.clone(), ..one })
         });
-        let is_accepted = |one: &Symptom| {
-            Accepted::find(self.accepted(), &one.signature, &one.earlier, &made.stored.facts.example.features)
-                .is_some()
-        };
+        let (facts, accepted) = (&made.stored.facts, self.accepted());
+        let lines = lines_for(&facts.violations, accepted);
+        let is_accepted = |one: &Violation| accepting_line(one, &facts.example.features, &lines).is_some();
         let (signatures, mut own) = sight(found.collect(), fault_ns, is_accepted);
         // The user has not asked for so short a limit.
-        own.retain(|one| !(has_short_wait && one.is(Kind::Liveness)));
-        made.stored.set_symptoms(own);
+        own.retain(|one| !(has_short_wait && one.kind == Kind::Liveness));
+        set_violations(&mut made.stored, own);
         // A later run of this example would have the violations after the fault, too.
         let example = &mut made.stored.facts.example;
         example
@@ -245,7 +242,7 @@ impl Explorer<'_> {
             .iter_mut()
             .filter(|(name, _)| name == "faults")
             .for_each(|(_, list)| *list = "none".into());
-        example.features.retain(|feature| feature.contains('='));
+        example.features.retain(Feature::is_setting);
         Ok(signatures)
     }
 }
@@ -254,28 +251,28 @@ impl Explorer<'_> {
 fn sight(
     found: Vec<Violation>,
     fault_ns: Option<u64>,
-    is_accepted: impl Fn(&Symptom) -> bool,
-) -> (Vec<String>, Vec<Symptom>) {
+    is_accepted: impl Fn(&Violation) -> bool,
+) -> (Vec<String>, Vec<Violation>) {
     let is_early = |one: &Violation| fault_ns.is_none() || one.time_ns.is_some() && one.time_ns < fault_ns;
     let (early, late): (Vec<_>, Vec<_>) = found.into_iter().partition(is_early);
-    let (mut early, late) = (Symptom::each(early), Symptom::each(late));
+    let (mut early, late) = (Violation::distinct(early), Violation::distinct(late));
     let lost = early.iter().chain(&late).filter(|one| is_named(one, LOST_WRITE));
     // Some workloads show a loss in another way, such as an id that comes twice. That is enough if it would make a night invalid.
-    let is_other_loss = |one: &Symptom| {
-        one.is(Kind::History)
+    let is_other_loss = |one: &Violation| {
+        one.kind == Kind::History
             && !is_named(one, STALE_READ)
             && !is_accepted(one)
-            && early.iter().all(|other| other.signature != one.signature)
+            && early.iter().all(|other| other.signature() != one.signature())
     };
     let losses = lost.chain(late.iter().filter(|one| is_other_loss(one)));
-    let signatures = BTreeSet::from_iter(losses.map(|one| one.signature.clone()));
+    let signatures = BTreeSet::from_iter(losses.map(|one| one.signature()));
     // Only the end of a run decides that a write is lost. So the fault may have taken one that was merely late before.
     early.retain(|one| fault_ns.is_none() || !is_named(one, LOST_WRITE) && !is_named(one, LOST_OR_STALE));
     (signatures.into_iter().collect(), early)
 }
 
-fn is_named(symptom: &Symptom, anomaly: &str) -> bool {
-    symptom.signature == Violation::new(Kind::History, anomaly, "").signature()
+fn is_named(found: &Violation, anomaly: &str) -> bool {
+    found.signature() == Violation::new(Kind::History, anomaly, "").signature()
 }
 
 #[cfg(test)]
@@ -297,8 +294,9 @@ mod tests {
             let found = violations
                 .iter()
                 .map(|(name, at)| Violation::new(Kind::History, name, "").at(None, Some(*at)));
-            let seen = sight(found.collect(), Some(5), |one| one.signature.ends_with("-read"));
-            let signatures = Vec::from_iter(seen.1.iter().map(|one| &*one.signature));
+            let seen = sight(found.collect(), Some(5), |one| one.signature().ends_with("-read"));
+            let signatures = Vec::from_iter(seen.1.iter().map(Violation::signature));
+            let signatures = Vec::from_iter(signatures.iter().map(String::as_str));
             assert_eq!((!seen.0.is_empty(), &signatures[..]), (is_found, own), "{violations:?}");
         }
         let without_fault = sight(vec![Violation::new(Kind::History, "lost write", "")], None, |_| false);

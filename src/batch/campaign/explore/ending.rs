@@ -7,7 +7,7 @@ use std::fs;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::RunFolder;
 use rafture_reports::campaign::coverage::Coverage;
-use rafture_reports::campaign::{Facts, StoredEntry};
+use rafture_reports::campaign::{Entry, Facts, Feature};
 
 use super::tally::EXAMPLES;
 use super::{Explorer, Made};
@@ -39,14 +39,9 @@ impl Explorer<'_> {
             if obstacle.is_none() {
                 stored.facts.reached = Coverage::of(folder.path(), &results, &folder.faults()?, &leaders);
             }
-            let is_setting = |feature: &&String| {
-                feature.contains('=') && !feature.starts_with("system=") && obstacle.is_none()
-            };
-            stored
-                .facts
-                .reached
-                .settings
-                .extend(stored.facts.example.features.iter().filter(is_setting).map(|one| (one.clone(), 1)));
+            let settings = stored.facts.example.features.settings();
+            let settings = settings.filter(|one| !matches!(one, Feature::System(_)) && obstacle.is_none());
+            stored.facts.reached.settings.extend(settings.map(|one| (one.to_string(), 1)));
             let state = self.state();
             stored.facts.reached.reduce(&state.tally.coverage);
             let examples = self.keys(&stored).iter().map(|key| state.tally.runs_with(key)).min();
@@ -71,8 +66,8 @@ impl Explorer<'_> {
                 _ if !stored.facts.is_drawn => retention::keep_reports(&folder)?,
                 _ => {
                     retention::keep_results(&folder)?;
-                    stored.entry.run = None;
-                    stored.facts.symptoms.iter_mut().for_each(|symptom| symptom.story = None);
+                    stored.run = None;
+                    stored.facts.violations.iter_mut().for_each(|one| one.story = None);
                 }
             }
         }
@@ -84,7 +79,7 @@ impl Explorer<'_> {
     /// A trial counts if it has a violation that no run has, or that no run has without another one before it. Otherwise it is deleted.
     pub(super) fn end_trial(&self, made: Made) -> Result<(), Error> {
         let mut state = self.state();
-        state.agenda.trial_s += made.stored.entry.seconds;
+        state.agenda.trial_s += made.stored.seconds;
         let new_doubts = self.doubts(&made.stored).into_iter().filter(|key| !state.doubted.contains(key));
         let has_news =
             self.keys(&made.stored).into_iter().chain(new_doubts).any(|key| state.tally.runs_with(&key) == 0)
@@ -95,7 +90,7 @@ impl Explorer<'_> {
     }
 
     /// A run that counts.
-    pub(super) fn stored(&self, cell: usize) -> Result<StoredEntry, Error> {
+    pub(super) fn stored(&self, cell: usize) -> Result<Entry, Error> {
         self.journal.get(&cell.to_string()).ok_or_else(|| {
             let night = self.night.folder.path.display();
             Error::Cluster(format!(

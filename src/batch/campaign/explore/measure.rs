@@ -8,7 +8,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_nemesis::cluster::SLOW_START;
 use rafture_nemesis::fault::{FaultSpec, Target};
 use rafture_reports::Results;
-use rafture_reports::campaign::verdict::Gap;
+use rafture_reports::campaign::Untested;
 use rafture_reports::text_drawing::plain;
 use rafture_workloads::systems::guarantees;
 use serde::{Deserialize, Serialize};
@@ -133,9 +133,9 @@ impl Explorer<'_> {
             first.blame_start("cluster");
         }
         if results.is_none() {
-            let entry = &first.stored.entry;
+            let entry = &first.stored;
             tracing::warn!("the system does not work without faults: {}", plain(&entry.sentence));
-            self.state().gaps.push(Gap {
+            self.state().untested.push(Untested {
                 name: "the system works without faults".into(),
                 sentence: "The system does not work without faults, so the night has ended at once.".into(),
                 advice:
@@ -208,7 +208,7 @@ impl Explorer<'_> {
         }
         let made = self.make(&settings, Purpose::Reference)?;
         // A long outage leaves so short a run `vacuous`.
-        let has_recovered = matches!(made.stored.verdict(self.accepted()), Verdict::Valid | Verdict::Vacuous);
+        let has_recovered = matches!(self.triage(&made.stored).verdict(), Verdict::Valid | Verdict::Vacuous);
         let outages = made.results.iter().flat_map(|results| &results.recovery.each);
         // Other groups serve while one is out, so the clients see hardly any outage.
         let groups =

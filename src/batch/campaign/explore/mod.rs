@@ -41,17 +41,18 @@ use std::time::Duration;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
-use rafture_reports::campaign::verdict::Gap;
-use rafture_reports::campaign::{Cause, Setup, StoredEntry};
+use rafture_reports::campaign::{Entry, Setup, Untested};
 use rafture_reports::results::violations::Kind;
 use rafture_reports::{Results, RunFolder, counted};
 
 use super::campaign_file::Cell;
 use super::night_folder::{self, OWN_CANARY, TRIAL};
-use super::{Night, until_interrupt};
+use super::summary::untested::without_canary;
+use super::{CampaignRun, until_interrupt};
 use crate::batch::gate::Gate;
 use crate::batch::journal::{Journal, read_json, write_json};
 use crate::batch::runner::Shard;
+use crate::batch::triage::{Triaged, set_violations};
 use crate::error::Error;
 use crate::run::features;
 use crate::run::{KEEP_GOING, flags, quiet};
@@ -80,13 +81,13 @@ const QUIET_SHARE: f64 = 0.2;
 const MEASURED_FILE: &str = "measured.json";
 
 /// What runs have in common that prove nothing.
-type Obstacle = (Verdict, Option<Cause>);
+type Obstacle = (Verdict, String);
 
 struct Explorer<'a> {
-    night: &'a Night<'a>,
+    night: &'a CampaignRun<'a>,
     shard: Shard,
     space: Space,
-    journal: &'a Journal<StoredEntry>,
+    journal: &'a Journal<Entry>,
     state: Mutex<State>,
 }
 
@@ -107,13 +108,13 @@ struct State {
     started: usize,
     /// Whether a drawn run has begun since the night was last started.
     has_drawn: bool,
-    /// The runs that prove nothing, by their cause.
+    /// The runs that prove nothing, by their verdict and their label.
     obstacles: BTreeMap<Obstacle, usize>,
     /// The settings that have started in an earlier night, and have failed to start in this one.
     unstarted: BTreeSet<String>,
     /// About the time for which stuck clusters have kept other runs from starting.
     quiet_s: f64,
-    gaps: Vec<Gap>,
+    untested: Vec<Untested>,
     /// The lowest number of clusters at once to which starved runs have brought the night.
     fewest_clusters: Option<usize>,
     canary_obstacle: Option<NoAnswer>,
@@ -134,15 +135,15 @@ enum Purpose {
 
 /// A run that has ended, and does not count yet.
 struct Made {
-    stored: StoredEntry,
+    stored: Entry,
     results: Option<Results>,
 }
 
 /// Makes runs until the budget is spent. With `has_fixed_jobs`, the user has said how many run at once.
 pub(super) fn explore(
-    night: &Night<'_>,
+    night: &CampaignRun<'_>,
     shard: Shard,
-    journal: &Journal<StoredEntry>,
+    journal: &Journal<Entry>,
     has_fixed_jobs: bool,
 ) -> Result<Setup, Error> {
     workers::share_malloc_arenas();
@@ -161,7 +162,9 @@ impl Made {
         let (tried, worked) = visits.fold((0, 0), |sums, one| (sums.0 + one.tried, sums.1 + one.reached));
         let waited =
             self.results.as_ref().and_then(|results| results.figure(|figures| figures.node_cpu_wait));
-        2 * worked < tried && self.stored.facts.symptoms.is_empty() && waited > Some(measure::BUSY_WAIT_SHARE)
+        2 * worked < tried
+            && self.stored.facts.violations.is_empty()
+            && waited > Some(measure::BUSY_WAIT_SHARE)
     }
 
     fn has_not_started(&self) -> bool {
@@ -226,15 +229,16 @@ impl Explorer<'_> {
 
     /// What the summary must know beside the runs.
     fn setup(&self) -> Setup {
-        let State { measured, mut gaps, canary_obstacle, unstarted, tally, fewest_clusters, agenda, .. } =
-            std::mem::take(&mut *self.state());
+        let State {
+            measured, mut untested, canary_obstacle, unstarted, tally, fewest_clusters, agenda, ..
+        } = std::mem::take(&mut *self.state());
         let (Measured { mut notes, refused, .. }, mut setup) =
             (measured, self.night.folder.record.setup.clone());
-        gaps.append(&mut setup.gaps);
+        untested.append(&mut setup.untested);
         // The night's own canary is the last one.
         match canary_obstacle.filter(|_| self.needs_own_canary()) {
             Some(NoAnswer::Impossible(why)) => {
-                gaps.extend(setup.planned_canaries.pop().map(|_| Gap::without_canary(&why)));
+                untested.extend(setup.planned_canaries.pop().map(|_| without_canary(&why)));
             }
             Some(NoAnswer::Failed(why)) => {
                 setup
@@ -246,7 +250,7 @@ impl Explorer<'_> {
             None => {}
         }
         let mut add = |name: &str, verdict, sentence, advice: &str| {
-            gaps.push(Gap::new(name, verdict, sentence, advice));
+            untested.push(Untested::new(name, verdict, sentence, advice));
         };
         for feature in
             unstarted.iter().filter(|one| !tally.working.contains(*one) && !refused.contains_key(*one))
@@ -270,7 +274,7 @@ impl Explorer<'_> {
                 counted(count as u64, "cluster")
             )
         }));
-        Setup { notes, gaps, possible: self.space.possible(), ..setup }
+        Setup { notes, untested, possible: self.space.possible(), ..setup }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -288,40 +292,42 @@ impl Explorer<'_> {
     }
 
     /// `None` if the run is conclusive.
-    fn obstacle(&self, run: &StoredEntry) -> Option<Obstacle> {
-        (!run.is_conclusive(self.accepted())).then(|| (run.verdict(self.accepted()), run.entry.cause.clone()))
+    fn obstacle(&self, run: &Entry) -> Option<Obstacle> {
+        (!self.triage(run).is_conclusive()).then(|| (self.triage(run).verdict(), run.label.clone()))
     }
 
     fn accepted(&self) -> &[Accepted] {
         &self.night.folder.record.setup.accepted
     }
 
-    fn key(&self, signature: &str, run: &StoredEntry) -> Key {
+    fn triage<'r>(&self, run: &'r Entry) -> Triaged<'r> {
+        Triaged::alone(run, self.accepted())
+    }
+
+    fn key(&self, signature: &str, run: &Entry) -> Key {
         self.keys(run).into_iter().find(|key| key.0 == signature).unwrap_or_default()
     }
 
-    fn keys(&self, run: &StoredEntry) -> Vec<Key> {
-        run.facts.failures(self.accepted()).map(|(symptom, line)| (symptom.signature.clone(), line)).collect()
+    fn keys(&self, run: &Entry) -> Vec<Key> {
+        self.triage(run).failures().map(|(one, line)| (one.signature(), line)).collect()
     }
 
     /// Those that no other failure of the run leads.
-    fn leading_keys(&self, run: &StoredEntry) -> Vec<Key> {
-        let leading = run
-            .facts
-            .failures(self.accepted())
-            .filter(|(one, _)| run.facts.cause_of(one, self.accepted()).is_none());
-        leading.map(|(symptom, line)| (symptom.signature.clone(), line)).collect()
+    fn leading_keys(&self, run: &Entry) -> Vec<Key> {
+        let run = self.triage(run);
+        let leading = run.failures().filter(|(one, _)| run.cause_of(one).is_none());
+        leading.map(|(one, line)| (one.signature(), line)).collect()
     }
 
     /// The failures that a run has if its machine was not the cause.
-    fn doubts(&self, run: &StoredEntry) -> Vec<Key> {
-        run.facts.open_doubts(self.accepted()).map(|symptom| (symptom.signature.clone(), None)).collect()
+    fn doubts(&self, run: &Entry) -> Vec<Key> {
+        self.triage(run).open_doubts().map(|one| (one.signature(), None)).collect()
     }
 
     /// Takes up the memory of the previous night, and the runs of this night before an interruption.
     fn recall(&self) -> Result<(), Error> {
         let (folder, runs, state) = (&self.night.folder, self.journal.all()?, &mut *self.state());
-        if let Some(mut before) = night_folder::previous_night(&folder.path, &folder.record) {
+        if let Some(mut before) = night_folder::previous_night(&folder.path, &folder.record)? {
             state.tally.coverage = before.coverage;
             before.remembered.sort_by_key(|old| (old.line(self.accepted()).is_some(), old.nights_without));
             let tries = Vec::from_iter(before.remembered.iter().map(|old| {
@@ -341,7 +347,7 @@ impl Explorer<'_> {
         }
         for run in &runs {
             state.explained.extend(run.facts.shrunk.keys().map(|signature| self.key(signature, run)));
-            while self.shard.index(state.started) <= run.entry.cell {
+            while self.shard.index(state.started) <= run.cell {
                 state.started += 1;
             }
         }
@@ -349,32 +355,27 @@ impl Explorer<'_> {
         Ok(())
     }
 
-    fn learn(&self, state: &mut State, run: &StoredEntry) {
+    fn learn(&self, state: &mut State, run: &Entry) {
         let keys = self.keys(run);
-        state.tally.add(run, run.verdict(self.accepted()), &keys);
+        state.tally.add(run, self.triage(run).verdict(), &keys);
         let leading = self.leading_keys(run);
         state.led.extend(leading.clone());
         self.obstacle(run)
             .into_iter()
             .for_each(|obstacle| *state.obstacles.entry(obstacle).or_default() += 1);
-        state.agenda.longest_s = state.agenda.longest_s.max(run.entry.seconds);
+        state.agenda.longest_s = state.agenda.longest_s.max(run.seconds);
         let (doubts, settings) = (self.doubts(run), self.space.settings_of(&run.facts.example));
         let listed = Vec::from_iter(settings.faults().iter().map(|fault| fault.spec));
         state.agenda.itinerary.note(&listed, &run.facts.reached.situations);
         state.doubted.extend(doubts.clone());
         if !doubts.is_empty() && !run.facts.was_alone && self.space.plan(&settings).is_ok() {
-            state.agenda.alone.push_back(Retry {
-                cell: run.entry.cell,
-                settings,
-                seconds: run.entry.seconds,
-                doubts,
-            });
+            state.agenda.alone.push_back(Retry { cell: run.cell, settings, seconds: run.seconds, doubts });
         }
         // A start has nothing to leave out.
-        if run.facts.symptoms.iter().any(|symptom| symptom.is(Kind::Start)) {
+        if run.facts.violations.iter().any(|one| one.kind == Kind::Start) {
             return;
         }
-        let example = (tally::cost(run), run.entry.cell);
+        let example = (tally::cost(run), run.cell);
         for key in leading.into_iter().filter(|key| key.1.is_none()) {
             if state.explained.insert(key.clone()) || state.agenda.unshrunk.get(&key) > Some(&example) {
                 state.agenda.unshrunk.insert(key, example);
@@ -413,8 +414,8 @@ impl Explorer<'_> {
         };
         self.state().has_drawn = true;
         let made = self.make(&settings, Purpose::Drawn)?;
-        let is_wasted = !made.stored.is_conclusive(self.accepted()) || made.lacked_cpu_for_situations();
-        if let Some(fewer) = gate.note(made.stored.entry.is_overloaded && is_wasted) {
+        let is_wasted = !self.triage(&made.stored).is_conclusive() || made.lacked_cpu_for_situations();
+        if let Some(fewer) = gate.note(made.stored.is_overloaded && is_wasted) {
             let fewest = &mut self.state().fewest_clusters;
             *fewest = Some(fewest.map_or(fewer, |fewest| fewest.min(fewer)));
         }
@@ -452,35 +453,27 @@ impl Explorer<'_> {
             self.night.runner.jobs > 1 && !matches!(purpose, Purpose::Reference | Purpose::Alone);
         let results = self.folder(&stored)?.map(|folder| folder.results()).transpose()?;
         self.state().quiet_s +=
-            results.as_ref().and_then(quiet::outcome).map_or(0.0, |_| stored.entry.seconds / 2.0);
-        if let Some(results) = results.as_ref().filter(|_| had_company && stored.entry.is_overloaded) {
-            let mut symptoms = stored.facts.symptoms.clone();
-            quiet::doubt_time_limits(results, &mut symptoms);
-            stored.set_symptoms(symptoms);
-            if stored.entry.verdict != results.verdict {
-                stored
-                    .entry
-                    .sentence
-                    .insert_str(0, "The clusters of this night had overloaded the machine. ");
+            results.as_ref().and_then(quiet::outcome).map_or(0.0, |_| stored.seconds / 2.0);
+        if let Some(results) = results.as_ref().filter(|_| had_company && stored.is_overloaded) {
+            let mut violations = stored.facts.violations.clone();
+            quiet::doubt_time_limits(results, &mut violations);
+            set_violations(&mut stored, violations);
+            if stored.verdict != results.verdict {
+                stored.sentence.insert_str(0, "The clusters of this night had overloaded the machine. ");
             }
         }
-        if !stored.is_conclusive(self.accepted()) {
+        if !self.triage(&stored).is_conclusive() {
             // A fault that never took effect is not in the ledger, but it may be why the run proves nothing.
             stored.facts.example.features = features::of_plan(&plan);
         }
         if results.is_some() || key != cell.key() {
             let _ = fs::remove_file(self.night.folder.log(&key));
         }
-        self.state().agenda.all_s += stored.entry.seconds;
+        self.state().agenda.all_s += stored.seconds;
         Ok(Made { stored, results })
     }
 
-    fn folder(&self, run: &StoredEntry) -> Result<Option<RunFolder>, Error> {
-        Ok(run
-            .entry
-            .run
-            .as_ref()
-            .map(|name| RunFolder::open(self.night.folder.store.join(name)))
-            .transpose()?)
+    fn folder(&self, run: &Entry) -> Result<Option<RunFolder>, Error> {
+        Ok(run.run.as_ref().map(|name| RunFolder::open(self.night.folder.store.join(name))).transpose()?)
     }
 }

@@ -143,7 +143,7 @@ fn as_given(fault: &ListedFault) -> Drawn {
 
 #[cfg(test)]
 mod tests {
-    use rafture_reports::campaign::failures::Features;
+    use rafture_reports::campaign::Features;
 
     use super::*;
     use crate::batch::campaign::campaign_file;
@@ -164,18 +164,18 @@ mod tests {
     #[test]
     fn runs_stay_within_the_guarantees_of_the_system() {
         let all = drawn("run = { system = 'etcd', faults = 'pause,torn-write' }");
-        let has = |features: &[&str]| all.iter().any(|run| features.iter().all(|one| run.contains(*one)));
+        let has = |features: &[&str]| all.iter().any(|run| features.iter().all(|one| run.has(one)));
         assert!(has(&["fsync=off"]) && has(&["power-loss"]) && has(&["nodes=1"]) && has(&["nodes=5"]));
-        let is_mixed = |run: &&Features| run.iter().filter(|one| one.starts_with("workload=")).count() > 1;
+        let is_mixed = |run: &&Features| run.workloads().count() > 1;
         let mixed = Vec::from_iter(all.iter().filter(is_mixed));
-        assert!(!mixed.is_empty() && mixed.iter().all(|run| !run.contains("workload=revisions")));
+        assert!(!mixed.is_empty() && mixed.iter().all(|run| !run.has("workload=revisions")));
         assert!(!has(&["fsync=off", "power-loss"]) && !has(&["read=serializable"]) && !has(&["partition"]));
     }
 
     #[test]
     fn options_without_durability_leave_most_runs_open_to_disk_faults() {
         let all = drawn("run = { system = 'etcd', faults = 'kill,slow-disk' }");
-        let percent = |option: &str| 100 * all.iter().filter(|run| run.contains(option)).count() / all.len();
+        let percent = |option: &str| 100 * all.iter().filter(|run| run.has(option)).count() / all.len();
         assert!((1..30).contains(&percent("fsync=off")) && percent("snapshots=frequent") > 40);
     }
 
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn a_file_narrows_the_runs() {
         let all = drawn("run = { nodes = 4, faults = 'kill' }\nmatrix.workload = ['set', 'bank']");
-        let seen = Vec::from_iter(Features::from_iter(all.into_iter().flatten()));
+        let seen = Features::from_iter(all.iter().flat_map(|run| run.iter().cloned())).words();
         assert_eq!(seen, ["kill", "nodes=4", "system=rafture", "workload=bank", "workload=set"]);
     }
 }

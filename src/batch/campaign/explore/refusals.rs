@@ -4,8 +4,8 @@
 //! A setting that has started in an earlier night is not lacking. If it no longer starts, that is a violation.
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::failures::{Accepted, Features};
-use rafture_reports::campaign::signature::Symptom;
+use rafture_reports::campaign::failures::Accepted;
+use rafture_reports::campaign::{Feature, Features, Setup};
 use rafture_reports::results::violations::{Kind, Violation};
 use rafture_workloads::systems::described::operator;
 
@@ -13,41 +13,40 @@ use super::settings::Settings;
 use super::{Explorer, MEASURED_FILE, Made, Purpose, State};
 use crate::batch::campaign::night_folder::{self, NightFolder};
 use crate::batch::journal::write_json;
+use crate::batch::triage::{Triaged, set_violations};
 use crate::error::Error;
 use crate::run::features;
 use crate::workers;
 
 /// The settings with which a cluster has served in earlier nights, unless the description has changed since.
-pub(in crate::batch::campaign) fn started_before(folder: &NightFolder) -> Features {
-    let Some(before) = night_folder::previous_night(&folder.path, &folder.record) else {
-        return Features::new();
+pub(in crate::batch::campaign) fn started_before(folder: &NightFolder) -> Result<Features, Error> {
+    let before = night_folder::previous_night(&folder.path, &folder.record)?.map(|night| night.setup);
+    let is_same = |setup: &Setup| {
+        setup.descriptions.is_none() || setup.descriptions == folder.record.setup.descriptions
     };
-    match before.setup.descriptions {
-        None => {
-            before.coverage.settings.into_iter().filter(|(_, runs)| *runs > 0).map(|(name, _)| name).collect()
-        }
-        same if same == folder.record.setup.descriptions => before.setup.started,
-        Some(_) => Features::new(),
-    }
+    Ok(before.filter(is_same).map(|setup| setup.started).unwrap_or_default())
 }
 
 impl Made {
     /// Makes its failed start a violation. `name` is that of a setting, or `cluster`.
     pub(super) fn blame_start(&mut self, name: &str) {
-        let evidence = format!("this has started in an earlier night. {}", self.stored.entry.sentence);
-        self.stored.set_symptoms(Symptom::each(vec![Violation::new(Kind::Start, name, evidence)]));
+        let evidence = format!("this has started in an earlier night. {}", self.stored.sentence);
+        set_violations(&mut self.stored, vec![Violation::new(Kind::Start, name, evidence)]);
     }
 
     /// Whether its clients have not understood the answers.
     fn has_misread(&self) -> bool {
         let operations = self.results.as_ref().and_then(|results| results.checkers.get("operations"));
-        self.stored.facts.symptoms.is_empty()
+        self.stored.facts.violations.is_empty()
             && operations.is_some_and(|check| check.verdict == Verdict::Harness)
     }
 
     /// The kind of fault that the system has refused each time, if the run proves nothing.
     fn refused_fault(&self, accepted: &[Accepted]) -> Option<&str> {
-        let results = self.results.as_ref().filter(|_| self.stored.verdict(accepted) == Verdict::Vacuous)?;
+        let results = self
+            .results
+            .as_ref()
+            .filter(|_| Triaged::alone(&self.stored, accepted).verdict() == Verdict::Vacuous)?;
         results.figure(|figures| figures.refused.as_deref())
     }
 }
@@ -163,9 +162,10 @@ impl Explorer<'_> {
     }
 
     fn start_with(&self, feature: &str) -> Settings {
-        let (flag, value) =
-            feature.strip_prefix("nodes=").map_or(("option", feature), |nodes| ("nodes", nodes));
-        self.bare_start().with(flag, value)
+        match Feature::from(feature) {
+            Feature::Nodes(count) => self.bare_start().with("nodes", count),
+            _ => self.bare_start().with("option", feature),
+        }
     }
 
     fn is_refused(&self, feature: &str) -> Result<bool, Error> {
@@ -174,7 +174,7 @@ impl Explorer<'_> {
         if is_known || self.state().tally.working.contains(feature) || self.space.plan(&alone).is_err() {
             return Ok(is_known);
         }
-        if self.night.folder.record.setup.started.contains(feature) {
+        if self.night.folder.record.setup.started.has(feature) {
             let state = &mut *self.state();
             state
                 .agenda
@@ -214,7 +214,7 @@ impl Explorer<'_> {
 
     fn refuse(&self, feature: &str, evidence: &Made) -> Result<(), Error> {
         let measured = &mut self.state().measured;
-        measured.refused.insert(feature.to_owned(), evidence.stored.entry.sentence.clone());
+        measured.refused.insert(feature.to_owned(), evidence.stored.sentence.clone());
         write_json(&self.night.folder.path.join(MEASURED_FILE), measured)
     }
 }

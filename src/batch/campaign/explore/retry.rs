@@ -5,10 +5,9 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
-use rafture_reports::campaign::verdict::Meaning;
-
 use super::agenda::{Retry, Task};
 use super::{Explorer, Made, Purpose};
+use crate::batch::triage::Triage;
 use crate::error::Error;
 use crate::workers;
 
@@ -25,8 +24,9 @@ impl Explorer<'_> {
         let (copies, passed) =
             (((CORE_LOAD * workers::processors() as f64 / load) as usize).min(most), AtomicUsize::new(0));
         let starved = self.stored(retry.cell)?;
+        let starved = self.triage(&starved);
         let refutes = |made: &Made| {
-            let mut doubts = starved.facts.with(Meaning::Doubt, self.accepted());
+            let mut doubts = starved.with(Triage::NeedsRetry);
             made.stored
                 .facts
                 .proof

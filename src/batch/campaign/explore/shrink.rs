@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::FaultSpec;
-use rafture_reports::campaign::StoredEntry;
-use rafture_reports::campaign::failures::{POWER_LOSS, Shrunk};
+use rafture_reports::campaign::failures::Shrunk;
+use rafture_reports::campaign::{Entry, POWER_LOSS};
 
 use super::draw::time;
 use super::settings::Settings;
@@ -32,13 +32,13 @@ impl Explorer<'_> {
     pub(super) fn shrink(
         &self,
         signature: &str,
-        first: &StoredEntry,
+        first: &Entry,
         gate: &Gate,
     ) -> Result<Option<Shrunk>, Error> {
         let mut best = self.space.settings_of(&first.facts.example);
         let mut shrunk = Shrunk {
             example: first.facts.example.clone(),
-            command: first.entry.command.clone(),
+            command: first.command.clone(),
             ..Shrunk::default()
         };
         let key = self.key(signature, first);
@@ -49,7 +49,7 @@ impl Explorer<'_> {
                 return Ok(None);
             }
             let made = self.make(settings, Purpose::Trial)?;
-            let outcome = match made.stored.verdict(self.accepted()) {
+            let outcome = match self.triage(&made.stored).verdict() {
                 _ if self.keys(&made.stored).contains(&key) => Outcome::Failed,
                 Verdict::Valid => Outcome::Passed,
                 // Another failure may have ended the run before this one could show.
@@ -57,7 +57,7 @@ impl Explorer<'_> {
             };
             if outcome == Outcome::Failed {
                 (shrunk.example, shrunk.command) =
-                    (made.stored.facts.example.clone(), made.stored.entry.command.clone());
+                    (made.stored.facts.example.clone(), made.stored.command.clone());
             }
             self.end_trial(made).map(|()| Some(outcome))
         };

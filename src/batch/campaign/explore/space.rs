@@ -6,8 +6,9 @@ use rafture_checker::consistency::Consistency;
 use rafture_nemesis::fault::FaultSpec;
 use rafture_nemesis::fault::steering::{Proof, SITUATIONS, Situation};
 use rafture_nemesis::schedule::steered::Tour;
+use rafture_reports::campaign::POWER_LOSS;
 use rafture_reports::campaign::coverage::{Coverage, Visits};
-use rafture_reports::campaign::failures::{Example, POWER_LOSS};
+use rafture_reports::campaign::failures::Example;
 use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::guarantees::{self, GivesUp, Guarantees};
 use rafture_workloads::systems::{Leadership, System};
@@ -276,7 +277,7 @@ impl Space {
         // The user may ask for a whole kind that the system avoids.
         let mut avoided = features::avoided(&*self.system);
         avoided.retain(|one| one.shape.is_some() || one.target.is_some());
-        let is_unfair = loses_durability && features::of_plan(&plan).contains(POWER_LOSS)
+        let is_unfair = loses_durability && features::of_plan(&plan).has(POWER_LOSS)
             || plan
                 .schedule
                 .faults

@@ -1,12 +1,11 @@
 //! What a night has learned from its runs so far, and what a further run is therefore worth.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::StoredEntry;
 use rafture_reports::campaign::coverage::Coverage;
-use rafture_reports::campaign::failures::{Example, Features};
-use rafture_reports::campaign::verdict::is_conclusive;
+use rafture_reports::campaign::failures::Example;
+use rafture_reports::campaign::{Entry, Feature, Features, is_conclusive};
 use rafture_reports::results::violations::Kind;
 
 use super::aim;
@@ -39,7 +38,7 @@ pub(super) type Key = (String, Option<usize>);
 pub(super) struct Tally {
     /// The number of its runs, and the features that all of them have.
     failures: BTreeMap<Key, (usize, Features)>,
-    features: BTreeMap<String, Feature>,
+    features: BTreeMap<Feature, Usage>,
     /// The runs with a [`PASSABLE`] violation.
     passable_runs: usize,
     /// By [`workload`]: its runs, and those of them that did not only repeat failures.
@@ -48,13 +47,13 @@ pub(super) struct Tally {
     pub(super) coverage: Coverage,
     /// By the pattern of their name.
     files: BTreeMap<String, File>,
-    /// The features with which a cluster has served.
-    pub(super) working: Features,
+    /// The words of the features with which a cluster has served.
+    pub(super) working: BTreeSet<String>,
 }
 
 /// The runs that have one feature.
 #[derive(Default)]
-struct Feature {
+struct Usage {
     /// By [`workload`].
     runs: BTreeMap<String, f64>,
     useful: f64,
@@ -79,9 +78,8 @@ impl File {
 }
 
 /// The seconds of all its nodes.
-pub(super) fn cost(run: &StoredEntry) -> u64 {
-    let nodes = run.facts.example.features.iter().find_map(|one| one.strip_prefix("nodes=")?.parse().ok());
-    (run.entry.seconds * nodes.unwrap_or(1.0)) as u64
+pub(super) fn cost(run: &Entry) -> u64 {
+    (run.seconds * run.facts.example.features.nodes().unwrap_or(1) as f64) as u64
 }
 
 fn flag<'a>(example: &'a Example, name: &str) -> Option<&'a String> {
@@ -90,7 +88,7 @@ fn flag<'a>(example: &'a Example, name: &str) -> Option<&'a String> {
 
 /// All mixes count as one workload, because the same mix is seldom drawn twice.
 fn workload(features: &Features) -> &str {
-    match Vec::from_iter(features.iter().filter_map(|one| one.strip_prefix("workload=")))[..] {
+    match Vec::from_iter(features.workloads())[..] {
         [only] => only,
         _ => "",
     }
@@ -107,23 +105,27 @@ impl Tally {
     }
 
     /// `keys` are the failures of the run, and `verdict` is without the accepted ones.
-    pub(super) fn add(&mut self, run: &StoredEntry, verdict: Verdict, keys: &[Key]) {
+    pub(super) fn add(&mut self, run: &Entry, verdict: Verdict, keys: &[Key]) {
         let features = &run.facts.example.features;
-        let has = |kind| run.facts.symptoms.iter().any(|symptom| symptom.is(kind));
+        let has = |kind| run.facts.violations.iter().any(|one| one.kind == kind);
         self.passable_runs += usize::from(PASSABLE.into_iter().any(has));
         let is_repetition = !keys.is_empty() && keys.iter().all(|key| self.runs_with(key) >= EXAMPLES);
         for key in keys {
             let (runs, common) = self.failures.entry(key.clone()).or_insert_with(|| (0, features.clone()));
-            (*runs, *common) = (*runs + 1, &*common & features);
+            *runs += 1;
+            common.retain(|one| features.contains(one));
         }
         // Many aimed runs copy one example, so they are not independent samples.
         if flag(&run.facts.example, "files").is_none_or(|file| !self.files.contains_key(file)) {
             self.note_features(features, is_conclusive(verdict), is_repetition);
         }
-        if run.entry.throughput > 0.0 {
+        if run.throughput > 0.0 {
             // Only a valid run shows that its faults had an effect.
             self.working.extend(
-                features.iter().filter(|one| one.contains('=') || verdict == Verdict::Valid).cloned(),
+                features
+                    .iter()
+                    .filter(|one| one.is_setting() || verdict == Verdict::Valid)
+                    .map(Feature::to_string),
             );
         }
         self.coverage.add(&run.facts.reached);
@@ -134,14 +136,14 @@ impl Tally {
         let workload = workload(features);
         let (runs, fresh) = self.workloads.entry(workload.into()).or_default();
         (*runs, *fresh) = (*runs + 1.0, *fresh + f64::from(!is_repetition));
-        for name in features {
+        for name in features.iter() {
             let feature = self.features.entry(name.clone()).or_default();
             *feature.runs.entry(workload.into()).or_default() += 1.0;
             feature.useful += f64::from(is_conclusive && !is_repetition);
         }
     }
 
-    fn note_files(&mut self, run: &StoredEntry, is_conclusive: bool) {
+    fn note_files(&mut self, run: &Entry, is_conclusive: bool) {
         let example = &run.facts.example;
         match (flag(example, "files"), is_conclusive) {
             // An aimed run is no example for other files, or all aimed runs would descend from a few.
@@ -157,7 +159,8 @@ impl Tally {
                 for name in run.facts.reached.crash_points.keys() {
                     let file = self.files.entry(name.clone()).or_default();
                     let (runs, faults) = file.users.get_or_insert_with(|| (0, aim::special_faults(example)));
-                    (*runs, *faults) = (*runs + 1, &*faults & &example.features);
+                    *runs += 1;
+                    faults.retain(|one| example.features.contains(one));
                     if file.example.as_ref().is_none_or(|(_, least)| cost(run) <= *least) {
                         file.example = Some((example.clone(), cost(run)));
                     }
@@ -177,9 +180,8 @@ impl Tally {
             });
             (feature.useful + PRIOR_RUNS) / (expected.sum::<f64>() + PRIOR_RUNS)
         });
-        let is_avoidable = |need: &String| {
-            !need.starts_with("workload=") && !need.starts_with("system=") && need != "nodes=3"
-        };
+        let is_avoidable =
+            |need: &Feature| !matches!(need, Feature::Workload(_) | Feature::System(_) | Feature::Nodes(3));
         let mut frequent = self.failures.values().filter(|(runs, needs)| self.is_frequent(*runs, needs));
         let repeats = frequent.any(|(_, needs)| needs.is_subset(features) && needs.iter().any(is_avoidable));
         (shares.fold(1.0, f64::min).powi(WORTH_POWER) * if repeats { REPETITION_WORTH } else { 1.0 })
@@ -209,23 +211,20 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
-    use rafture_reports::campaign::Entry;
-    use rafture_reports::campaign::signature::Symptom;
     use rafture_reports::results::violations::Violation;
 
     use super::*;
 
     impl Tally {
-        fn note(&mut self, run: &StoredEntry, keys: &[Key]) {
-            self.add(run, run.entry.verdict, keys);
+        fn note(&mut self, run: &Entry, keys: &[Key]) {
+            self.add(run, run.verdict, keys);
         }
     }
 
-    fn run(verdict: Verdict, features: &str) -> StoredEntry {
-        let entry =
+    fn run(verdict: Verdict, features: &str) -> Entry {
+        let mut run =
             Entry { verdict, ..Entry::broken(0, String::new(), "", String::new(), String::new(), 0.0) };
-        let mut run = StoredEntry::new(entry, None);
-        run.facts.example.features = features.split(' ').map(Into::into).collect();
+        run.facts.example.features = features.split(' ').collect();
         run
     }
 
@@ -251,7 +250,7 @@ mod tests {
     fn runs_keep_going_after_three_violations_that_ended_a_working_cluster() {
         let after_each_run = |kind| {
             let (mut tally, mut failed) = (Tally::default(), run(Verdict::Invalid, "kill"));
-            failed.facts.symptoms = Symptom::each(vec![Violation::new(kind, "name", "evidence")]);
+            failed.facts.violations = Violation::distinct(vec![Violation::new(kind, "name", "evidence")]);
             [(); 3].map(|()| {
                 tally.note(&failed, &[]);
                 tally.should_keep_going()
@@ -272,7 +271,10 @@ mod tests {
             tally.note(&run(Verdict::Invalid, features), &[("a/b".into(), None)]);
             tally.note(&run(Verdict::Valid, features), &[]);
         }
-        assert!(tally.worth(&["kill".into()].into()) > 0.8 * tally.worth(&["nodes=7".into()].into()));
+        assert!(
+            tally.worth(&Features::from_iter(["kill"]))
+                > 0.8 * tally.worth(&Features::from_iter(["nodes=7"]))
+        );
     }
 
     #[test]
@@ -288,7 +290,7 @@ mod tests {
         add(20, "workload=log pause", Some("always"));
         add(5, "workload=log", Some("always"));
         for feature in ["kill", "pause", "workload=log"] {
-            assert!(tally.worth(&["workload=set".into(), feature.into()].into()) > 0.9, "{feature}");
+            assert!(tally.worth(&Features::from_iter(["workload=set", feature])) > 0.9, "{feature}");
         }
     }
 
@@ -297,13 +299,13 @@ mod tests {
         let mut tally = Tally::default();
         for nodes in ["5", "1", "7"] {
             let mut run = run(Verdict::Valid, &format!("nodes={nodes}"));
-            (run.entry.seconds, run.facts.example.flags) = (10.0, vec![("seed".into(), nodes.into())]);
+            (run.seconds, run.facts.example.flags) = (10.0, vec![("seed".into(), nodes.into())]);
             run.facts.reached.crash_points =
                 ["a", "b"].map(|file| (file.into(), [("sync".into(), 0)].into())).into();
             tally.note(&run, &[]);
         }
         let (file, example) = tally.next_file().expect("an aim");
-        assert!(example.features.contains("nodes=1"));
+        assert!(example.features.has("nodes=1"));
         let mut futile = run(Verdict::Vacuous, "nodes=1");
         futile.facts.example.flags = [example.flags, vec![("files".into(), file)]].concat();
         tally.note(&futile, &[]);

@@ -105,7 +105,6 @@ pub(super) fn run(space: &Space, measured: &Measured, seed: u64, itinerary: &Iti
 #[cfg(test)]
 mod tests {
     use rafture_nemesis::fault::steering::SITUATIONS;
-    use rafture_reports::campaign::failures::Features;
 
     use super::*;
     use crate::batch::campaign::campaign_file;
@@ -117,7 +116,8 @@ mod tests {
         let space = Space::new(&campaign_file::parse(&file).expect("a campaign")).expect("a space");
         for failover_s in [0.3, 3.0, 6.0] {
             let measured = Measured { capacity: 1000.0, failover_s, restart_s: 1.0, ..Measured::default() };
-            let (mut seen, mut itinerary) = (Features::new(), Itinerary::new(space.situations()));
+            let (mut seen, mut itinerary) =
+                (std::collections::BTreeSet::new(), Itinerary::new(space.situations()));
             assert!((10..SITUATIONS.len()).contains(&space.situations().len()));
             for seed in 1..50 {
                 let DrawnTour { settings, stops, .. } =

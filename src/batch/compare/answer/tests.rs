@@ -1,10 +1,9 @@
 //! Whole comparisons of simulated builds. `--nocapture` shows the error rates.
 
+use rafture_reports::comparison::{Build, Measure, Samples, Served, Service};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::shares::Served;
-use super::times::Measure;
 use super::*;
 
 const TRIALS: usize = 2000;
@@ -91,12 +90,10 @@ impl Model {
 }
 
 /// The time budget ends after `pairs_max` pairs.
-fn compare(mode: Mode, [old, new]: [Model; 2], pairs_max: usize, random: &mut ChaCha8Rng) -> Comparison {
-    let mut both = Comparison {
-        signature: (mode != Mode::Times).then(|| FAILURE.into()),
-        is_bisecting: mode == Mode::Bisection,
-        ..Comparison::default()
-    };
+fn compare(mode: Mode, [old, new]: [Model; 2], pairs_max: usize, random: &mut ChaCha8Rng) -> Evidence {
+    let mut both = Evidence::default();
+    (both.signature, both.is_bisecting) =
+        ((mode != Mode::Times).then(|| FAILURE.into()), mode == Mode::Bisection);
     if both.is_alone() {
         both.reference.service = old.run(Side::Old, mode, random).service;
         while both.old.repeats.failed < Repeats::ENOUGH_FAILURES {
@@ -120,7 +117,7 @@ fn compare(mode: Mode, [old, new]: [Model; 2], pairs_max: usize, random: &mut Ch
     both
 }
 
-fn compare_once(mode: Mode, builds: [Model; 2], pairs_max: usize) -> Comparison {
+fn compare_once(mode: Mode, builds: [Model; 2], pairs_max: usize) -> Evidence {
     compare(mode, builds, pairs_max, &mut ChaCha8Rng::seed_from_u64(1))
 }
 
@@ -252,7 +249,7 @@ fn the_sentence_says_what_speaks_against_the_new_build() {
         (Mode::Times, [crashing(CORRECT), CORRECT], 99, "no difference"),
         (Mode::Times, [CORRECT, Model { obstacle: 0.4, ..CORRECT }], 99, "cannot tell: "),
     ] {
-        let Comparison { sentence, .. } = compare_once(mode, builds, pairs);
+        let Comparison { sentence, .. } = compare_once(mode, builds, pairs).comparison;
         assert!(sentence.starts_with(start), "{sentence}");
         assert_eq!(
             sentence.contains("`crash/x`") && !sentence.contains("also had"),
@@ -260,22 +257,23 @@ fn the_sentence_says_what_speaks_against_the_new_build() {
             "{sentence}"
         );
     }
-    let Comparison { sentence, .. } = compare_once(Mode::Times, [rare; 2], 99);
+    let Comparison { sentence, .. } = compare_once(Mode::Times, [rare; 2], 99).comparison;
     assert!(
         sentence.starts_with("no difference") && sentence.ends_with("both builds also had `crash/x`"),
         "{sentence}"
     );
 }
 
-fn of_failure([old, new]: [(u64, u64); 2]) -> Comparison {
+fn of_failure([old, new]: [(u64, u64); 2]) -> Evidence {
     let build = |(failed, runs)| Build { repeats: Repeats { failed, runs }, ..Build::default() };
-    Comparison {
+    let comparison = Comparison {
         signature: Some(FAILURE.into()),
         old: build(old),
         new: build(new),
         seconds: 60.0,
         ..Comparison::default()
-    }
+    };
+    Evidence { comparison, ..Evidence::default() }
 }
 
 #[test]
@@ -326,8 +324,8 @@ fn the_row_of_a_figure_does_not_claim_that_the_builds_are_equal() {
 }
 
 #[test]
-fn the_json_keeps_the_keys_of_release_0_4_0() {
-    let json = serde_json::json!(compare_once(Mode::Times, [ROUGH; 2], 20));
+fn the_json_has_its_keys() {
+    let json = serde_json::json!(compare_once(Mode::Times, [ROUGH; 2], 20).comparison);
     for (place, keys) in [
         ("", "answer sentence signature old new is_bisecting figures violations seconds folder"),
         ("/new", "name command failed runs inconclusive obstacle"),

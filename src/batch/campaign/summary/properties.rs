@@ -1,22 +1,23 @@
 //! Properties of [`CheckSummary::verdict`] and of the verdict of a night, on runs that a seed draws.
 
+use rafture_checker::summary::{CheckResult, CheckSummary, Reason, ReasonKind, WORK_MIN};
 use rafture_checker::verdict::Verdict;
+use rafture_reports::campaign::failures::Accepted;
+use rafture_reports::campaign::{Canary, Entry, Features, Night, PlannedCanary, Setup};
+use rafture_reports::results::RECOVERY;
+use rafture_reports::results::violations::{Kind, Violation};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::failures::Accepted;
-use super::signature::Symptom;
-use super::verdict::{Gap, PlannedCanary};
-use super::{Canary, Entry, Night, Setup, StoredEntry, StoredNight};
-use crate::results::RECOVERY;
-use crate::results::violations::{Kind, Violation};
-use rafture_checker::summary::{CheckResult, CheckSummary, Reason, ReasonKind, WORK_MIN};
+use super::tests::{frame, stored};
+use super::{Frame, untested};
+use crate::batch::triage::{Triaged, set_violations};
 
 const SEEDS: u64 = 1500;
 const CHECKS: [&str; 4] = ["crashes", "faults", "linearizability", RECOVERY];
 const NAMES: [&str; 3] = ["a", "b", "c"];
-const HINDRANCES: [ReasonKind; 4] =
+const REASON_KINDS: [ReasonKind; 4] =
     [ReasonKind::Violation, ReasonKind::TooLittle, ReasonKind::GaveUp, ReasonKind::Harness];
 
 #[derive(Debug, Clone)]
@@ -26,7 +27,7 @@ struct Run {
 }
 
 fn obstacle(random: &mut ChaCha8Rng) -> Reason {
-    Reason::new(*HINDRANCES.choose(random).expect("a kind"), "the reason")
+    Reason::new(*REASON_KINDS.choose(random).expect("a kind"), "the reason")
 }
 
 fn violated(name: &str, rest: Option<Reason>) -> CheckResult<Violation> {
@@ -34,7 +35,11 @@ fn violated(name: &str, rest: Option<Reason>) -> CheckResult<Violation> {
 }
 
 fn accepting(names: &[&str]) -> Vec<Accepted> {
-    let line = |name| Accepted { signature: format!("crash/{name}"), with: [].into(), reason: "why".into() };
+    let line = |name| Accepted {
+        signature: format!("crash/{name}"),
+        with: Features::default(),
+        reason: "why".into(),
+    };
     names.iter().map(line).collect()
 }
 
@@ -66,19 +71,18 @@ impl Run {
         self
     }
 
-    fn stored(&self, cell: usize) -> StoredEntry {
-        let entry = Entry::broken(cell, format!("run {cell}"), "", "the run".into(), String::new(), 1.0);
-        let mut run = StoredEntry::new(entry, None);
+    fn stored(&self, cell: usize) -> Entry {
+        let mut run = Entry::broken(cell, format!("run {cell}"), "", "the run".into(), String::new(), 1.0);
         run.facts.proof =
             Some(CheckSummary::new(self.findings.iter().map(|(name, one)| (*name, one)), Some(self.work)));
         (run.facts.planned_s, run.facts.is_drawn) = (10.0, true);
         let found = self.findings.iter().flat_map(|(_, one)| one.violations().to_vec());
-        run.set_symptoms(Symptom::each(found.collect()));
+        set_violations(&mut run, Violation::distinct(found.collect()));
         run
     }
 
     fn verdict(&self, accepted: &[&str]) -> Verdict {
-        self.stored(0).verdict(&accepting(accepted))
+        Triaged::alone(&self.stored(0), &accepting(accepted)).verdict()
     }
 
     fn has_other_than(&self, accepted: &[&str]) -> bool {
@@ -92,15 +96,11 @@ impl Run {
     }
 }
 
-/// The night as a reader of its summary gets it.
-fn night_of(entries: &[StoredEntry], canaries: Vec<Canary>, setup: Setup) -> StoredNight {
-    let night =
-        Night { canaries, ..super::tests::night(entries.iter().map(|run| run.entry.clone()).collect()) };
-    let file = serde_json::to_string(&StoredNight::new(night, entries, None, setup)).expect("plain data");
-    serde_json::from_str(&file).expect("a night")
+fn night_of(entries: &[Entry], canaries: Vec<Canary>, setup: Setup) -> Night {
+    stored(Frame { canaries, setup, ..frame() }, entries.to_vec(), None)
 }
 
-fn night(runs: &[Run], accepted: &[&str], is_exploring: bool) -> StoredNight {
+fn night(runs: &[Run], accepted: &[&str], is_exploring: bool) -> Night {
     let entries = Vec::from_iter(runs.iter().enumerate().map(|(cell, run)| run.stored(cell)));
     night_of(&entries, Vec::new(), Setup { accepted: accepting(accepted), is_exploring, ..Setup::default() })
 }
@@ -153,8 +153,7 @@ fn no_run_is_valid_without_a_proved_check() {
 
 #[test]
 fn only_a_run_that_has_proved_the_same_property_refutes() {
-    let outage = Symptom { check: RECOVERY.into(), is_starved: true, ..Symptom::default() };
-    let refutes = |run: &Run| run.stored(0).facts.proof.is_some_and(|proof| proof.refutes(&outage.check));
+    let refutes = |run: &Run| run.stored(0).facts.proof.is_some_and(|proof| proof.refutes(RECOVERY));
     assert!(refutes(&Run::proved()));
     for_each_seed(SEEDS, |random, _| {
         let run = Run::drawn(random);
@@ -173,13 +172,12 @@ fn a_run_that_proves_nothing_behind_an_accepted_violation_is_no_passed_repeat_an
         [(known, "2 runs passed", Verdict::Valid), (broken, "not tried", Verdict::Harness)]
     {
         let mut entries = [run.stored(0), run.stored(1)];
-        entries.iter_mut().for_each(|run| run.facts.example.features = ["kill".into()].into());
+        entries.iter_mut().for_each(|run| run.facts.example.features = Features::from_iter(["kill"]));
         let mut setup = Setup { accepted: accepting(&["a"]), is_exploring: true, ..Setup::default() };
         setup.possible.faults.insert("kill".into(), [].into());
-        let night = super::tests::night(entries.iter().map(|run| run.entry.clone()).collect());
-        let stored = StoredNight::new(night, &entries, Some(&before), setup);
+        let stored = stored(Frame { setup, ..frame() }, entries.to_vec(), Some(&before));
         let text = stored.terminal();
-        assert!(stored.verdict() == verdict && text.contains(said), "{text}");
+        assert!(stored.verdict == verdict && text.contains(said), "{text}");
         assert_eq!(text.contains("No run has tested `kill`"), verdict == Verdict::Harness, "{text}");
     }
 }
@@ -190,7 +188,7 @@ fn a_night_is_valid_only_with_evidence_and_no_further_trouble_improves_it() {
     for_each_seed(SEEDS / 3, |random, accepted| {
         let mut runs = Vec::from_iter((0..random.random_range(1..5)).map(|_| Run::drawn(random)));
         let is_exploring = random.random();
-        let verdict = night(&runs, accepted, is_exploring).verdict();
+        let verdict = night(&runs, accepted, is_exploring).verdict;
         let about = format!("{is_exploring} {accepted:?} {runs:?}");
         assert_eq!(
             verdict == Verdict::Invalid,
@@ -212,7 +210,7 @@ fn a_night_is_valid_only_with_evidence_and_no_further_trouble_improves_it() {
         }
         for further in [CheckResult::Inconclusive(obstacle(random)), violated("new", None)] {
             runs[0] = runs[0].clone().with("further", further);
-            assert!(night(&runs, accepted, is_exploring).verdict() >= verdict, "{about}");
+            assert!(night(&runs, accepted, is_exploring).verdict >= verdict, "{about}");
         }
     });
     assert!(valid > 20, "only {valid} nights were valid");
@@ -227,7 +225,7 @@ fn what_an_accepted_violation_had_outranked_shows_in_each_summary() {
         let hindered =
             known.clone().with("faults", CheckResult::Inconclusive(Reason::new(kind, "no fault worked")));
         let stored = night(&[hindered, known.clone(), known], &["a"], is_exploring);
-        assert_eq!(stored.verdict(), if is_exploring { Verdict::Valid } else { kind.verdict() });
+        assert_eq!(stored.verdict, if is_exploring { Verdict::Valid } else { kind.verdict() });
         for text in [stored.terminal(), stored.markdown(), stored.junit(), stored.html(&str::to_owned)] {
             assert!(text.contains("No fault worked") && text.contains(&kind.verdict().to_string()), "{text}");
         }
@@ -242,7 +240,7 @@ fn a_night_needs_a_tenth_of_its_planned_work_and_one_run_that_has_reached_its_en
             run.facts.planned_s = planned_s;
             run
         });
-        night_of(&entries, Vec::new(), Setup::default()).verdict()
+        night_of(&entries, Vec::new(), Setup::default()).verdict
     };
     assert_eq!(verdict([(1.0, 2.0), (0.05, 60.0)]), Verdict::Vacuous);
     assert_eq!(verdict([(1.0, 60.0), (0.05, 2.0)]), Verdict::Valid);
@@ -250,10 +248,10 @@ fn a_night_needs_a_tenth_of_its_planned_work_and_one_run_that_has_reached_its_en
     let crashed = Run::proved().with("crashes", violated("a", None)).with(RECOVERY, ended);
     for is_exploring in [false, true] {
         assert_eq!(
-            night(&[crashed.clone(), crashed.clone()], &["a"], is_exploring).verdict(),
+            night(&[crashed.clone(), crashed.clone()], &["a"], is_exploring).verdict,
             Verdict::Vacuous
         );
-        assert_eq!(night(&[crashed.clone(), Run::proved()], &["a"], is_exploring).verdict(), Verdict::Valid);
+        assert_eq!(night(&[crashed.clone(), Run::proved()], &["a"], is_exploring).verdict, Verdict::Valid);
     }
 }
 
@@ -263,7 +261,7 @@ fn a_planned_canary_must_give_an_answer_in_each_shard() {
     let planned =
         |names: &[&str]| Setup { planned_canaries: vec![PlannedCanary::new(names)], ..Setup::default() };
     let lacking = Setup { shards_without_canary: vec!["2/2".into()], ..planned(&["b"]) };
-    let off = Setup { gaps: vec![Gap::without_canary("it is off")], ..Setup::default() };
+    let off = Setup { untested: vec![untested::without_canary("it is off")], ..Setup::default() };
     for (canaries, setup, verdict, said) in [
         (found(), planned(&["a", "b"]), Verdict::Valid, "was found"),
         (found(), planned(&["a"]), Verdict::Vacuous, "gave no answer"),
@@ -272,7 +270,7 @@ fn a_planned_canary_must_give_an_answer_in_each_shard() {
         (Vec::new(), off, Verdict::Valid, "It is off"),
     ] {
         let stored = night_of(&[Run::proved().stored(0)], canaries, setup);
-        assert!(stored.verdict() == verdict && stored.terminal().contains(said), "{}", stored.terminal());
+        assert!(stored.verdict == verdict && stored.terminal().contains(said), "{}", stored.terminal());
     }
 }
 
@@ -287,7 +285,7 @@ fn a_signature_that_the_night_has_without_the_canary_is_not_its_find() {
         (&[lost], lost, "power-loss", Verdict::Valid, "was found"),
     ] {
         let mut run = Run::proved().stored(0);
-        run.facts.symptoms = vec![Symptom { signature: seen.into(), ..Symptom::default() }];
+        run.facts.violations = vec![Violation::new(Kind::History, seen.trim_start_matches("history/"), "")];
         run.facts.example.features.insert(feature.into());
         let setup = Setup {
             accepted: vec![Accepted { signature: seen.into(), with: <_>::default(), reason: "known".into() }],
@@ -299,17 +297,7 @@ fn a_signature_that_the_night_has_without_the_canary_is_not_its_find() {
         let stored =
             night_of(&[run], vec![Canary { defect, is_found: true, signatures, ..Canary::default() }], setup);
         let text = stored.terminal();
-        assert!(stored.verdict() == verdict && text.contains(said), "{text}");
+        assert!(stored.verdict == verdict && text.contains(said), "{text}");
         assert_eq!(text.contains("was found"), said == "was found", "{text}");
-    }
-}
-
-#[test]
-fn the_summary_of_an_earlier_release_keeps_its_verdict() {
-    let known = Run::proved().with("crashes", violated("a", None));
-    for (accepted, verdict) in [("a", Verdict::Valid), ("b", Verdict::Invalid)] {
-        let mut stored = night(std::slice::from_ref(&known), &[accepted], false);
-        stored.remainders = None;
-        assert_eq!(stored.verdict(), verdict);
     }
 }

@@ -1,4 +1,4 @@
-//! What the runs of a night say about the cause of one failure: which failure it stands below, what it comes with, and what only its runs log.
+//! What the runs of a night say about the cause of one failure: what it comes with, and what only its runs log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,11 +6,10 @@ use rafture_checker::sorting::SharedSort;
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use super::StoredEntry;
-use super::failures::{Accepted, Features, Shrunk};
-use super::signature::Symptom;
+use super::failures::Shrunk;
+use super::{Entry, Feature, Features};
 use crate::story::Story;
-use crate::story::logs::LoggedError;
+use crate::story::logs::{Level, LoggedError};
 use crate::wording::counted;
 
 /// The most lines that are quoted for one failure, or for the whole night.
@@ -18,82 +17,21 @@ const ERRORS_MAX: usize = 3;
 /// So many copies of a run are the load under which a failure is repeated.
 const COPIES: usize = 4;
 
-/// The failures of a night that get an entry of their own. Each other one stands below one of them.
-pub(super) struct Causes<'n> {
-    accepted: &'n [Accepted],
-    /// Their systems and signatures.
-    chosen: BTreeSet<(&'n str, &'n str)>,
-}
-
-impl<'n> Causes<'n> {
-    /// A failure that leads in a run is one of them, unless a more frequent one in that run could as well have come first.
-    pub(super) fn of(runs: &'n [StoredEntry], accepted: &'n [Accepted]) -> Causes<'n> {
-        let mut leaders = BTreeMap::<_, Vec<_>>::new();
-        for run in runs {
-            for one in open(run, accepted).filter(|one| run.facts.cause_of(one, accepted).is_none()) {
-                leaders.entry((without_version(&run.entry.system), &*one.signature)).or_default().push(run);
-            }
-        }
-        let mut leaders = Vec::from_iter(leaders);
-        leaders.order_by_key(|(_, runs)| std::cmp::Reverse(runs.len()));
-        let mut causes = Causes { accepted, chosen: BTreeSet::new() };
-        for (leader, runs) in leaders {
-            if runs.iter().any(|run| causes.in_place_of(run, leader.1).is_none()) {
-                causes.chosen.insert(leader);
-            }
-        }
-        causes
-    }
-
-    /// The signature below which a failure with these runs is shown, if it has no entry of its own.
-    pub(super) fn above(&self, runs: &[&StoredEntry], signature: &str) -> Option<String> {
-        let mut counts = BTreeMap::<&str, usize>::new();
-        for run in runs.iter().filter(|run| !self.has(run, signature)) {
-            let own = open(run, self.accepted).find(|one| one.signature == signature)?;
-            let leader = &run.facts.cause_of(own, self.accepted).unwrap_or(own).signature;
-            let cause = if self.has(run, leader) { leader } else { self.in_place_of(run, leader)? };
-            *counts.entry(cause).or_default() += 1;
-        }
-        counts.into_iter().max_by_key(|(_, count)| *count).map(|(signature, _)| signature.into())
-    }
-
-    fn has(&self, run: &StoredEntry, signature: &str) -> bool {
-        self.chosen.contains(&(without_version(&run.entry.system), signature))
-    }
-
-    /// One of them that came after `leader` in this run, and from which `leader` can follow.
-    fn in_place_of<'r>(&'r self, run: &'r StoredEntry, leader: &str) -> Option<&'r str> {
-        let later =
-            open(run, self.accepted).filter(|one| one.could_lead && one.follows.as_deref() == Some(leader));
-        later.map(|one| &*one.signature).find(|signature| self.has(run, signature))
-    }
-}
-
-/// The failures of a run that no line accepts.
-fn open<'r>(run: &'r StoredEntry, accepted: &'r [Accepted]) -> impl Iterator<Item = &'r Symptom> {
-    run.facts.failures(accepted).filter_map(|(one, line)| line.is_none().then_some(one))
-}
-
-/// A new version keeps the failures of the old one.
-pub(super) fn without_version(system: &str) -> &str {
-    system.split('@').next().unwrap_or_default()
-}
-
 /// What each passed run has logged, if its logs were read.
-fn passed_errors(all: &[StoredEntry]) -> impl Iterator<Item = &Vec<LoggedError>> + Clone {
-    all.iter().filter(|run| run.entry.verdict == Verdict::Valid).filter_map(|run| run.facts.errors.as_ref())
+fn passed_errors(all: &[Entry]) -> impl Iterator<Item = &Vec<LoggedError>> + Clone {
+    all.iter().filter(|run| run.verdict == Verdict::Valid).filter_map(|run| run.facts.errors.as_ref())
 }
 
 /// An error that passed runs log too explains nothing.
-pub(super) fn without_usual_errors(mut story: Story, all: &[StoredEntry]) -> Story {
+pub fn without_usual_errors(mut story: Story, all: &[Entry]) -> Story {
     story.errors.retain(|error| passed_errors(all).flatten().all(|usual| usual.shape != error.shape));
     story
 }
 
 /// The same for all runs with one signature.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Circumstances {
+pub struct Circumstances {
     /// What all of these runs have, and some other run of the night lacks.
     always: Features,
     /// Their cluster sizes, such as `nodes=3`.
@@ -109,8 +47,8 @@ pub(super) struct Circumstances {
 }
 
 /// An error or a warning that several runs may have logged. Its count is their sum.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct SharedError {
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SharedError {
     #[serde(flatten)]
     pub(super) error: LoggedError,
     pub(super) runs: u64,
@@ -118,26 +56,26 @@ pub(super) struct SharedError {
 
 impl Circumstances {
     /// `own` are the runs with the failure. `shrunk` is its smallest run, with the run from which the trials began.
-    pub(super) fn of(
-        own: &[&StoredEntry],
-        all: &[StoredEntry],
-        shrunk: Option<(&StoredEntry, &Shrunk)>,
-    ) -> Circumstances {
+    pub fn of(own: &[&Entry], all: &[Entry], shrunk: Option<(&Entry, &Shrunk)>) -> Circumstances {
         let features = || own.iter().map(|run| &run.facts.example.features);
-        let is_shared = |feature: &&String| features().all(|other| other.contains(*feature));
+        let is_shared = |feature: &&Feature| features().all(|other| other.contains(*feature));
         let is_telling =
-            |feature: &&String| all.iter().any(|run| !run.facts.example.features.contains(*feature));
+            |feature: &&Feature| all.iter().any(|run| !run.facts.example.features.contains(*feature));
         let passed = passed_errors(all);
         let usual = BTreeSet::from_iter(passed.clone().flatten().map(|error| error.shape));
         let repeated = shrunk.filter(|(_, shrunk)| shrunk.failed > 0);
         let ruled_out = repeated
-            .map(|(first, shrunk)| &first.facts.example.features - &shrunk.example.features)
+            .map(|(first, shrunk)| {
+                Features::from_iter(
+                    first.facts.example.features.difference(&shrunk.example.features).cloned(),
+                )
+            })
             .unwrap_or_default();
         let passed_runs = passed.count();
         Circumstances {
             always: features()
                 .take(1)
-                .flatten()
+                .flat_map(|first| first.iter())
                 .filter(is_shared)
                 .filter(is_telling)
                 .filter(|one| !ruled_out.contains(*one))
@@ -145,25 +83,22 @@ impl Circumstances {
                 .collect(),
             sizes: features()
                 .chain(repeated.map(|(_, shrunk)| &shrunk.example.features))
-                .flatten()
-                .filter(|one| one.starts_with("nodes="))
-                .cloned()
+                .filter_map(Features::nodes)
+                .map(Feature::Nodes)
                 .collect(),
             ruled_out,
             errors: shared_errors(own.iter().copied(), |error| {
                 passed_runs > 0 && !usual.contains(&error.shape)
             }),
             passed_runs,
-            may_need_load: own.iter().all(|run| run.entry.is_overloaded)
+            may_need_load: own.iter().all(|run| run.is_overloaded)
                 && shrunk.is_some_and(|(_, shrunk)| shrunk.failed < shrunk.tries),
         }
     }
 
     /// One sentence for each thing that is known. `command` repeats the failure.
     pub(super) fn notes(&self, runs: usize, command: &str) -> Vec<String> {
-        let listed = |all: &Features| {
-            (!all.is_empty()).then(|| format!("`{}`", Vec::from_iter(all.clone()).join("`, `")))
-        };
+        let listed = |all: &Features| (!all.is_empty()).then(|| format!("`{}`", all.words().join("`, `")));
         // One run has much that has nothing to do with its failure.
         let always = listed(&self.always)
             .filter(|_| runs > 1)
@@ -194,9 +129,14 @@ impl Circumstances {
     }
 }
 
+/// The errors that most runs of a night have, without the warnings.
+pub fn frequent_errors(all: &[Entry]) -> Vec<SharedError> {
+    shared_errors(all.iter(), |error| error.level == Level::Error)
+}
+
 /// The errors that most of these runs have.
-pub(super) fn shared_errors<'r>(
-    runs: impl Iterator<Item = &'r StoredEntry>,
+fn shared_errors<'r>(
+    runs: impl Iterator<Item = &'r Entry>,
     is_wanted: impl Fn(&LoggedError) -> bool,
 ) -> Vec<SharedError> {
     let mut all = BTreeMap::new();
@@ -219,19 +159,16 @@ pub(super) fn shared_errors<'r>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::Entry;
     use crate::campaign::failures::Example;
     use crate::sample;
-    use crate::story::logs::Level;
 
     fn example(features: &str) -> Example {
-        Example { features: features.split(' ').map(Into::into).collect(), ..Example::default() }
+        Example { features: features.split(' ').collect(), ..Example::default() }
     }
 
     /// Each letter of `errors` is one error.
-    fn run(verdict: Verdict, features: &str, errors: &str) -> StoredEntry {
-        let mut run =
-            StoredEntry::new(Entry { verdict, ..Entry::of(0, String::new(), &sample::results(), &[]) }, None);
+    fn run(verdict: Verdict, features: &str, errors: &str) -> Entry {
+        let mut run = Entry { verdict, ..Entry::of(0, String::new(), &sample::results()) };
         let error = |letter: char| LoggedError {
             shape: letter.into(),
             level: Level::Error,

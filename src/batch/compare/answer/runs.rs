@@ -5,10 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::shares::Share;
-use super::statistics::{Batches, Duel, VIOLATIONS_ERROR_RATE};
-use super::{Answer, Comparison, Repeats, Role, Samples, Service, Side, Sighting, Times};
-use crate::wording::capitalized;
+use rafture_reports::capitalized;
+use rafture_reports::comparison::{
+    Answer, Batches, Duel, Repeats, Role, Samples, Service, Share, Side, Sighting, Times,
+    VIOLATIONS_ERROR_RATE,
+};
+
+use super::Evidence;
 
 /// A comparison ends if this many runs of one build prove nothing before any pair counts.
 const BROKEN_RUNS: u64 = 6;
@@ -17,21 +20,21 @@ const BLIND_RUNS: u64 = 30;
 
 /// What one run has shown.
 #[derive(Debug, Clone, Default)]
-pub struct Observation {
+pub(crate) struct Observation {
     /// Whether its cluster has started.
-    pub has_started: bool,
-    pub violations: Vec<Sighting>,
+    pub(crate) has_started: bool,
+    pub(crate) violations: Vec<Sighting>,
     /// Why it proves nothing even without the violations that are certain.
-    pub obstacle: Option<String>,
-    pub samples: Samples,
-    pub service: Service,
+    pub(crate) obstacle: Option<String>,
+    pub(crate) samples: Samples,
+    pub(crate) service: Service,
 }
 
 /// What the failed run says about the old build.
 #[derive(Debug, Clone, Default)]
-pub struct Reference {
-    pub signatures: BTreeSet<String>,
-    pub service: Service,
+pub(crate) struct Reference {
+    pub(crate) signatures: BTreeSet<String>,
+    pub(crate) service: Service,
 }
 
 /// The evidence from all pairs in which both clusters have started, also from those that do not count for a pass.
@@ -48,12 +51,12 @@ pub(super) struct Charges {
 
 impl Observation {
     /// Whether it has the failure that is looked for.
-    pub fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.certain(Role::Failure).next().is_some()
     }
 
     /// Whether it has neither that failure, nor any other reason not to be `valid`.
-    pub fn has_passed(&self) -> bool {
+    pub(crate) fn has_passed(&self) -> bool {
         !self.has_failed() && self.obstacle.is_none() && self.certain(Role::Open).next().is_none()
     }
 
@@ -92,9 +95,9 @@ impl Charges {
     }
 }
 
-impl Comparison {
+impl Evidence {
     /// Lists the violations of a run as soon as it has ended. Returns whether one of them is new for its build.
-    pub fn note_violations(&mut self, run: &Observation) -> bool {
+    pub(crate) fn note_violations(&mut self, run: &Observation) -> bool {
         let known = self.violations.len();
         for seen in &run.violations {
             let is_same = |one: &&mut Sighting| {
@@ -110,7 +113,7 @@ impl Comparison {
     }
 
     /// Counts a run if it proves nothing. Returns whether it is the first such run of its build.
-    pub fn note_obstacle(&mut self, side: Side, run: &Observation) -> bool {
+    pub(crate) fn note_obstacle(&mut self, side: Side, run: &Observation) -> bool {
         let violation = run.certain(Role::Open).next().filter(|_| side == Side::New);
         let violation = violation.map(|signature| format!("a run had `{signature}`, which is not accepted"));
         let Some(obstacle) = violation.or_else(|| run.obstacle.clone()).filter(|_| !run.has_failed()) else {
@@ -123,13 +126,15 @@ impl Comparison {
     }
 
     /// Adds two runs with the same plan. `old` is `None` if that run was not made.
-    pub fn add_pair(&mut self, old: Option<Observation>, new: Observation) {
+    pub(crate) fn add_pair(&mut self, old: Option<Observation>, new: Observation) {
         match &old {
             Some(old) => {
                 self.charges.add([old, &new]);
                 self.shares.add(&old.service, &new.service);
             }
-            None if self.is_alone() => self.shares.add_alone(&self.reference.service, &new.service),
+            None if self.is_alone() => {
+                self.comparison.shares.add_alone(&self.reference.service, &new.service)
+            }
             None => {}
         }
         let old = old.filter(|old| self.counts_for_old(old));
@@ -149,7 +154,7 @@ impl Comparison {
     }
 
     /// Whether more runs can change the answer.
-    pub fn needs_more_runs(&self) -> bool {
+    pub(crate) fn needs_more_runs(&self) -> bool {
         let (old, new) = (&self.old, &self.new);
         let (failures, useless) =
             (old.repeats.failed + new.repeats.failed, old.inconclusive.max(new.inconclusive));
@@ -168,7 +173,7 @@ impl Comparison {
     fn may_be_worse(&self) -> bool {
         !self.is_alone()
             && (self.charges.violations.values().any(Duel::is_suspect)
-                || self.shares.kinds.values().any(Share::is_suspect)
+                || self.shares.find(Share::is_suspect).is_some()
                 || self.charges.times.is_suspect())
     }
 }

@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use super::shares::Share;
-use super::statistics::Duel;
-use super::{Comparison, Role, Side, Sighting};
-use crate::wording::counted;
+use rafture_reports::comparison::{Duel, Role, Share, Side, Sighting};
+use rafture_reports::counted;
 
-impl Comparison {
+use super::Evidence;
+
+impl Evidence {
     /// Another violation that the new build has more often, or a lower share of operations that succeed.
     pub(super) fn regression(&self) -> Option<String> {
         let violation = self.charges.violations.iter().find(|(_, duel)| duel.is_proved());
