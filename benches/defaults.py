@@ -4,7 +4,7 @@
 Usage: benches/defaults.py RAFTURE FOLDER FIRST_SEED [BUG ...]
 
 A bug counts if two of three seeds find it, so a third search is made only after a tie. The same command resumes.
-`rafture record` ties a signature to its bug by a clean search of the good version, at times with masks.
+`cargo xtask record` ties a signature to its bug by a clean search of the good version, at times with masks.
 No search has them here. But unless the signature is a panic, the case must lack all that they mask.
 """
 
@@ -62,7 +62,7 @@ def is_within_masks(system: Table, bug: Table, finding: Table, file: str) -> boo
     masked = flags.get("--without", "").split(",")
     return (
         int(flags.get("--nodes", case["nodes"])) == case["nodes"]
-        and flags.get("--set") in [None, *settings]
+        and flags.get("--option") in [None, *settings]
         and not any(f'"{name}"' in json.dumps(case["steps"]) for name in masked if name)
     )
 
@@ -87,7 +87,7 @@ def attempt(system: Table, bug: Table, seed: int) -> str:
 def main() -> None:
     if len(sys.argv) < 4:
         sys.exit(__doc__)
-    for file in sorted(ROOT.glob("src/batch/record/bugs/*.toml")):
+    for file in sorted(ROOT.glob("xtask/src/record/bugs/*.toml")):
         system = tomllib.loads(file.read_text())
         for bug in system["bug"] if "adaptor" in system else []:
             is_wanted = not sys.argv[4:] or bug["id"] in sys.argv[4:]

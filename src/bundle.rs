@@ -38,7 +38,7 @@ pub(crate) fn interface(folder: &str) -> impl Iterator<Item = (String, String)> 
 }
 
 /// The copy of a file such as `adaptors/raft-rs/known.txt`, if the current folder lacks it. Any other path stays as it is.
-pub(crate) fn locate(file: &Path) -> Result<PathBuf, Error> {
+pub fn locate(file: &Path) -> Result<PathBuf, Error> {
     let is_needed = !file.exists() && FILES.iter().any(|(path, _)| Path::new(path) == file);
     Ok(if is_needed { unpack()?.join(file) } else { file.to_owned() })
 }

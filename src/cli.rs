@@ -1,20 +1,21 @@
 //! The command line: subcommands, help, messages on standard error, exit codes.
 
 use std::ffi::OsString;
+use std::panic::UnwindSafe;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, Signal};
 use rafture_checker::verdict::Verdict;
 
-use crate::batch::{campaign, compare, defects, hunt, record};
+use crate::batch::{campaign, compare, hunt};
 use crate::commands::{
-    bench, check, history, init, machine, prune, replay, report, run, serve, shell, shrink, sim,
+    bench, check, defects, history, init, machine, prune, replay, report, run, serve, shell, shrink,
 };
 use crate::error::Error;
 use crate::run::flags::{self, Flag, OnOrOff};
 use crate::run::{Arguments, exact, warn};
-use crate::{interrupt, maelstrom_node, node, tune};
+use crate::{adaptor, interrupt, maelstrom_node, node, tune};
 
 mod help;
 mod ignored;
@@ -47,7 +48,6 @@ enum Command {
     Replay(replay::ReplayArguments),
     #[command(args = flags::short_forms())]
     Hunt(Box<hunt::HuntArguments>),
-    Record(record::RecordArguments),
     Check(check::CheckArguments),
     History(history::HistoryArguments),
     Report(report::ReportArguments),
@@ -61,7 +61,7 @@ enum Command {
     /// Remove what a killed run left behind, as every run does at its start
     Clean(machine::StoreArguments),
     Tune(Box<tune::TuneArguments>),
-    Sim(Box<sim::SimArguments>),
+    Sim(Box<adaptor::SimArguments>),
     Bench(bench::BenchArguments),
     Init(init::InitArguments),
     Node(node::NodeArguments),
@@ -91,17 +91,34 @@ pub fn main() -> ExitCode {
     }
     let Parsed { command, typed, warnings } = match parse(std::env::args_os()) {
         Ok(parsed) => parsed,
-        Err(error) => {
-            // `--help` and `--version` arrive here too. They are not errors.
-            let code = if error.use_stderr() { 254 } else { 0 };
-            let _ = error.print();
-            return ExitCode::from(code);
-        }
+        Err(error) => return refuse(&error),
     };
-    show_messages(matches!(command, Command::Node(_)));
-    warn(warnings);
     let is_bisecting = matches!(&command, Command::Compare(compare) if compare.bisect);
-    let code = match std::panic::catch_unwind(|| execute(command, &typed)) {
+    let code = exit_code(matches!(command, Command::Node(_)), || {
+        warn(warnings);
+        execute(command, &typed)
+    });
+    // `git bisect run` takes all codes up to 127 for a bad commit, except 125. A higher one ends the bisection.
+    ExitCode::from(if is_bisecting && (2..128).contains(&code) { 125 } else { code })
+}
+
+/// Whether this process is meant to be `rafture`. A program that contains this one asks, because runs and nodes start their own executable.
+pub fn is_called() -> bool {
+    let first = std::env::args_os().nth(1);
+    exact::is_first_process()
+        || first.as_ref().and_then(|name| name.to_str()).is_some_and(Command::has_subcommand)
+}
+
+/// Prints why a command line starts nothing, and returns the exit code. `--help` and `--version` arrive here too. They are not errors.
+pub fn refuse(error: &clap::Error) -> ExitCode {
+    let _ = error.print();
+    ExitCode::from(if error.use_stderr() { 254 } else { 0 })
+}
+
+/// Runs a command, shows its messages and its error, and returns its exit code.
+pub fn exit_code(is_server: bool, command: impl FnOnce() -> Result<Verdict, Error> + UnwindSafe) -> u8 {
+    show_messages(is_server);
+    match std::panic::catch_unwind(command) {
         Ok(Ok(verdict)) => {
             let loss = crate::console::loss().inspect(|error| {
                 eprintln!("rafture: cannot write the standard output: {error} (hint: free some space; stored results are complete)");
@@ -114,9 +131,7 @@ pub fn main() -> ExitCode {
         }
         // The panic handler has printed the message.
         Err(_) => 255,
-    };
-    // `git bisect run` takes all codes up to 127 for a bad commit, except 125. A higher one ends the bisection.
-    ExitCode::from(if is_bisecting && (2..128).contains(&code) { 125 } else { code })
+    }
 }
 
 /// All commands. Each flag whose value is named `on|off` gets the same spellings.
@@ -180,7 +195,6 @@ fn execute(command: Command, typed: &[Flag]) -> Result<Verdict, Error> {
             run::plan(&Arguments { exact: true, ..arguments.run.clone() }, typed)?;
             hunt::hunt(&arguments)
         }
-        Command::Record(arguments) => record::record(&arguments),
         Command::Check(arguments) => check::check(&arguments),
         Command::History(arguments) => history::history(&arguments),
         Command::Report(arguments) => report::report(&arguments),
@@ -190,14 +204,12 @@ fn execute(command: Command, typed: &[Flag]) -> Result<Verdict, Error> {
             machine::systems();
             Ok(Verdict::Valid)
         }
-        Command::Defects(arguments) => {
-            defects::defects(&arguments, || interrupt::watch("the runs so far are counted"))
-        }
+        Command::Defects(arguments) => Ok(defects::defects(&arguments)),
         Command::Doctor(arguments) => machine::doctor(&arguments),
         Command::Clean(arguments) => machine::clean(&arguments),
         Command::Bench(arguments) => bench::bench(&arguments),
         Command::Tune(arguments) => tune::tune(&arguments),
-        Command::Sim(arguments) => sim::sim(&arguments),
+        Command::Sim(arguments) => adaptor::sim(&arguments),
         Command::Completions(arguments) => Ok(shell::completions(&arguments, program())),
         Command::Man(arguments) => shell::man(&arguments, program()),
         Command::Init(arguments) => init::init(arguments),

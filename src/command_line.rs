@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 /// An argument, quoted if a shell would change it.
-pub(crate) fn quoted(argument: &str) -> String {
+pub fn quoted(argument: &str) -> String {
     let quote = |text: &str| shlex::try_quote(text).map_or_else(|_| text.to_owned(), Cow::into_owned);
     // `shlex` quotes `,` and `=` too, but shells do not change them, and lists of faults are easier to read without quotes.
     let rest: String = argument.replace([',', '='], "");
@@ -12,7 +12,7 @@ pub(crate) fn quoted(argument: &str) -> String {
 }
 
 /// A command of rafture with the program as the user started this process: what is not installed has no short name.
-pub(crate) fn as_started(command: &str) -> String {
+pub fn as_started(command: &str) -> String {
     let program = std::env::args().next().unwrap_or_default();
     // Cargo tells this to the programs that it runs.
     let is_run_by_cargo = std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == "rafture");

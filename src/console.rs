@@ -24,7 +24,8 @@ macro_rules! eprintln {
 
 static LOSS: OnceLock<io::Error> = OnceLock::new();
 
-pub(crate) fn write(text: Arguments<'_>) {
+/// Writes to the standard output.
+pub fn write(text: Arguments<'_>) {
     let text = text.to_string();
     // A reader that has closed its pipe wants no more.
     if let Some(error) = io::stdout()

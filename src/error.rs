@@ -110,7 +110,7 @@ impl From<TuneError> for Error {
 }
 
 /// `Ok` if the condition holds, or else an [`Error::Argument`] with this message.
-pub(crate) fn require(condition: bool, message: &str) -> Result<(), Error> {
+pub fn require(condition: bool, message: &str) -> Result<(), Error> {
     if condition { Ok(()) } else { Err(Error::Argument(message.into())) }
 }
 

@@ -43,7 +43,7 @@ pub(crate) async fn interrupted() {
 /// The second signal ends the process; its nodes and namespaces end with it.
 ///
 /// Starts a thread, so call it after the process has changed its privileges.
-pub(crate) fn watch(reaction: &'static str) -> Result<watch::Receiver<bool>, Error> {
+pub fn watch(reaction: &'static str) -> Result<watch::Receiver<bool>, Error> {
     let (stop, stopped) = watch::channel(false);
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let wait = move || {

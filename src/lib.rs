@@ -5,10 +5,11 @@
 //! - [`cli`]: the subcommands and their exit codes;
 //! - [`run`]: one test, from the plan to the verdict; start here to embed a run in your own tests;
 //! - `adaptor`: any library in the simulator;
-//! - `batch`: the commands that make many runs: `campaign`, `hunt`, `record` and `defects measure`;
-//! - [`tune`]: the measurement of election timeouts;
+//! - `batch`: the commands that make many runs: `campaign`, `compare` and `hunt`;
+//! - `tune`: the measurement of election timeouts;
 //! - `commands`: the other subcommands, one file each;
-//! - [`error`]: why a command failed.
+//! - [`error`]: why a command failed;
+//! - [`for_xtask`]: what our own instruments use of this crate.
 
 #[macro_use]
 mod console;
@@ -21,7 +22,7 @@ mod command_line;
 mod commands;
 mod coverage;
 pub mod error;
-mod git;
+pub mod for_xtask;
 mod history_reader;
 mod interrupt;
 mod line_program;
@@ -33,7 +34,7 @@ mod own_checker;
 pub mod run;
 mod screen;
 mod trials;
-pub mod tune;
+mod tune;
 mod workers;
 
 pub use batch::campaign;

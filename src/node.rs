@@ -108,7 +108,7 @@ pub struct NodeArguments {
     #[arg(long, default_value_t = 0)]
     seed: u64,
     /// For tests: check that the data would survive a power loss, and write the self-checks that fail to the trace
-    #[arg(long = "trial-crashes", alias = "audit-disk", requires = "trace")]
+    #[arg(long = "trial-crashes", requires = "trace")]
     audit_disk: bool,
     /// For tests: handle some messages of other nodes late or twice
     #[arg(long)]

@@ -9,17 +9,18 @@ use std::path::Path;
 use crate::error::{Error, require, shown};
 
 /// What one flag writes.
-pub(crate) struct OutputKind {
-    pub(crate) flag: &'static str,
+pub struct OutputKind {
+    /// The flag, with its dashes.
+    pub flag: &'static str,
     /// Each output begins with one of these, so a large file of another kind is not read.
-    pub(crate) starts: &'static [&'static str],
+    pub starts: &'static [&'static str],
     /// Whether this flag has written a text that begins in this way.
-    pub(crate) is_own: fn(&str) -> bool,
+    pub is_own: fn(&str) -> bool,
 }
 
 impl OutputKind {
     /// Refuses a file that this flag must not replace. Call it before the work starts.
-    pub(crate) fn require_replaceable(&self, path: Option<&Path>) -> Result<(), Error> {
+    pub fn require_replaceable(&self, path: Option<&Path>) -> Result<(), Error> {
         // Devices and pipes have no content to lose. `/dev/stdout` leads to a file if the shell has chosen one.
         let has_content = |path: &&Path| {
             !["/dev/stdout", "/dev/stderr"].map(Path::new).contains(path)

@@ -6,10 +6,10 @@ use std::thread;
 use crate::error::Error;
 
 /// Why a lock that workers share is never poisoned.
-pub(crate) const NO_PANIC: &str = "no worker panics";
+pub const NO_PANIC: &str = "no worker panics";
 
 /// The number of processors that this process may use.
-pub(crate) fn processors() -> usize {
+pub fn processors() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn share_malloc_arenas() {
 }
 
 /// Does `work` for each task, on `jobs` threads. A thread ends at its first error, and the others go on.
-pub(crate) fn for_each<T>(
+pub fn for_each<T>(
     tasks: impl Iterator<Item = T> + Send,
     jobs: usize,
     work: impl Fn(T) -> Result<(), Error> + Sync,

@@ -19,6 +19,9 @@ use rafture_checker::verdict::Verdict;
 use rafture_nemesis::ledger::{LedgerLine, State};
 use rafture_reports::results::Results;
 
+const PROGRAM: &str = env!("CARGO_BIN_EXE_rafture");
+const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");
+
 /// How often a controller is killed. The environment variable `KILLS` replaces it.
 const KILLS: u64 = 20;
 

@@ -32,7 +32,7 @@ pub mod measure;
 mod messages;
 pub mod migrate;
 pub mod node_log;
-mod page;
+pub mod page;
 pub mod plot;
 pub mod recovery_time;
 pub mod results;

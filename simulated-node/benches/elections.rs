@@ -1,4 +1,4 @@
-//! Simulated elections per second and core: `cargo bench -p rafture-sim --bench elections [-- TRIALS]`.
+//! Simulated elections per second and core: `cargo bench -p rafture-simulated-node --bench elections [-- TRIALS]`.
 
 use std::env;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! The built-in node as an adaptor like any other: `rafture sim --adaptor rafture`.
+//! The built-in node as an adaptor like any other: `rafture sim` runs it unless `--adaptor` names another.
 //!
 //! It keeps its files on a disk of its own, which can lose and tear what was not synced. So a write has no content for the simulator,
 //! which only decides when the write ends. The list of commands is the key `log`.
@@ -20,9 +20,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::clock::NodeClock;
 use crate::disk::Crash;
-use crate::node::{Node, Observers, Running, address};
-use crate::plan::{Plan, PlanOptions};
-use crate::{client, trace};
+use crate::messages;
+use crate::node::{Node, Observers, Running, Settings, address};
 
 /// The name for `--adaptor`.
 pub const NAME: &str = "rafture";
@@ -30,6 +29,7 @@ pub const NAME: &str = "rafture";
 pub const SELF_CHECKS: &str = "self-checks";
 const KEY: &str = "log";
 const ELECTION_TIMEOUT: (Duration, Duration) = (Duration::from_millis(150), Duration::from_millis(300));
+const HEARTBEAT: Duration = Duration::from_millis(50);
 /// A snapshot is saved in the background, within this many microseconds.
 const SAVE_MAX: u64 = 40_000;
 
@@ -37,7 +37,7 @@ const SAVE_MAX: u64 = 40_000;
 pub struct BuiltIn {
     rules: Rules,
     /// The settings of the run, from its first start on.
-    plan: Option<Plan>,
+    settings: Option<Settings>,
     /// The nodes that are down, with their disks.
     down: BTreeMap<adaptor::NodeId, Member>,
     /// With the setting `sessions`, each command has a session. Its client uses that again for a retry.
@@ -69,7 +69,7 @@ pub struct Packet(Message);
 
 impl fmt::Debug for Packet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&trace::body(&self.0.body))
+        f.write_str(&messages::body(&self.0.body))
     }
 }
 
@@ -80,16 +80,15 @@ fn node_id(id: adaptor::NodeId) -> NodeId {
 impl BuiltIn {
     /// Nodes that follow these rules. A planted bug is a missing rule.
     pub fn new(rules: Rules) -> BuiltIn {
-        BuiltIn { rules, plan: None, down: BTreeMap::new(), sessions: None, bytes: 0 }
+        BuiltIn { rules, settings: None, down: BTreeMap::new(), sessions: None, bytes: 0 }
     }
 
     /// The bytes of all messages of the run.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    fn plan(&self, start: &Start, seed: u64) -> Plan {
-        let options = PlanOptions { nodes: start.voters.len(), ..PlanOptions::without_faults(self.rules) };
+    fn settings(&self, start: &Start) -> Settings {
         let limits = Limits {
             message_bytes_max: start.number("message-bytes") as usize,
             in_flight_messages_max: start.number("in-flight-messages") as usize,
@@ -99,13 +98,17 @@ impl BuiltIn {
             keep_bytes: start.number("keep-bytes"),
             catch_up_bytes_max: start.number("catch-up-bytes"),
         };
-        Plan {
+        Settings {
+            seed: 0,
+            nodes: start.voters.len(),
+            rules: self.rules,
+            election_timeout: ELECTION_TIMEOUT,
+            heartbeat: HEARTBEAT,
             limits,
             lease_drift: start.flag("lease").then_some(0.1),
             snapshot_bytes: start.number("snapshot-bytes"),
             segment_bytes: start.number("segment-bytes"),
             audits_disks: false,
-            ..Plan::new(seed, options).expect("a schedule without faults")
         }
     }
 
@@ -113,15 +116,18 @@ impl BuiltIn {
         let text = command.to_string();
         let write = ["RPUSH", KEY, &text];
         let (asked, request) = match self.sessions.as_ref().map(|sessions| sessions.get(&command)) {
-            None => (Asked::Request(request), client::request(&[write], false)),
+            None => (Asked::Request(request), messages::request(&[write], false)),
             Some(None) => {
-                (Asked::Session { request, command }, client::request(&[["RAFT.SESSION", "OPEN"]], false))
+                (Asked::Session { request, command }, messages::request(&[["RAFT.SESSION", "OPEN"]], false))
             }
             Some(Some(session)) => {
                 let session = session.to_string();
                 (
                     Asked::Request(request),
-                    client::request(&[[&["RAFT.SESSION", "DO", &session, "1"][..], &write].concat()], false),
+                    messages::request(
+                        &[[&["RAFT.SESSION", "DO", &session, "1"][..], &write].concat()],
+                        false,
+                    ),
                 )
             }
         };
@@ -156,7 +162,7 @@ impl BuiltIn {
         is_restored: bool,
         step: &mut Step<'_, Self>,
     ) -> Result<(), Failure> {
-        let chunk_bytes = self.plan.as_ref().map_or(0, |plan| plan.limits.chunk_bytes);
+        let chunk_bytes = self.settings.as_ref().map_or(0, |settings| settings.limits.chunk_bytes);
         while let effects = member.running().replica.effects()
             && !effects.is_empty()
         {
@@ -164,7 +170,7 @@ impl BuiltIn {
                 match effect {
                     Effect::Send(mut message) => {
                         member.running().fill_chunk(&mut message, chunk_bytes)?;
-                        self.bytes += crate::node::size(&message);
+                        self.bytes += messages::size(&message);
                         step.send(message.to.0.into(), Packet(message));
                     }
                     Effect::Write(write) => {
@@ -232,12 +238,12 @@ impl Adaptor for BuiltIn {
     }
 
     fn start(&mut self, start: &Start, _: Vec<()>, step: &mut Step<'_, Self>) -> Result<Member, Failure> {
-        let mut plan = self.plan.take().unwrap_or_else(|| {
+        let mut settings = self.settings.take().unwrap_or_else(|| {
             self.sessions = start.flag("sessions").then(BTreeMap::new);
-            self.plan(start, 0)
+            self.settings(start)
         });
-        plan.seed = step.random.into();
-        let plan = self.plan.insert(plan);
+        settings.seed = step.random.into();
+        let settings = self.settings.insert(settings);
         let mut member = self.down.remove(&step.node).unwrap_or_else(|| {
             let mut node =
                 Node::new(node_id(step.node), NodeClock::new(0, 1_000_000, u64::from(step.random) % 5000));
@@ -245,13 +251,13 @@ impl Adaptor for BuiltIn {
             Member { node, asked: BTreeMap::new(), length: 0, saved_at: None, is_damaged: false }
         });
         let (node, now) = (&mut member.node, step.now * 1000);
-        let is_damaged =
-            std::mem::take(&mut member.is_damaged) && node.damage(&mut ChaCha8Rng::seed_from_u64(plan.seed));
+        let is_damaged = std::mem::take(&mut member.is_damaged)
+            && node.damage(&mut ChaCha8Rng::seed_from_u64(settings.seed));
         // A node may refuse a damaged disk. Its operator then repairs the disk.
-        if is_damaged && node.start(plan, now).is_err() {
+        if is_damaged && node.start(settings, now).is_err() {
             node.repair();
         }
-        node.start(plan, now)?;
+        node.start(settings, now)?;
         self.report(&mut member, true, step)?;
         Ok(member)
     }
@@ -272,7 +278,7 @@ impl Adaptor for BuiltIn {
                 let at_follower = step.random.is_multiple_of(2);
                 member.submit(
                     Some(Asked::Request(request)),
-                    client::request(&[["LLEN", KEY]], at_follower),
+                    messages::request(&[["LLEN", KEY]], at_follower),
                     clock,
                 );
             }

@@ -8,7 +8,7 @@ const MILLION: u128 = 1_000_000;
 
 /// Converts between simulated time and the times that a node reads. Simulated time is nanoseconds since the start.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct NodeClock {
+pub struct NodeClock {
     /// The simulated time at which the rate was last changed.
     since: u64,
     /// The monotonic clock at that time.
@@ -20,26 +20,27 @@ pub(crate) struct NodeClock {
 }
 
 impl NodeClock {
-    pub(crate) fn new(local: u64, rate_ppm: u32, wall_ahead_ms: u64) -> NodeClock {
+    /// Clocks whose monotonic time is `local` at the start.
+    pub fn new(local: u64, rate_ppm: u32, wall_ahead_ms: u64) -> NodeClock {
         NodeClock { since: 0, local, rate_ppm, wall_ahead_ms }
     }
 
     /// The times that the node reads at a simulated time.
-    pub(crate) fn read(&self, now: u64) -> Clock {
+    pub fn read(&self, now: u64) -> Clock {
         let gone = u128::from(now - self.since) * u128::from(self.rate_ppm) / MILLION;
         let local = self.local + gone as u64;
         Clock { now: Time(local), wall_ms: local / 1_000_000 + self.wall_ahead_ms }
     }
 
     /// The simulated time at which the monotonic clock reaches `local`.
-    pub(crate) fn when(&self, local: Time) -> u64 {
+    pub fn when(&self, local: Time) -> u64 {
         let left = u128::from(local.0.saturating_sub(self.local)) * MILLION;
         self.since + left.div_ceil(u128::from(self.rate_ppm)) as u64
     }
 
     /// Changes the rate of the monotonic clock and the time of the wall clock from `now` on. The monotonic clock never goes
     /// back.
-    pub(crate) fn change(&mut self, now: u64, rate_ppm: u32, wall_ahead_ms: u64) {
+    pub fn change(&mut self, now: u64, rate_ppm: u32, wall_ahead_ms: u64) {
         self.local = self.read(now).now.0;
         (self.since, self.rate_ppm, self.wall_ahead_ms) = (now, rate_ppm, wall_ahead_ms);
     }

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
-use rafture_nemesis::disk::Full;
 use rafture_node::storage::Disk;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -15,8 +14,21 @@ use rand_chacha::ChaCha8Rng;
 /// Bytes that a disk writes either completely or not at all.
 const SECTOR: usize = 512;
 
+/// What a disk has no room for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum Full {
+    /// There is room for everything.
+    #[default]
+    No,
+    /// New files, and writes that make a file longer.
+    Growth,
+    /// Any write, as on a file system that never writes in place.
+    Writes,
+}
+
+/// The files of one node.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct SimDisk {
+pub struct SimDisk {
     files: BTreeMap<u64, File>,
     names: BTreeMap<String, u64>,
     /// The names at the last sync of the folder.
@@ -25,9 +37,9 @@ pub(crate) struct SimDisk {
     changes: Vec<Change>,
     next_file: u64,
     /// The process crashes after this many operations; all later ones fail.
-    pub(crate) operations_left: Option<u32>,
+    pub operations_left: Option<u32>,
     /// The next sync of a file fails.
-    pub(crate) fails: bool,
+    pub fails: bool,
     /// Which writes find no room.
     pub(crate) full: Full,
 }
@@ -52,7 +64,7 @@ enum Change {
 
 /// Decides what happens to data that was not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Crash {
+pub enum Crash {
     /// The process crashes, the machine does not: all writes survive.
     Process,
     /// The machine loses power: each write that was not synced survives, or is lost.

@@ -1,27 +1,52 @@
 //! One simulated node: the real replica and storage on a simulated disk and clock, and how it crashes and restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rafture_checker::raft::traces::FinalLog;
-use rafture_checker::situations::{Membership, NodeState, Writing};
-use rafture_checker::trace;
-use rafture_nemesis::disk::Full;
 use rafture_node::machine::Machine;
 use rafture_node::raft::{
-    Body, Config, Configuration, EntryId, Index, Message, NodeId, RequestId, Role, Snapshot, Term, Write,
+    Body, Config, Configuration, EntryId, Index, Limits, Message, NodeId, RequestId, Snapshot, Term, Write,
 };
 use rafture_node::replica::{Replica, ReplicaOptions};
+use rafture_node::rules::Rules;
 use rafture_node::storage::{Opened, Pace, Storage, StorageError, StorageOptions, Watched};
 use rand_chacha::ChaCha8Rng;
 
 use crate::clock::NodeClock;
-use crate::disk::{Crash, SimDisk};
-use crate::plan::Plan;
+use crate::disk::{Crash, Full, SimDisk};
+
+/// What all nodes of a run are started with.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    /// Decides the random numbers of each node.
+    pub seed: u64,
+    /// Members at the start.
+    pub nodes: usize,
+    /// The rules that the nodes follow. A planted bug is a missing rule.
+    pub rules: Rules,
+    /// Range of election timeouts.
+    pub election_timeout: (Duration, Duration),
+    /// Time between heartbeats.
+    pub heartbeat: Duration,
+    /// The sizes of messages and logs.
+    pub limits: Limits,
+    /// If set, leaders answer reads by their lease, and clocks drift at most by this share.
+    pub lease_drift: Option<f64>,
+    /// A node makes a snapshot after this many bytes of entries.
+    pub snapshot_bytes: u64,
+    /// Size of a log segment.
+    pub segment_bytes: u64,
+    /// Whether nodes try crashes on copies of their files, as with `rafture run --trial-crashes`.
+    pub audits_disks: bool,
+}
 
 /// A node, whether it runs or not.
-pub(crate) struct Node {
-    pub(crate) id: NodeId,
-    pub(crate) running: Option<Running>,
+pub struct Node {
+    /// The name that other nodes know it by.
+    pub id: NodeId,
+    /// Its process, unless it is down.
+    pub running: Option<Running>,
     /// The disk of a node that is down. Otherwise its storage has it.
     disk: Option<SimDisk>,
     /// The disk as it was before a bit was flipped.
@@ -29,69 +54,77 @@ pub(crate) struct Node {
     /// It has lost its disk, and does not know the first members any more.
     was_wiped: bool,
     /// How often the node was started. An event that was scheduled before a crash does not reach the restarted node.
-    pub(crate) incarnation: u64,
-    pub(crate) clock: NodeClock,
-    pub(crate) is_paused: bool,
+    pub incarnation: u64,
+    /// Its clocks, which go on while it is down.
+    pub clock: NodeClock,
+    /// Whether a fault has stopped its process.
+    pub is_paused: bool,
     /// The process crashes as soon as it writes, after so many operations on its disk.
-    pub(crate) crashes_in_write: Option<(Crash, u32)>,
+    pub crashes_in_write: Option<(Crash, u32)>,
     /// The same when it removes old files.
-    pub(crate) crashes_in_removal: Option<(Crash, u32)>,
+    pub crashes_in_removal: Option<(Crash, u32)>,
     /// The fault that makes its next sync fail.
-    pub(crate) failing: Option<u64>,
+    pub failing: Option<u64>,
     /// What each sync takes longer because of a fault, in microseconds.
-    pub(crate) disk_delay_us: u64,
+    pub disk_delay_us: u64,
     /// No sync ends before this time.
-    pub(crate) disk_hangs_until: u64,
+    pub disk_hangs_until: u64,
     /// The ids of faults that keep the node down.
-    pub(crate) downed_by: BTreeSet<u64>,
+    pub downed_by: BTreeSet<u64>,
     /// The faults that keep its disk full, by their ids.
-    pub(crate) filled_by: BTreeMap<u64, Full>,
+    pub filled_by: BTreeMap<u64, Full>,
     /// What its disk certainly has.
-    pub(crate) synced: Synced,
+    pub synced: Synced,
     /// Its number in the monitor of the invariants. It gets a new one with a new disk.
-    pub(crate) monitored: Option<usize>,
+    pub monitored: Option<usize>,
     /// Whether it leads, according to its trace.
-    pub(crate) leads: bool,
-    pub(crate) observers: Observers,
+    pub leads: bool,
+    /// What watches its replica from the next start on.
+    pub observers: Observers,
 }
 
 /// Whether a node reports its trace, and whether it runs its self-checks.
 #[derive(Clone, Copy)]
-pub(crate) struct Observers {
-    pub(crate) traced: bool,
-    pub(crate) audited: bool,
+pub struct Observers {
+    /// Whether it reports its trace.
+    pub traced: bool,
+    /// Whether it runs its self-checks.
+    pub audited: bool,
 }
 
 /// The process of a node.
-pub(crate) struct Running {
-    pub(crate) replica: Replica,
-    pub(crate) storage: Storage<Watched<SimDisk>>,
+pub struct Running {
+    /// The Raft core and the state machine.
+    pub replica: Replica,
+    /// The log and the snapshots, with the disk.
+    pub storage: Storage<Watched<SimDisk>>,
     /// Writes that have not been started.
-    pub(crate) queue: Vec<Write>,
+    pub queue: Vec<Write>,
     /// Writes that the disk is working on.
-    pub(crate) writing: Vec<Write>,
+    pub writing: Vec<Write>,
     /// The snapshot that is being written.
-    pub(crate) saving: Option<Box<(Snapshot, Machine)>>,
+    pub saving: Option<Box<(Snapshot, Machine)>>,
     /// Up to which entry log files can be removed, and which snapshots are still in use.
-    pub(crate) obsolete: Option<(EntryId, BTreeSet<EntryId>)>,
+    pub obsolete: Option<(EntryId, BTreeSet<EntryId>)>,
     /// Where replies go.
-    pub(crate) requesters: BTreeMap<RequestId, Requester>,
+    pub requesters: BTreeMap<RequestId, Requester>,
     /// For each open read, the number of entries that were committed when it arrived.
-    pub(crate) reads: BTreeMap<RequestId, u64>,
-    pub(crate) latest_request: u64,
+    pub reads: BTreeMap<RequestId, u64>,
+    /// The number of the latest request that the replica got.
+    pub latest_request: u64,
     /// The time of the next scheduled tick.
-    pub(crate) tick_at: u64,
+    pub tick_at: u64,
 }
 
 impl Running {
     /// Whether there are old files to remove now. As in the server, the writes of the entries in a snapshot come first.
-    pub(crate) fn may_compact(&self) -> bool {
+    pub fn may_compact(&self) -> bool {
         let mut unwritten = self.writing.iter().chain(&self.queue).filter_map(|write| write.entries.first());
         self.obsolete.as_ref().is_some_and(|(last, _)| unwritten.all(|entry| entry.id.index > last.index))
     }
 
     /// Removes the old files, if it may.
-    pub(crate) fn compact(&mut self) -> Result<(), StorageError> {
+    pub fn compact(&mut self) -> Result<(), StorageError> {
         let may_compact = self.may_compact();
         self.obsolete
             .take_if(|_| may_compact)
@@ -99,7 +132,7 @@ impl Running {
     }
 
     /// Reads the data of a snapshot chunk into its message.
-    pub(crate) fn fill_chunk(&mut self, message: &mut Message, bytes: u64) -> Result<(), String> {
+    pub fn fill_chunk(&mut self, message: &mut Message, bytes: u64) -> Result<(), String> {
         if let Body::InstallSnapshot { snapshot, offset, data, .. } = &mut message.body {
             *data = rafture_node::storage::read_chunk(self.storage.disk(), snapshot, *offset, bytes)
                 .map_err(|error| error.to_string())?;
@@ -108,10 +141,14 @@ impl Running {
     }
 }
 
+/// Who waits for the reply to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Requester {
+pub enum Requester {
+    /// A client of the workload.
     Client {
+        /// The number of the client.
         client: usize,
+        /// The number of its attempt.
         attempt: u64,
     },
     /// A scenario, which finds the reply under this number.
@@ -122,8 +159,9 @@ pub(crate) enum Requester {
 
 /// The part of a log that is certainly on disk: term and chain hash of each entry.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Synced {
-    pub(crate) term: Term,
+pub struct Synced {
+    /// The latest term on the disk.
+    pub term: Term,
     base: Index,
     base_chain: (Term, u32),
     entries: Vec<(Term, u32)>,
@@ -140,7 +178,8 @@ impl Synced {
         }
     }
 
-    pub(crate) fn written(&mut self, write: &Write) {
+    /// A write is on disk.
+    pub fn written(&mut self, write: &Write) {
         if let Some(hard_state) = write.hard_state {
             self.term = hard_state.term;
         }
@@ -157,7 +196,7 @@ impl Synced {
     }
 
     /// A snapshot is on disk. It replaces a log that is shorter.
-    pub(crate) fn saved(&mut self, snapshot: &Snapshot) {
+    pub fn saved(&mut self, snapshot: &Snapshot) {
         if self.last() < snapshot.last.index {
             self.base = snapshot.last.index;
             self.base_chain = (snapshot.last.term, snapshot.chain);
@@ -165,7 +204,8 @@ impl Synced {
         }
     }
 
-    pub(crate) fn final_log(&self) -> FinalLog {
+    /// The log, for the comparison of all logs at the end of a run.
+    pub fn final_log(&self) -> FinalLog {
         let entries =
             [&self.base_chain].into_iter().chain(&self.entries).map(|&(term, chain)| (term.0, chain));
         FinalLog { first: self.base.0, entries: entries.collect() }
@@ -176,7 +216,7 @@ impl Synced {
     }
 
     /// Whether the disk has this entry at `index`, or a snapshot that covers it.
-    pub(crate) fn holds(&self, index: Index, entry: (Term, u32)) -> bool {
+    pub fn holds(&self, index: Index, entry: (Term, u32)) -> bool {
         match index.0.checked_sub(self.base.0 + 1) {
             Some(place) => self.entries.get(place as usize) == Some(&entry),
             None => index < self.base || self.base_chain == entry,
@@ -185,7 +225,8 @@ impl Synced {
 }
 
 impl Node {
-    pub(crate) fn new(id: NodeId, clock: NodeClock) -> Node {
+    /// A node that is down, with an empty disk.
+    pub fn new(id: NodeId, clock: NodeClock) -> Node {
         Node {
             id,
             running: None,
@@ -213,27 +254,27 @@ impl Node {
     ///
     /// # Errors
     /// If the storage cannot be opened. No simulated fault may cause that.
-    pub(crate) fn start(&mut self, plan: &Plan, now: u64) -> Result<(), StorageError> {
+    pub fn start(&mut self, settings: &Settings, now: u64) -> Result<(), StorageError> {
         let Some(mut disk) = self.disk.take() else {
             return Ok(());
         };
         self.incarnation += 1;
         (disk.full, disk.fails) = (Full::No, false);
         self.failing = None;
-        let rules = plan.options.rules;
-        let options = StorageOptions { node: self.id, segment_bytes: plan.segment_bytes, rules };
+        let rules = settings.rules;
+        let options = StorageOptions { node: self.id, segment_bytes: settings.segment_bytes, rules };
         let (mut storage, opened) = Storage::open(Watched::at_start(disk), options)?;
-        if plan.audits_disks {
+        if settings.audits_disks {
             storage.disk().try_crashes(options, &opened.recovered, Pace::Count);
         }
         storage.disk().inner().full = self.full();
         self.synced = Synced::of(&opened);
-        let initial = 1..=plan.options.nodes as u32;
+        let initial = 1..=settings.nodes as u32;
         let configuration = match initial.contains(&self.id.0) && !self.was_wiped {
             true => Configuration::of(initial.map(|id| (NodeId(id), address(NodeId(id)))).collect()),
             false => Configuration::default(),
         };
-        let seed = plan
+        let seed = settings
             .seed
             .wrapping_mul(1 << 20)
             .wrapping_add(self.incarnation << 8)
@@ -241,17 +282,17 @@ impl Node {
         let config = Config {
             id: self.id,
             configuration,
-            election_timeout: plan.options.election_timeout,
-            heartbeat: plan.options.heartbeat,
+            election_timeout: settings.election_timeout,
+            heartbeat: settings.heartbeat,
             pre_vote: true,
-            limits: plan.limits,
-            lease_drift: plan.lease_drift,
+            limits: settings.limits,
+            lease_drift: settings.lease_drift,
             seed,
             life: self.incarnation,
             rules,
         };
         let options = ReplicaOptions {
-            snapshot_bytes: plan.snapshot_bytes,
+            snapshot_bytes: settings.snapshot_bytes,
             addresses: BTreeMap::new(),
             traced: self.observers.traced,
             audited: self.observers.audited,
@@ -273,7 +314,7 @@ impl Node {
 
     /// Crashes the node. Of the write or snapshot that its disk is working on, `operations` disk operations are still
     /// carried out.
-    pub(crate) fn crash(&mut self, crash: Crash, operations: u32, random: &mut ChaCha8Rng) {
+    pub fn crash(&mut self, crash: Crash, operations: u32, random: &mut ChaCha8Rng) {
         let Some(mut running) = self.running.take() else {
             return;
         };
@@ -292,7 +333,7 @@ impl Node {
     }
 
     /// The process, if it is still the same one. `None` if the node has crashed since.
-    pub(crate) fn running_as(&mut self, incarnation: u64) -> Option<&mut Running> {
+    pub fn running_as(&mut self, incarnation: u64) -> Option<&mut Running> {
         self.running.as_mut().filter(|_| self.incarnation == incarnation)
     }
 
@@ -301,7 +342,7 @@ impl Node {
     }
 
     /// Makes the disk full, or gives it room again, as the active faults say.
-    pub(crate) fn update_disk_space(&mut self) {
+    pub fn update_disk_space(&mut self) {
         let full = self.full();
         if let Some(running) = &mut self.running {
             running.storage.disk().inner().full = full;
@@ -309,13 +350,13 @@ impl Node {
     }
 
     /// The number of requests that it has not answered.
-    pub(crate) fn open_requests(&self) -> usize {
+    pub fn open_requests(&self) -> usize {
         self.running.as_ref().map_or(0, |running| running.requesters.len())
     }
 
     /// Flips a bit on the disk of a node that is down. Returns whether there was a bit that was certainly synced. If
     /// the node does not start with it, [`Node::repair`] takes it back.
-    pub(crate) fn damage(&mut self, random: &mut ChaCha8Rng) -> bool {
+    pub fn damage(&mut self, random: &mut ChaCha8Rng) -> bool {
         let Some(disk) = &mut self.disk else { return false };
         let original = disk.clone();
         let is_damaged = disk.flip(random);
@@ -324,63 +365,23 @@ impl Node {
     }
 
     /// Restores the disk after the node has refused to start with a damaged one.
-    pub(crate) fn repair(&mut self) {
+    pub fn repair(&mut self) {
         self.disk = self.original.take();
     }
 
     /// Gives an empty disk to a node that is down.
-    pub(crate) fn wipe(&mut self) {
+    pub fn wipe(&mut self) {
         (self.disk, self.synced, self.was_wiped) = (Some(SimDisk::default()), Synced::default(), true);
         self.monitored = None;
     }
 
-    /// What decides its situation; `None` if it is down.
-    pub(crate) fn state(&self) -> Option<NodeState> {
-        let running = self.running.as_ref()?;
-        let raft = running.replica.raft();
-        let (status, last, members) = (raft.status(), raft.last(), raft.configuration());
-        Some(NodeState {
-            role: match status.role {
-                Role::Follower => trace::Role::Follower,
-                Role::PreCandidate => trace::Role::PreCandidate,
-                Role::Candidate => trace::Role::Candidate,
-                Role::Leader => trace::Role::Leader,
-            },
-            term: status.term.0,
-            synced_term: self.synced.term.0,
-            commit_term: raft.term_and_chain_at(raft.commit()).map_or(0, |(term, _)| term.0),
-            last_term: last.term.0,
-            last_index: last.index.0,
-            membership: Membership::of(
-                members.is_voter(self.id),
-                members.is_joint(),
-                !members.learners.is_empty(),
-            ),
-            writing: match running.writing.last() {
-                Some(write) if write.chunk.is_some() => Writing::ReceivedSnapshot,
-                _ if running.saving.is_some() => Writing::OwnSnapshot,
-                _ if raft.durable() < last.index => Writing::Entries,
-                _ => Writing::Nothing,
-            },
-        })
-    }
-
-    pub(crate) fn replica(&self) -> Option<&Replica> {
+    /// Its replica; `None` if it is down.
+    pub fn replica(&self) -> Option<&Replica> {
         self.running.as_ref().map(|running| &running.replica)
     }
 }
 
 /// The addresses of a node, for peers and for clients. They only have to be different.
-pub(crate) fn address(id: NodeId) -> String {
+pub fn address(id: NodeId) -> String {
     format!("{id}:1/{id}:2")
-}
-
-/// The approximate size of a message on the network, in bytes.
-pub(crate) fn size(message: &Message) -> u64 {
-    let body = match &message.body {
-        Body::AppendEntries { entries, .. } => entries.iter().map(rafture_node::raft::Entry::size).sum(),
-        Body::InstallSnapshot { data, .. } => data.len(),
-        _ => 0,
-    };
-    48 + body as u64
 }

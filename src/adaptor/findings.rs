@@ -73,13 +73,17 @@ pub(super) struct Shown<'a> {
 
 /// The line of a finding with `--json`.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Line {
-    pub(crate) check: String,
-    pub(crate) signature: String,
+pub struct Line {
+    /// The check that has failed.
+    pub check: String,
+    /// What all findings of the same bug probably have in common.
+    pub signature: String,
     /// The number of faults and requests of its case.
     steps: usize,
-    pub(crate) command: String,
-    pub(crate) sentence: String,
+    /// The command that repeats its case.
+    pub command: String,
+    /// What is wrong.
+    pub sentence: String,
     pub(crate) known: bool,
     /// Whether it leaves the verdict as it is, because its rule is stricter than safety.
     #[serde(default)]
@@ -88,7 +92,7 @@ pub(crate) struct Line {
     stricter_than_safety: Option<String>,
     /// Whether it is what the search was for: not accepted, no warning, and a match of `--look-for` if that is given.
     #[serde(default)]
-    pub(crate) sought: bool,
+    pub sought: bool,
     /// The settings that all its runs had. In a file for `--known`, they tie the line.
     #[serde(default)]
     needs: Vec<String>,
@@ -98,11 +102,13 @@ pub(crate) struct Line {
     /// The runs with this signature, and the time of the first.
     runs: u64,
     seconds: f64,
-    pub(crate) processor_seconds: Option<f64>,
+    /// The CPU time until its first run without another violation before it, less that of shrinking.
+    pub processor_seconds: Option<f64>,
     schedule: Vec<String>,
     /// The known violations that come before it in its case.
     after: Vec<String>,
-    pub(crate) case: PathBuf,
+    /// The file of its case.
+    pub case: PathBuf,
     pub(crate) page: Option<PathBuf>,
     #[serde(default)]
     stacks: Vec<String>,
@@ -235,7 +241,7 @@ impl Printer<'_> {
 
 impl Line {
     /// The findings in the output of `rafture sim --json`.
-    pub(crate) fn all(output: &[u8]) -> impl Iterator<Item = Line> {
+    pub fn all(output: &[u8]) -> impl Iterator<Item = Line> {
         output.split(|&byte| byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok())
     }
 

@@ -134,7 +134,7 @@ impl Adaptor {
         )?;
         require(
             defect.is_none() || command == NAME,
-            "`--defect` is for the built-in node (hint: --adaptor rafture)",
+            "`--defect` is for the built-in node (hint: leave `--adaptor` out)",
         )?;
         process::end_with_parent(Signal::SIGTERM);
         // Without it, `time` misses the programs that a shell has started.

@@ -1,22 +1,21 @@
-//! `rafture sim --scenario`: runs the named scenarios with an adaptor or with the built-in node, and prints their results.
+//! `rafture sim --scenario`: runs the named scenarios, and prints their results.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::plain;
-use rafture_simulated_node::scenario as built_in;
 use rafture_simulator::Subject;
 use rafture_simulator::scenario::{self, Ending, Scenario};
 use serde_json::{Value, json};
 
 use super::program::Instance;
-use super::{Shared, findings};
+use super::{SimArguments, findings};
 use crate::error::Error;
 
 /// The results so far, as text and as JSON.
 #[derive(Default)]
-struct Results {
+pub struct ScenarioResults {
     /// A scenario that was skipped has none.
     verdicts: Vec<Verdict>,
     objects: Vec<Value>,
@@ -24,25 +23,31 @@ struct Results {
 }
 
 /// A scenario that has just ended.
-struct Played {
-    name: &'static str,
-    began: Instant,
-    finding: Option<String>,
-    simulated_s: f64,
-    messages: u64,
+pub struct Played {
+    /// The name that `--scenario` takes.
+    pub name: &'static str,
+    /// When it was started.
+    pub began: Instant,
+    /// What is wrong, if anything.
+    pub finding: Option<String>,
+    /// Virtual time that passed, in seconds.
+    pub simulated_s: f64,
+    /// Messages between nodes.
+    pub messages: u64,
+    /// The lines that come before its result.
+    pub trace: Vec<String>,
 }
 
-/// The scenario for adaptors with this name, or all.
+/// The scenario with this name, or all.
 pub(super) fn named(name: &str) -> Result<Vec<Scenario>, Error> {
     let is_chosen = |scenario: &Scenario| ["all", "list", scenario.name].contains(&name);
     let chosen: Vec<Scenario> = scenario::all().into_iter().filter(is_chosen).collect();
-    let unknown =
-        || Error::Argument(format!("no scenario for adaptors is named `{name}` (hint: --scenario list)"));
+    let unknown = || Error::Argument(format!("no scenario is named `{name}` (hint: --scenario list)"));
     if chosen.is_empty() { Err(unknown()) } else { Ok(chosen) }
 }
 
 /// Prints the name, the source and the summary of each scenario.
-pub(super) fn list(all: impl Iterator<Item = [&'static str; 3]>, as_json: bool) -> Verdict {
+pub fn list(all: impl Iterator<Item = [&'static str; 3]>, as_json: bool) -> Verdict {
     if as_json {
         let object = |[name, source, summary]: [&str; 3]| json!({ "scenario": name, "source": source, "summary": summary });
         println!("{}", json!({ "scenarios": Vec::from_iter(all.map(object)) }));
@@ -52,38 +57,17 @@ pub(super) fn list(all: impl Iterator<Item = [&'static str; 3]>, as_json: bool) 
     Verdict::Valid
 }
 
-/// Lists or runs scenarios without an adaptor. The built-in node has more of them, and knows the size of its messages.
-pub(crate) fn run_built_in(name: &str, shared: &Shared) -> Result<Verdict, Error> {
-    let all = built_in::all();
-    let chosen = match name {
-        "list" => return Ok(list(all.iter().map(|one| [one.name, one.source, one.summary]), shared.json)),
-        "all" => all,
-        name => vec![built_in::find(name).map_err(Error::Argument)?],
-    };
-    let mut results = Results::default();
-    for scenario in chosen {
-        let (name, began) = (scenario.name, Instant::now());
-        let outcome = built_in::run(&scenario, shared.seed.unwrap_or(1), shared.rules(), shared.trace);
-        let (messages, bytes) = outcome.messages;
-        let finding = outcome.finding.map(|finding| finding.to_string());
-        let played = Played { name, began, finding, simulated_s: outcome.simulated.as_secs_f64(), messages };
-        results.lines.extend(outcome.trace);
-        results.add(played, ("bytes", json!(bytes)), &format!(", {bytes} bytes"));
-    }
-    Ok(results.print(shared))
-}
-
 /// Runs scenarios with an adaptor.
 pub(super) fn run(
     scenarios: &[Scenario],
     mut instance: Instance,
     subject: &Subject,
-    shared: &Shared,
+    arguments: &SimArguments,
 ) -> Result<Verdict, Error> {
-    let (mut results, mut warned) = (Results::default(), BTreeSet::new());
+    let (mut results, mut warned) = (ScenarioResults::default(), BTreeSet::new());
     for scenario in scenarios {
-        let (name, began, seed) = (scenario.name, Instant::now(), shared.first_seed());
-        let ending = scenario::run(scenario, &mut *instance.nodes, subject, seed, shared.trace);
+        let (name, began, seed) = (scenario.name, Instant::now(), arguments.seed);
+        let ending = scenario::run(scenario, &mut *instance.nodes, subject, seed, arguments.trace);
         let ending = match ending {
             Ok(ending) => ending,
             Err(error) => {
@@ -91,7 +75,7 @@ pub(super) fn run(
                 drop(instance);
                 if !results.objects.is_empty() {
                     results.verdicts.push(Verdict::Harness);
-                    results.print(shared);
+                    results.print(arguments.json, arguments.trace);
                 }
                 return Err(Error::Cluster(format!("{name}: {error}")));
             }
@@ -107,21 +91,26 @@ pub(super) fn run(
         let finding = outcome.violation.as_ref().map(ToString::to_string).or(expected);
         let (simulated_s, messages) = (outcome.time as f64 / 1e6, outcome.messages);
         let warnings = outcome.warnings.iter().map(ToString::to_string).collect();
-        results.lines.extend(outcome.trace());
-        results.lines.extend(findings::stacks(&outcome.stacks).filter(|_| shared.trace));
-        results.add(Played { name, began, finding, simulated_s, messages }, ("warnings", warnings), "");
+        let mut trace = Vec::from_iter(outcome.trace());
+        trace.extend(findings::stacks(&outcome.stacks).filter(|_| arguments.trace));
+        results.add(
+            Played { name, began, finding, simulated_s, messages, trace },
+            ("warnings", warnings),
+            "",
+        );
         let new = outcome.warnings.iter().filter(|warning| warned.insert(warning.signature().to_owned()));
         results.lines.extend(new.map(|warning| format!("  warning: {warning}")));
     }
     // A closed output ends this process at once, so the program must be gone before that.
     drop(instance);
-    Ok(results.print(shared))
+    Ok(results.print(arguments.json, arguments.trace))
 }
 
-impl Results {
+impl ScenarioResults {
     /// Each world has one more key in its object, and may have a `suffix` for its line.
-    fn add(&mut self, played: Played, (key, value): (&str, Value), suffix: &str) {
-        let Played { name, began, finding, simulated_s, messages } = played;
+    pub fn add(&mut self, played: Played, (key, value): (&str, Value), suffix: &str) {
+        let Played { name, began, finding, simulated_s, messages, trace } = played;
+        self.lines.extend(trace);
         let (seconds, result) = (began.elapsed().as_secs_f64(), finding.as_deref().unwrap_or("valid"));
         let verdict = if finding.is_some() { Verdict::Invalid } else { Verdict::Valid };
         self.verdicts.push(verdict);
@@ -134,14 +123,14 @@ impl Results {
     }
 
     /// If all scenarios were skipped, that proves nothing.
-    fn print(self, shared: &Shared) -> Verdict {
+    pub fn print(self, as_json: bool, is_traced: bool) -> Verdict {
         let verdict = if self.verdicts.is_empty() { Verdict::Vacuous } else { Verdict::worst(self.verdicts) };
-        if shared.json {
+        if as_json {
             println!("{}", json!({ "verdict": verdict, "scenarios": self.objects }));
             return verdict;
         }
         self.lines.iter().for_each(|line| println!("{}", plain(line)));
-        if verdict == Verdict::Invalid && !shared.trace {
+        if verdict == Verdict::Invalid && !is_traced {
             println!("\nto see all events of a scenario, use --scenario NAME --trace");
         }
         verdict

@@ -20,9 +20,10 @@ use crate::workers::NO_PANIC;
 
 /// The checksum of this program. A version or a commit would miss a patch that someone tries out.
 // Unlike the path of the program, this link is still right after a rebuild.
-pub(super) static BUILD: LazyLock<Option<String>> = LazyLock::new(|| checksum(Path::new("/proc/self/exe")));
+pub static BUILD: LazyLock<Option<String>> = LazyLock::new(|| checksum(Path::new("/proc/self/exe")));
 
-pub(super) struct Journal<R> {
+/// The results of one batch.
+pub struct Journal<R> {
     path: PathBuf,
     layout: Layout<R>,
     /// The results of `Layout::Lines`. The others stay on disk, so that a long night does not grow in memory.
@@ -30,7 +31,7 @@ pub(super) struct Journal<R> {
 }
 
 /// How the results lie on disk. Scripts may read all three forms.
-pub(super) enum Layout<R> {
+pub enum Layout<R> {
     /// The runs of a night, as `KEY.json` in a folder. A damaged file is an error, because it could hide a failed run.
     Cells,
     /// `KEY/attempt.json` in a folder. A task that is not finished has only its log there.
@@ -52,7 +53,7 @@ struct Stamped<R> {
 
 impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
     /// Opens the results at `path`, which need not exist yet.
-    pub(super) fn open(path: PathBuf, layout: Layout<R>) -> Result<Journal<R>, Error> {
+    pub fn open(path: PathBuf, layout: Layout<R>) -> Result<Journal<R>, Error> {
         let mut lines = BTreeMap::new();
         if let Layout::Lines(key) = layout {
             let text = fs::read(&path).unwrap_or_default();
@@ -71,18 +72,20 @@ impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
     }
 
     /// The result of a task if it is readable, with a warning if another build made it.
-    pub(super) fn get(&self, key: &str) -> Option<R> {
+    pub fn get(&self, key: &str) -> Option<R> {
         let Stamped { result, build, .. } = self.read(key).ok()??;
         check_build(build.as_ref(), &self.path);
         Some(result)
     }
 
-    pub(super) fn all(&self) -> Result<Vec<R>, Error> {
+    /// All results, in the order of their keys.
+    pub fn all(&self) -> Result<Vec<R>, Error> {
         let found = self.keys().into_iter().filter_map(|key| self.read(&key).transpose());
         found.map(|stamped| Ok(stamped?.result)).collect()
     }
 
-    pub(super) fn put(&self, key: String, result: R) -> Result<(), Error> {
+    /// Stores the result of a task.
+    pub fn put(&self, key: String, result: R) -> Result<(), Error> {
         self.store(key, Stamped { format: Format, result, build: BUILD.clone() })
     }
 
@@ -130,7 +133,7 @@ impl<R: Clone + Serialize + DeserializeOwned> Journal<R> {
 }
 
 /// Warns if a result in `place` is from another build. One warning is enough for a whole command.
-pub(super) fn check_build(build: Option<&String>, place: &Path) {
+pub fn check_build(build: Option<&String>, place: &Path) {
     static WARNING: Once = Once::new();
     if build != BUILD.as_ref() {
         let problem = format!("results in `{}` are from another build of rafture", place.display());
@@ -158,12 +161,12 @@ pub(super) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Erro
 }
 
 /// Replaces a file atomically, so that neither a kill nor a reader sees half of it. Makes its folder if needed.
-pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
+pub fn write(path: &Path, text: &str) -> Result<(), Error> {
     replace(path, text.as_bytes()).map_err(unwritable(path))
 }
 
 /// The error of a failed write to `path`, for `map_err`.
-pub(super) fn unwritable(path: &Path) -> impl Fn(io::Error) -> Error {
+pub fn unwritable(path: &Path) -> impl Fn(io::Error) -> Error {
     move |source| Error::UnwritableFile(path.to_owned(), source)
 }
 

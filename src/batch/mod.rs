@@ -10,17 +10,16 @@
 //! | `campaign` | the runs of a night |
 //! | `compare` | the same runs of two builds |
 //! | `hunt` | exact runs, until one fails |
-//! | `record` | searches for known bugs of real systems |
-//! | `defects` | searches for planted bugs |
 
 mod build;
 pub mod campaign;
 mod capacity;
 pub(crate) mod compare;
-pub(crate) mod defects;
 mod gate;
 pub(crate) mod hunt;
-mod journal;
-pub(crate) mod record;
-mod runner;
+pub(crate) mod journal;
+pub(crate) mod runner;
 pub(crate) mod triage;
+
+/// The folder with the attempts of `cargo xtask record`, below that of their name in the store. `campaign merge` joins them too.
+pub const ATTEMPTS: &str = "attempts";

@@ -20,13 +20,13 @@ use crate::workers::{self, NO_PANIC};
 
 /// One part of a batch, for one machine. The first part is number 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Shard {
+pub struct Shard {
     number: usize,
     of: usize,
 }
 
 /// A command sets the limits that it has, and takes the rest from [`Runner::new`].
-pub(super) struct Runner {
+pub struct Runner {
     /// The number of tasks at the same time.
     pub(super) jobs: usize,
     /// Becomes `true` at Ctrl-C.
@@ -41,13 +41,13 @@ pub(super) struct Runner {
 }
 
 /// The result of a task, and the line that tells the user about it.
-pub(super) type Done<R> = Result<(R, String), Error>;
+pub type Done<R> = Result<(R, String), Error>;
 
 impl Shard {
     pub(super) const WHOLE: Shard = Shard { number: 1, of: 1 };
 
     /// The tasks of this shard. The shards take turns, so that each gets long and short tasks.
-    pub(super) fn select<T>(self, tasks: impl IntoIterator<Item = T>) -> Vec<T> {
+    pub fn select<T>(self, tasks: impl IntoIterator<Item = T>) -> Vec<T> {
         tasks.into_iter().skip(self.number - 1).step_by(self.of).collect()
     }
 
@@ -88,13 +88,13 @@ impl std::str::FromStr for Shard {
 
 impl Runner {
     /// A runner without limits.
-    pub(super) fn new(jobs: usize) -> Runner {
+    pub fn new(jobs: usize) -> Runner {
         let (interrupt, budget, failures_max, failures, spent_before) = Default::default();
         Runner { jobs, interrupt, budget, failures_max, failures, spent_before, began: Instant::now() }
     }
 
     /// Starts the tasks in their order, and returns the results in the order in which they came. No task starts after an error.
-    pub(super) fn run<T, R: Send>(
+    pub fn run<T, R: Send>(
         &self,
         tasks: impl Iterator<Item = T> + Send,
         make: impl Fn(T) -> Done<R> + Sync,
@@ -114,7 +114,7 @@ impl Runner {
     }
 
     /// Makes the tasks whose keys the journal lacks. Each result is stored at once, so a kill loses only the current tasks.
-    pub(super) fn resume<T: Send, R: Clone + Send + Serialize + DeserializeOwned>(
+    pub fn resume<T: Send, R: Clone + Send + Serialize + DeserializeOwned>(
         &self,
         journal: &Journal<R>,
         tasks: impl Iterator<Item = (String, T)>,
@@ -157,11 +157,7 @@ impl Runner {
 }
 
 /// A subcommand of this program as a child process.
-pub(super) fn child(
-    subcommand: &'static str,
-    arguments: Vec<String>,
-    log: PathBuf,
-) -> Result<RunProcess, Error> {
+pub fn child(subcommand: &'static str, arguments: Vec<String>, log: PathBuf) -> Result<RunProcess, Error> {
     let rafture = std::env::current_exe()?;
     if !rafture.exists() {
         return Err(Error::Cluster(

@@ -25,7 +25,7 @@ pub(crate) enum Triage {
 
 /// A run with the meaning of each of its violations.
 #[derive(Debug)]
-pub(crate) struct Triaged<'r> {
+pub struct Triaged<'r> {
     pub(crate) entry: &'r Entry,
     meanings: Vec<Triage>,
 }
@@ -49,7 +49,7 @@ pub(crate) fn set_violations(entry: &mut Entry, violations: Vec<Violation>) {
 
 impl<'r> Triaged<'r> {
     /// A run by itself. `accepted` are the lines of the user's file.
-    pub(crate) fn alone(entry: &'r Entry, accepted: &[Accepted]) -> Triaged<'r> {
+    pub fn alone(entry: &'r Entry, accepted: &[Accepted]) -> Triaged<'r> {
         Triaged::new(entry, &lines_for(&entry.facts.violations, accepted))
     }
 
@@ -72,7 +72,7 @@ impl<'r> Triaged<'r> {
     }
 
     /// Whether the run says something about the system.
-    pub(crate) fn is_conclusive(&self) -> bool {
+    pub fn is_conclusive(&self) -> bool {
         is_conclusive(self.verdict())
     }
 
@@ -82,7 +82,7 @@ impl<'r> Triaged<'r> {
     }
 
     /// The violations that get an entry among the failures, each with the line that accepts it.
-    pub(crate) fn failures(&self) -> impl Iterator<Item = (&'r Violation, Option<usize>)> {
+    pub fn failures(&self) -> impl Iterator<Item = (&'r Violation, Option<usize>)> {
         self.all().filter_map(|(found, meaning)| match meaning {
             Triage::Failure => Some((found, None)),
             Triage::Accepted(line) => Some((found, Some(line))),

@@ -5,27 +5,24 @@ use clap::{Arg, Command};
 use super::ignored::is_among;
 
 /// The main jobs come first.
-const GROUPS: [(&str, &[&str]); 6] = [
+const GROUPS: [(&str, &[&str]); 5] = [
     ("Main commands", &["run", "campaign", "check", "tune", "sim"]),
     ("Set up", &["init", "doctor", "systems", "completions", "man"]),
     ("Look into a failure", &["compare", "shrink", "hunt", "replay", "history"]),
     ("Stored runs", &["serve", "report", "prune", "clean"]),
-    ("The built-in node", &["node", "defects"]),
-    ("Benchmarks", &["bench", "record"]),
+    ("The built-in node", &["node", "defects", "bench"]),
 ];
 
 /// The flags in `-h` of the commands and subcommands that have too many for one screen.
-const FREQUENT_FLAGS: [(&str, &str); 11] = [
+const FREQUENT_FLAGS: [(&str, &str); 9] = [
     ("run", "system nodes workload faults time-limit rate seed defect dry-run json"),
     ("hunt", "budget jobs system nodes workload faults time-limit defect json"),
     ("campaign", "system time-budget shard jobs store json"),
     ("compare", "old new bisect time-budget system json"),
     ("check", "format model consistency time-limit html json"),
     ("tune", "system nodes rtt target-outage real sim metrics"),
-    ("sim", "seeds seed defect scenario adaptor budget"),
-    ("bench", "system f concurrency rate duration nodes json"),
-    ("record", "searches budget shard jobs store output"),
-    ("measure", "method seeds budget jobs store"),
+    ("sim", "adaptor lab defect budget seeds case scenario"),
+    ("bench", "system f concurrency rate time-limit nodes json"),
     ("node", "id client peer members data join"),
 ];
 

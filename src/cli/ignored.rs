@@ -31,10 +31,9 @@ pub(super) fn warnings(command: &Command, program: &clap::Command, matches: &Arg
     typed.iter().filter_map(warning).collect()
 }
 
-/// Whether the long name or an alias of `flag` is one of these `names`, which are separated by spaces.
+/// Whether the long name of `flag` is one of these `names`, which are separated by spaces.
 pub(super) fn is_among(flag: &Arg, names: &str) -> bool {
-    let aliases = flag.get_all_aliases().unwrap_or_default();
-    names.split(' ').any(|name| flag.get_long() == Some(name) || aliases.contains(&name))
+    names.split(' ').any(|name| flag.get_long() == Some(name))
 }
 
 /// The table. `value` returns what was typed for any of some flags.
@@ -45,29 +44,17 @@ fn modes<'a>(command: &Command, value: &dyn Fn(&str) -> Option<&'a str>) -> Vec<
     let is = |name, expected| value(name) == Some(expected);
     let is_turned = |name, on| value(name).map(boolean) == Some(Ok(on));
     match command {
-        Command::Sim(_) => {
-            let is_built_in = !has("adaptor lab");
-            let is_one_run = has("case") || is_built_in && has("seed");
-            vec![
-                (is_built_in, "without `--adaptor`", "budget processor-time look-for keep-going known"),
-                (is_built_in, "without `--adaptor`", "strict case without set store name"),
-                (has("adaptor"), "with `--adaptor`", "plain"),
-                (has("lab"), "with `--lab`", "plain"),
-                (has("scenario"), "with `--scenario`", "time-limit workload interval threads"),
-                (has("scenario"), "with `--scenario`", "election-timeout heartbeat store name"),
-                (has("scenario") && is_built_in, "with `--scenario`", "first nodes faults"),
-                (has("scenario") && has("json"), "with `--scenario` and `--json`", "trace"),
-                (is("scenario", "list"), "on a list", "seed first faults defect trace strict without set"),
-                (is_one_run, "on a single run", "threads"),
-                (is("faults", "none"), "without faults", "interval"),
-            ]
-        }
+        Command::Sim(_) => vec![
+            (has("scenario"), "with `--scenario`", "jobs store name"),
+            (has("scenario") && has("json"), "with `--scenario` and `--json`", "trace"),
+            (is("scenario", "list"), "on a list", "seed faults defect trace strict without option"),
+            (has("case"), "on a single run", "jobs"),
+        ],
         Command::Tune(_) => {
             // `--checks` simulates false elections even with `--real`, because they are too rare to measure.
             let simulates_checks = has("checks") && !is("checks", "0") && !has("target-outage");
             vec![
                 (has("sim adaptor"), "without real clusters", "steady jobs network option"),
-                (has("sim") && has("figure16"), "without real clusters", "trials"),
                 (has("real"), "with `--real`", "simulated-trials"),
                 (has("real") && !simulates_checks, "with `--real`", "stalls stall"),
                 (is("stalls", "0"), "with `--stalls 0`", "stall"),
@@ -77,15 +64,6 @@ fn modes<'a>(command: &Command, value: &dyn Fn(&str) -> Option<&'a str>) -> Vec<
         Command::Hunt(_) => vec![
             (true, "in a hunt: each run gets its own priorities", "disturb"),
             (is_turned("exact", false), "in a hunt: all its runs are recorded in a VM", "exact"),
-        ],
-        Command::Defects(_) => {
-            let is_method = |method| has(method) || is("method", method);
-            let has_processes = ["real", "exact", "outside", "bare"].into_iter().any(is_method);
-            vec![(!has_processes, "in simulation, which always shrinks", "shrink")]
-        }
-        Command::Record(_) => vec![
-            (has("bugs"), "with `--bugs`", "runs controls"),
-            (is("searches", "0"), "with `--searches 0`", "budget real-budget"),
         ],
         Command::Check(check) => vec![
             (has("threads") && check.are_traces(), "on traces", "threads"),

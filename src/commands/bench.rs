@@ -37,7 +37,7 @@ const FILL_CLIENTS: usize = 64;
 
 /// Measure throughput and latency without faults, for several systems side by side
 #[derive(Debug, Args)]
-pub struct BenchArguments {
+pub(crate) struct BenchArguments {
     /// Systems to measure, comma-separated
     #[arg(long, default_value = "rafture", value_delimiter = ',', value_name = "NAMES")]
     system: Vec<String>,
@@ -57,7 +57,7 @@ pub struct BenchArguments {
     #[arg(long, default_value_t = 10_000, value_name = "COUNT")]
     keys: usize,
     /// Measured time for each system
-    #[arg(long, visible_alias = "duration", default_value = "10s", value_name = "DURATION")]
+    #[arg(long, default_value = "10s", value_name = "DURATION")]
     time_limit: Span,
     /// Number of turns into which this time is divided
     #[arg(long, default_value_t = 5, value_name = "COUNT")]

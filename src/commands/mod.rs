@@ -2,6 +2,7 @@
 
 pub(crate) mod bench;
 pub(crate) mod check;
+pub(crate) mod defects;
 pub(crate) mod history;
 pub(crate) mod init;
 pub(crate) mod machine;
@@ -12,4 +13,3 @@ pub(crate) mod run;
 pub(crate) mod serve;
 pub(crate) mod shell;
 pub(crate) mod shrink;
-pub(crate) mod sim;

@@ -27,7 +27,7 @@ pub(crate) struct ReplayArguments {
     #[arg(default_value = "runs/latest")]
     run: PathBuf,
     /// Stop at this time of the run, such as `12.3s`, or just before the operation that completes the `violation`
-    #[arg(long, alias = "at", value_name = "TIME|violation")]
+    #[arg(long, value_name = "TIME|violation")]
     until: Option<Until>,
     /// Stop all processes there, and open a shell in the VM
     #[arg(long, requires = "until", conflicts_with = "fork")]

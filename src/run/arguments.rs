@@ -342,7 +342,7 @@ pub(crate) fn pairs(flag: &str, texts: &[String]) -> Result<BTreeMap<String, Str
 }
 
 /// Reads a file that a person has written.
-pub(crate) fn read_text(file: &Path, hint: &'static str) -> Result<String, Error> {
+pub fn read_text(file: &Path, hint: &'static str) -> Result<String, Error> {
     let mut text = String::new();
     let read = File::open(file).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
     let read = read.and_then(|count| {

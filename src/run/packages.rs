@@ -16,7 +16,8 @@ pub(crate) fn install_system(name: &str) -> Result<(), Error> {
     Package::all_named(name).map_err(Error::Argument)?.iter().try_for_each(install)
 }
 
-pub(crate) fn install(package: &Package) -> Result<(), Error> {
+/// Installs a package unless the cache has it, and reports the progress.
+pub fn install(package: &Package) -> Result<(), Error> {
     package.install(&|line| tracing::info!("{line}")).map_err(Error::MissingRequirement)
 }
 

@@ -27,14 +27,15 @@ const DISPOSABLE_VARIABLE: &str = "RAFTURE_DISPOSABLE";
 /// How often the parent asks whether a run must stop.
 const STOP_INTERVAL_MS: u16 = 100;
 
+/// A subcommand of this program, ready to start.
 #[derive(Debug, Clone)]
-pub(crate) struct RunProcess {
+pub struct RunProcess {
     pub(crate) rafture: PathBuf,
     /// `run`, or `sim` for a search.
     pub(crate) subcommand: &'static str,
     pub(crate) arguments: Vec<String>,
     /// The file for its messages.
-    pub(crate) log: PathBuf,
+    pub log: PathBuf,
     /// The parent would delete the reports of a valid run, so the run need not draw them.
     pub(crate) is_disposable: bool,
     /// The lock with which it may ask for a [quiet](super::quiet) machine.
@@ -43,7 +44,7 @@ pub(crate) struct RunProcess {
 
 impl RunProcess {
     /// Makes the run. Returns its results and how many seconds it took. A run without results has a last message that says why.
-    pub(crate) fn run(&self) -> io::Result<(Result<Box<Results>, String>, f64)> {
+    pub fn run(&self) -> io::Result<(Result<Box<Results>, String>, f64)> {
         self.run_until(&|| false)
     }
 
@@ -68,14 +69,14 @@ impl RunProcess {
     }
 
     /// Waits for the process. Returns its output and how many seconds it took.
-    pub(crate) fn output(&self) -> io::Result<(Output, f64)> {
+    pub fn output(&self) -> io::Result<(Output, f64)> {
         let began = Instant::now();
         let ended = self.process()?.spawn()?.wait_with_output()?;
         Ok((ended, began.elapsed().as_secs_f64()))
     }
 
     /// The process, for a caller that changes its environment or waits for it in another way.
-    pub(crate) fn process(&self) -> io::Result<Command> {
+    pub fn process(&self) -> io::Result<Command> {
         let mut command = Command::new(&self.rafture);
         command
             .arg(self.subcommand)
@@ -105,7 +106,7 @@ impl RunProcess {
     }
 
     /// The last line of its log that is not empty.
-    pub(crate) fn last_message(&self) -> String {
+    pub fn last_message(&self) -> String {
         let text = fs::read(&self.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         // After a panic, the last lines only say how to see more.

@@ -1,4 +1,6 @@
 //! Runs the `rafture` binary as a user does.
+//!
+//! The tests of `xtask` share this module. So the root of each test program has the paths `PROGRAM` and `REPOSITORY`.
 
 mod folder;
 mod run;
@@ -21,7 +23,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 /// `rafture` with these arguments, separated by spaces.
 pub(crate) fn rafture(arguments: &str) -> Command {
     reserve(Load::Light);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rafture"));
+    let mut command = Command::new(crate::PROGRAM);
     command.args(arguments.split_whitespace());
     command
 }
@@ -114,7 +116,7 @@ pub(crate) fn has_disk_faults() -> bool {
 }
 
 pub(crate) fn in_repository(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+    Path::new(crate::REPOSITORY).join(path)
 }
 
 /// Waits for a fact, for [`TIMEOUT`] at most.

@@ -33,6 +33,7 @@ impl Load {
             // Without a rate, the clients send as fast as they can.
             Some("run" | "bench") if !has("--rate") || has("--exact") => Load::Heavy,
             Some("sim" | "tune" | "hunt" | "compare" | "replay" | "defects" | "record") => Load::Heavy,
+            Some("world" | "figure16" | "study") => Load::Heavy,
             _ => Load::Light,
         }
     }

@@ -41,14 +41,14 @@ pub(crate) fn lab_with(folder: &Path, changes: &[(&str, &str)]) -> &'static str 
 }
 
 /// Without one of its rules, a vote is given twice in a term.
-pub(crate) const VOTES_TWICE: (&str, &str) = (" and self.vote in (None, candidate)", "");
+const VOTES_TWICE: (&str, &str) = (" and self.vote in (None, candidate)", "");
 
 #[test]
 #[ignore = "second tier: an adaptor"]
 fn a_finding_is_small_repeats_has_a_page_and_can_be_accepted() {
     need!(has_python());
     let folder = Folder::new();
-    let (folder, search) = (folder.path(), "sim --seeds 300 --threads 1 --json");
+    let (folder, search) = (folder.path(), "sim --seeds 300 --jobs 1 --json");
     let adaptor = lab_with(folder, &[VOTES_TWICE, ("\"name\": \"lab\"", "\"name\": \"<b>lab</b>\"")]);
     let found = end(&mut with(folder, search, adaptor));
     found.assert_says(1, "1 new finding");
@@ -87,7 +87,7 @@ fn a_frequent_bug_does_not_hide_a_rare_one() {
     );
     let falls = ("max(self.matched[peer], message[\"index\"])", "message[\"index\"]");
     let adaptor = lab_with(folder.path(), &[at_restart, falls]);
-    let found = end(&mut with(folder.path(), "sim --seeds 120 --threads 1 --keep-going --json", adaptor));
+    let found = end(&mut with(folder.path(), "sim --seeds 120 --jobs 1 --keep-going --json", adaptor));
     let runs = |signature: &str| {
         findings(&found).iter().find(|line| line["signature"] == signature).map(|line| line["runs"].as_u64())
     };
@@ -101,23 +101,23 @@ fn a_frequent_bug_does_not_hide_a_rare_one() {
 fn a_search_looks_for_some_signatures_within_its_processor_time() {
     let folder = Folder::new();
     let search = |flags: &str| {
-        let flags = format!("sim --defect mem-vote --set self-checks=false --threads 1 --json {flags}");
+        let flags = format!("sim --defect mem-vote --option self-checks=false --jobs 1 --json {flags}");
         end(&mut with(folder.path(), &flags, "rafture"))
     };
-    let found = search("--look-for ^term --processor-time 1m");
+    let found = search("--look-for ^term --cpu-time 1m");
     let new: Vec<Value> = findings(&found).into_iter().filter(|line| line["known"] == false).collect();
     found.assert_says(1, "1 new finding and 1 known");
     assert_eq!((&new[0]["check"], &new[0]["after"]), (&"term".into(), &serde_json::json!([])));
     assert!(new[0]["processor_seconds"].as_f64().is_some_and(|seconds| seconds > 0.0), "{}", new[0]);
     // A pattern with a typo matches nothing, and the violations are still there.
-    let missed = search("--look-for ^trem --seeds 20 --plain");
+    let missed = search("--look-for ^trem --seeds 20");
     missed.assert_says(1, "invalid: nothing that --look-for asks for, but ");
     let lines = findings(&missed);
     assert!(!lines.is_empty() && lines.iter().all(|line| line["known"] == false && line["sought"] == false));
     let case =
         format!("sim --defect mem-vote --look-for ^trem --case {}", new[0]["case"].as_str().expect("a path"));
     end(&mut with(folder.path(), &case, "rafture")).assert_says(1, "term");
-    let correct = "sim --look-for ^term --processor-time 300ms";
+    let correct = "sim --look-for ^term --cpu-time 300ms";
     end(&mut with(folder.path(), correct, "rafture")).assert_says(0, "valid: no new finding in ");
     search("--look-for (").assert_says(254, "`(` is no regular expression");
 }
@@ -126,13 +126,12 @@ fn a_search_looks_for_some_signatures_within_its_processor_time() {
 fn a_seed_repeats_a_search_of_several_runs() {
     let folder = Folder::new();
     let steps = |flags: &str| {
-        let ended = end(&mut with(folder.path(), &format!("sim {flags} --seeds 2 --threads 1"), "rafture"));
+        let ended = end(&mut with(folder.path(), &format!("sim {flags} --seeds 2 --jobs 1"), "rafture"));
         ended.assert_says(0, "no new finding in 2 runs");
         ended.out.split(" steps").next().expect("a line").to_owned()
     };
-    assert_eq!(steps("--seed 7"), steps("--first 7"));
+    assert_eq!(steps("--seed 7"), steps("--seed 7"));
     assert_ne!(steps("--seed 7"), steps("--seed 8"));
-    end(&mut rafture("sim --seed 7 --seeds 2")).assert_says(254, "hint: `--first`");
 }
 
 #[test]
@@ -141,7 +140,7 @@ fn a_known_finding_does_not_hide_another_bug_with_its_signature() {
     let search = |known: &str| {
         folder.write("known.txt", known);
         let flags =
-            "sim --defect read-local --set self-checks=false --seeds 150 --threads 1 --known known.txt";
+            "sim --defect read-local --option self-checks=false --seeds 150 --jobs 1 --known known.txt";
         end(&mut with(folder.path(), flags, "rafture"))
     };
     let of_raft_rs = search(&fs::read_to_string(shipped("raft-rs/known.txt")).expect("a file"));
@@ -160,7 +159,7 @@ fn a_known_finding_does_not_hide_another_bug_with_its_signature() {
 fn assert_is_only_warned(signature: &str, changes: &[(&str, &str)]) {
     need!(has_python());
     let folder = Folder::new();
-    let (folder, search) = (folder.path(), "sim --seeds 40 --threads 1 --json");
+    let (folder, search) = (folder.path(), "sim --seeds 40 --jobs 1 --json");
     let adaptor = lab_with(folder, changes);
     let is_it = |line: &Value| line["signature"].as_str().is_some_and(|own| own.starts_with(signature));
     let warned = end(&mut with(folder, search, adaptor));
@@ -250,7 +249,7 @@ fn a_witness_that_says_so_is_legal_also_in_a_strict_search() {
     let folder = Folder::new();
     let says = ("\"role\": self.role,", "\"role\": self.role, \"witness\": self.me == 3,");
     let adaptor = lab_with(folder.path(), &[NEVER_CAMPAIGNS, APPLIES_NOTHING, says]);
-    let ended = end(&mut with(folder.path(), "sim --seeds 60 --threads 1 --strict", adaptor));
+    let ended = end(&mut with(folder.path(), "sim --seeds 60 --jobs 1 --strict", adaptor));
     ended.assert_says(0, "no new finding in 60 runs");
 }
 
@@ -268,7 +267,7 @@ fn the_bugs_beside_the_legal_variants_are_errors() {
     for (signature, changes) in bugs {
         let folder = Folder::new();
         let adaptor = lab_with(folder.path(), &changes);
-        let ended = end(&mut with(folder.path(), "sim --seeds 300 --threads 1 --json", adaptor));
+        let ended = end(&mut with(folder.path(), "sim --seeds 300 --jobs 1 --json", adaptor));
         let is_error = |line: &Value| {
             line["signature"].as_str().is_some_and(|own| own.starts_with(signature))
                 && line["stricter_than_safety"].is_null()
@@ -320,7 +319,7 @@ fn an_adaptor_that_breaks_the_protocol_is_named_and_not_accused() {
         (replies(r#"{"status":{"commit":99999999999}}"#), "count entries from 1"),
     ];
     at_once(&cases, |(adaptor, message)| {
-        let ended = end(&mut with(folder.path(), "sim --threads 1 --json", adaptor));
+        let ended = end(&mut with(folder.path(), "sim --jobs 1 --json", adaptor));
         ended.assert_says(4, message);
         assert_eq!(ended.out, "", "{adaptor}");
     });
@@ -365,18 +364,17 @@ fn wrong_flags_and_files_are_refused_with_a_hint() {
     for (flags, message) in [
         ("--without kil", "unknown name `kil`"),
         ("--faults wipe", "`wipe` is no fault for this adaptor"),
-        ("--set lease=3", "`3` is no value for `lease`"),
-        ("--set leases=true", "no setting `leases`"),
+        ("--option lease=3", "`3` is no value for `lease`"),
+        ("--option leases=true", "no setting `leases`"),
         ("--nodes 8", "hint: 1 to 7"),
         ("--known known", "known:2:1: `lost write` is no signature"),
         ("--case later.json", "a case of version 2"),
         ("--case known", "known:1:1: "),
         ("--trace", "needs a single run"),
-        ("--workload set", "cannot be used with"),
+        ("--lab x", "cannot be used with"),
     ] {
         end(&mut with(folder.path(), &format!("sim {flags}"), "rafture")).assert_says(254, message);
     }
-    end(&mut rafture("sim --keep-going")).assert_says(254, "--adaptor");
     end(&mut with(folder.path(), "sim --defect fig8", "cat")).assert_says(254, "for the built-in node");
 }
 
@@ -390,7 +388,7 @@ fn a_search_ends_at_ctrl_c_and_leaves_nothing() {
                       open('../left', 'w').write(f\"{os.environ['RAFTURE_SCRATCH']} /proc/{os.getpid()}\")\n        \
                       os.kill(os.getppid(), 2)\n\nserve(DESCRIPTION, Node, reset)";
     lab_with(folder.path(), &[("if __name__ == \"__main__\":\n    serve(DESCRIPTION, Node)", interrupts)]);
-    end(&mut with(folder.path(), "sim --threads 1 --budget 10m", "exec adaptor/run"))
+    end(&mut with(folder.path(), "sim --jobs 1 --budget 10m", "exec adaptor/run"))
         .assert_says(2, "interrupted");
     let left = folder.read("left");
     assert!(left.split(' ').all(|path| !Path::new(path).exists()), "{left}");
@@ -401,7 +399,7 @@ fn a_search_ends_at_ctrl_c_and_leaves_nothing() {
 fn a_search_that_is_killed_leaves_the_case_of_its_finding() {
     need!(has_python());
     let folder = Folder::new();
-    let (folder, search) = (folder.path(), "sim --seeds 300 --threads 1 --keep-going");
+    let (folder, search) = (folder.path(), "sim --seeds 300 --jobs 1 --keep-going");
     // The adaptor kills rafture as soon as there is a case.
     let kills = "import glob\nimport os\n\ndef reset():\n    \
                  if 'KILLS' in os.environ and glob.glob('../runs/sim/findings/*.json'):\n        \
@@ -421,7 +419,7 @@ fn a_search_that_is_killed_leaves_the_case_of_its_finding() {
     end(with(folder, "sim", "exec adaptor/run").arg("--case").arg(case)).assert_says(1, "voted for both");
 
     fs::remove_file(case).expect("a file");
-    end(&mut with(folder, "sim --seeds 300 --threads 1", "exec adaptor/run")).assert_says(1, "1 new finding");
+    end(&mut with(folder, "sim --seeds 300 --jobs 1", "exec adaptor/run")).assert_says(1, "1 new finding");
     assert_eq!(files(), Vec::<PathBuf>::new());
 }
 
@@ -444,7 +442,7 @@ fn each_beginning_works() {
             assert!(manifest.contains("rafture-adaptor = { path = \"rafture-adaptor\" }"), "{manifest}");
         }
         end(&mut with(folder.path(), "doctor", "my adaptor/run")).assert_says(0, "all parts work");
-        end(&mut with(folder.path(), "sim --seeds 60 --threads 1", "my adaptor/run"))
+        end(&mut with(folder.path(), "sim --seeds 60 --jobs 1", "my adaptor/run"))
             .assert_says(0, "no new finding in 60 runs");
     }
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each part, and the parts that it may import. The root package may import all.
-const PARTS: [(&str, &[&str]); 15] = [
+const PARTS: [(&str, &[&str]); 17] = [
     ("types", &[]),
     ("node/decision", &[]),
     ("node", &["decision", "types"]),
@@ -15,7 +15,7 @@ const PARTS: [(&str, &[&str]); 15] = [
     ("reports", &["checker", "types"]),
     ("simulator/adaptor", &[]),
     ("simulator", &["adaptor", "checker"]),
-    ("simulated-node", &["node", "checker", "nemesis", "workloads", "adaptor", "simulator"]),
+    ("simulated-node", &["node", "checker", "adaptor", "simulator"]),
     ("nemesis/exact", &[]),
     ("runner", &["nemesis", "workloads", "reports"]),
     ("coverage", &["nemesis", "reports"]),
@@ -31,7 +31,25 @@ const PARTS: [(&str, &[&str]); 15] = [
             "reports",
             "simulated-node",
             "simulator",
+            "types",
             "workloads",
+        ],
+    ),
+    ("xtask/world", &["adaptor", "checker", "nemesis", "node", "simulated-node", "simulator", "workloads"]),
+    // It imports the root package too.
+    (
+        "xtask",
+        &[
+            "adaptor",
+            "checker",
+            "nemesis",
+            "node",
+            "reports",
+            "simulated-node",
+            "simulator",
+            "tune",
+            "workloads",
+            "world",
         ],
     ),
 ];
@@ -183,6 +201,7 @@ fn pure_parts_do_no_io() {
         "checker/src",
         "simulator/src",
         "simulated-node/src",
+        "xtask/world/src",
     ];
     for folder in pure {
         for path in sources(&root().join(folder)) {

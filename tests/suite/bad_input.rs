@@ -55,13 +55,13 @@ fn flags_that_a_scenario_ignores_get_a_warning_each() {
         let ended = end(&mut rafture(&format!("sim --scenario minority-leader --json {flags}")));
         let results = ended.json();
         (
-            results["scenarios"][0]["bytes"].as_u64().expect("a count"),
+            results["scenarios"][0]["messages"].as_u64().expect("a count"),
             ended.err.matches("has no effect").count(),
         )
     };
-    let (bytes, warnings) = simulate("");
+    let (messages, warnings) = simulate("");
     assert_eq!(warnings, 0);
-    assert_eq!(simulate("--nodes 99 --faults nonsense --workload nonsense --heartbeat 9s"), (bytes, 4));
+    assert_eq!(simulate("--jobs 9 --store nowhere --name other"), (messages, 3));
 }
 
 #[test]

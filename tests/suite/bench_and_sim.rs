@@ -11,8 +11,7 @@ use crate::node::Running;
 #[test]
 fn two_clusters_are_measured_in_turns_and_leave_no_files() {
     let folder = Folder::new();
-    let arguments =
-        "bench --system rafture,rafture --f mixed --concurrency 4 --keys 50 --duration 1s --rounds 2 --json";
+    let arguments = "bench --system rafture,rafture --f mixed --concurrency 4 --keys 50 --time-limit 1s --rounds 2 --json";
     let ended = end(rafture(arguments).arg("--folder").arg(folder.path())).with_code(0);
     let measured = ended.json();
     for name in ["rafture", "rafture-2"] {
@@ -30,7 +29,7 @@ fn two_clusters_are_measured_in_turns_and_leave_no_files() {
 #[test]
 fn an_open_loop_keeps_to_its_rate() {
     let folder = Folder::new();
-    let arguments = "bench --rate 100 --concurrency 8 --keys 50 --duration 2s --rounds 1 --json";
+    let arguments = "bench --rate 100 --concurrency 8 --keys 50 --time-limit 2s --rounds 1 --json";
     let ended = end(rafture(arguments).arg("--folder").arg(folder.path())).with_code(0);
     let ok = ended.json()["rafture"]["ok"].as_u64().expect("a number");
     // 200 operations at random times: six standard deviations are 85.
@@ -43,7 +42,7 @@ fn the_nodes_of_a_benchmark_get_its_timing_and_its_seed() {
     let place = folder.path().canonicalize().expect("a path").display().to_string();
     let flags = |seed: u64| {
         let mut bench = rafture(&format!(
-            "bench --nodes 1 --duration 1m --election-timeout 200ms..400ms --heartbeat 20ms --seed {seed}"
+            "bench --nodes 1 --time-limit 1m --election-timeout 200ms..400ms --heartbeat 20ms --seed {seed}"
         ));
         let own = format!("{place}/{seed}");
         fs::create_dir(&own).expect("a folder");
@@ -60,15 +59,6 @@ fn the_nodes_of_a_benchmark_get_its_timing_and_its_seed() {
 }
 
 #[test]
-fn a_simulation_has_as_many_threads_as_it_is_told() {
-    let mut sim = rafture("sim --seeds 100000 --time-limit 10m --jobs 7");
-    let sim = Running(sim.stdout(Stdio::null()).spawn().expect("a start"));
-    let threads = || fs::read_dir(format!("/proc/{}/task", sim.0.id())).expect("threads").count();
-    // The main thread waits for the others.
-    wait_for("seven threads", || (threads() == 8).then_some(()));
-}
-
-#[test]
 fn bad_arguments_are_refused_in_one_line() {
     for (arguments, hint) in [
         ("bench --concurrency 0", "hint: --concurrency 32"),
@@ -77,42 +67,38 @@ fn bad_arguments_are_refused_in_one_line() {
         ("bench --folder /proc/nowhere", "cannot read `/proc/nowhere`"),
         ("bench --rounds 0", "`--rounds` must be 1 to 1000"),
         ("bench --heartbeat 5s", "must be shorter than the election timeout"),
-        ("sim --heartbeat 5s", "must be shorter than the election timeout"),
-        ("sim --faults meteor", "unknown fault `meteor`"),
-        ("sim --faults hold", "`rafture sim --adaptor rafture --faults hold`"),
-        ("sim --adaptor rafture --without persistent-state", "election-safety, term, vote"),
+        ("sim --faults meteor", "`meteor`"),
+        ("sim --seeds 0", "hint: --seeds 100"),
+        ("sim --without persistent-state", "election-safety, term, vote"),
         ("sim --scenario atlantis", "atlantis"),
         ("sim --nodes 0", "hint"),
-        ("sim --seed 1 --vary 400/kill@n9/1", "`kill@n9` is not possible"),
-        ("sim --seed 1 --vary 400/cpu/1", "`cpu` cannot be simulated"),
-        ("defects measure meteor", "unknown defect `meteor`"),
     ] {
         end(&mut rafture(arguments)).assert_refused(&[hint]);
     }
 }
 
 #[test]
-fn the_simulation_is_valid_without_a_planted_bug_and_invalid_with_one() {
-    let ended = end(&mut rafture("sim --seeds 4 --time-limit 10s --json"));
-    let result = ended.json();
-    assert_eq!(
-        (ended.code, &result["verdict"], &result["seeds"]),
-        (0, &"valid".into(), &4.into()),
-        "{result}"
-    );
-    assert!(result["acknowledged"].as_u64().is_some_and(|count| count > 100), "{result}");
+fn without_an_adaptor_the_built_in_node_is_simulated() {
+    let folder = Folder::new();
+    folder.end("sim --seeds 2").assert_says(0, "no new finding in 2 runs");
+    let finding = |flags: &str| {
+        let ended =
+            folder.end(&format!("sim {flags} --defect mem-log --seeds 50 --jobs 1 --json")).with_code(1);
+        let first: Value = serde_json::from_str(ended.out.lines().next().expect("a finding")).expect("JSON");
+        ["sentence", "command"].map(|key| first[key].as_str().expect(key).to_owned())
+    };
+    let [sentence, command] = finding("");
+    folder.end(command.strip_prefix("rafture ").expect("a command")).assert_says(1, &sentence);
+    assert_eq!(finding("--adaptor rafture"), [sentence, command]);
+}
 
-    let ended = end(&mut rafture("sim --seeds 4 --time-limit 20s --defect mem-vote --json"));
-    let result = ended.json();
-    assert_eq!((ended.code, &result["verdict"]), (1, &"invalid".into()), "{result}");
-    let text = |name: &str| result[name].as_str().unwrap_or_default().to_owned();
-    assert!(!text("finding").is_empty() && text("command").contains("--defect mem-vote"), "{result}");
-    assert!(result["trace"].as_array().is_some_and(|lines| !lines.is_empty()), "{result}");
-    // The printed command repeats the failure.
-    let command = text("command");
-    let again = end(&mut rafture(command.strip_prefix("rafture ").expect("a command")));
-    assert_eq!(again.code, 1, "{command}: {again}");
-    assert!(again.out.contains(&text("finding")), "{command}: {again}");
+#[test]
+fn scenarios_are_listed_and_run_as_json() {
+    let sim = |name: &str| end(&mut rafture(&format!("sim --json --scenario {name}"))).json();
+    let listed = &sim("list")["scenarios"][0];
+    assert!(listed["source"].is_string() && listed["summary"].is_string(), "{listed}");
+    let played = &sim(listed["scenario"].as_str().expect("a name"))["scenarios"][0];
+    assert!(played["verdict"] == "valid" && played["warnings"].is_array(), "{played}");
 }
 
 fn json_lines(ended: &Ended) -> Vec<Value> {
@@ -131,66 +117,11 @@ fn planted_bugs_and_legal_changes_are_listed() {
 }
 
 #[test]
-fn a_measured_bug_has_a_command_that_repeats_it() {
-    let folder = Folder::new();
-    let mut measure = rafture("defects measure single-change --sim --seeds 1 --json --store");
-    let row = json_lines(&end(measure.arg(folder.path()))).remove(0);
-    assert!(row["found"] == 1 && row["seeds"] == 1 && row["median_s"].is_f64(), "{row}");
-    assert!(row["oracle"] == "steps" && row["schedule"][0].is_string(), "{row}");
-    let command = row["command"].as_str().and_then(|command| command.strip_prefix("rafture "));
-    let again = end(&mut rafture(command.expect("a command")));
-    assert!(
-        again.code == 1 && again.err.contains(row["finding"].as_str().expect("a text")),
-        "{row}: {again}"
-    );
-}
-
-#[test]
-fn a_measurement_continues_where_it_stopped() {
-    let folder = Folder::new();
-    let searches = |flags: &str| {
-        let command = format!("defects measure read-any correct --store . --output page.md {flags}");
-        let ended = folder.end(&command).with_code(0);
-        ended.err.lines().count()
-    };
-    assert_eq!(searches("--seeds 1 --budget 500ms"), 2);
-    // A full disk has cut the last line off.
-    let file = folder.join("defects.jsonl");
-    let text = std::fs::read(&file).expect("results");
-    std::fs::write(&file, &text[..text.len() - 9]).expect("a file");
-    assert_eq!(searches("--seeds 2 --budget 500ms"), 3);
-    assert_eq!(searches("--seeds 2 --budget 500ms"), 0);
-    assert_eq!(searches("--seeds 1 --budget 600ms"), 2, "another budget is another search");
-    let page = std::fs::read_to_string(folder.join("page.md")).expect("a page");
-    assert!(
-        page.contains("| `read-any` | 1 | 2 of 2 |") && page.contains("| `correct` | 0 | 0 of 2 |"),
-        "{page}"
-    );
-}
-
-#[test]
-fn a_scenario_fails_only_with_its_planted_bug() {
-    assert_eq!(end(&mut rafture("sim --scenario async-aba")).code, 0);
-    assert_eq!(end(&mut rafture("sim --scenario async-aba --defect async-aba")).code, 1);
-}
-
-#[test]
-fn scenarios_are_listed_and_run_as_json_with_and_without_an_adaptor() {
-    for (flags, own_key) in [("", "bytes"), (" --adaptor rafture", "warnings")] {
-        let sim = |name: &str| end(&mut rafture(&format!("sim --json --scenario {name}{flags}"))).json();
-        let listed = &sim("list")["scenarios"][0];
-        assert!(listed["source"].is_string() && listed["summary"].is_string(), "{listed}");
-        let played = &sim(listed["scenario"].as_str().expect("a name"))["scenarios"][0];
-        assert!(played["verdict"] == "valid" && !played[own_key].is_null(), "{played}");
-    }
-}
-
-#[test]
 fn a_finding_has_the_name_of_its_rule_and_keeps_its_signature() {
     let folder = Folder::new();
-    let search = "sim --adaptor rafture --defect nondet-apply --option self-checks=false --seeds 2 --jobs 1";
+    let search = "sim --defect nondet-apply --option self-checks=false --seeds 2 --jobs 1";
     let sim = |flags: &str| folder.end(&format!("{search} {flags}"));
-    let found = sim("--plain").out;
+    let found = sim("").out;
     assert!(found.contains("\nstate/hash") && found.contains("rule state-machine-safety: "), "{found}");
     for name in ["state-machine-safety", "state"] {
         assert_eq!(sim(&format!("--without {name}")).code, 0, "{name}");

@@ -18,7 +18,7 @@ fn cases_of_findings() -> Vec<PathBuf> {
 /// The adaptor builds, a short search finds only what its file `known.txt` has, and the case of each of its findings fails as its page says.
 fn assert_has_known_findings(name: &str) {
     let (folder, adaptor) = (Folder::new(), shipped(name).join("run"));
-    let mut search = with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", &adaptor);
+    let mut search = with(folder.path(), "sim --seeds 100 --jobs 1 --keep-going", &adaptor);
     end(search.arg("--known").arg(shipped(name).join("known.txt"))).assert_says(0, "in 100 runs of ");
     let mut replayed = 0;
     for case in cases_of_findings() {
@@ -77,7 +77,7 @@ fn openraft_0_10_has_its_known_findings() {
     assert_has_known_findings("openraft-0.10");
     let folder = Folder::new();
     let mut search =
-        with(folder.path(), "sim --seeds 100 --threads 1 --keep-going", shipped("openraft-0.10/run"));
+        with(folder.path(), "sim --seeds 100 --jobs 1 --keep-going", shipped("openraft-0.10/run"));
     search.env("VERSION", "0.10.2").arg("--known").arg(shipped("openraft-0.10/known-0.10.2.txt"));
     end(&mut search).assert_says(0, "in 100 runs of openraft 0.10.2");
     // In this case, no node of the healthy majority knows the members.
@@ -124,7 +124,7 @@ fn pysyncobj_has_its_known_findings() {
 fn a_published_bug_is_found_and_its_case_passes_with_the_fix() {
     need!(has_python());
     let (folder, adaptor) = (Folder::new(), shipped("pysyncobj/run"));
-    let search = "sim --seeds 100 --threads 1 --json --faults kill --look-for ^term/start";
+    let search = "sim --seeds 100 --jobs 1 --json --faults kill --look-for ^term/start";
     let found = end(with(folder.path(), search, &adaptor).env("VERSION", "0.3.15"));
     found.assert_says(1, "\"signature\":\"term/start\"");
     let new = findings(&found).into_iter().find(|line| line["known"] == false).expect("a new finding");

@@ -38,7 +38,6 @@ mod own_workloads;
 mod packages;
 mod programs;
 mod protocols;
-mod record;
 mod recovery_times;
 mod releases;
 mod reproducers;
@@ -55,3 +54,6 @@ mod tune;
 mod tune_own;
 mod tutorial;
 mod verdicts;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_rafture");
+const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");

@@ -7,15 +7,6 @@ use crate::command::{Folder, Load, Run, at_once, reserve};
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
 
 #[test]
-fn a_planted_bug_is_found_from_outside() {
-    // Its states differ from the first entry on, so the faults do not matter.
-    let row = Folder::new()
-        .end("defects measure nondet-apply --outside --seeds 1 --budget 9s --json --store .")
-        .json();
-    assert_eq!((&row["found"], &row["oracle"]), (&1.into(), &"observer".into()), "{row:#}");
-}
-
-#[test]
 fn a_status_shows_terms_and_triggers_faults() {
     // The run waits for the election, however long that takes.
     let text = r#"

@@ -499,7 +499,7 @@ fn keys_and_flags_without_effect_get_a_warning_each() {
 fn an_old_adaptor_is_understood_and_its_case_still_fails() {
     need!(has_python());
     let stored = stored_by(THIRD);
-    for flags in ["--case runs/lab/findings/vote-vote-1df6ca47/case.json", "--seeds 200 --threads 1"] {
+    for flags in ["--case runs/lab/findings/vote-vote-1df6ca47/case.json", "--seeds 200 --jobs 1"] {
         let ended = stored.end(&format!("sim --adaptor adaptor/run --json {flags}"));
         assert_eq!(ended.code, 1, "{flags}: {ended}");
         assert!(lines(&ended.out).iter().any(|finding| finding["check"] == "vote"), "{flags}: {ended}");
@@ -518,17 +518,4 @@ fn a_night_of_searches_opens_and_its_commands_repeat_its_findings() {
         let again = stored.end(command.expect("a command"));
         assert_eq!(again.code, 1, "{list}: {again}");
     }
-}
-
-#[test]
-fn the_searches_of_both_benchmarks_still_count() {
-    let stored = stored_by(THIRD);
-    let page = stored.end("record --bugs bugs.toml --budget 8s --searches 0 --store benchmark");
-    let row = page.out.lines().find(|line| line.starts_with("| `votes-twice`")).expect(&page.err);
-    assert!(page.code == 0 && row.contains("1 of 1") && row.contains("1.2 s"), "{}", page.out);
-
-    let old = stored.read("benchmark/defects.jsonl");
-    let ended = stored.end("defects measure mem-log --sim --seeds 1 --store benchmark --json");
-    assert_eq!((ended.code, &lines(&ended.out)[0]["found"]), (0, &json!(1)), "{ended}");
-    assert_eq!(stored.read("benchmark/defects.jsonl"), old, "no search is made again");
 }

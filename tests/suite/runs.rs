@@ -193,13 +193,6 @@ fn final_logs_show_writes_that_were_never_stored() {
 }
 
 #[test]
-fn a_bug_is_measured_with_real_processes() {
-    let ended = Folder::new().end("defects measure commit-q-1 --real --seeds 1 --budget 5s --json --store .");
-    let row = ended.with_code(0).json();
-    assert!(row["found"] == 1 && row["oracle"] == "steps", "{row}");
-}
-
-#[test]
 fn a_refused_run_does_not_replace_the_link_to_the_latest_run() {
     let store = Folder::new();
     let arguments = "--network proxy --nodes 3 --time-limit 2s --recovery-time 0s --seed 1 --faults";

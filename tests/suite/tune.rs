@@ -146,60 +146,12 @@ fn pre_vote_jitter_of_syncs_and_the_number_of_trials_reach_the_simulation() {
 }
 
 #[test]
-fn figure_16_has_each_percentile_beside_the_published_one() {
-    let store = Folder::new();
-    let ended = tune(
-        store.path(),
-        "--figure16 --sim --candidates 150ms..300ms,12ms..24ms --simulated-trials 5000 --json",
-    )
-    .with_code(0);
-    let found = json(&ended);
-    let curves = found["figure16"].as_array().expect("curves");
-    let panels: Vec<&Value> = curves.iter().map(|curve| &curve["panel"]).collect();
-    assert_eq!(panels, ["randomness", "timeout", "timeout"]);
-    assert_eq!(curves[0]["simulated"], curves[2]["simulated"], "both panels have 150 to 300 ms");
-    assert_eq!((&curves[0]["simulated"]["trials"], &curves[0]["real"]), (&1000.into(), &Value::Null));
-    let median = &curves[0]["points"][2];
-    assert_eq!((&median["published_ms"], &median["simulated"]["is_near"]), (&171.0.into(), &true.into()));
-    assert_eq!(median["simulated"]["ms"], curves[0]["simulated"]["heartbeat"]["p50"]);
-    let folder = store.join("tunings/latest");
-    for file in ["report.html", "summary.md", "plots/figure16.svg"] {
-        assert!(fs::read_to_string(folder.join(file)).expect(file).contains("12–24 ms"), "{file}");
-    }
-}
-
-#[test]
-fn figure_16_is_measured_with_real_processes() {
-    let store = Folder::new();
-    let ended = tune(store.path(), "--figure16 --real --candidates 150ms..300ms --trials 3 --json");
-    if ended.code == 4 && ended.err.contains("needs network namespaces") {
-        return skip(ended.err.lines().last().expect("a reason"));
-    }
-    assert_eq!(ended.code, 0, "{ended}");
-    let curve = &json(&ended)["figure16"][0];
-    assert_eq!((&curve["real"]["trials"], &curve["simulated"]), (&3.into(), &Value::Null), "{curve}");
-}
-
-#[test]
 fn real_nodes_run_on_the_chosen_network() {
     let store = Folder::new();
     let arguments = "--real --network proxy --nodes 3 --candidates 150ms..300ms --heartbeat 50ms --failures kill --trials 1";
     // Proxies cannot delay packets.
     let ended = tune(store.path(), &format!("{arguments} --rtt 5ms"));
     assert!(ended.code == 4 && ended.err.contains("needs network namespaces"), "{ended}");
-}
-
-#[test]
-fn a_study_has_findings_and_pictures() {
-    let store = Folder::new();
-    let ended = tune(store.path(), "--study mixed-ranges --simulated-trials 1000 --json").with_code(0);
-    let study = &json(&ended)["studies"][0];
-    let medians = &study["charts"][0]["lines"][0]["points"];
-    let [long, short] = [0, 5].map(|nodes| medians[nodes][1].as_f64().expect("a median"));
-    assert!(long > 300.0 && short < 250.0, "{medians}");
-    let finding = study["findings"][0].as_str().expect("a sentence");
-    assert!(finding.contains(&format!("from {long:.1} to {short:.1}")), "{finding}");
-    assert!(store.join("tunings/latest/plots/study-mixed-ranges-1.png").is_file());
 }
 
 #[test]
@@ -257,8 +209,6 @@ fn wrong_arguments_give_one_line_with_a_hint() {
         ("--simulated-trials 5".into(), "--simulated-trials must be between 100 and"),
         ("--network wifi".into(), "unknown network `wifi`"),
         ("--system etcd --option fsync=maybe".into(), "the option `fsync` of `etcd` cannot be `maybe`"),
-        ("--study rain".into(), "unknown study `rain`"),
-        ("--figure16 --candidates 1s..2s".into(), "Figure 16 has no curve for 1s..2s"),
     ];
     for (arguments, text) in cases {
         let ended = tune(store.path(), &arguments);

@@ -226,7 +226,8 @@ fn longer_timeouts_keep_the_leader_from_a_remote_site() {
 #[test]
 fn a_library_through_its_adaptor_has_the_outages_of_its_timeouts() {
     let folder = Folder::new();
-    let arguments = "--trials 200 --failures kill,cut-off --sync 1ms --candidates 1s..2s --target-outage 9s";
+    let arguments =
+        "--trials 200 --failures kill,partition --sync 1ms --candidates 1s..2s --target-outage 9s";
     let [own, adapted] =
         ["--sim", "--adaptor rafture"].map(|how| record(folder.path(), &format!("{how} {arguments}")));
     let [own_ms, adapted_ms] =

@@ -15,11 +15,11 @@ use rafture_workloads::systems::{self, Options, System, package};
 
 use super::group::Tuned;
 use super::limits::{Floor, TIMEOUT_MS_MAX};
+use super::lines;
 use super::network::Network;
 use super::simulated::Stalls;
 use super::timing::{milliseconds, reported_timing, system_timing};
 use super::vendor::Vendor;
-use super::{figure16, lines, studies};
 use crate::error::{Error, require};
 
 const RTT: Duration = Duration::from_millis(1);
@@ -39,29 +39,6 @@ const MEASURED_FACTOR: f64 = 1.5;
 const MEASURED_MS_MAX: f64 = 40_000.0;
 /// Each default range begins at this many times the one before.
 const RANGE_STEP: f64 = 1.5;
-/// Flags that mean nothing for Figure 16 and for studies, which bring their own clusters.
-const FOR_RECOMMENDATIONS: [&str; 20] = [
-    "group",
-    "measurements",
-    "adaptor",
-    "restarts",
-    "remote",
-    "system",
-    "option",
-    "nodes",
-    "loss",
-    "matrix",
-    "hosts",
-    "heartbeat",
-    "failures",
-    "steady",
-    "stalls",
-    "stall",
-    "target_outage",
-    "target_false_elections",
-    "checks",
-    "pre_vote",
-];
 
 /// Measure election timeouts and recommend one
 ///
@@ -117,7 +94,7 @@ pub struct TuneArguments {
     /// Leader failures of each kind, for each candidate [default: 50 real ones, or 25000 with --sim; fewer for descriptions, measurements and adaptors]
     #[arg(long)]
     pub(super) trials: Option<u64>,
-    /// Simulated failures for each candidate, of all kinds together; a fifth of it for each curve or point of a study [default: 100000]
+    /// Simulated failures for each candidate, of all kinds together [default: 100000]
     #[arg(long, value_name = "COUNT")]
     pub(super) simulated_trials: Option<u64>,
     /// How long to observe real clusters without failures, under each kind of disturbance
@@ -150,13 +127,6 @@ pub struct TuneArguments {
     /// Only simulate
     #[arg(long)]
     pub(super) sim: bool,
-    /// Reproduce Figure 16 of the Raft paper instead; --candidates chooses some of its curves
-    #[arg(long, conflicts_with_all = FOR_RECOMMENDATIONS, conflicts_with = "study")]
-    pub(super) figure16: bool,
-    /// Simulate questions that the Raft dissertation leaves open instead: their names, or `all`
-    #[arg(long, value_delimiter = ',', value_name = "NAME", conflicts_with_all = FOR_RECOMMENDATIONS,
-        conflicts_with_all = ["rtt", "jitter", "sync", "sync_jitter", "candidates", "trials", "real", "jobs", "network"])]
-    pub study: Vec<String>,
     /// Where real nodes run: auto, netns or proxy
     #[arg(long, default_value = "auto")]
     pub network: NetworkChoice,
@@ -276,7 +246,6 @@ impl TuneArguments {
             !has_syncs || self.sync.or(self.sync_jitter).is_none(),
             "the files have syncs (hint: omit --sync and --sync-jitter)",
         )?;
-        studies::named(&self.study)?;
         let measured_system =
             measurements.as_ref().and_then(Measurements::system).filter(|_| self.adaptor.is_none());
         let name = self.system.as_deref().or(measured_system).unwrap_or("rafture");
@@ -310,11 +279,7 @@ impl TuneArguments {
         let highest_ms = limits.map_or(f64::INFINITY, |limits| milliseconds(limits.shortest.1));
         let floor =
             Floor::new(vendor, network.round_trip_ms_max(), measurements.as_ref(), target, highest_ms);
-        let mut timings = if self.figure16 {
-            figure16::chosen(&self.candidates).map(|_| Vec::new())?
-        } else {
-            self.timings(&network, measurements.as_ref(), &*system, floor)?
-        };
+        let mut timings = self.timings(&network, measurements.as_ref(), &*system, floor)?;
         let named = self.candidates.len().min(timings.len());
         let mut place = |timing: Timing| {
             timings.iter().position(|other| *other == timing).unwrap_or_else(|| {
@@ -368,11 +333,6 @@ impl TuneArguments {
             plan.timing_config(timing).map_err(impossible)?;
         }
         Ok(plan)
-    }
-
-    /// Simulated failures for each curve of Figure 16, and for each point of a study.
-    pub(super) fn trials_per_point(&self) -> u64 {
-        self.simulated_trials.map_or(figure16::TRIALS, |all| (all / 5).max(100))
     }
 
     /// Whether the advice may go below the vendor's guidance.
@@ -528,9 +488,9 @@ fn two_digits(exact: f64, round: fn(f64) -> f64) -> f64 {
 
 /// Accepts the names of all kinds of failures.
 fn failure() -> impl TypedValueParser<Value = Failure> {
-    // The JSON record keeps the released name `cut-off`, so the flag accepts it too.
+    // The JSON record calls a partition `cut-off`.
     let value = |failure: Failure| match failure {
-        Failure::CutOff => PossibleValue::new("partition").alias(failure.name()),
+        Failure::CutOff => PossibleValue::new("partition"),
         Failure::Kill | Failure::Pause | Failure::Slow => PossibleValue::new(failure.name()),
     };
     let find = move |name: String| Failure::ALL.into_iter().find(|&one| value(one).matches(&name, false));

@@ -1,22 +1,20 @@
-//! Measures election timeouts and recommends one, for `rafture tune`. This crate is internal; programs use `rafture::tune`.
+//! Measures election timeouts and recommends one, for `rafture tune`. This crate is internal.
 //!
 //! | module | content |
 //! |---|---|
 //! | `arguments`, `group` | the flags, and the plan that they make |
 //! | `network`, `sync` | the network and the disks, from flags; `rafture-measured` reads an operator's metrics |
-//! | `work` | carries out a plan |
+//! | `work` | carries out a plan; start here |
 //! | `real`, `simulated`, `library` | trials with real processes, in simulation, and through an adaptor |
 //! | `results`, `advice`, `remote_site` | from the trials to a recommendation; `rafture_reports::tune` chooses the setting |
 //! | `vendor`, `limits` | the guidance of each system, and which settings may be recommended |
 //! | `diagnosis`, `lines` | what the reports say first, and the lines to copy |
-//! | `figure16`, `studies` | experiments without a recommendation |
 //! | `parallel`, `progress`, `timing`, `error` | the thread pool, the progress bar, conversions and errors |
 
 mod advice;
 mod arguments;
 mod diagnosis;
 mod error;
-mod figure16;
 mod group;
 mod library;
 mod limits;
@@ -28,7 +26,6 @@ mod real;
 mod remote_site;
 mod results;
 mod simulated;
-mod studies;
 mod sync;
 mod timing;
 mod vendor;
@@ -38,7 +35,11 @@ pub use {
     arguments::{Plan, TuneArguments},
     error::Error,
     library::Library,
+    network::Network,
+    progress::Progress,
     real::{Measured, TrialPlan, measure},
-    simulated::{seed, simulate},
+    results::record,
+    simulated::{seed, simulate, without_stalls},
+    sync::{description as sync_description, slower_disk},
     work::{Found, tune},
 };

@@ -50,8 +50,9 @@ const PROBES: usize = 20;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const PROBE_INTERVAL: Duration = Duration::from_millis(25);
 
+/// The links between all nodes of a cluster.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Network {
+pub struct Network {
     /// Round trips in milliseconds, row by row.
     pub(super) round_trip_ms: Vec<Vec<f64>>,
     /// Mean random delay of one way.
@@ -64,7 +65,7 @@ pub(super) struct Network {
 
 impl Network {
     /// A network in which all round trips are equal.
-    pub(super) fn uniform(nodes: usize, round_trip: Duration, jitter: Duration, loss: f64) -> Network {
+    pub fn uniform(nodes: usize, round_trip: Duration, jitter: Duration, loss: f64) -> Network {
         let row = |from: usize| {
             (0..nodes).map(|to| if from == to { 0.0 } else { milliseconds(round_trip) }).collect()
         };
@@ -127,7 +128,7 @@ impl Network {
     }
 
     /// The network as a record.
-    pub(super) fn facts(&self) -> NetworkFacts {
+    pub fn facts(&self) -> NetworkFacts {
         let jitter_ms = milliseconds(self.jitter);
         let loss = match self.loss {
             0.0 => "no loss".to_owned(),
@@ -160,7 +161,7 @@ impl Network {
 
     /// Delays of the links between real hosts. Links without a delay are left out.
     /// A cluster with groups may have more nodes than the network. Its other links are like the first one.
-    pub(super) fn conditions(&self, nodes: usize) -> BTreeMap<Link, Condition> {
+    pub fn conditions(&self, nodes: usize) -> BTreeMap<Link, Condition> {
         let round_trip_ms = |link: &Link| {
             let own = self.round_trip_ms.get(link.from).and_then(|row| row.get(link.to));
             *own.unwrap_or(&self.round_trip_ms[0][1])

@@ -13,7 +13,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Disappears from the terminal when it is dropped.
-pub(super) struct Progress {
+pub struct Progress {
     phase: &'static str,
     began: Instant,
     /// `None` without a terminal.
@@ -22,7 +22,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn start(phase: &'static str) -> Progress {
+    /// Shows that a phase with this name has begun.
+    pub fn start(phase: &'static str) -> Progress {
         let bar = std::io::stderr().is_terminal().then(|| bar(phase));
         let progress = Progress { phase, began: Instant::now(), bar, last_line: Mutex::new(None) };
         progress.show(0, 1);
@@ -30,7 +31,7 @@ impl Progress {
     }
 
     /// Shows that `done` of `total` steps are finished.
-    pub(super) fn show(&self, done: u64, total: u64) {
+    pub fn show(&self, done: u64, total: u64) {
         match &self.bar {
             Some(bar) => {
                 bar.set_length(total);

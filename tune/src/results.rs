@@ -108,7 +108,7 @@ pub(super) fn steady(source: Source, condition: &str, elections: u64, hours: f64
 }
 
 /// The record of a trial.
-pub(super) fn record(
+pub fn record(
     trial: elections::Trial,
     source: Source,
     setting: usize,

@@ -277,7 +277,7 @@ pub(super) fn split_votes(work: &Work<'_>) -> Vec<Value> {
 }
 
 /// The false elections during this number of heartbeats, if no node fails or stalls.
-pub(super) fn without_stalls(setup: &Setup, heartbeats: u64, seed: u64) -> Steady {
+pub fn without_stalls(setup: &Setup, heartbeats: u64, seed: u64) -> Steady {
     let duration_ns = heartbeats * setup.heartbeat_ns;
     let elections = Settled::new(setup).arena().quiet(duration_ns, seed);
     steady(Source::Simulated, "network", elections, duration_ns as f64 / 3.6e12)

@@ -81,12 +81,12 @@ impl Syncs {
 }
 
 /// `syncs of 0.35 ms`.
-pub(super) fn description(sync: Delay) -> String {
+pub fn description(sync: Delay) -> String {
     format!("syncs of {:.2} ms", sync.mean_ns() as f64 / 1e6)
 }
 
 /// A simulated disk that adds this delay to each sync.
-pub(super) fn slower_disk(more: Delay) -> DiskCondition {
+pub fn slower_disk(more: Delay) -> DiskCondition {
     let [slow_sync, uneven_sync] = [more.base_ns, more.tail_ns].map(Duration::from_nanos);
     DiskCondition { slow_sync, uneven_sync, ..DiskCondition::default() }
 }

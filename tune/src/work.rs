@@ -1,18 +1,18 @@
-//! Carries out a plan: measures the disk, and then makes a recommendation or an experiment.
+//! Carries out a plan: measures the disk, and then makes a recommendation.
 
 use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
 use rafture_nemesis::disk;
-use rafture_reports::tune::{Experiment, Section, Timing, Trial, Tuning};
+use rafture_reports::tune::{Section, Timing, Trial, Tuning};
 use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::error::{Error, stopped};
 use crate::sync::{self, Syncs};
 use crate::vendor::Vendor;
-use crate::{Library, Plan, TrialPlan, TuneArguments, figure16, studies};
+use crate::{Library, Plan, TrialPlan, TuneArguments};
 
 /// What all steps need.
 pub(crate) struct Work<'a> {
@@ -33,8 +33,6 @@ pub struct Found {
     pub trials: Vec<Trial>,
     /// Further keys of the JSON record, with their values.
     pub record: Vec<(&'static str, Value)>,
-    /// What the reports show instead of a recommendation.
-    pub experiment: Option<Experiment>,
     /// What the reports show after the recommendation.
     pub sections: Vec<Section>,
 }
@@ -69,13 +67,7 @@ pub fn tune(
     }
     let work = Work { arguments, plan, library: library.map(RefCell::new), workplace, syncs, stop };
     let mut tuning = work.without_results();
-    let found = if arguments.figure16 {
-        figure16::run(&work, &mut tuning)?
-    } else if arguments.study.is_empty() {
-        work.recommend(&mut tuning)?
-    } else {
-        studies::run(&work, &mut tuning)?
-    };
+    let found = work.recommend(&mut tuning)?;
     Ok((tuning, found))
 }
 

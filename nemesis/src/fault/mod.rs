@@ -168,7 +168,7 @@ impl FaultSpec {
     }
 
     /// How long it lasts at most, if its strength says so.
-    pub(crate) fn length_ms(&self) -> Option<u64> {
+    pub fn length_ms(&self) -> Option<u64> {
         match self.strength {
             _ if self.steers() => None,
             Some(Strength::Operations(_)) => Some(OPERATIONS_MAX_MS),

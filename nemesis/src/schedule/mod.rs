@@ -12,14 +12,12 @@
 //! | [`record`] | writes any schedule as such a file |
 //! | [`window`] | the earliest and latest times of each fault, and which faults exclude each other |
 //! | [`agenda`] | the state of a schedule during a run |
-//! | [`guide`] | varies the schedules that reached rare situations |
 //! | [`reduce`] | looks for a smaller schedule that still makes a run fail |
 
 pub mod agenda;
 mod catalogue;
 pub mod default_faults;
 pub mod file;
-pub mod guide;
 mod phases;
 pub mod random;
 pub mod record;

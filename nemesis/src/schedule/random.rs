@@ -38,7 +38,7 @@ pub enum ScheduleError {
 /// Time without faults at the start, so that every run has some healthy seconds.
 pub(super) const LEAD_MS: u64 = 1000;
 /// Shortest duration of a fault, and shortest time between two of one kind.
-pub(super) const SHORTEST_MS: u64 = 150;
+pub const SHORTEST_MS: u64 = 150;
 /// How long a fault waits for an event, such as the next leader.
 pub(super) const EVENT_MS: u64 = 2000;
 /// How long a node is away that is struck when it matters most.
@@ -285,7 +285,7 @@ impl Schedule {
     }
 
     /// The same faults in the order of their times.
-    pub(super) fn in_order(mut self) -> Schedule {
+    pub fn in_order(mut self) -> Schedule {
         self.faults.sort_by_key(|planned| planned.at_ms);
         self.faults.iter_mut().zip(0..).for_each(|(planned, id)| planned.id = id);
         self
@@ -364,7 +364,8 @@ impl PlannedFault {
             && (kind.takes_nodes() || kind.simulated == Some(Simulated::Partition))
     }
 
-    pub(super) fn latest_end(&self) -> u64 {
+    /// When the fault has ended at the latest, in milliseconds since the start of the run.
+    pub fn latest_end(&self) -> u64 {
         self.at_ms + self.when.as_ref().map_or(0, |trigger| trigger.within_ms) + self.lasts_ms
     }
 }

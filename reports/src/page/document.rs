@@ -15,13 +15,7 @@ pub(crate) enum Column<'a> {
 }
 
 /// A self-contained page: one file with its styles and scripts. `data` has elements that the scripts read.
-pub(crate) fn document(
-    title: &str,
-    styles: &[&str],
-    main: &Markup,
-    data: &Markup,
-    scripts: &[&str],
-) -> String {
+pub fn document(title: &str, styles: &[&str], main: &Markup, data: &Markup, scripts: &[&str]) -> String {
     let head = html! { style { @for style in styles { (PreEscaped(style)) } } };
     let body = html! {
         main { (main) }
@@ -54,12 +48,12 @@ pub(crate) fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> M
 }
 
 /// A plot as a part of the page. Only screen readers show the caption.
-pub(crate) fn picture(caption: &str, svg: &str) -> Markup {
+pub fn picture(caption: &str, svg: &str) -> Markup {
     html! { figure role="img" aria-label=(caption) { (PreEscaped(svg)) } }
 }
 
 /// A command with a button that copies it. `id` is unique in the page.
-pub(crate) fn command(id: &str, command: &str) -> Markup {
+pub fn command(id: &str, command: &str) -> Markup {
     html! {
         div.command {
             pre { code id=(id) { (command) } }

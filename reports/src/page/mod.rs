@@ -19,7 +19,9 @@ mod tables;
 mod timeline;
 
 pub use counterexample::{Counterexample, counterexample_html, own_counterexample_html};
-pub(crate) use document::{Column, command, document, facts, figures, folded, frame, picture, prose, table};
+pub(crate) use document::{Column, facts, figures, folded, frame, prose, table};
+pub use document::{command, document, picture};
 pub(crate) use markdown::summary_markdown;
 pub(crate) use recovery::recovery_cells;
-pub(crate) use report::{ReportPage, SCRIPT, STYLE, report_html};
+pub(crate) use report::{ReportPage, report_html};
+pub use report::{SCRIPT, STYLE};

@@ -22,9 +22,10 @@ use crate::violation::ViolationSpan;
 use crate::wording::{self, capitalized};
 use crate::write::RunView;
 
-pub(crate) const STYLE: &str = include_str!("report.css");
+/// The style sheet of a report.
+pub const STYLE: &str = include_str!("report.css");
 /// Needed by every page with a command or a counterexample.
-pub(crate) const SCRIPT: &str = include_str!("report.js");
+pub const SCRIPT: &str = include_str!("report.js");
 
 pub(crate) struct ReportPage<'a> {
     pub(crate) run: &'a RunView<'a>,

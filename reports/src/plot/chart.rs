@@ -1,4 +1,4 @@
-//! Line charts for any data, in the style of the other plots. `rafture tune --figure16` and `examples/growth` draw with them.
+//! Line charts for any data, in the style of the other plots. `cargo xtask figure16` and `examples/growth` draw with them.
 
 use super::axis::{Axis, Unit, extent};
 use super::legend::{Entry, Look};
@@ -58,8 +58,13 @@ pub fn draw_charts(title: &str, columns: usize, charts: &[Chart]) -> String {
     svg::svg(&charts_scene(title, columns, charts))
 }
 
+/// Draws the same as [`draw_charts`], as a PNG file.
+pub fn charts_png(title: &str, columns: usize, charts: &[Chart]) -> Result<Vec<u8>, super::RenderError> {
+    super::render::png(&charts_scene(title, columns, charts))
+}
+
 /// The shapes that [`draw_charts`] writes.
-pub(crate) fn charts_scene(title: &str, columns: usize, charts: &[Chart]) -> Scene {
+fn charts_scene(title: &str, columns: usize, charts: &[Chart]) -> Scene {
     let mut names: Vec<&str> = Vec::new();
     for line in charts.iter().flat_map(|chart| &chart.lines) {
         if !names.contains(&line.name.as_str()) {

@@ -2,9 +2,8 @@
 //!
 //! This file is the record. `statistics` computes percentiles and intervals, `recommend` chooses a setting, and `write` writes all files:
 //! the page (`page`), its plots (`plot`), the short forms (`terminal`, `markdown`) and every trial (`trials`). `labels` holds the texts that
-//! they share, and `section` further results. `json` writes and reads the record, and `experiment` writes the files of Figure 16 and of studies. Nothing here measures or simulates.
+//! they share, and `section` further results. `json` writes and reads the record. Nothing here measures or simulates.
 
-mod experiment;
 pub mod json;
 mod labels;
 mod markdown;
@@ -24,11 +23,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-pub use experiment::{Experiment, write_experiment};
 pub use labels::timing as timing_label;
 pub(crate) use labels::{heartbeat, timeout};
 pub use section::{DIAGNOSIS, Section};
 pub use terminal::{terminal, terminal_with_sections};
+pub use trials::csv as write_csv;
 pub(crate) use write::RECORD;
 pub use write::{write, write_with_record, write_with_sections};
 

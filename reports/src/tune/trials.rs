@@ -10,12 +10,8 @@ use super::{Source, Timing, Trial};
 pub(super) const HEADER: &str = "setting,heartbeat_ms,timeout_low_ms,timeout_high_ms,source,failure,number,\
     detected_ms,new_leader_heard_ms,write_succeeded_ms,elections,split_votes,candidate\n";
 
-pub(super) fn csv(
-    out: &mut impl Write,
-    timings: &[Timing],
-    trials: &[Trial],
-    source: Source,
-) -> io::Result<()> {
+/// Writes the trials of one source as CSV. [`Trial::setting`] is an index in `timings`.
+pub fn csv(out: &mut impl Write, timings: &[Timing], trials: &[Trial], source: Source) -> io::Result<()> {
     out.write_all(HEADER.as_bytes())?;
     let columns = |&Timing { heartbeat_ms, election_timeout_ms: [low_ms, high_ms] }| {
         format!("{heartbeat_ms:.3},{low_ms:.3},{high_ms:.3}")

@@ -2,4 +2,3 @@
 
 mod adaptor;
 mod elections;
-mod simulation;

@@ -391,7 +391,7 @@ impl Canary {
             flags.push(Flag::new(time, "20s"));
         }
         // The canary of searches shows that the checks for any library work.
-        flags.extend((kind == Kind::Searches).then(|| Flag::new("set", format!("{SELF_CHECKS}=false"))));
+        flags.extend((kind == Kind::Searches).then(|| Flag::new("option", format!("{SELF_CHECKS}=false"))));
         flags.extend([Flag::new("defect", &self.defect), Flag::new("seed", seed)]);
         flags
     }

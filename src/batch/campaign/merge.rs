@@ -16,8 +16,8 @@ use walkdir::WalkDir;
 use super::attempts;
 use super::night_folder::{Record, is_memory, lock, record, require_night, write_summaries};
 use crate::adaptor::findings;
+use crate::batch::ATTEMPTS;
 use crate::batch::journal::{names, write_json};
-use crate::batch::record::ATTEMPTS;
 use crate::error::{Error, require};
 
 /// Prefix of a folder while its run is copied. The process id follows.

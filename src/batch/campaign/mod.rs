@@ -59,7 +59,8 @@ use lines::Lines;
 use night_folder::{CANARY, NightFolder};
 
 pub use merge::MergeArguments;
-pub(super) use night_folder::{night_of, runs_of_nights};
+pub(super) use night_folder::night_of;
+pub use night_folder::runs_of_nights;
 
 /// CPU cores that one cluster under faults uses.
 const CORES_PER_JOB: usize = 2;

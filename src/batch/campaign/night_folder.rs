@@ -356,7 +356,7 @@ pub(super) fn journal(path: &Path) -> Result<Journal<Entry>, Error> {
 }
 
 /// The finished runs of all nights in a store.
-pub(crate) fn runs_of_nights(store: &Path) -> Result<Vec<Entry>, Error> {
+pub fn runs_of_nights(store: &Path) -> Result<Vec<Entry>, Error> {
     let mut runs = Vec::new();
     for nights in names(store).iter().map(|campaign| store.join(campaign).join("nights")) {
         for night in names(&nights) {

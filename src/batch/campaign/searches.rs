@@ -7,8 +7,8 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::Entry;
 
 use super::campaign_file::Cell;
+use crate::adaptor::SimArguments;
 use crate::adaptor::findings::Line;
-use crate::commands::sim::SimArguments;
 use crate::error::Error;
 use crate::run::flags::Flag;
 use crate::run::process::RunProcess;
@@ -18,15 +18,15 @@ pub(super) const ADAPTOR: &str = "adaptor";
 /// The keys of such a campaign, and those among them that take a list.
 const KEYS: [&str; 11] =
     [ADAPTOR, "budget", "seeds", "known", "without", "option", "faults", "nodes", "jobs", "defect", "strict"];
-pub(super) const REPEATABLE: [&str; 2] = ["without", "set"];
+pub(super) const REPEATABLE: [&str; 2] = ["without", "option"];
 /// The most signatures of a search that its entry names beside the first.
 const OTHERS_MAX: usize = 10;
 
 /// The flag that a key stands for. Two flags have two names each, and must count as one in a file that uses both.
 pub(super) fn flag_name(key: &str) -> Result<&str, String> {
     match key {
-        "option" | "set" => Ok("set"),
-        "jobs" | "threads" => Ok("threads"),
+        "option" | "set" => Ok("option"),
+        "jobs" | "threads" => Ok("jobs"),
         _ if KEYS.contains(&key) => Ok(key),
         _ => Err(format!("unknown key `{key}` (hint: with `adaptor`, the keys are {})", KEYS.join(", "))),
     }
@@ -38,10 +38,9 @@ pub(super) fn words(flags: &[Flag]) -> Vec<String> {
     let word = |Flag { name, value }: &Flag| match (name.as_str(), value.as_str()) {
         ("strict", "true") => Some("--strict".to_owned()),
         ("strict", "false") => None,
-        ("seed", _) => Some(format!("--first={value}")),
         _ => Some(format!("--{name}={value}")),
     };
-    let usual = [("adaptor", "--adaptor=rafture"), ("threads", "--threads=1")];
+    let usual = [("adaptor", "--adaptor=rafture"), ("jobs", "--jobs=1")];
     flags
         .iter()
         .filter_map(word)

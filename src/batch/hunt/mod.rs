@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::run::{Arguments, RunPlan, exact};
 use crate::workers;
 
-pub(crate) use search::Search;
+pub use search::Search;
 
 /// Make runs in a deterministic VM until one fails, so that `rafture replay` can repeat the failure
 #[derive(Debug, Args)]

@@ -14,7 +14,7 @@ use crate::run::features::faults_for_situations;
 use crate::run::{Arguments, FaultList, RunPlan, flags};
 
 /// The state of a search. Several threads can make its runs.
-pub(crate) struct Search {
+pub struct Search {
     arguments: Arguments,
     /// The number of runs that were started.
     started: AtomicU64,
@@ -26,8 +26,20 @@ impl Search {
         Search { arguments, started: AtomicU64::new(0) }
     }
 
+    /// A search whose first run has these arguments of `rafture run`.
+    pub fn parse(words: &[String]) -> Result<Search, Error> {
+        let line = flags::all().no_binary_name(true).try_get_matches_from(words);
+        let arguments = line.and_then(|line| flags::meaning(&flags::typed(&line)?));
+        arguments.map(Search::new).map_err(|error| Error::Argument(error.to_string()))
+    }
+
+    /// Refuses a search whose first run is not possible. It starts nothing.
+    pub fn check(&self) -> Result<(), Error> {
+        RunPlan::new(&self.arguments).map(drop)
+    }
+
     /// Makes the next run. It injects faults for `longest` at most.
-    pub(crate) fn run_next(&self, longest: Duration) -> Result<(Box<Results>, RunFolder), Error> {
+    pub fn run_next(&self, longest: Duration) -> Result<(Box<Results>, RunFolder), Error> {
         let (store, arguments) = (&self.arguments.store, self.choose(longest)?);
         // If the search is killed, it uses and removes the same folder when it is started again.
         let scratch = store.join(format!(".rafture-search-{}-{}", arguments.run_name(), arguments.seed));

@@ -19,9 +19,7 @@ cases! {
     check_writes_page_over_history,
         [("case.txt", "--html", "--witness")],
         [("case.txt", "check --html", "history convert --output")],
-        [("case.txt", "check --html", "history cut --operations 1 --output")],
-        [("case.txt", "check --html monday.jsonl tuesday.jsonl", "defects measure mem-log --output monday.jsonl")],
-        [("case.txt", "check --html monday.jsonl tuesday.jsonl", "record bugs --searches 0 --output monday.jsonl")];
+        [("case.txt", "check --html", "history cut --operations 1 --output")];
     help_describes_run_wrongly;
 }
 

@@ -1,13 +1,13 @@
-//! `rafture::tune::measure` with a few real processes: their times are plausible, and nothing is left behind.
+//! `rafture_tune::measure` with a few real processes: their times are plausible, and nothing is left behind.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use rafture::tune::{Measured, TrialPlan, measure};
 use rafture_nemesis::disk::{self, DiskCondition};
 use rafture_nemesis::hosts::{Condition, Hosts, Link, NetworkChoice};
 use rafture_reports::tune::{Failure, Timing};
+use rafture_tune::{Measured, TrialPlan, measure};
 use rafture_workloads::systems;
 use tokio::sync::watch;
 
@@ -44,6 +44,9 @@ fn plan(system: &str, folder: &Path) -> TrialPlan {
         program: env!("CARGO_BIN_EXE_rafture").into(),
         pre_vote: None,
         short_logs: 0,
+        options: BTreeMap::new(),
+        network: NetworkChoice::Auto,
+        group: None,
     }
 }
 

@@ -160,7 +160,7 @@ impl System for Rafture {
         arguments.extend(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]));
         let switches = [
             ("--join", joins),
-            ("--audit-disk", settings.audits_disks),
+            ("--trial-crashes", settings.audits_disks),
             ("--late-messages", settings.has_late_messages),
         ];
         arguments

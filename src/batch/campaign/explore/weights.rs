@@ -1,6 +1,6 @@
 //! The random choices of a night, each with its reason. In a table, each value has its weight.
 //!
-//! Measure a change with `rafture record regressions --marks --nights`, and confirm it without `--marks`.
+//! Measure a change with `cargo xtask record regressions --marks --nights`, and confirm it without `--marks`.
 
 use rafture_nemesis::fault::Target;
 
