@@ -3,7 +3,7 @@
 use std::env;
 use std::time::Instant;
 
-use rafture_simulated_node::elections::{Delay, Failure, LinkSpec, Settled, Setup};
+use rafture_simulated_node::elections::{Delay, LeaderFault, LinkSpec, Settled, Setup};
 
 const MS: u64 = 1_000_000;
 
@@ -21,7 +21,7 @@ fn main() {
             let mut arena = settled.arena();
             let began = Instant::now();
             let mut writes: Vec<u64> =
-                (0..trials).filter_map(|seed| arena.fail(Failure::Kill, seed)?.write_ns).collect();
+                (0..trials).filter_map(|seed| arena.fail(LeaderFault::Kill, seed)?.write_ns).collect();
             let rate = trials as f64 / began.elapsed().as_secs_f64();
             assert_eq!(writes.len() as u64, trials, "every trial finishes");
             writes.sort_unstable();

@@ -37,21 +37,21 @@ const PARTS: [Part; 9] = [
     ("voters", |status| !status.voters.is_empty(), "; it also allows the feature change"),
 ];
 
-/// What one trial has shown.
+/// What one smoke test has shown.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct Trial {
+pub struct SmokeTest {
     /// What was tried.
     pub part: String,
     /// How it went.
-    pub result: TrialResult,
+    pub result: SmokeResult,
     /// What was seen. It may have several lines.
     pub text: String,
 }
 
-/// How a trial went.
+/// How a smoke test went.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TrialResult {
+pub enum SmokeResult {
     /// The part works.
     Works,
     /// The adaptor leaves it out. That is allowed.
@@ -63,9 +63,9 @@ pub enum TrialResult {
 struct Doctor<'a> {
     nodes: &'a mut dyn Nodes,
     subject: &'a Subject,
-    tell: &'a mut dyn FnMut(Trial),
+    tell: &'a mut dyn FnMut(SmokeTest),
     kinds: Vec<String>,
-    /// The settings of the next trial, if they may differ from the usual ones.
+    /// The settings of the next smoke test, if they may differ from the usual ones.
     settings: Option<Settings>,
     /// The signatures of the warnings that were told.
     warned: BTreeSet<String>,
@@ -79,7 +79,7 @@ pub fn examine(
     nodes: &mut dyn Nodes,
     twin: &mut dyn Nodes,
     subject: &Subject,
-    tell: &mut dyn FnMut(Trial),
+    tell: &mut dyn FnMut(SmokeTest),
 ) -> Result<(), ProtocolError> {
     let mut doctor =
         Doctor { nodes, subject, tell, kinds: Vec::new(), settings: None, warned: BTreeSet::new() };
@@ -89,7 +89,7 @@ pub fn examine(
     else {
         return Ok(());
     };
-    doctor.kinds = first.kinds.iter().map(|&kind| kind.to_owned()).collect();
+    doctor.kinds.clone_from(&first.kinds);
     doctor.show_status(&first);
     let all = || Target::of(Aim::All);
     let restart = Action::Kill { at: all(), lasts: subject.timeout(), power_loss: false, in_step: false };
@@ -107,11 +107,11 @@ fn statuses(events: &[Event]) -> impl Iterator<Item = &Status> + Clone {
 }
 
 impl Doctor<'_> {
-    fn tell(&mut self, part: &str, result: TrialResult, text: String) {
-        (self.tell)(Trial { part: part.to_owned(), result, text });
+    fn tell(&mut self, part: &str, result: SmokeResult, text: String) {
+        (self.tell)(SmokeTest { part: part.to_owned(), result, text });
     }
 
-    /// Whether a fault, a feature or a call is on with some settings. These are then used for the next trial.
+    /// Whether a fault, a feature or a call is on with some settings. These are then used for the next smoke test.
     fn has(&mut self, name: &str) -> bool {
         self.settings = self.subject.settings_with(&[name]);
         self.settings.is_some()
@@ -126,28 +126,28 @@ impl Doctor<'_> {
             duration(subject.timeout()),
             description.settings.len()
         );
-        self.tell("describes", TrialResult::Works, text);
+        self.tell("describes", SmokeResult::Works, text);
     }
 
     fn show_status(&mut self, outcome: &Outcome) {
         let is_of_leader = |event: &&Event| event.state.as_ref().is_some_and(|state| leads(&state.status));
         if let Some(Event { node: Some(node), time, .. }) = outcome.events.iter().find(is_of_leader) {
-            self.tell("elects", TrialResult::Works, format!("n{} leads after {}", node + 1, duration(*time)));
+            self.tell("elects", SmokeResult::Works, format!("n{} leads after {}", node + 1, duration(*time)));
         }
         let (present, absent): (Vec<_>, Vec<_>) =
             PARTS.iter().partition(|(_, has, _)| statuses(&outcome.events).any(has));
         let names: Vec<&str> = present.iter().map(|(name, ..): &&(&str, _, _)| *name).collect();
         if !names.is_empty() {
-            self.tell("status", TrialResult::Works, names.join(", "));
+            self.tell("status", SmokeResult::Works, names.join(", "));
         }
         for (name, _, gain) in absent {
             let checks = STEPS.0.iter().filter(|(.., needs)| needs.contains(name));
             let checks = Vec::from_iter(checks.map(|(_, id, _)| STEPS.title(id))).join(", ");
-            self.tell("status", TrialResult::Absent, format!("`{name}` would add checks of {checks}{gain}"));
+            self.tell("status", SmokeResult::Absent, format!("`{name}` would add checks of {checks}{gain}"));
         }
         if outcome.kinds == ["message"] {
             let text = "a `kind` would add faults for single kinds, and better signatures";
-            self.tell("messages", TrialResult::Absent, text.into());
+            self.tell("messages", SmokeResult::Absent, text.into());
         }
     }
 
@@ -182,11 +182,11 @@ impl Doctor<'_> {
         };
         let works = judged.is_ok();
         let (Ok(text) | Err(text)) = judged;
-        let success = if text == UNSENT { TrialResult::Absent } else { TrialResult::Works };
-        self.tell(part, if works { success } else { TrialResult::Fails }, text);
+        let success = if text == UNSENT { SmokeResult::Absent } else { SmokeResult::Works };
+        self.tell(part, if works { success } else { SmokeResult::Fails }, text);
         for warning in &outcome.warnings {
             if self.warned.insert(warning.signature().to_owned()) {
-                self.tell("warning", TrialResult::Absent, warning.to_string());
+                self.tell("warning", SmokeResult::Absent, warning.to_string());
             }
         }
         Ok(works.then_some(outcome))
@@ -258,7 +258,7 @@ impl Doctor<'_> {
         let declared = self.subject.switches(&Settings::new(), &[]);
         let absent = Switches::of(Group::Feature).filter(|feature| !declared.has(feature));
         if absent != Switches::default() {
-            self.tell("features", TrialResult::Absent, format!("not declared: {}", absent.names()));
+            self.tell("features", SmokeResult::Absent, format!("not declared: {}", absent.names()));
         }
         Ok(())
     }
@@ -284,13 +284,13 @@ impl Doctor<'_> {
                 let step = place + 1;
                 let text =
                     format!("two runs of one case first differ at step {step} ({hint})\n{one}\n{other}");
-                self.tell("repeats", TrialResult::Fails, text);
+                self.tell("repeats", SmokeResult::Fails, text);
                 return Ok(());
             }
             steps += one.len();
         }
         let text = format!("{REPEATS} runs with faults are the same twice, in all {steps} steps");
-        self.tell("repeats", TrialResult::Works, text);
+        self.tell("repeats", SmokeResult::Works, text);
         Ok(())
     }
 }

@@ -34,7 +34,7 @@ pub struct Cluster<'a> {
 
 /// How a leader fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
+pub enum LeaderFault {
     /// It crashes.
     Kill,
     /// It gets no inputs.
@@ -91,7 +91,7 @@ impl Cluster<'_> {
     ///
     /// # Errors
     /// If the adaptor does not follow the protocol.
-    pub fn fail(&mut self, failure: Failure, seed: u32) -> Result<Option<Outage>, ProtocolError> {
+    pub fn fail(&mut self, failure: LeaderFault, seed: u32) -> Result<Option<Outage>, ProtocolError> {
         self.trial(seed, |world, leader| {
             let (began, term) = (world.now, world.status(leader).term);
             let others = world.cluster - NodeSet::only(leader);
@@ -99,13 +99,13 @@ impl Cluster<'_> {
                 std::array::from_fn(|from| if from == leader { others } else { NodeSet::only(leader) });
             let impairment = |effect| Impairment { links, kind: None, effect, until: NEVER, name: "" };
             match failure {
-                Failure::Kill => {
+                LeaderFault::Kill => {
                     world.nodes[leader].down_until = NEVER;
                     world.crash(leader, false);
                 }
-                Failure::Pause => world.nodes[leader].paused_until = Some(NEVER),
-                Failure::CutOff => world.impair(impairment(Effect::Cut)),
-                Failure::Slow => {
+                LeaderFault::Pause => world.nodes[leader].paused_until = Some(NEVER),
+                LeaderFault::CutOff => world.impair(impairment(Effect::Cut)),
+                LeaderFault::Slow => {
                     // Random delays alone can let enough heartbeats through, so that the leader never fails.
                     let until = world.expiry(world.timeout);
                     world.impair(Impairment { until, ..impairment(Effect::Hold) });

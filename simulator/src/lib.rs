@@ -1,20 +1,20 @@
 //! Finds bugs in any Raft or Paxos library: on virtual time, with faults, and with checks that know no library.
 //!
 //! Write an [`Adaptor`](rafture_adaptor::Adaptor). Then [`test()`] searches in a test of your own project, and [`replay`] repeats a saved case.
-//! The crate uses no clock, thread, file or socket.
+//! The crate uses no clock, thread, file or socket. It knows no library, and imports no part of the built-in node.
 //!
-//! In reading order:
+//! Start with the trait in `rafture-adaptor`, and then `play`. In reading order:
 //!
 //! | module | content |
 //! |---|---|
 //! | `subject`, `switch` | the library, and what is on in a run |
 //! | `case`, `target` | all that decides one run |
-//! | `queue`, `world` | virtual time, network and disks |
-//! | `checks`, `recovery`, `violation` | the rules of safety and of liveness, and how one is broken |
+//! | `queue`, `world` | the event queue of all simulated worlds; virtual time, network, disks and clocks |
+//! | `checks`, `recovery`, `violation` | the rules of safety, after each step; those of liveness, after the faults; and how one is broken |
 //! | `play`, `members` | one run |
 //! | `generate`, `search`, `shrink`, `known` | which run comes next, how its case is shrunk, and what is accepted |
 //! | `testing` | all that in the tests of a library |
-//! | `record`, `label`, `story`, `diagram`, `page` | a run for people |
+//! | `record`, `label`, `excerpt`, `diagram`, `page` | a run for people: all events, those that matter, and their picture |
 //! | `remote` | an adaptor that is another program |
 //! | [`doctor`] | tries each part of an adaptor |
 //! | [`elections`] | outages and false elections, for `rafture tune` |
@@ -25,6 +25,7 @@ mod checks;
 mod diagram;
 pub mod doctor;
 pub mod elections;
+mod excerpt;
 mod generate;
 mod known;
 mod label;
@@ -40,7 +41,6 @@ mod remote;
 pub mod scenario;
 mod search;
 mod shrink;
-mod story;
 mod subject;
 mod switch;
 mod target;
@@ -52,8 +52,7 @@ use std::fmt;
 
 pub use case::Case;
 pub use diagram::diagram;
-pub use known::KnownLine;
-pub use known::{Known, signatures};
+pub use known::{Known, KnownLine, signatures};
 pub use page::page;
 pub use play::{Outcome, play};
 pub use queue::Queue;
@@ -64,9 +63,6 @@ pub use shrink::shrink;
 pub use subject::Subject;
 pub use testing::{Test, replay, test};
 pub use violation::Violation;
-
-// The name that this type had in the releases.
-pub use ProtocolError as Trouble;
 
 /// An adaptor does not follow the protocol. That says nothing about its library.
 #[derive(Debug, Clone)]

@@ -4,9 +4,9 @@ use rafture_adaptor::host::Nodes;
 use rafture_adaptor::{Input, Micros};
 
 use crate::case::{Action, Case, Step, Until, duration};
+use crate::excerpt::{excerpt, is_stuck};
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::record::{Event, EventKind};
-use crate::story::{is_stuck, story};
 use crate::subject::Subject;
 use crate::target::{Cast, Links, Target, Way};
 use crate::violation::Violation;
@@ -39,7 +39,7 @@ pub struct Outcome {
     pub(crate) ended_in: (usize, bool),
     /// The same for each warning.
     pub(crate) warned_in: Vec<(usize, bool)>,
-    pub(crate) kinds: Vec<&'static str>,
+    pub(crate) kinds: Vec<String>,
     /// After a violation of liveness: where the threads of its nodes wait.
     pub stacks: Vec<String>,
     /// The violation is the end of the adaptor's process. It is this error unless it repeats.
@@ -101,8 +101,8 @@ impl Outcome {
     }
 
     /// The events of a recorded run that its picture shows.
-    pub fn story(&self, violation: &Violation) -> Vec<&Event> {
-        story(&self.events, violation).shown.into_iter().map(|place| &self.events[place]).collect()
+    pub fn excerpt(&self, violation: &Violation) -> Vec<&Event> {
+        excerpt(&self.events, violation).shown.into_iter().map(|place| &self.events[place]).collect()
     }
 
     /// The faults and requests of a recorded run, with their times and nodes.

@@ -282,7 +282,7 @@ impl Flaw {
         let nodes = nodes | world.leader_among(world.cluster).into_iter().collect();
         let sentence = format!("{} {since}, {sentence}{gets}", duration(waited));
         let violation = Violation::new(check, detail, nodes, sentence).legal_as(variant);
-        world.report(kinds.into_iter().fold(violation, Violation::after));
+        world.report(kinds.iter().map(String::as_str).fold(violation, Violation::after));
     }
 }
 

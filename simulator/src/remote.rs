@@ -1,12 +1,12 @@
 //! An adaptor that is another program: the simulator's side of the protocol. The caller carries the lines.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::sync::{Mutex, PoisonError};
 
 use rafture_adaptor::host::{Moment, Nodes, Opaque, Output, Program, Report, Sent, Stop};
-use rafture_adaptor::protocol::{AtNode, Control, Item, VERSION, What};
-use rafture_adaptor::{Answer, Description, Input, Micros, Start, Status};
+use rafture_adaptor::protocol::{AtNode, Control, Item, Reply, VERSION, What};
+use rafture_adaptor::{Answer, Description, Input, Start};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -18,9 +18,6 @@ const OUTPUTS_MAX: usize = 100_000;
 /// So many characters of a wrong line are quoted.
 const QUOTED: usize = 120;
 
-/// The kinds of messages of all adaptors of this process. They stay for ever, so that steps can pass them on without a copy.
-static KINDS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-
 /// Sends one line with its line break, and returns the reply without it. An error says what the program did instead, such as `ended`.
 pub type Exchange = Box<dyn FnMut(&[u8]) -> Result<String, String>>;
 
@@ -28,23 +25,10 @@ pub type Exchange = Box<dyn FnMut(&[u8]) -> Result<String, String>>;
 pub struct Remote {
     exchange: Exchange,
     request: Vec<u8>,
-    kinds: BTreeSet<&'static str>,
+    kinds: BTreeSet<String>,
     notes: Vec<String>,
     is_healed: bool,
     has_died: bool,
-}
-
-/// [`rafture_adaptor::protocol::Reply`] with notes. That type is released, so it cannot get a field.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Reply<'a> {
-    #[serde(default, borrow)]
-    outputs: Vec<Item<'a, &'a RawValue>>,
-    status: Option<Status>,
-    deadline: Option<Micros>,
-    error: Option<String>,
-    #[serde(default)]
-    notes: Vec<String>,
 }
 
 type Json = Box<RawValue>;
@@ -99,7 +83,7 @@ impl Remote {
                 .outputs
                 .push(self.output(item, report.is_verbose).map_err(|problem| wrong(name, &problem, &line))?);
         }
-        status.into_iter().for_each(|status| report.status = status);
+        status.into_iter().for_each(|status| report.status = status.into_owned());
         report.deadline = deadline.or(report.deadline);
         Ok(())
     }
@@ -133,20 +117,17 @@ impl Remote {
         })
     }
 
-    fn kind(&mut self, name: &str) -> Result<&'static str, String> {
-        if let Some(kind) = self.kinds.get(name) {
-            return Ok(kind);
+    fn kind(&mut self, name: &str) -> Result<Cow<'static, str>, String> {
+        if !self.kinds.contains(name) {
+            if name.len() > KIND_BYTES_MAX || self.kinds.len() >= KINDS_MAX || name.contains(char::is_control)
+            {
+                return Err(format!(
+                    "there may be {KINDS_MAX} kinds of messages, each a plain name of up to {KIND_BYTES_MAX} bytes"
+                ));
+            }
+            self.kinds.insert(name.to_owned());
         }
-        if name.len() > KIND_BYTES_MAX || self.kinds.len() >= KINDS_MAX || name.contains(char::is_control) {
-            return Err(format!(
-                "there may be {KINDS_MAX} kinds of messages, each a plain name of up to {KIND_BYTES_MAX} bytes"
-            ));
-        }
-        let mut all = KINDS.lock().unwrap_or_else(PoisonError::into_inner);
-        let kind = all.get(name).copied().unwrap_or_else(|| String::leak(name.to_owned()));
-        all.insert(kind);
-        self.kinds.insert(kind);
-        Ok(kind)
+        Ok(name.to_owned().into())
     }
 }
 
@@ -174,7 +155,7 @@ impl Nodes for Remote {
     fn reset(&mut self) -> Result<(), Stop> {
         (self.is_healed, self.notes) = (false, Vec::new());
         let line = self.ask("reset", &Control::<()>::Reset)?;
-        parse::<Reply<'_>>("reset", &line)?.error.map_or(Ok(()), |error| Err(Stop::Failed(error)))
+        parse::<Reply<'_, &RawValue>>("reset", &line)?.error.map_or(Ok(()), |error| Err(Stop::Failed(error)))
     }
 
     fn start(

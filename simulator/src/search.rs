@@ -15,11 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use rafture_adaptor::Value;
 
 use crate::case::Case;
+use crate::excerpt::is_stuck;
 use crate::generate::{Generator, Need};
 use crate::known::{Known, need};
 use crate::play::Outcome;
 use crate::random::Random;
-use crate::story::is_stuck;
 use crate::subject::{Settings, Subject};
 use crate::switch::{Group, Switch};
 use crate::violation::Violation;
@@ -208,7 +208,7 @@ impl Search {
                 }
             }
         }
-        // One number is skipped, so that a seed gives the cases that it gave with `--plain`.
+        // One number is skipped, so that each seed gives the cases with which the published figures were measured.
         self.random.next();
         let Search { subject, random, kinds, .. } = self;
         let mut case = Generator { subject, random, kinds, avoided: &avoided }.new_case();
@@ -229,8 +229,8 @@ impl Search {
         self.totals.steps += outcome.steps;
         self.totals.acknowledged += outcome.acknowledged;
         for kind in &outcome.kinds {
-            if let Err(place) = self.kinds.binary_search_by(|known| known.as_str().cmp(kind)) {
-                self.kinds.insert(place, (*kind).to_owned());
+            if let Err(place) = self.kinds.binary_search(kind) {
+                self.kinds.insert(place, kind.clone());
             }
         }
         for passed in &outcome.passed {

@@ -7,9 +7,9 @@ use rafture_adaptor::host::Nodes;
 
 use crate::ProtocolError;
 use crate::case::{Action, Case, Step, Until};
+use crate::excerpt::is_stuck;
 use crate::play::play;
 use crate::search::Finding;
-use crate::story::is_stuck;
 use crate::subject::Subject;
 use crate::target::Target;
 

@@ -27,7 +27,7 @@ use std::time::Duration;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::store::check_name;
 use rafture_reports::text_drawing::plain;
-use rafture_simulator::doctor::{self, Trial, TrialResult};
+use rafture_simulator::doctor::{self, SmokeResult, SmokeTest};
 use rafture_simulator::{Case, Known, ProtocolError, Search, play, scenario};
 
 use crate::bundle;
@@ -170,12 +170,12 @@ pub(crate) fn doctor(command: &str) -> Result<Verdict, Error> {
     let mut second = adaptor.start(false)?;
     second.subject()?;
     let mut failures = 0;
-    let mut tell = |Trial { part, result, text, .. }| {
-        failures += usize::from(result == TrialResult::Fails);
+    let mut tell = |SmokeTest { part, result, text, .. }| {
+        failures += usize::from(result == SmokeResult::Fails);
         let mark = match result {
-            TrialResult::Works => "yes",
-            TrialResult::Absent => "-",
-            TrialResult::Fails => "no",
+            SmokeResult::Works => "yes",
+            SmokeResult::Absent => "-",
+            SmokeResult::Fails => "no",
         };
         println!(
             "{mark:<3} {:<16} {}",

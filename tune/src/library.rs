@@ -5,7 +5,7 @@
 
 use rafture_adaptor::host::Nodes;
 use rafture_reports::tune::{Configuration, Failure, Timing};
-use rafture_simulated_node::elections::{Cause, Setup, Stalls, Trial};
+use rafture_simulated_node::elections::{Failover, Setup, Silence, Stalls};
 use rafture_simulator::elections::{self, Cluster, Stall};
 use rafture_simulator::{ProtocolError, Subject};
 use rand::SeedableRng;
@@ -40,7 +40,7 @@ impl Library {
         for seed in 0..PROBES {
             heartbeat =
                 if heartbeat.is_some() { heartbeat } else { cluster.heartbeat(seed).map_err(harness)? };
-            let outage = cluster.fail(elections::Failure::Kill, seed).map_err(harness)?;
+            let outage = cluster.fail(elections::LeaderFault::Kill, seed).map_err(harness)?;
             detected = outage.and_then(|outage| outage.detected).map_or(detected, |time| time.min(detected));
         }
         let idle = || {
@@ -93,16 +93,16 @@ impl Library {
         failure: Failure,
         seed: u64,
         count: u64,
-    ) -> Result<Vec<Option<Trial>>, Error> {
+    ) -> Result<Vec<Option<Failover>>, Error> {
         let failure = match failure {
-            Failure::Kill => elections::Failure::Kill,
-            Failure::Pause => elections::Failure::Pause,
-            Failure::CutOff => elections::Failure::CutOff,
-            Failure::Slow => elections::Failure::Slow,
+            Failure::Kill => elections::LeaderFault::Kill,
+            Failure::Pause => elections::LeaderFault::Pause,
+            Failure::CutOff => elections::LeaderFault::CutOff,
+            Failure::Slow => elections::LeaderFault::Slow,
         };
         let (mut cluster, scale) = self.cluster(setup);
         let ns = |us: Option<u64>| us.map(|us| (us as f64 * scale) as u64);
-        let trial = |outage: elections::Outage| Trial {
+        let trial = |outage: elections::Outage| Failover {
             detected_ns: ns(outage.detected),
             heartbeat_ns: ns(outage.followed),
             write_ns: ns(outage.written),
@@ -117,12 +117,12 @@ impl Library {
     pub(super) fn stalls(
         &mut self,
         setup: &Setup,
-        (cause, harmless_ns): (Cause<'_>, f64),
+        (cause, harmless_ns): (Silence<'_>, f64),
         seed: u64,
         trials: u64,
     ) -> Result<Stalls, Error> {
         let ((mut cluster, scale), mut random) = (self.cluster(setup), ChaCha8Rng::seed_from_u64(seed));
-        let stall = if matches!(cause, Cause::Sync(_)) { Stall::Disk } else { Stall::Process };
+        let stall = if matches!(cause, Silence::Sync(_)) { Stall::Disk } else { Stall::Process };
         let mut stalls = Stalls { trials, elections: 0, harmful_share: cause.share_above(harmless_ns) };
         for number in 0..if stalls.harmful_share > 0.0 { trials } else { 0 } {
             let Some(lasts) = cause.draw_above(harmless_ns, &mut random) else { continue };

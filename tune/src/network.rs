@@ -11,6 +11,7 @@ use rafture_measured::text;
 use rafture_nemesis::hosts::{Condition, Link};
 use rafture_reports::tune::NetworkFacts;
 use rafture_simulated_node::elections::{Delay, Distribution, LinkSpec};
+use rafture_types::duration;
 
 use crate::error::Error;
 use crate::timing::milliseconds;
@@ -235,7 +236,8 @@ fn parse(text: &str) -> Result<Vec<Vec<f64>>, (usize, String)> {
 }
 
 fn round_trip_ms(word: &str) -> Result<f64, String> {
-    let ms = word.trim_end_matches("ms").parse().ok().filter(|ms| (0.0..=60_000.0).contains(ms));
+    let ms = word.parse().ok().or_else(|| duration::parse(word).map(milliseconds));
+    let ms = ms.filter(|ms| (0.0..=60_000.0).contains(ms));
     ms.ok_or_else(|| format!("`{}` is not a round trip (hint: milliseconds, 0 to 60000)", text::start(word)))
 }
 

@@ -1,7 +1,7 @@
 //! What longer election timeouts at a remote site change: how often its nodes lead, and how long outages are. It is simulated.
 
 use rafture_reports::tune::{Section, Spread, Timing, duration};
-use rafture_simulated_node::elections::{Failure, Settled};
+use rafture_simulated_node::elections::{LeaderFault, Settled};
 use serde_json::{Value, json};
 
 use super::simulated::Simulator;
@@ -24,7 +24,7 @@ pub(super) fn report(simulator: &Simulator<'_>, timing: &Timing, remote: &[usize
         let (mut arena, mut outages, mut wins) = (settled.arena(), Vec::new(), 0);
         for number in 0..TRIALS {
             let seed = simulator.first_seed(15).wrapping_add(number);
-            let Some(trial) = arena.fail(Failure::Kill, seed) else { continue };
+            let Some(trial) = arena.fail(LeaderFault::Kill, seed) else { continue };
             outages.push(trial.write_ns.map_or(f64::INFINITY, |ns| ns as f64 / 1e6));
             wins += u32::from(arena.winner().is_some_and(|winner| remote.contains(&winner)));
         }

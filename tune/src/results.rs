@@ -109,7 +109,7 @@ pub(super) fn steady(source: Source, condition: &str, elections: u64, hours: f64
 
 /// The record of a trial.
 pub fn record(
-    trial: elections::Trial,
+    trial: elections::Failover,
     source: Source,
     setting: usize,
     failure: Failure,

@@ -10,7 +10,7 @@ use rafture_measured::{Measurements, Model, stretched};
 use rafture_reports::tune::statistics::share_interval;
 use rafture_reports::tune::{Failure, Source, Spread, Steady, Target, Timing, Trial};
 use rafture_simulated_node::elections::closed_form::split_vote_share;
-use rafture_simulated_node::elections::{self, Cause, Conditions, Distribution, Settled, Setup};
+use rafture_simulated_node::elections::{self, Conditions, Distribution, Settled, Setup, Silence};
 use serde_json::{Value, json};
 
 use crate::error::Error;
@@ -122,7 +122,7 @@ impl<'a> Simulator<'a> {
         self.conditions.elects_like_hashicorp = election == Election::Hashicorp;
         let trials = fail(
             &Settled::with(&self.setup, &self.conditions),
-            elections::Failure::Kill,
+            elections::LeaderFault::Kill,
             self.first_seed(16),
             MEDIAN_TRIALS,
         );
@@ -139,10 +139,10 @@ impl<'a> Simulator<'a> {
     /// Simulates leader failures. Returns fewer trials if leaders were replaced before they failed.
     pub(super) fn fail(&self, failure: Failure) -> Result<Vec<Trial>, Error> {
         let kind = match failure {
-            Failure::Kill => elections::Failure::Kill,
-            Failure::Pause => elections::Failure::Pause,
-            Failure::CutOff => elections::Failure::CutOff,
-            Failure::Slow => elections::Failure::Slow(self.setup.timeouts_ns[0].1),
+            Failure::Kill => elections::LeaderFault::Kill,
+            Failure::Pause => elections::LeaderFault::Pause,
+            Failure::CutOff => elections::LeaderFault::CutOff,
+            Failure::Slow => elections::LeaderFault::Slow(self.setup.timeouts_ns[0].1),
         };
         let (first_seed, count) = (self.first_seed(failure as u64), self.work.plan.simulated_trials);
         let trials = match &self.work.library {
@@ -150,7 +150,7 @@ impl<'a> Simulator<'a> {
             None => fail(&Settled::with(&self.setup, &self.conditions), kind, first_seed, count),
         };
         let takeover_ns = self.work.plan.vendor.map_or(0, |vendor| (1e6 * vendor.takeover_ms) as u64);
-        let served = |trial: elections::Trial| elections::Trial {
+        let served = |trial: elections::Failover| elections::Failover {
             write_ns: trial.write_ns.map(|ns| ns + takeover_ns),
             ..trial
         };
@@ -201,7 +201,7 @@ impl<'a> Simulator<'a> {
     }
 
     fn with_process_stalls(&self, stalls: Stalls, count: u64) -> Result<Vec<Steady>, Error> {
-        let cause = Cause::Process(self.factor(Figure::Stalls) * stalls.mean.as_nanos() as f64);
+        let cause = Silence::Process(self.factor(Figure::Stalls) * stalls.mean.as_nanos() as f64);
         let per_hour = self.setup.nodes() as f64 * stalls.per_hour;
         (per_hour > 0.0).then(|| self.with_stalls(cause, per_hour, count)).into_iter().collect()
     }
@@ -213,23 +213,23 @@ impl<'a> Simulator<'a> {
         let scaled = |all: &Option<Distribution>, figure| stretched(all.as_ref()?, 0.0, self.factor(figure));
         let round_trips = scaled(spikes, Figure::RoundTrips);
         let syncs = scaled(syncs, Figure::Syncs).filter(|_| measurements.stall_leader());
-        let slow_syncs = syncs.as_ref().map(Cause::Sync).zip(measurements.syncs_per_hour);
-        let late_packets = round_trips.as_ref().map(|all| (Cause::Network(all), self.setup.nodes() as f64));
+        let slow_syncs = syncs.as_ref().map(Silence::Sync).zip(measurements.syncs_per_hour);
+        let late_packets = round_trips.as_ref().map(|all| (Silence::Network(all), self.setup.nodes() as f64));
         let simulate = |(cause, per_hour)| self.with_stalls(cause, per_hour, self.work.plan.steady_trials);
         slow_syncs.into_iter().chain(late_packets).map(simulate).collect()
     }
 
     /// `per_hour` counts all stalls of the cause. For the network it counts hours of nodes, because its distribution is one over time.
-    fn with_stalls(&self, cause: Cause<'_>, per_hour: f64, count: u64) -> Result<Steady, Error> {
+    fn with_stalls(&self, cause: Silence<'_>, per_hour: f64, count: u64) -> Result<Steady, Error> {
         // Late packets are the cause here, or another one. They must not count twice.
         let conditions = Conditions { round_trips: None, ..self.conditions.clone() };
         let settled = Settled::with(&self.setup, &conditions);
         let harmless_share = if self.work.library.is_some() { HARMLESS_SHARE } else { 1.0 };
         let harmless_ns = harmless_share * settled.harmless_ns();
         let (condition, purpose, per_hour) = match cause {
-            Cause::Process(_) => ("stalls", 10, per_hour),
-            Cause::Sync(_) => ("slow syncs", 13, per_hour),
-            Cause::Network(_) => ("late packets", 14, per_hour * 3.6e12 / harmless_ns.max(1.0)),
+            Silence::Process(_) => ("stalls", 10, per_hour),
+            Silence::Sync(_) => ("slow syncs", 13, per_hour),
+            Silence::Network(_) => ("late packets", 14, per_hour * 3.6e12 / harmless_ns.max(1.0)),
         };
         let first_seed = self.first_seed(purpose);
         let found = match &self.work.library {
@@ -264,7 +264,7 @@ pub(super) fn split_votes(work: &Work<'_>) -> Vec<Value> {
         let range_ms = width * latency_ms;
         let timing = Timing { heartbeat_ms: low_ms / 5.0, election_timeout_ms: [low_ms, low_ms + range_ms] };
         let simulator = Simulator::new(work, &timing, 1000 + number, work.arguments.seed);
-        let found = simulate(&simulator.setup, elections::Failure::Kill, simulator.first_seed(12), count);
+        let found = simulate(&simulator.setup, elections::LeaderFault::Kill, simulator.first_seed(12), count);
         json!({
             "range_ms": range_ms,
             "latency_ms": latency_ms,
@@ -287,19 +287,19 @@ pub fn without_stalls(setup: &Setup, heartbeats: u64, seed: u64) -> Steady {
 /// replaced before it failed.
 pub fn simulate(
     setup: &Setup,
-    failure: elections::Failure,
+    failure: elections::LeaderFault,
     first_seed: u64,
     count: u64,
-) -> Vec<Option<elections::Trial>> {
+) -> Vec<Option<elections::Failover>> {
     fail(&Settled::new(setup), failure, first_seed, count)
 }
 
 fn fail(
     settled: &Settled<'_>,
-    failure: elections::Failure,
+    failure: elections::LeaderFault,
     first_seed: u64,
     count: u64,
-) -> Vec<Option<elections::Trial>> {
+) -> Vec<Option<elections::Failover>> {
     let trials = on_all_cpus(count, |numbers| {
         let mut arena = settled.arena();
         numbers.map(|number| arena.fail(failure, first_seed.wrapping_add(number))).collect::<Vec<_>>()

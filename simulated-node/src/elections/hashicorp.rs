@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::link::RETRANSMIT_MIN;
-use super::{Conditions, Setup, Trial};
+use super::{Conditions, Failover, Setup};
 
 /// A leader without new entries still sends its commit index about this often. In nanoseconds.
 const COMMIT_INTERVAL: u64 = 75_000_000;
@@ -59,7 +59,7 @@ struct Election<'a> {
 }
 
 /// The first node fails. Returns what follows, and the next leader.
-pub(super) fn fail(setup: &Setup, conditions: &Conditions, seed: u64) -> (Trial, Option<usize>) {
+pub(super) fn fail(setup: &Setup, conditions: &Conditions, seed: u64) -> (Failover, Option<usize>) {
     let mut election = Election {
         setup,
         conditions,
@@ -80,7 +80,7 @@ pub(super) fn fail(setup: &Setup, conditions: &Conditions, seed: u64) -> (Trial,
     let [detected_ns, heartbeat_ns, write_ns] =
         [election.detected, heartbeat, write].map(|at| at.map(|at| at.saturating_sub(failed)));
     let split_votes = elections - u32::from(winner.is_some());
-    (Trial { detected_ns, heartbeat_ns, write_ns, elections, split_votes }, winner)
+    (Failover { detected_ns, heartbeat_ns, write_ns, elections, split_votes }, winner)
 }
 
 impl Election<'_> {
@@ -238,8 +238,9 @@ mod tests {
     fn medians(nodes: usize, pre_vote: bool) -> ([f64; 2], u32) {
         let link = LinkSpec { delay: Delay { base_ns: 100_000, tail_ns: 0 }, loss: 0.0 };
         let setup = Setup { pre_vote, ..Setup::uniform(nodes, (SECOND, 3 * SECOND), SECOND / 5, link) };
-        let trials: Vec<Trial> = (0..2000).map(|seed| fail(&setup, &Conditions::default(), seed).0).collect();
-        let median = |time: fn(&Trial) -> Option<u64>| {
+        let trials: Vec<Failover> =
+            (0..2000).map(|seed| fail(&setup, &Conditions::default(), seed).0).collect();
+        let median = |time: fn(&Failover) -> Option<u64>| {
             let mut times: Vec<u64> = trials.iter().map(|trial| time(trial).expect("it ends")).collect();
             times.sort_unstable();
             times[times.len() / 2] as f64 / SECOND as f64

@@ -18,7 +18,7 @@ use rand_chacha::ChaCha8Rng;
 pub use distribution::Distribution;
 pub use link::{Delay, LinkSpec};
 pub use settled::{Arena, Settled};
-pub use stalls::{Cause, Stalls, stalls};
+pub use stalls::{Silence, Stalls, stalls};
 
 /// A cluster with its network, disks and clocks.
 #[derive(Debug, Clone, PartialEq)]
@@ -79,7 +79,7 @@ impl Conditions {
 
 /// How a leader fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
+pub enum LeaderFault {
     /// Its process is killed.
     Kill,
     /// Its process is paused.
@@ -92,7 +92,7 @@ pub enum Failure {
 
 /// The election after a leader failure. Times are in nanoseconds since the failure, `None` if the event did not happen before the trial was stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Trial {
+pub struct Failover {
     /// The first follower timed out.
     pub detected_ns: Option<u64>,
     /// A follower received a heartbeat of the new leader.

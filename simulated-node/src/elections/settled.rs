@@ -7,7 +7,7 @@ use rafture_node::raft::{Config, Configuration, Input, Limits, Output, Raft, Rec
 use rafture_node::rules::Rules;
 
 use super::world::{Node, World, index};
-use super::{Conditions, Failure, Setup, Trial, hashicorp};
+use super::{Conditions, Failover, LeaderFault, Setup, hashicorp};
 
 /// Some ranges split votes forever, so a trial has at most this many events.
 const EVENTS_MAX: u64 = 5_000_000;
@@ -58,7 +58,7 @@ pub struct Arena<'a> {
 
 impl Arena<'_> {
     /// The leader fails at a random moment between two heartbeats. `None` if it was replaced before, because the cluster is not stable.
-    pub fn fail(&mut self, failure: Failure, seed: u64) -> Option<Trial> {
+    pub fn fail(&mut self, failure: LeaderFault, seed: u64) -> Option<Failover> {
         if self.settled.conditions.elects_like_hashicorp {
             let (trial, winner) = hashicorp::fail(self.settled.setup, self.settled.conditions, seed);
             self.world.seen.leader = winner;
@@ -70,7 +70,7 @@ impl Arena<'_> {
         self.world.run(end, EVENTS_MAX, |seen| seen.write.is_none() || seen.heartbeat.is_none());
         let seen = &self.world.seen;
         let since = |at: Option<u64>| at.map(|at| at - failed);
-        Some(Trial {
+        Some(Failover {
             detected_ns: since(seen.detected),
             heartbeat_ns: since(seen.heartbeat),
             write_ns: since(seen.write),

@@ -21,7 +21,7 @@ pub struct Stalls {
 
 /// Why a node is silent for a while.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Cause<'a> {
+pub enum Silence<'a> {
     /// A process stalls. The durations have an exponential distribution with this mean in nanoseconds.
     Process(f64),
     /// The leader waits for a sync, and sends nothing meanwhile.
@@ -30,12 +30,12 @@ pub enum Cause<'a> {
     Network(&'a Distribution),
 }
 
-impl Cause<'_> {
+impl Silence<'_> {
     /// The share of the durations that are longer than `harmless_ns`.
     pub fn share_above(self, harmless_ns: f64) -> f64 {
         match self {
-            Cause::Process(mean_ns) => (-harmless_ns / mean_ns).exp(),
-            Cause::Sync(durations) | Cause::Network(durations) => durations.share_above(harmless_ns),
+            Silence::Process(mean_ns) => (-harmless_ns / mean_ns).exp(),
+            Silence::Sync(durations) | Silence::Network(durations) => durations.share_above(harmless_ns),
         }
     }
 
@@ -43,10 +43,10 @@ impl Cause<'_> {
     pub fn draw_above(self, harmless_ns: f64, random: &mut ChaCha8Rng) -> Option<f64> {
         match self {
             // This distribution has no memory.
-            Cause::Process(mean_ns) => Some(harmless_ns + exponential(random, mean_ns)),
-            Cause::Sync(durations) => Some(durations.draw_above(harmless_ns, random)),
+            Silence::Process(mean_ns) => Some(harmless_ns + exponential(random, mean_ns)),
+            Silence::Sync(durations) => Some(durations.draw_above(harmless_ns, random)),
             // A delay that is twice as long is seen by twice as many probes, but it is still one stall.
-            Cause::Network(durations) => Some(durations.draw_above(harmless_ns, random))
+            Silence::Network(durations) => Some(durations.draw_above(harmless_ns, random))
                 .filter(|ns| random.random::<f64>() * ns <= harmless_ns),
         }
     }
@@ -54,20 +54,20 @@ impl Cause<'_> {
 
 /// In each trial one random node of a healthy cluster stalls. `mean_ns` is the mean duration of all stalls, which have an exponential distribution.
 pub fn stalls(setup: &Setup, mean_ns: f64, trials: u64, seed: u64) -> Stalls {
-    Settled::new(setup).stalls(Cause::Process(mean_ns), trials, seed)
+    Settled::new(setup).stalls(Silence::Process(mean_ns), trials, seed)
 }
 
 impl Settled<'_> {
     /// Simulates stalls that are longer than [`Settled::harmless_ns`].
-    pub fn stalls(&self, cause: Cause<'_>, trials: u64, seed: u64) -> Stalls {
+    pub fn stalls(&self, cause: Silence<'_>, trials: u64, seed: u64) -> Stalls {
         let (harmless, mut arena) = (self.harmless_ns(), self.arena());
         let harmful_share = cause.share_above(harmless);
-        let is_possible = harmful_share > 0.0 || matches!(cause, Cause::Process(_));
+        let is_possible = harmful_share > 0.0 || matches!(cause, Silence::Process(_));
         let harmful = (0..if is_possible { trials } else { 0 }).filter(|number| {
             let seed = seed.wrapping_add(*number);
             let mut random = ChaCha8Rng::seed_from_u64(seed);
             let any = random.random_range(0..self.setup.nodes() - self.setup.down);
-            let node = if matches!(cause, Cause::Sync(_)) { 0 } else { any };
+            let node = if matches!(cause, Silence::Sync(_)) { 0 } else { any };
             // An unstable cluster has an election in any case.
             let lasts = cause.draw_above(harmless, &mut random);
             lasts.is_some_and(|lasts| arena.stall(node, lasts as u64, seed).unwrap_or(true))
@@ -119,7 +119,7 @@ mod tests {
         let syncs = Distribution::new(vec![(60e6, 1.0), (70e6, 0.0)]).expect("a distribution");
         let elections = |lease_ns| {
             let conditions = Conditions { lease_ns, ..Conditions::default() };
-            Settled::with(&setup, &conditions).stalls(Cause::Sync(&syncs), 100, 1).elections
+            Settled::with(&setup, &conditions).stalls(Silence::Sync(&syncs), 100, 1).elections
         };
         assert_eq!([None, Some(95 * MS), Some(50 * MS)].map(elections), [0, 0, 100]);
     }

@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::link::{Fate, LinkState};
 use super::settled::exchange;
-use super::{Conditions, Delay, Failure, LinkSpec, Setup};
+use super::{Conditions, Delay, LeaderFault, LinkSpec, Setup};
 
 /// The rate of a correct clock, in millionths.
 const MILLION: u64 = 1_000_000;
@@ -149,14 +149,14 @@ impl<'a> World<'a> {
         self.now = self.now.max(end);
     }
 
-    pub(super) fn fail(&mut self, leader: usize, failure: Failure) {
+    pub(super) fn fail(&mut self, leader: usize, failure: LeaderFault) {
         let term = self.nodes[leader].raft.status().term;
         self.seen = Observations { failed: Some(leader), term, ..Observations::default() };
         match failure {
             // Other nodes cannot distinguish them.
-            Failure::Kill | Failure::Pause => self.nodes[leader].is_up = false,
-            Failure::CutOff => self.cut = Some(leader),
-            Failure::Slow(by) => self.slow = Some((leader, by)),
+            LeaderFault::Kill | LeaderFault::Pause => self.nodes[leader].is_up = false,
+            LeaderFault::CutOff => self.cut = Some(leader),
+            LeaderFault::Slow(by) => self.slow = Some((leader, by)),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use rafture_simulated_node::elections::closed_form::split_vote_share;
-use rafture_simulated_node::elections::{Delay, Failure, LinkSpec, Settled, Setup, Trial};
+use rafture_simulated_node::elections::{Delay, Failover, LeaderFault, LinkSpec, Settled, Setup};
 
 const MS: u64 = 1_000_000;
 
@@ -13,11 +13,11 @@ fn link(ms: f64) -> LinkSpec {
     LinkSpec { delay: Delay { base_ns: (ms * MS as f64) as u64, tail_ns: 0 }, loss: 0.0 }
 }
 
-fn trials(setup: &Setup, failure: Failure, count: u64) -> Vec<Trial> {
+fn trials(setup: &Setup, failure: LeaderFault, count: u64) -> Vec<Failover> {
     trials_from(setup, failure, 0..count)
 }
 
-fn trials_from(setup: &Setup, failure: Failure, seeds: Range<u64>) -> Vec<Trial> {
+fn trials_from(setup: &Setup, failure: LeaderFault, seeds: Range<u64>) -> Vec<Failover> {
     println!("seeds {seeds:?}");
     let settled = Settled::new(setup);
     let mut arena = settled.arena();
@@ -40,7 +40,7 @@ fn split_votes_are_as_frequent_as_the_closed_form_says() {
         // The standard error needs about a hundred split votes.
         let count = ((100.0 / share) as u64).clamp(least, 20 * least);
         // With the same seeds, the errors of all cells would be correlated.
-        let seen = trials_from(&setup, Failure::Kill, cell << 32..(cell << 32) + count);
+        let seen = trials_from(&setup, LeaderFault::Kill, cell << 32..(cell << 32) + count);
         let seen = seen.iter().filter(|trial| trial.split_votes > 0).count();
         let error = (share * (1.0 - share) / count as f64).sqrt();
         let off = (seen as f64 / count as f64 - share) / error.max(1.0 / count as f64);
@@ -65,9 +65,9 @@ fn a_seed_repeats_a_trial_whatever_ran_before() {
     setup.sync = Delay { base_ns: MS, tail_ns: MS };
     setup.links[1][2].loss = 0.2;
     let settled = Settled::new(&setup);
-    let first = settled.arena().fail(Failure::Kill, 7);
+    let first = settled.arena().fail(LeaderFault::Kill, 7);
     let mut arena = settled.arena();
-    let again: Vec<_> = (0..10).map(|seed| arena.fail(Failure::Kill, seed)).collect();
+    let again: Vec<_> = (0..10).map(|seed| arena.fail(LeaderFault::Kill, seed)).collect();
     assert_eq!(again[7], first);
     assert!(again.iter().any(|trial| *trial != first), "another seed, another trial");
 }
@@ -76,9 +76,12 @@ fn a_seed_repeats_a_trial_whatever_ran_before() {
 #[test]
 fn each_step_of_an_election_takes_a_message_delay() {
     let setup = Setup::uniform(3, (100 * MS, 200 * MS), 20 * MS, link(5.0));
-    for (failure, least) in
-        [(Failure::Kill, 80), (Failure::Pause, 80), (Failure::CutOff, 80), (Failure::Slow(200 * MS), 80)]
-    {
+    for (failure, least) in [
+        (LeaderFault::Kill, 80),
+        (LeaderFault::Pause, 80),
+        (LeaderFault::CutOff, 80),
+        (LeaderFault::Slow(200 * MS), 80),
+    ] {
         for trial in trials(&setup, failure, 200) {
             let [detected, heartbeat, write] =
                 [trial.detected_ns, trial.heartbeat_ns, trial.write_ns].map(|ns| ns.expect("seen") / MS);
@@ -97,7 +100,7 @@ fn nodes_with_short_logs_never_win_and_make_elections_longer() {
     let mut setup = Setup::uniform(5, (150 * MS, 300 * MS), 75 * MS, link(2.0));
     setup.pre_vote = false;
     let mean = |setup: &Setup| {
-        let trials = trials(setup, Failure::Kill, 2000);
+        let trials = trials(setup, LeaderFault::Kill, 2000);
         trials.iter().map(|trial| trial.heartbeat_ns.expect("a leader") as f64).sum::<f64>() / 2000.0
     };
     let whole = mean(&setup);
@@ -105,7 +108,7 @@ fn nodes_with_short_logs_never_win_and_make_elections_longer() {
     let short = mean(&setup);
     assert!(short > 1.1 * whole, "{short} {whole}");
     // The other two always find a leader.
-    assert!(trials(&setup, Failure::Kill, 100).iter().all(|trial| trial.write_ns.is_some()));
+    assert!(trials(&setup, LeaderFault::Kill, 100).iter().all(|trial| trial.write_ns.is_some()));
 }
 
 #[test]

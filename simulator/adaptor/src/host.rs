@@ -3,6 +3,7 @@
 //! Authors of adaptors do not need this module.
 
 use std::any::Any;
+use std::borrow::Cow;
 use std::rc::Rc;
 
 use crate::{
@@ -66,7 +67,7 @@ pub struct Sent {
     /// The content.
     pub message: Opaque,
     /// Its kind.
-    pub kind: &'static str,
+    pub kind: Cow<'static, str>,
     /// Its term.
     pub term: Option<u64>,
     /// Its text, in a verbose run.

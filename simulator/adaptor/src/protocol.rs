@@ -67,6 +67,9 @@ pub struct Reply<'a, P> {
     /// An exception of the library, or a call that has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Lines for the report of this step, such as the log of the library.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// One output. Its type decides which fields it has. It is no enum, because a tagged enum cannot keep JSON as it is.

@@ -93,7 +93,10 @@ impl Server<'_> {
             known.clone_from(&report.status);
             Cow::Borrowed(&*known)
         });
-        Ok(serde_json::to_writer(reply, &Reply { outputs, status, deadline: report.deadline.take(), error })?)
+        Ok(serde_json::to_writer(
+            reply,
+            &Reply { outputs, status, deadline: report.deadline.take(), error, notes: Vec::new() },
+        )?)
     }
 }
 
@@ -106,7 +109,7 @@ fn item(output: Output, kept: &mut Vec<Opaque>) -> Item<'static, usize> {
         Output::Send(sent) => Item {
             to: Some(sent.to),
             message: keep(sent.message),
-            kind: Some(sent.kind.into()),
+            kind: Some(sent.kind),
             term: sent.term,
             text: sent.text.map(|text| text.to_string().into()),
             receipt: sent.wants_receipt,

@@ -48,7 +48,14 @@ impl<'a, A: Adaptor> Step<'a, A> {
         let (kind, term) = A::label(&message);
         let text = self.report.is_verbose.then(|| format!("{message:?}").into());
         let message = Rc::new(message);
-        self.report.outputs.push(Output::Send(Sent { to, message, kind, term, text, wants_receipt }));
+        self.report.outputs.push(Output::Send(Sent {
+            to,
+            message,
+            kind: kind.into(),
+            term,
+            text,
+            wants_receipt,
+        }));
     }
 
     /// Begins a write. An [`Input::Written`](crate::Input::Written) says when it is on disk. A crash before that may lose it.

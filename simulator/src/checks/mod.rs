@@ -47,7 +47,7 @@ pub(crate) struct Transition<'a> {
     pub(crate) before: &'a Status,
     pub(crate) after: &'a Status,
     /// The kind of its input.
-    pub(crate) input: &'static str,
+    pub(crate) input: &'a str,
 }
 
 impl Transition<'_> {
@@ -119,13 +119,7 @@ impl Checks {
     }
 
     /// Checks the new status of a node, and keeps it. The first violations come first in `found`.
-    pub(crate) fn step(
-        &mut self,
-        node: usize,
-        input: &'static str,
-        after: &Status,
-        found: &mut Vec<Violation>,
-    ) {
+    pub(crate) fn step(&mut self, node: usize, input: &str, after: &Status, found: &mut Vec<Violation>) {
         if after.role != Some(Role::Follower) || after.leads.is_some() {
             self.active = self.active | NodeSet::only(node);
         }

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, PreEscaped, html};
 
 use crate::checks::leads;
+use crate::excerpt::{excerpt, is_stuck};
 use crate::node_set::{NODES_MAX, NodeSet, id};
 use crate::play::Outcome;
 use crate::record::{Event, EventKind, State};
-use crate::story::{is_stuck, story};
 use crate::switch::Switch;
 use crate::violation::Violation;
 use parts::{LINE, Line, Logs, ROW, legend, text, wrap};
@@ -56,11 +56,11 @@ struct Layout<'a> {
 
 /// The recorded run of a case as an SVG document, which can also stand in a page.
 pub fn diagram(violation: &Violation, outcome: &Outcome) -> String {
-    let (events, story) = (&outcome.events, story(&outcome.events, violation));
+    let (events, excerpt) = (&outcome.events, excerpt(&outcome.events, violation));
     let count = events.iter().filter_map(|event| event.node).max().map_or(1, |last| last + 1);
     let terms =
         events.iter().flat_map(|event| &event.state).flat_map(|state| state.status.terms.iter().copied());
-    let first = story.first_broken.and_then(|place| events[place].broken.as_deref()).unwrap_or(violation);
+    let first = excerpt.first_broken.and_then(|place| events[place].broken.as_deref()).unwrap_or(violation);
     let mut layout = Layout {
         width: (count.max(COLUMNS_MIN) - 1) * COLUMN + BOX,
         bottoms: [HEAD; NODES_MAX],
@@ -70,29 +70,29 @@ pub fn diagram(violation: &Violation, outcome: &Outcome) -> String {
     };
     let last = events.len().checked_sub(1).filter(|_| !is_stuck(violation));
     for (place, event) in events.iter().enumerate() {
-        if let Some(&omitted) = story.openings.get(&place) {
+        if let Some(&omitted) = excerpt.openings.get(&place) {
             layout.open(event.time, omitted, count);
         }
         layout.follow(event);
         let class = match event.kind {
-            _ if !story.shown.contains(&place) => continue,
+            _ if !excerpt.shown.contains(&place) => continue,
             EventKind::Action => "",
             _ if event.node.is_none() => "remark",
-            _ if [story.first_broken, last].contains(&Some(place)) => "broken",
-            _ if story.chain.contains(&place) => "cause",
+            _ if [excerpt.first_broken, last].contains(&Some(place)) => "broken",
+            _ if excerpt.chain.contains(&place) => "cause",
             EventKind::Lost | EventKind::Crash => "lost",
             _ => "",
         };
         match event.node {
-            Some(node) => layout.step(events, place, node, class, story.losses.get(&place)),
+            Some(node) => layout.step(events, place, node, class, excerpt.losses.get(&place)),
             None => layout.banner(event.time, &event.title, class, 0),
         }
-        if story.first_broken == Some(place) {
+        if excerpt.first_broken == Some(place) {
             layout.verdict("The first broken rule is", first);
         }
     }
     layout.verdict(
-        if story.first_broken.is_some() { "The last broken rule is" } else { "The broken rule is" },
+        if excerpt.first_broken.is_some() { "The last broken rule is" } else { "The broken rule is" },
         violation,
     );
     (0..count).for_each(|node| layout.end_downtime(node, layout.top));

@@ -57,7 +57,7 @@ pub(crate) struct World<'a> {
     /// `None` if the run is not recorded.
     pub(crate) events: Option<Vec<Event>>,
     /// The kinds of messages that were sent.
-    pub(crate) kinds: Vec<&'static str>,
+    pub(crate) kinds: Vec<String>,
     /// Each set of voters that a node has had, or was asked for.
     pub(crate) configurations: Vec<NodeSet>,
     /// The bare majority that was last kept healthy.
@@ -293,11 +293,11 @@ impl<'a> World<'a> {
 
     fn report_storm(&mut self) {
         let node = (0..self.nodes.len()).max_by_key(|&node| self.nodes[node].inputs.total()).unwrap_or(0);
-        let (name, input) = (NodeSet::only(node), self.nodes[node].inputs.most_frequent());
+        let (name, input) = (NodeSet::only(node), self.nodes[node].inputs.most_frequent().to_owned());
         let sentence = format!(
             "without faults, {name} gets thousands of inputs in an election timeout, mostly `{input}`"
         );
-        self.report(Violation::new(Switch::Quiescence, input, name, sentence));
+        self.report(Violation::new(Switch::Quiescence, &input, name, sentence));
         // With the check off, the run would not end.
         let endless = ProtocolError::new(format!("{name} is never quiescent: it gets `{input}` without end"));
         self.end.get_or_insert(End::Error(endless));
@@ -341,7 +341,8 @@ impl<'a> World<'a> {
             .iter_mut()
             .flatten()
             .rfind(|event| event.node.is_some() && event.kind != EventKind::Lost);
-        if let Some(step) = step.filter(|_| violation.variant.is_none() && !crate::story::is_stuck(violation))
+        if let Some(step) =
+            step.filter(|_| violation.variant.is_none() && !crate::excerpt::is_stuck(violation))
         {
             step.broken.get_or_insert_with(|| Box::new(violation.clone()));
         }

@@ -86,7 +86,7 @@ impl Envelope {
 impl Impairment {
     fn hits(&self, envelope: &Envelope) -> bool {
         self.links[envelope.from].has(envelope.to())
-            && self.kind.as_ref().is_none_or(|kind| kind == envelope.sent.kind)
+            && self.kind.as_ref().is_none_or(|kind| *kind == envelope.sent.kind)
     }
 }
 
@@ -139,8 +139,8 @@ impl World<'_> {
 
     pub(super) fn send(&mut self, from: usize, sent: Sent, source: usize) {
         self.counts.messages += 1;
-        if !self.kinds.iter().any(|&kind| std::ptr::eq(kind, sent.kind)) {
-            self.kinds.push(sent.kind);
+        if !self.kinds.iter().any(|kind| *kind == sent.kind) {
+            self.kinds.push(sent.kind.to_string());
         }
         let (to, sender) = (sent.to as usize - 1, &mut self.nodes[from]);
         let connection = self.network.links[from][to].connection;

@@ -61,7 +61,7 @@ pub(crate) struct Disk {
 
 /// How often each kind has come.
 #[derive(Default)]
-pub(crate) struct Tally(Vec<(&'static str, u64)>);
+pub(crate) struct Tally(Vec<(String, u64)>);
 
 impl Node {
     pub(super) fn new(drift: f64, timeout: Micros, random: &mut Random) -> Node {
@@ -160,11 +160,10 @@ impl Disk {
 }
 
 impl Tally {
-    pub(super) fn add(&mut self, kind: &'static str) {
-        // Equal texts at different addresses are counted apart. That is rare, and comparing addresses is much faster.
-        match self.0.iter_mut().find(|(known, _)| std::ptr::eq(*known, kind)) {
+    pub(super) fn add(&mut self, kind: &str) {
+        match self.0.iter_mut().find(|(known, _)| known == kind) {
             Some((_, count)) => *count += 1,
-            None => self.0.push((kind, 1)),
+            None => self.0.push((kind.to_owned(), 1)),
         }
     }
 
@@ -176,14 +175,14 @@ impl Tally {
         self.0.iter().map(|(_, count)| count).sum()
     }
 
-    pub(super) fn most_frequent(&self) -> &'static str {
-        self.0.iter().max_by_key(|&&(kind, count)| (count, kind)).map_or("nothing", |(kind, _)| kind)
+    pub(super) fn most_frequent(&self) -> &str {
+        self.0.iter().max_by_key(|(kind, count)| (count, kind)).map_or("nothing", |(kind, _)| kind)
     }
 
     /// The kinds of messages that have come at least this often, in the order of the alphabet.
-    pub(crate) fn messages(&self, count_min: u64) -> Vec<&'static str> {
+    pub(crate) fn messages(&self, count_min: u64) -> Vec<String> {
         let frequent = self.of_messages().filter(|&&(_, count)| count >= count_min);
-        let kinds: std::collections::BTreeSet<&str> = frequent.map(|(kind, _)| *kind).collect();
+        let kinds: std::collections::BTreeSet<String> = frequent.map(|(kind, _)| kind.clone()).collect();
         kinds.into_iter().collect()
     }
 
@@ -192,7 +191,9 @@ impl Tally {
         self.of_messages().map(|(_, count)| *count).max().unwrap_or(0)
     }
 
-    fn of_messages(&self) -> impl Iterator<Item = &(&'static str, u64)> {
-        self.0.iter().filter(|(kind, _)| !["tick", "written", "propose", "read", "receipt"].contains(kind))
+    fn of_messages(&self) -> impl Iterator<Item = &(String, u64)> {
+        self.0
+            .iter()
+            .filter(|(kind, _)| !["tick", "written", "propose", "read", "receipt"].contains(&kind.as_str()))
     }
 }

@@ -1,6 +1,6 @@
 //! The steps of nodes: an input goes to the adaptor, its outputs are carried out, and the checks see the result.
 
-use rafture_adaptor::host::{Moment, Opaque, Output, Report, Stop};
+use rafture_adaptor::host::{Moment, Opaque, Output, Report, Sent, Stop};
 use rafture_adaptor::{Answer, Input, NodeId, Role, Status};
 
 use super::network::Envelope;
@@ -92,13 +92,14 @@ impl World<'_> {
     }
 
     pub(super) fn receive(&mut self, envelope: Envelope) {
-        let (node, kind) = (envelope.to(), envelope.sent.kind);
+        let node = envelope.to();
         if let Some(event) = self.record(Some(node), EventKind::Message, || envelope.title()) {
             event.source = Some(envelope.source);
             event.set_text(envelope.sent.text.as_deref());
         }
-        self.step(node, kind, Input::Message { from: id(envelope.from), message: envelope.sent.message });
-        self.notice(node, |until| matches!(until, Until::Received(awaited) if awaited == kind));
+        let Sent { kind, message, .. } = envelope.sent;
+        self.step(node, &kind, Input::Message { from: id(envelope.from), message });
+        self.notice(node, |until| matches!(until, Until::Received(awaited) if *awaited == kind));
     }
 
     /// A node that goes on may first see its expired timer, or first what has come meanwhile.
@@ -138,7 +139,7 @@ impl World<'_> {
         Moment { node: id(node), now: own.clock(self.now), random: own.random.next() as u32 }
     }
 
-    fn step(&mut self, node: usize, kind: &'static str, input: Input<Opaque>) {
+    fn step(&mut self, node: usize, kind: &str, input: Input<Opaque>) {
         if self.end.is_none() {
             let at = self.moment(node);
             let result = self.adaptor.step(at, input, &mut self.nodes[node].report);
@@ -146,7 +147,7 @@ impl World<'_> {
         }
     }
 
-    fn finish_step(&mut self, node: usize, input: &'static str, result: Result<(), Stop>) {
+    fn finish_step(&mut self, node: usize, input: &str, result: Result<(), Stop>) {
         self.counts.steps += 1;
         if let Some(event) = self.events.as_mut().and_then(|events| events.last_mut())
             && let Some(program) = self.adaptor.program()
@@ -210,7 +211,7 @@ impl World<'_> {
         }
     }
 
-    fn carry_out(&mut self, node: usize, input: &'static str, outputs: &mut Vec<Output>) -> Wrote {
+    fn carry_out(&mut self, node: usize, input: &str, outputs: &mut Vec<Output>) -> Wrote {
         let source = self.events.as_ref().map_or(0, |events| events.len() - 1);
         if let Some(event) = self.events.as_mut().and_then(|events| events.last_mut()) {
             for output in outputs.iter() {
@@ -222,7 +223,7 @@ impl World<'_> {
         for output in outputs.drain(..) {
             match output {
                 Output::Send(sent) => {
-                    self.notice(node, |until| matches!(until, Until::Sent(awaited) if awaited == sent.kind));
+                    self.notice(node, |until| matches!(until, Until::Sent(awaited) if *awaited == sent.kind));
                     self.send(node, sent, source);
                 }
                 Output::Write { data, is_sync, replaces } => {
@@ -257,7 +258,7 @@ impl World<'_> {
     }
 
     /// A node has a new status.
-    fn observe(&mut self, node: usize, input: &'static str) {
+    fn observe(&mut self, node: usize, input: &str) {
         let (before, after) = (&self.checks.statuses[node], &self.nodes[node].report.status);
         let step = Transition { node, before, after, input };
         let (is_elected, has_new_members) = (step.becomes_leader(), step.changes_members());

@@ -3,8 +3,8 @@
 use rafture_adaptor::host::Stop;
 
 use super::{End, World};
+use crate::excerpt::is_stuck;
 use crate::node_set::{NodeSet, id};
-use crate::story::is_stuck;
 use crate::switch::Switch;
 use crate::violation::Violation;
 
@@ -19,7 +19,7 @@ impl World<'_> {
     }
 
     /// The input as a part of signatures. A thread may do its work at any later input, and one bug would get many signatures.
-    pub(super) fn input_in_signature(&self, input: &'static str) -> &'static str {
+    pub(super) fn input_in_signature<'a>(&self, input: &'a str) -> &'a str {
         if self.switches.has(Switch::Threads) && input != "start" { "" } else { input }
     }
 

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_nemesis::trigger::Tail;
-use rafture_simulated_node::elections::Trial;
+use rafture_simulated_node::elections::Failover;
 use rafture_workloads::systems::elections::{ElectionEvent, ElectionRole, EventTime};
 use rafture_workloads::systems::{Layout, System};
 
@@ -120,7 +120,7 @@ pub(super) struct Failed {
 }
 
 /// The election after a failure. The time of the first write is missing, because nodes do not log it.
-pub(super) fn observed(events: &[Event], failed: Failed) -> Trial {
+pub(super) fn observed(events: &[Event], failed: Failed) -> Failover {
     let Failed { leadership: old, at_ns } = failed;
     let since = |event: &Event| event.at_ns.saturating_sub(at_ns);
     let timed_out = |event: &&Event| {
@@ -134,7 +134,7 @@ pub(super) fn observed(events: &[Event], failed: Failed) -> Trial {
         events.iter().filter(counts).map(|event| event.term).collect()
     };
     let (stood, won) = (terms(ElectionRole::Candidate), terms(ElectionRole::Leader));
-    Trial {
+    Failover {
         detected_ns: events.iter().filter(timed_out).map(since).min(),
         heartbeat_ns: first_follower.map(since),
         write_ns: None,
@@ -173,7 +173,7 @@ mod tests {
             (0, 1300, 4, Follower),
         ]);
         let expected =
-            Trial { detected_ns: Some(150), heartbeat_ns: Some(162), elections: 1, ..Trial::default() };
+            Failover { detected_ns: Some(150), heartbeat_ns: Some(162), elections: 1, ..Failover::default() };
         assert_eq!(observed(&events, FAILED), expected);
     }
 
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn an_unfinished_election_has_no_heartbeat() {
         let outcome = observed(&events(&[(1, 1150, 3, PreCandidate), (1, 1400, 3, PreCandidate)]), FAILED);
-        assert_eq!(outcome, Trial { detected_ns: Some(150), ..Trial::default() });
+        assert_eq!(outcome, Failover { detected_ns: Some(150), ..Failover::default() });
         let outcome = observed(&events(&[(1, 1150, 4, Candidate), (1, 1400, 5, Candidate)]), FAILED);
         assert_eq!((outcome.elections, outcome.split_votes, outcome.heartbeat_ns), (2, 2, None));
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_reports::tune::Failure;
-use rafture_simulated_node::elections::Trial;
+use rafture_simulated_node::elections::Failover;
 use rafture_workloads::systems::{self, Status};
 use tokio::time::{Instant, sleep};
 
@@ -80,7 +80,7 @@ pub(super) async fn trial(
     writers: &Writers,
     failure: Failure,
     share: f64,
-) -> Result<Option<Trial>, Error> {
+) -> Result<Option<Failover>, Error> {
     let Some(old) = await_stable_leader(cluster, writers).await? else { return Ok(None) };
     sleep(cluster.timing.heartbeat.mul_f64(share)).await;
     let led = cluster.followed.as_ref().map(|groups| groups.led_by(old.leader)).unwrap_or_default();
@@ -109,7 +109,7 @@ pub(super) async fn trial(
     failure::undo(cluster, failure, old.leader)?;
     let split_votes = elections - u32::from(write_ns.is_some());
     // A write needs a follower of the new leader, so that follower has heard of it by then.
-    Ok(has_failed.then_some(Trial {
+    Ok(has_failed.then_some(Failover {
         detected_ns: None,
         heartbeat_ns: write_ns,
         write_ns,

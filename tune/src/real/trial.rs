@@ -6,7 +6,7 @@ use std::time::Duration;
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_nemesis::hosts::Link;
 use rafture_reports::tune::Failure;
-use rafture_simulated_node::elections::Trial;
+use rafture_simulated_node::elections::Failover;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
@@ -38,7 +38,7 @@ pub(super) struct Trials<'c> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Attempt {
     /// The trial is valid, after `repeated` invalid ones.
-    Finished { outcome: Trial, repeated: u64 },
+    Finished { outcome: Failover, repeated: u64 },
     /// No leader lasted long enough.
     NoStableLeader,
 }
@@ -77,7 +77,7 @@ impl<'c> Trials<'c> {
     }
 
     /// Makes the leader fail at a random moment between two heartbeats, and observes the election. `None` if the trial is invalid.
-    async fn fail(&mut self, failure: Failure, leadership: Leadership) -> Result<Option<Trial>, Error> {
+    async fn fail(&mut self, failure: Failure, leadership: Leadership) -> Result<Option<Failover>, Error> {
         let heartbeat_ns = self.cluster.timing.heartbeat.as_nanos() as u64;
         let heard_ns = match self.short_logs {
             // An election does not end at the time of a heartbeat, so the first interval after it does not count.
@@ -135,7 +135,7 @@ impl<'c> Trials<'c> {
         failure: Failure,
         leadership: Leadership,
         moment_ns: u64,
-    ) -> Result<Option<Trial>, Error> {
+    ) -> Result<Option<Failover>, Error> {
         self.cluster.logs.forget_events();
         let injected_ns = failure::inject(self.cluster, failure, leadership.leader)?;
         // A leader that is partitioned already has failed for its followers, even if the injection came a little late.
@@ -149,13 +149,13 @@ impl<'c> Trials<'c> {
         let watching = async {
             let mut ticks = interval(STEP);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-            let mut outcome = Trial::default();
+            let mut outcome = Failover::default();
             for step in 0.. {
                 ticks.tick().await;
                 logs.read(&**system);
                 let since = |at_ns: u64| at_ns.saturating_sub(failed.at_ns);
                 let write_ns = outcome.write_ns.or_else(|| writes.first_success().map(since));
-                outcome = Trial { write_ns, ..observed(&logs.events, failed) };
+                outcome = Failover { write_ns, ..observed(&logs.events, failed) };
                 let is_over = outcome.write_ns.is_some() && outcome.heartbeat_ns.is_some();
                 if is_over || Instant::now() > deadline {
                     break;

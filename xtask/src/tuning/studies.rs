@@ -8,7 +8,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::plot::{Chart, Line, LineStyle};
 use rafture_reports::tune::statistics::{quantile, quantile_interval, share_interval};
 use rafture_simulated_node::elections::closed_form::split_vote_share;
-use rafture_simulated_node::elections::{Delay, Failure, LinkSpec, Setup};
+use rafture_simulated_node::elections::{Delay, LeaderFault, LinkSpec, Setup};
 use rafture_tune::{seed, simulate, without_stalls};
 use serde_json::{Value, json};
 
@@ -276,7 +276,7 @@ impl Lab {
         for (name, setup) in series {
             let mut points = [Vec::new(), Vec::new(), Vec::new()];
             for &x in xs {
-                let found = simulate(&setup(x), Failure::Kill, self.next_seed(), self.trials);
+                let found = simulate(&setup(x), LeaderFault::Kill, self.next_seed(), self.trials);
                 let found: Vec<_> = found.into_iter().flatten().collect();
                 let ms = |ns: Option<u64>| ns.map_or(f64::INFINITY, |ns| ns as f64 / MS as f64);
                 let mut times: Vec<f64> = found.iter().map(|trial| ms(trial.write_ns)).collect();

@@ -4,7 +4,7 @@
 //! paper says about its servers only that a broadcast took about 15 ms. The delays here were inferred: with them ten of the eleven curves fit.
 
 use rafture_reports::tune::{self, Source, Timing, Trial};
-use rafture_simulated_node::elections::{Delay, Failure, LinkSpec, Setup};
+use rafture_simulated_node::elections::{Delay, LeaderFault, LinkSpec, Setup};
 use rafture_tune::{record, seed, simulate};
 
 pub(super) const NODES: usize = 5;
@@ -78,7 +78,7 @@ impl Curve {
             ..Setup::uniform(NODES, (low, high), low / 2, link)
         };
         let trials = if self.is_random() { trials } else { trials.min(TRIALS_WITHOUT_RANDOMNESS) };
-        let found = simulate(&setup, Failure::Kill, seed(base_seed, index, 16), trials);
+        let found = simulate(&setup, LeaderFault::Kill, seed(base_seed, index, 16), trials);
         let record =
             |(number, trial)| Some(record(trial?, Source::Simulated, index, tune::Failure::Kill, number));
         (0..).zip(found).filter_map(record).collect()

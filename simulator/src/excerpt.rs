@@ -10,11 +10,11 @@ use crate::record::{Event, EventKind, State};
 use crate::switch::Switch;
 use crate::violation::Violation;
 
-/// The most steps of a story, without the messages of batches. Those just before a broken rule stay.
+/// The most steps of an excerpt, without the messages of batches. Those just before a broken rule stay.
 const STEPS_MAX: usize = 36;
 /// So many of them show how a run ends, long after it went wrong.
 const LAST_STEPS: usize = 8;
-/// The most faults and requests of a story.
+/// The most faults and requests of an excerpt.
 const ACTIONS_MAX: usize = 40;
 /// So many messages before a broken rule are followed back to their senders.
 const CHAIN: usize = 2;
@@ -23,7 +23,7 @@ const LAST_MESSAGES: usize = 4;
 /// The most messages that are shown for one step that has handled a batch of them.
 const BATCH_MAX: usize = 2;
 
-pub(crate) struct Story {
+pub(crate) struct Excerpt {
     /// Positions in the record.
     pub(crate) shown: BTreeSet<usize>,
     /// Where the reader needs the states of all nodes, with the number of steps that matter and are left out before it.
@@ -36,7 +36,7 @@ pub(crate) struct Story {
     pub(crate) losses: BTreeMap<usize, u64>,
 }
 
-pub(crate) fn story(events: &[Event], violation: &Violation) -> Story {
+pub(crate) fn excerpt(events: &[Event], violation: &Violation) -> Excerpt {
     let (is_cause, is_change) = (causes(events, violation), changes(events, violation));
     let first_action = events.iter().position(|event| event.kind == EventKind::Action).unwrap_or(0);
     // The first election is the same in most runs.
@@ -99,7 +99,7 @@ pub(crate) fn story(events: &[Event], violation: &Violation) -> Story {
     };
     first_broken.filter(|&place| repeats(place)).into_iter().for_each(|place| _ = shown.remove(&(place + 1)));
     openings.entry(shown.first().copied().unwrap_or(0)).or_default();
-    Story { shown, openings, first_broken, chain, losses }
+    Excerpt { shown, openings, first_broken, chain, losses }
 }
 
 /// Keeps the steps before the run went `wrong`, those before its end, and the actions. Returns the end and the length of each gap.
@@ -217,7 +217,7 @@ fn changes(events: &[Event], violation: &Violation) -> Vec<bool> {
 mod tests {
     use super::*;
 
-    /// The story of a run in which n2 gets a message of n1, with these outputs, and then applies a command at its timer.
+    /// The excerpt of a run in which n2 gets a message of n1, with these outputs, and then applies a command at its timer.
     fn shown(outputs: Vec<String>) -> Vec<usize> {
         let event = |node, kind| Event::new(1, Some(node), kind, String::new());
         let events = [
@@ -226,7 +226,7 @@ mod tests {
             Event { state: Some(State { length: 1, ..State::default() }), ..event(1, EventKind::Local) },
         ];
         Vec::from_iter(
-            story(&events, &Violation::new(Switch::State, "", NodeSet::only(1), String::new())).shown,
+            excerpt(&events, &Violation::new(Switch::State, "", NodeSet::only(1), String::new())).shown,
         )
     }
 
